@@ -8,6 +8,7 @@ use control::{Control, ErrorKind, Rotation};
 use engine_json::{ClusterSettings, SettingsUpdated, SwarmSpec};
 use http::{HeaderMap, header};
 use model::{Cluster, ClusterSpec, Risk, Version};
+use store::View;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -15,7 +16,7 @@ use crate::request::{App, Query, RouteResult, read_json_body};
 use crate::{ApiError, audit_details, respond};
 
 /// How often a patch without a version is applied while others write the cluster.
-pub(super) const ATTEMPTS_MAX: usize = 10;
+const ATTEMPTS_MAX: usize = 10;
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/drover/swarm/settings", inspect).post(
@@ -26,7 +27,10 @@ pub(super) fn routes() -> Routes {
 }
 
 pub(super) async fn read(control: &Control) -> Result<Cluster, ApiError> {
-    let view = control.linearizable_view().await?;
+    cluster_of(&control.linearizable_view().await?)
+}
+
+fn cluster_of(view: &View) -> Result<Cluster, ApiError> {
     let cluster = view.cluster().map(|cluster| (**cluster).clone());
     cluster.ok_or_else(|| ApiError::internal("this manager does not know its cluster yet"))
 }
@@ -45,12 +49,30 @@ pub(super) async fn write(
     Ok(())
 }
 
+/// Writes the update that `edit` derives from the latest state. Without a version, a conflict repeats both.
+pub(super) async fn modify(
+    control: &Control,
+    version: Option<Version>,
+    mut edit: impl FnMut(&View, &Cluster) -> Result<(ClusterSpec, Rotation), ApiError>,
+) -> Result<(), ApiError> {
+    let mut attempts = if version.is_some() { 1 } else { ATTEMPTS_MAX };
+    loop {
+        let view = control.linearizable_view().await?;
+        let cluster = cluster_of(&view)?;
+        let (spec, rotate) = edit(&view, &cluster)?;
+        match write(control, (&cluster, version.unwrap_or(cluster.meta.version)), spec, rotate).await {
+            Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
+            result => return Ok(result?),
+        }
+    }
+}
+
 /// Returns the response with the requested changes for the audit log, also if they are refused.
 pub(super) fn with_details(
-    result: Result<Response, control::Error>,
+    result: Result<Response, impl Into<ApiError>>,
     details: audit_details::Details,
 ) -> Response {
-    let mut response = result.unwrap_or_else(|error| ApiError::from(error).into_response());
+    let mut response = result.unwrap_or_else(|error| error.into().into_response());
     response.extensions_mut().insert(details);
     response
 }
@@ -72,32 +94,29 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
     // `Json` decodes as Docker does, for which `null` is the same as an absent key.
     let patch: ClusterSettings = serde_json::from_slice(&read_json_body(body).await?)
         .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))?;
-    let mut attempts = if version.is_some() { 1 } else { ATTEMPTS_MAX };
-    loop {
-        let cluster = read(&control).await?;
+    let refuses_risks = query.strict_flag("refuseRisks")?;
+    let (mut details, mut updated) = (None, SettingsUpdated { warnings: Vec::new() });
+    let result = modify(&control, version, |before, cluster| {
         let spec = patch.apply_to(cluster.spec.clone())?;
         let unlock_key = (spec.autolock && !cluster.spec.autolock).then(|| app.backend.new_unlock_key());
         let rotate = Rotation { unlock_key, ..Rotation::default() };
-        let before = control.linearizable_view().await?;
         let next = Cluster { spec: spec.clone(), ..cluster.clone() };
-        let details = audit_details::of_cluster_update(&cluster.spec, &spec, &rotate);
-        if query.strict_flag("refuseRisks")?
-            && let Err(error) = control.refuse_risks_of_sets(&before, &next)
-        {
-            return Ok(with_details(Err(error), details));
+        details = Some(audit_details::of_cluster_update(&cluster.spec, &spec, &rotate));
+        if refuses_risks {
+            control.refuse_risks_of_sets(before, &next)?;
         }
-        let warnings = warnings(&before, next, &accepted);
-        match write(&control, (&cluster, version.unwrap_or(cluster.meta.version)), spec, rotate).await {
-            Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
-            result => {
-                let response = result.map(|()| respond::ok(&SettingsUpdated { warnings }));
-                return Ok(with_details(response, details));
-            }
-        }
+        updated.warnings = warnings(before, next, &accepted);
+        Ok((spec, rotate))
+    })
+    .await;
+    let response = result.map(|()| respond::ok(&updated));
+    match details {
+        Some(details) => Ok(with_details(response, details)),
+        None => response,
     }
 }
 
-fn warnings(before: &store::View, next: Cluster, accepted: &BTreeSet<Risk>) -> Vec<String> {
+fn warnings(before: &View, next: Cluster, accepted: &BTreeSet<Risk>) -> Vec<String> {
     let mut draft = store::Draft::new(before.clone());
     draft.put(next);
     control::exposure_warnings(before, draft.view(), accepted)

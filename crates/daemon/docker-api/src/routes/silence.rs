@@ -1,10 +1,10 @@
 //! Silences of problems. Their ids contain slashes, and are thus parameters of the query.
 
-use control::{Control, ErrorKind, Rotation};
+use control::{Control, Rotation};
 use model::{Cluster, ServiceSpec, Silence};
 use problem::{Kind, Problem, Severity, SilenceEntry, milliseconds};
 
-use super::cluster_settings::{ATTEMPTS_MAX, read};
+use super::cluster_settings::{modify, read};
 use super::route_table::Routes;
 use crate::audit_details::Details;
 use crate::permission::{Content, Permission};
@@ -101,10 +101,8 @@ fn unexpired(control: &Control, cluster: &Cluster) -> Vec<Silence> {
 
 /// Sets or removes the silence of a problem, and removes the expired ones.
 async fn replace(control: &Control, id: &str, next: Option<&Silence>) -> Result<(), ApiError> {
-    let mut attempts = ATTEMPTS_MAX;
-    loop {
-        let mut cluster = read(control).await?;
-        let mut silences = unexpired(control, &cluster);
+    modify(control, None, |_, cluster| {
+        let (mut spec, mut silences) = (cluster.spec.clone(), unexpired(control, cluster));
         if next.is_none() && !silences.iter().any(|it| it.id == id) {
             return Err(ApiError::not_found(format!(
                 "no such silence: {id}; `drover why silence ls` lists them"
@@ -113,13 +111,11 @@ async fn replace(control: &Control, id: &str, next: Option<&Silence>) -> Result<
         silences.retain(|it| it.id != id);
         silences.extend(next.cloned());
         if silences.is_empty() {
-            cluster.spec.labels.edit(|labels| labels.remove(label::SILENCES.name));
+            spec.labels.edit(|labels| labels.remove(label::SILENCES.name));
         } else {
-            cluster.spec.labels.insert(label::SILENCES.name.to_owned(), Silence::join(&silences)?);
+            spec.labels.insert(label::SILENCES.name.to_owned(), Silence::join(&silences)?);
         }
-        match control.update_cluster(cluster.meta.version, cluster.spec, Rotation::default()).await {
-            Err(error) if error.kind == ErrorKind::OutOfSequence && attempts > 1 => attempts -= 1,
-            result => return Ok(result?),
-        }
-    }
+        Ok((spec, Rotation::default()))
+    })
+    .await
 }
