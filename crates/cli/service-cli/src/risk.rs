@@ -70,6 +70,18 @@ impl RiskOptions {
         Ok(RiskReport { open: own.open, ..all })
     }
 
+    /// Prints the risks of removing these services together, or fails if one is refused.
+    pub(crate) async fn check_removal(
+        &self,
+        context: &mut Context,
+        removed: Vec<String>,
+    ) -> Result<RiskReport> {
+        let request = DryRunRequest { removed, ..DryRunRequest::default() };
+        let report = self.assess(context, request, &RiskReport::default()).await?;
+        report.warn(context);
+        Ok(report)
+    }
+
     /// Returns the manager's risks together with those of the client, or fails if one is refused.
     pub(crate) async fn assess(
         &self,
@@ -78,7 +90,12 @@ impl RiskOptions {
         own: &RiskReport,
     ) -> Result<RiskReport> {
         let (mut risks, mut reports, mut last) = (Vec::new(), BTreeMap::new(), RiskAssessment::default());
-        for batch in std::mem::take(&mut request.services).chunks(BATCH_SERVICES) {
+        let services = std::mem::take(&mut request.services);
+        let mut batches: Vec<&[ServiceSpec]> = services.chunks(BATCH_SERVICES).collect();
+        if batches.is_empty() && !request.removed.is_empty() {
+            batches.push(&[]);
+        }
+        for batch in batches {
             request.services = batch.to_vec();
             let response: Result<RiskAssessment, Error> = context
                 .engine
@@ -194,6 +211,12 @@ impl RiskReport {
                 ));
             }
         }
+    }
+
+    /// Completes the request for one of the assessed removals. Checked alone, it could be refused because of a service
+    /// that the same command removes or changes later.
+    pub(crate) fn removal_route(&self, route: Route) -> Route {
+        if self.are_refused { route.with("acceptRisks", Risk::RemovedRestriction.as_str()) } else { route }
     }
 
     /// Returns the acceptances to store in a service.

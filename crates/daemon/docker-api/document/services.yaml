@@ -42,6 +42,8 @@ paths:
     delete:
       operationId: removeService
       summary: Remove a service
+      parameters:
+        - {name: acceptRisks, in: query, schema: {type: string}, description: An extension of Drover. Comma-separated names of risks to accept. Each other risk is a Warning header.}
       responses:
         '200': {description: It was removed; its tasks stop later.}
 

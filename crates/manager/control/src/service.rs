@@ -108,7 +108,11 @@ impl Control {
         self.proposer
             .update(|view| {
                 let service = find::service(view, name)?;
-                Ok::<_, Error>(vec![Change::Delete(Key::Service(service.id), service.meta.version)])
+                let changes = vec![Change::Delete(Key::Service(service.id), service.meta.version)];
+                // A missing permission takes precedence over a refused risk.
+                self.proposer.authorize_changes(view, &changes)?;
+                self.refuse_risks_of_removal(view, name)?;
+                Ok::<_, Error>(changes)
             })
             .await
             .map(|_| ())

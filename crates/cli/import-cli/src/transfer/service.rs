@@ -175,7 +175,10 @@ pub(super) async fn remove_from_drover(context: &mut Context, services: &[Observ
     for Observation { planned, drover, .. } in services {
         report(context, &format!("Removing {} from Drover", planned.name));
         let id = response::read::<Versioned>(&drover.service)?.id;
-        match context.engine.delete(Route::new(format!("/services/{id}"))).await {
+        // A refusal would leave the group in neither cluster.
+        let route = Route::new(format!("/services/{id}"))
+            .with("acceptRisks", engine_json::Risk::RemovedRestriction.as_str());
+        match context.engine.delete(route).await {
             Err(error) if !error.is_not_found() => {
                 return Err(error).context(format!("remove {}", planned.name));
             }

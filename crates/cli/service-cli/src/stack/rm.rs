@@ -10,6 +10,7 @@ use engine_json::{Node, SecretKind, Service, Task};
 
 use super::state::StackState;
 use super::{release, stack_filter};
+use crate::risk::{RiskOptions, RiskReport};
 
 /// The polling interval while tasks stop.
 const POLL: Duration = Duration::from_millis(100);
@@ -27,9 +28,17 @@ pub struct Arguments {
     /// are removed, and on a terminal the command waits for all tasks
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
+    #[command(flatten)]
+    risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let mut removed = Vec::new();
+    for stack in &arguments.stacks {
+        let state = StackState::fetch(context, stack).await?;
+        removed.extend(state.services.iter().map(|service| service.id.clone()));
+    }
+    let risks = arguments.risks.check_removal(context, removed).await?;
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;
@@ -43,6 +52,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             context,
             stack,
             &current_state.services,
+            &risks,
             arguments.detach == Some(true),
             &mut failures,
         )
@@ -71,6 +81,7 @@ async fn remove_services(
     context: &mut Context,
     stack: &str,
     services: &[Service],
+    risks: &RiskReport,
     is_detached: bool,
     failures: &mut Vec<String>,
 ) -> Result<()> {
@@ -78,7 +89,8 @@ async fn remove_services(
     while !remaining.is_empty() {
         let (independent, depended_on) = split_by_dependents(remaining);
         for service in &independent {
-            remove(context, "service", &service.id, &service.spec.name, failures).await?;
+            let route = risks.removal_route(Route::new(format!("/services/{}", service.id)));
+            remove(context, "service", route, &service.spec.name, failures).await?;
         }
         if !depended_on.is_empty() && !is_detached {
             wait_until_stopped(context, stack, &independent).await?;
@@ -112,11 +124,13 @@ async fn remove_secrets_and_networks(
                 context.console.write_line(&format!("Keeping {kind} {name}, which was imported from Swarm: `drover {kind} rm {name}` removes it"))?;
                 continue;
             }
-            remove(context, kind.as_str(), &secret.id, &secret.spec.name, failures).await?;
+            let route = Route::new(format!("/{}s/{}", kind.as_str(), secret.id));
+            remove(context, kind.as_str(), route, &secret.spec.name, failures).await?;
         }
     }
     for network in &current_state.networks {
-        remove(context, "network", &network.id, &network.name, failures).await?;
+        let route = Route::new(format!("/networks/{}", network.id));
+        remove(context, "network", route, &network.name, failures).await?;
     }
     Ok(())
 }
@@ -124,12 +138,12 @@ async fn remove_secrets_and_networks(
 async fn remove(
     context: &mut Context,
     kind: &str,
-    id: &str,
+    route: Route,
     name: &str,
     failures: &mut Vec<String>,
 ) -> Result<()> {
     context.console.write_line(&format!("Removing {kind} {name}"))?;
-    match context.engine.delete(Route::new(format!("/{kind}s/{id}"))).await {
+    match context.engine.delete(route).await {
         Ok(_) => {}
         // An object that was removed concurrently is not an error.
         Err(error) if error.is_not_found() => {}

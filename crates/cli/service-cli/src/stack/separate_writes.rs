@@ -62,7 +62,7 @@ pub(super) async fn deploy(
     };
     let (removed_first, removed_later): (Vec<_>, Vec<_>) =
         plan.removed.iter().partition(|service| first.is_empty() || migrations::runs_once(&service.spec));
-    remove_services(context, &removed_first, &writer).await?;
+    remove_services(context, &removed_first, &writer, &plan.risks).await?;
     let is_first = |change: &ServiceChange| first.iter().any(|it| it.spec.name == change.spec.name);
     if !first.is_empty() {
         let changed = write_batches(context, stack, plan, &writer, is_first).await?;
@@ -70,7 +70,7 @@ pub(super) async fn deploy(
             .console
             .write_line("Waiting for jobs before services are removed and the others are updated")?;
         wait::until_deployed(context, stack, &first, &changed, arguments.quiet).await?;
-        remove_services(context, &removed_later, &writer).await?;
+        remove_services(context, &removed_later, &writer, &plan.risks).await?;
     }
     let changed = write_batches(context, stack, plan, &writer, |change| !is_first(change)).await?;
     remove_unused_versions(context, stack, plan).await;
@@ -89,10 +89,16 @@ pub(super) async fn deploy(
     .await
 }
 
-async fn remove_services(context: &mut Context, services: &[&Service], writer: &Writer) -> Result<()> {
+async fn remove_services(
+    context: &mut Context,
+    services: &[&Service],
+    writer: &Writer,
+    risks: &RiskReport,
+) -> Result<()> {
     for service in services {
         context.console.write_line(&format!("Removing service {}", service.spec.name))?;
-        context.engine.delete(writer.route(format!("/services/{}", service.id))).await?;
+        let route = writer.route(format!("/services/{}", service.id));
+        context.engine.delete(risks.removal_route(route)).await?;
     }
     Ok(())
 }

@@ -101,6 +101,30 @@ async fn second_deployment_changes_nothing() {
 }
 
 #[tokio::test]
+async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
+    let finding = engine_json::RiskFinding::new(engine_json::Risk::RemovedRestriction, "text", "remedy");
+    let risk =
+        engine_json::ServiceRisk { is_new: true, ..engine_json::ServiceRisk::new("shop_web", &finding) };
+    for (flags, refuses_risks, expected) in [
+        ("", false, Some("DELETE /services/s1")),
+        (" --refuse-risks", false, None),
+        ("", true, None),
+        (" --accept-risk removed-restriction", true, Some("DELETE /services/s1?acceptRisks=")),
+    ] {
+        let assessment =
+            engine_json::RiskAssessment { risks: vec![risk.clone()], refuses_risks, ..Default::default() };
+        let mut fake_responses = deployed().await;
+        fake_responses.insert(RISKS.into(), (200, json!(assessment)));
+
+        let outcome = run(&format!("stack rm shop{flags}"), "", fake_responses).await;
+
+        let first = write_requests(&outcome).first().and_then(|(route, _)| route.split_inclusive('=').next());
+        assert_eq!(first, expected, "{flags}");
+        assert_eq!(outcome.err.contains(&risk.warning), !flags.contains("accept"), "{flags}");
+    }
+}
+
+#[tokio::test]
 async fn refused_risk_writes_nothing_and_an_accepted_one_is_stored() {
     for (flags, cluster_refuses, writes, is_reported) in [
         ("", false, 3, true),

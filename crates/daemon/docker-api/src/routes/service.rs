@@ -258,9 +258,15 @@ async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
         .or_else(|| diagnosis::unreachable_maximum_warning(&view, service, now))
 }
 
-async fn remove(RecordingControl(control): RecordingControl, Name(id): Name) -> RouteResult {
+async fn remove(RecordingControl(control): RecordingControl, Name(id): Name, query: Query) -> RouteResult {
+    let control = control.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
+    let warnings = control.removal_warnings(&control.view(), &id);
     control.remove_service(&id).await?;
-    Ok(respond::empty())
+    let mut response = respond::empty();
+    for warning in &warnings {
+        respond::add_warning(&mut response, warning);
+    }
+    Ok(response)
 }
 
 async fn renew_registry_auth(app: App, Name(id): Name, EncodedAuth(auth): EncodedAuth) -> RouteResult {

@@ -54,7 +54,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<R
     found
 }
 
-/// Returns the risks of the services that a deployment of these specs removes, with their names.
+/// Returns the risks of removing services while these specs are written, with the names of the removed ones.
 pub fn removal_risks(view: &View, removed: &[String], specs: &[&ServiceSpec]) -> Vec<(String, RiskFinding)> {
     let removed = removed.iter().filter_map(|it| crate::find::service(view, it).ok());
     let names: BTreeSet<String> = removed.map(|it| it.spec.name.clone()).collect();
@@ -84,6 +84,28 @@ fn ineffective_lists(exposure: &Exposure<'_>, risk: Risk) -> Option<RiskFinding>
 }
 
 impl Control {
+    /// Returns the warnings about the risks of removing a service that are not accepted.
+    pub fn removal_warnings(&self, view: &View, service: &str) -> Vec<String> {
+        let found = removal_risks(view, &[service.to_owned()], &[]);
+        let open = found.iter().filter(|(_, finding)| !self.accepted_risks.contains(&finding.risk));
+        open.map(|(name, finding)| finding.warning(name)).collect()
+    }
+
+    /// Fails if the cluster refuses risks, and the removal of a service has one that is not accepted.
+    pub(crate) fn refuse_risks_of_removal(&self, view: &View, service: &str) -> Result<(), Error> {
+        let refuses = view.cluster().is_some_and(|it| it.spec.labels.extensions().refuses_risks);
+        let refused = if refuses { self.removal_warnings(view, service) } else { Vec::new() };
+        if refused.is_empty() {
+            return Ok(());
+        }
+        let text = format!(
+            "{}. The cluster refuses risks: remove the other service first, or accept the risk with `drover service rm --accept-risk {}`",
+            refused.join("; "),
+            Risk::RemovedRestriction
+        );
+        Err(Error::new(ErrorKind::FailedPrecondition, text))
+    }
+
     /// Fails if the settings of the `next` cluster add a risk that is not accepted.
     pub fn refuse_risks_of_sets(&self, view: &View, next: &Cluster) -> Result<(), Error> {
         let mut draft = Draft::new(view.clone());

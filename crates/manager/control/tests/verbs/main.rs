@@ -8,6 +8,7 @@ mod certificates;
 mod cluster;
 mod data_path;
 mod ended_versions;
+mod exposure;
 mod failing_updates;
 mod find;
 mod format_versions;
