@@ -69,6 +69,12 @@ impl Node {
         plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::DISK_PRESSURE)
     }
 
+    /// Returns `true` if the node has reported that its overlays reach none of the nodes that it probes.
+    pub fn has_blocked_data_path(&self) -> bool {
+        let mut plugins = self.description.iter().flat_map(|description| &description.engine.plugins);
+        plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::DATA_PATH_BLOCKED)
+    }
+
     /// Returns the volume with this name that the node has reported.
     pub fn volume(&self, name: &str) -> Option<&NodeVolume> {
         self.description.as_ref()?.volumes.get(name)
@@ -305,6 +311,7 @@ impl Plugin {
     const CLIENT_ADDRESS: (&str, &str) = ("Ingress", "client-address");
     const HOST_IP: (&str, &str) = ("Ports", "host-ip");
     const DISK_PRESSURE: (&str, &str) = ("Condition", "disk-pressure");
+    const DATA_PATH_BLOCKED: (&str, &str) = ("Condition", "data-path-blocked");
     /// The kind of [`Self::format`].
     pub const FORMAT: &str = "Format";
 
@@ -332,6 +339,11 @@ impl Plugin {
     /// Returns the plugin of a node whose disk is almost full; see [`Plugin::format`] for why it is a plugin.
     pub fn disk_pressure() -> Self {
         Self { kind: Self::DISK_PRESSURE.0.to_owned(), name: Self::DISK_PRESSURE.1.to_owned() }
+    }
+
+    /// Returns the plugin for [`Node::has_blocked_data_path`].
+    pub fn data_path_blocked() -> Self {
+        Self { kind: Self::DATA_PATH_BLOCKED.0.to_owned(), name: Self::DATA_PATH_BLOCKED.1.to_owned() }
     }
 
     /// Returns the plugin without which managers of earlier releases refuse to store

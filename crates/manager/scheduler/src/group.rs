@@ -13,7 +13,7 @@ use crate::history::ServiceHistory;
 use crate::node_set::NodeSet;
 use crate::refusal::NodeRefusal;
 use crate::request::SchedulingRequest;
-use crate::spread::DecisionTree;
+use crate::spread::{DataPath, DecisionTree};
 use crate::volume::{self, Bindings, VolumeRequirement};
 
 /// The reason why a preassigned node does not accept its task.
@@ -67,17 +67,24 @@ impl TaskGroup {
         &self.request.volumes
     }
 
-    /// Returns nodes for as many of the tasks as possible.
+    /// Returns nodes for as many of the tasks as possible. Nodes with a blocked data path get those that no other accepts.
     pub(crate) fn assign_nodes(&self, node_set: &mut NodeSet<'_>, count: usize) -> Vec<NodeId> {
-        node_set.begin_group(self.request.service, &self.history);
-        let mut branch = DecisionTree::new(node_set, &self.request.spread);
         let mut nodes = Vec::with_capacity(count);
-        while nodes.len() < count
-            && let Some(node) = branch.assign(node_set, self)
-        {
-            nodes.push(node);
+        for data_path in [DataPath::Working, DataPath::Any] {
+            node_set.begin_group(self.request.service, &self.history);
+            let mut branch = DecisionTree::new(node_set, &self.request.spread);
+            while nodes.len() < count
+                && let Some(node) = branch.assign(node_set, self, data_path)
+            {
+                nodes.push(node);
+            }
+            let is_done = nodes.len() == count
+                || node_set.members().iter().all(|index| data_path.admits(&node_set.candidate(*index).node));
+            node_set.end_group(self.request.service);
+            if is_done {
+                break;
+            }
         }
-        node_set.end_group(self.request.service);
         nodes
     }
 

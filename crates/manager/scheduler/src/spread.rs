@@ -4,11 +4,24 @@ use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
 use std::collections::{BTreeMap, BinaryHeap};
 
-use model::NodeId;
+use model::{Node, NodeId};
 
 use crate::group::{FilterState, TaskGroup};
 use crate::node_set::{Load, LoadOrder, NodeSet, Rank};
 use model::node_attribute;
+
+/// The data path that a node needs to get a task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DataPath {
+    Working,
+    Any,
+}
+
+impl DataPath {
+    pub(crate) fn admits(self, node: &Node) -> bool {
+        self == Self::Any || !node.has_blocked_data_path()
+    }
+}
 
 /// A decision tree, whose inner nodes are placement preferences and whose leaves contain cluster nodes.
 #[derive(Debug)]
@@ -81,11 +94,18 @@ impl<'a> DecisionTree<'a> {
     }
 
     /// Assigns a node to one task, or returns `None` if no node accepts it.
-    pub(crate) fn assign(&mut self, node_set: &mut NodeSet<'a>, group: &TaskGroup) -> Option<NodeId> {
+    pub(crate) fn assign(
+        &mut self,
+        node_set: &mut NodeSet<'a>,
+        group: &TaskGroup,
+        data_path: DataPath,
+    ) -> Option<NodeId> {
         match self {
-            Self::Leaf(nodes) => nodes.assign(node_set, group),
-            Self::Split(split) => split.assign(node_set, group),
-            Self::Fallback(trees) => trees.iter_mut().find_map(|tree| tree.assign(node_set, group)),
+            Self::Leaf(nodes) => nodes.assign(node_set, group, data_path),
+            Self::Split(split) => split.assign(node_set, group, data_path),
+            Self::Fallback(trees) => {
+                trees.iter_mut().find_map(|tree| tree.assign(node_set, group, data_path))
+            }
         }
     }
 }
@@ -97,7 +117,12 @@ impl<'a> RankedNodes<'a> {
         nodes
     }
 
-    fn assign(&mut self, node_set: &mut NodeSet<'a>, group: &TaskGroup) -> Option<NodeId> {
+    fn assign(
+        &mut self,
+        node_set: &mut NodeSet<'a>,
+        group: &TaskGroup,
+        data_path: DataPath,
+    ) -> Option<NodeId> {
         loop {
             self.add_least_loaded(node_set);
             if self.current.is_empty() {
@@ -105,6 +130,9 @@ impl<'a> RankedNodes<'a> {
                 continue;
             }
             let RankedNode { load: _, index, filter_state } = self.current.pop()?;
+            if filter_state == FilterState::Unchecked && !data_path.admits(&node_set.candidate(index).node) {
+                continue;
+            }
             if let Some(node) = group.try_assign(node_set, index, filter_state) {
                 self.add_to_rank(node_set, index, FilterState::Passed);
                 return Some(node);
@@ -158,10 +186,15 @@ impl<'a> RankedNodes<'a> {
 }
 
 impl<'a> Subtrees<'a> {
-    fn assign(&mut self, node_set: &mut NodeSet<'a>, group: &TaskGroup) -> Option<NodeId> {
+    fn assign(
+        &mut self,
+        node_set: &mut NodeSet<'a>,
+        group: &TaskGroup,
+        data_path: DataPath,
+    ) -> Option<NodeId> {
         while let Some(mut fewest) = self.order.peek_mut() {
             let (tasks, branch) = fewest.0;
-            match self.branches[branch].assign(node_set, group) {
+            match self.branches[branch].assign(node_set, group, data_path) {
                 Some(node) => {
                     fewest.0 = (tasks + 1, branch);
                     return Some(node);

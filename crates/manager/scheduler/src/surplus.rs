@@ -11,7 +11,7 @@ use store::View;
 
 use crate::group::TaskGroup;
 use crate::node_set::NodeSet;
-use crate::spread::{group_by_label, spread_labels};
+use crate::spread::{DataPath, group_by_label, spread_labels};
 
 /// Returns `true` if the node is ready and active.
 pub fn is_available(node: &Node) -> bool {
@@ -33,7 +33,9 @@ pub fn surplus_tasks(
     group.begin_with_all_nodes(&mut node_set);
     let tree = Tree::new(&node_set, node_set.members(), &spread_labels(&group.request().spread));
     let movable = movable_tasks(view, service, &live);
-    let mut search = Search { group, node_set, movable, departures: BTreeMap::new() };
+    let has_working_node = view.nodes().any(|node| is_available(node) && !node.has_blocked_data_path());
+    let data_path = if has_working_node { DataPath::Working } else { DataPath::Any };
+    let mut search = Search { group, data_path, node_set, movable, departures: BTreeMap::new() };
     std::iter::from_fn(|| search.next_move(&tree)).take(limit).collect()
 }
 
@@ -89,6 +91,7 @@ struct Summary {
 /// The nodes as they will be after the moves that were found so far.
 struct Search<'a> {
     group: TaskGroup,
+    data_path: DataPath,
     node_set: NodeSet<'a>,
     movable: BTreeMap<NodeId, Vec<&'a Arc<Task>>>,
     /// The number of tasks that leave each candidate. For the filters, they are still there.
@@ -130,7 +133,10 @@ impl Search<'_> {
         Summary {
             tasks: candidate.service_tasks - self.departures.get(&index).unwrap_or(&0),
             source: self.movable.get(&candidate.id).is_some_and(|tasks| !tasks.is_empty()).then_some(index),
-            target: (candidate.failures == 0 && self.group.accepts(candidate)).then_some(index),
+            target: (candidate.failures == 0
+                && self.data_path.admits(&candidate.node)
+                && self.group.accepts(candidate))
+            .then_some(index),
             best_move: None,
         }
     }

@@ -324,6 +324,8 @@ impl agent::Runtime for Runtime {
     fn description(&self) -> NodeDescription {
         let mut description = self.host.description_with_networks(&self.engine.network().host_networks());
         description.engine.plugins.extend(self.disk.has_pressure().then(model::Plugin::disk_pressure));
+        let is_blocked = self.networks.data_path_health.borrow().is_blocked();
+        description.engine.plugins.extend(is_blocked.then(model::Plugin::data_path_blocked));
         description
     }
 

@@ -55,11 +55,32 @@ fn ring_distances(node_count: usize) -> BTreeSet<usize> {
     forward.flat_map(|distance| [distance, node_count - distance]).collect()
 }
 
+/// Whether this node reaches others over the data path.
+#[derive(Default)]
+pub(crate) struct DataPathHealth {
+    /// The consecutive rounds of probes without any answer.
+    failed_rounds: u8,
+}
+
+impl DataPathHealth {
+    fn record(&mut self, probed: usize, unreachable: &[IpAddr]) {
+        // With a single other node, the cause may be at either end.
+        let has_failed = probed > 1 && unreachable.len() == probed;
+        self.failed_rounds = if has_failed { self.failed_rounds.saturating_add(1) } else { 0 };
+    }
+
+    /// Returns `true` from the second failed round on. The first one also fails while the node joins.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.failed_rounds > 1
+    }
+}
+
 pub(crate) struct NetworkMonitor<'a> {
     pub(crate) network: &'a Network,
     pub(crate) dns_server: &'a DnsServer,
     pub(crate) tunnel: &'a NodeTunnel,
     pub(crate) path_mtu: &'a watch::Sender<Option<u32>>,
+    pub(crate) health: &'a watch::Sender<DataPathHealth>,
     pub(crate) targets: watch::Receiver<ProbeTargets>,
     pub(crate) data_path_port: watch::Receiver<Option<u16>>,
     pub(crate) manager_port: &'a (dyn Fn() -> Option<u16> + Sync),
@@ -117,6 +138,7 @@ impl NetworkMonitor<'_> {
                 }
             }
         }
+        self.health.send_modify(|health| health.record(peers.len(), &unreachable));
         let before = std::mem::replace(too_small, mismatches.iter().map(|it| it.node).collect());
         mismatches.retain(|mismatch| before.contains(&mismatch.node));
         self.reporter.update(|report| {
@@ -176,6 +198,26 @@ fn log_failure(result: Result<(), network::Error>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn data_path_is_blocked_while_none_of_several_nodes_answers() {
+        let addresses = [1_u8, 2].map(|host| IpAddr::from([192, 0, 2, host]));
+        for (probed, rounds, expected) in [
+            (2, [0, 2, 2], true),
+            (2, [2, 0, 2], false),
+            (2, [2, 2, 1], false),
+            (1, [1, 1, 1], false),
+            (0, [0, 0, 0], false),
+        ] {
+            let mut health = DataPathHealth::default();
+
+            for unreachable in rounds {
+                health.record(probed, &addresses[..unreachable]);
+            }
+
+            assert_eq!(health.is_blocked(), expected, "{probed} {rounds:?}");
+        }
+    }
 
     #[test]
     fn each_node_probes_up_to_six_others_which_probe_it_too() {

@@ -20,7 +20,7 @@ use super::DnsServer;
 use crate::drain_progress::DrainProgress;
 use crate::ingress_table::{self, port_delta, route_delta, service_ports};
 use crate::lost_endpoints::LostEndpoints;
-use crate::network_monitor::{NetworkMonitor, ProbeTargets};
+use crate::network_monitor::{DataPathHealth, NetworkMonitor, ProbeTargets};
 use crate::node_tunnel::NodeTunnel;
 use crate::proxied_services::{self, VirtualIps};
 use crate::proxy_subnets::ProxySubnets;
@@ -52,6 +52,7 @@ pub struct Networks {
     pub(crate) tunnel: NodeTunnel,
     /// The smallest MTU of the probed paths, if it is below that of the link.
     pub(crate) path_mtu: watch::Sender<Option<u32>>,
+    pub(crate) data_path_health: watch::Sender<DataPathHealth>,
     pub(crate) dns_server: DnsServer,
     pub(crate) dataplane: Dataplane,
     /// Set if the proxy got a table when the last state was applied.
@@ -83,6 +84,7 @@ impl Networks {
         Self {
             tunnel: NodeTunnel::new(network.clone()),
             path_mtu: watch::Sender::default(),
+            data_path_health: watch::Sender::default(),
             network,
             dns_server,
             dataplane,
@@ -129,6 +131,7 @@ impl Networks {
             dns_server,
             tunnel,
             path_mtu,
+            health: &self.data_path_health,
             targets,
             data_path_port,
             manager_port,

@@ -319,6 +319,17 @@ mod filtering {
     }
 
     #[test]
+    fn node_with_a_blocked_data_path_gets_only_tasks_that_no_other_accepts() {
+        let (blocked, tasks) = ("plugin=Condition:data-path-blocked", "1 pending, 2 pending");
+        let nodes = format!("node a {blocked} | node b");
+
+        places(&format!("{nodes} | web x2 : {tasks}"), "web.1→b | web.2→b");
+        places(&format!("{nodes} | web x2 max=1 : {tasks}"), "web.1→b | web.2→a");
+        places(&format!("{nodes} {blocked} | web x2 : {tasks}"), "web.1→a | web.2→b");
+        places(&format!("{nodes} | web global : 0→a pending"), "web.0→a assigned");
+    }
+
+    #[test]
     fn node_with_disk_pressure_gets_no_task() {
         refuses("plugin=Condition:disk-pressure", "", "", "insufficient disk space on 1 node");
     }
