@@ -53,6 +53,36 @@ mod tests {
     use super::*;
 
     #[test]
+    fn shared_route_is_silenced_only_by_the_labels_of_all_its_services() {
+        let view = notation::parse("a drover.silence=route-conflict | b drover.silence=route-conflict | c");
+        for (owners, expected) in [("a", 1), ("a b", 1), ("a c", 0), ("c a", 0), ("", 0)] {
+            let route = Object { kind: ObjectKind::Route, ..Object::default() };
+            let services =
+                owners.split_whitespace().map(|it| Object::service(view.service_by_name(it).unwrap()));
+            let found = Detected::new(Kind::RouteConflict, Severity::Warning, route, "", Remedy::default());
+
+            let (_, silenced) = split(&view, vec![found.related(services).problem], 0);
+
+            assert_eq!(silenced.len(), expected, "{owners}");
+        }
+    }
+
+    #[test]
+    fn unreported_node_is_never_silenced() {
+        for (kind, expected) in [(Kind::NodeUnreported, 0), (Kind::NodeDown, 1)] {
+            let node = Object::node(&notation::node("a"));
+            let problem = Detected::new(kind, Severity::Warning, node, "", Remedy::default()).problem;
+            let mut draft = store::Draft::new(notation::parse(""));
+            let mut cluster = model::Cluster::clone(draft.view().cluster().unwrap());
+            let entry = format!("1970-01-01T00:00:01Z:critical {}", problem.id);
+            cluster.spec.labels.insert(label::SILENCES.name.into(), entry);
+            draft.put(cluster);
+
+            assert_eq!(split(draft.view(), vec![problem], 0).1.len(), expected, "{kind:?}");
+        }
+    }
+
+    #[test]
     fn critical_problem_needs_a_silence_that_says_so() {
         for (timed, labeled, expected) in [("", "", 0), (":critical", "", 1), ("", ":critical", 1)] {
             let mut draft = store::Draft::new(notation::parse(""));

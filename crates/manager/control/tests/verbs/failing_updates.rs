@@ -3,6 +3,7 @@
 use model::FormatVersion;
 use rand::{Rng, SeedableRng};
 
+use crate::exposure::set_cluster_label;
 use crate::planned_cluster::PlannedCluster;
 
 #[tokio::test]
@@ -152,38 +153,52 @@ fn revision_states(cluster: &PlannedCluster) -> String {
     format!("{states:?}")
 }
 
-/// Returns a service with a target port, a list of addresses (none, wide, narrow) and a published port (none, two others).
-fn exposed([target, allow, published]: [usize; 3]) -> String {
-    let allow = ["", "drover.route.allow=10.0.0.0/8", "drover.route.allow=10.0.0.0/16"][allow];
-    let published = ["", "publish=9000:90", "publish=9000:91"][published];
-    format!("web drover.route=http://a.test drover.route.port=8{target} {allow} {published}")
+/// Lists of addresses, each with those of four clients that it admits.
+const ADDRESS_LISTS: [(&str, &str); 4] = [
+    ("", "abcd"),
+    ("drover.route.allow=10.0.0.0/8", "abc"),
+    ("drover.route.allow=10.0.0.0/16", "a"),
+    ("drover.route.allow=10.1.0.0/16", "b"),
+];
+
+/// Returns a service with a list of addresses, a random target port, and perhaps a published port.
+fn exposed(rng: &mut impl Rng, allow: &str) -> String {
+    let target = rng.random_range(80..83_u16);
+    let published = ["", "publish=9000:90", "publish=9000:91"][rng.random_range(0..3_usize)];
+    format!("web drover.route=http://a.test drover.route.port={target} {allow} {published}")
 }
 
 #[tokio::test]
 async fn rollback_between_random_specs_names_what_it_opens() {
-    for seed in 0..100 {
-        let mut rng = rand::rngs::StdRng::seed_from_u64(seed);
-        let [earlier, failed]: [[usize; 3]; 2] = [(); 2].map(|()| [(); 3].map(|()| rng.random_range(0..3)));
-        let refuses = rng.random_bool(0.5);
-        let cluster = PlannedCluster::with(&[&exposed(failed)]).await;
-        let mut draft = store::Draft::new(cluster.manager.view());
-        let mut settings = model::Cluster::clone(draft.view().cluster().unwrap());
-        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
-        draft.put(settings);
-        let specs = |choices| {
-            let mut spec = crate::support::spec(&exposed(choices));
-            spec.endpoint.route_format = Some(model::LabelFormat::Drover);
-            std::collections::BTreeMap::from([("web".to_owned(), Some(spec))])
-        };
+    let mut rng = rand::rngs::StdRng::seed_from_u64(0);
+    let entry_points =
+        |it: &PlannedCluster| control::entry_points(&it.manager.view(), &it.manager.service("web"));
+    let pairs = ADDRESS_LISTS.into_iter().flat_map(|old| ADDRESS_LISTS.map(|new| (old, new)));
+    for ((old, new), refuses) in pairs.flat_map(|pair| [(pair, false), (pair, true)]) {
+        let (earlier, failed) = (exposed(&mut rng, old.0), exposed(&mut rng, new.0));
+        let mut cluster = PlannedCluster::with(&[&format!("{earlier} image=v1")]).await;
+        let before = entry_points(&cluster);
+        cluster.update(&format!("{failed} image=bad on-failure=rollback")).await;
+        let during = entry_points(&cluster);
+        set_cluster_label(&cluster.manager, label::REFUSE_RISKS.name, &refuses.to_string()).await;
 
-        let found = orchestrator::AutomaticRollback::decide(draft.view(), &specs(earlier));
+        cluster.run(40).await;
 
-        let [_, allow, published] = earlier;
-        let (loses, widens) = (allow == 0 && failed[1] != 0, (allow, failed[1]) == (1, 2));
-        let returns = published != 0 && failed[2] == 0;
-        let named = ["loses", "earlier value", "returns"].map(|it| found.note.contains(it));
-        assert_eq!(named, [loses, widens, returns], "{seed}");
-        assert_eq!(found.is_refused, refuses && (loses || widens), "{seed}");
+        let opens = old.1.chars().any(|client| !new.1.contains(client));
+        let returns = earlier.contains("publish") && !failed.contains("publish");
+        let states = revision_states(&cluster);
+        let case = format!("{earlier} | {failed} | {refuses}: {states}");
+        let named =
+            ["loses its", "earlier value", " returns", "cluster refuses"].map(|it| states.contains(it));
+        let is_refused = opens && refuses;
+        assert_eq!(
+            named,
+            [opens && old.0.is_empty(), opens && !old.0.is_empty(), returns, is_refused],
+            "{case}"
+        );
+        let image = cluster.manager.service("web").spec.task.container.image.clone();
+        let expected = if is_refused { ("bad", during) } else { ("v1", before) };
+        assert_eq!((image.as_str(), entry_points(&cluster)), expected, "{case}");
     }
 }
 
