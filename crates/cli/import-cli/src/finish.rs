@@ -10,7 +10,6 @@ use swarm_import::task::{Task, TaskState};
 use swarm_import::view::View;
 use swarm_import::{Options, Plan, is_job};
 
-use crate::response::{self, Versioned};
 pub use crate::source::SourceArguments as Arguments;
 use crate::source::{Source, get, items};
 use crate::transfer::monitor::{MONITOR_PERIOD, is_failing};
@@ -120,9 +119,9 @@ async fn observe_drover(context: &Context) -> Result<BTreeMap<String, ServiceSta
     }
     let mut states = BTreeMap::new();
     for service in context.engine.get::<Vec<Value>>(Route::new("/services")).await? {
-        let object: Versioned = response::read(&service)?;
-        let tasks = tasks.remove(&object.id).unwrap_or_default();
-        states.insert(object.spec.name, ServiceState { service, tasks });
+        let object = service.object_view();
+        let tasks = tasks.remove(object.id()).unwrap_or_default();
+        states.insert(object.spec().name().to_owned(), ServiceState { service, tasks });
     }
     Ok(states)
 }

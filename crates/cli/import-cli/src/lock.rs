@@ -8,7 +8,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 
 use anyhow::{Context as _, Result, bail};
 use client::{EngineClient, Route};
-use serde_json::json;
+use engine_json::Labels;
+use serde::Serialize;
 
 use crate::response::{System, Versioned, fetch};
 
@@ -19,6 +20,14 @@ const FILE: &str = "/run/drover-import.lock";
 pub struct Lock {
     _file: File,
     config_id: String,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ConfigSpec {
+    name: &'static str,
+    data: &'static str,
+    labels: Labels,
 }
 
 impl Lock {
@@ -34,7 +43,8 @@ impl Lock {
         let host: System = fetch(docker, Route::new("/info")).await?;
         let node = &host.swarm.node_id;
         // Swarm refuses a config without data.
-        let spec = json!({"Name": CONFIG_NAME, "Data": "Cg==", "Labels": {"node": node, "host": host.name}});
+        let labels = Labels::from([("node".into(), node.clone()), ("host".into(), host.name.clone())]);
+        let spec = ConfigSpec { name: CONFIG_NAME, data: "Cg==", labels };
         let created = docker.post_raw(Route::new("/configs/create"), &spec).await;
         let config = match fetch::<Versioned>(docker, Route::new(format!("/configs/{CONFIG_NAME}"))).await {
             Ok(config) => config,

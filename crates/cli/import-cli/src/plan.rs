@@ -6,9 +6,9 @@ use client::{Context, Error, Route};
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use swarm_import::swarm_state::State;
+use swarm_import::view::View;
 use swarm_import::{Cluster, Finding, Level, Options, Plan};
 
-use crate::response::{self, ClusterNode};
 use crate::source::{Source, SourceArguments};
 use crate::{node, validation};
 
@@ -66,8 +66,8 @@ pub(crate) async fn load(context: &Context, state: &State, options: Options) -> 
         *list = engine.get::<Vec<Value>>(Route::new(path).with_flag("status", path == "/services")).await?;
     }
     let mut requests = Vec::new();
-    let nodes = cluster.nodes.iter().map(response::read).collect::<Result<Vec<ClusterNode>>>()?;
-    for ClusterNode { id, .. } in nodes.into_iter().filter(|node| node.status.state == "ready") {
+    for node in cluster.nodes.iter().map(View::object_view).filter(|node| node.status().state() == "ready") {
+        let id = node.id().to_owned();
         requests.push(async move { (node::dockerd(engine, &id, true).await, id) });
     }
     let mut responses = stream::iter(requests).buffer_unordered(CONCURRENT_NODES);

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result};
 use label::IMPORT_STATE;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use swarm_import::Volume;
+use swarm_import::edit;
 use swarm_import::view::View;
 
 /// Stops a global service, since no node meets it.
@@ -73,7 +74,7 @@ fn constraints(spec: &Value) -> &[Value] {
 
 fn set_replicas(spec: &mut Value, replicas: Option<u64>) {
     if let Some(replicas) = replicas {
-        spec["Mode"] = json!({"Replicated": {"Replicas": replicas}});
+        edit::Spec(spec).set_replicated(replicas);
     }
 }
 
@@ -81,9 +82,9 @@ fn set_replicas(spec: &mut Value, replicas: Option<u64>) {
 pub fn undo(spec: &mut Value) -> Result<()> {
     let Some(record) = read(spec)? else { return Ok(()) };
     set_replicas(spec, record.replicas);
-    if let Some(Value::Array(constraints)) = spec.pointer_mut("/TaskTemplate/Placement/Constraints") {
-        constraints.retain(|constraint| !record.constraints.iter().any(|added| constraint == added));
-    }
+    edit::Spec(spec)
+        .constraints()
+        .retain(|constraint| !record.constraints.iter().any(|added| constraint == added));
     Ok(())
 }
 
@@ -99,11 +100,11 @@ fn with_record(
     let mut all = constraints(&spec).to_vec();
     added.retain(|added| !all.iter().any(|own| own == added));
     if !added.is_empty() {
-        all.extend(added.iter().map(|added| json!(added)));
-        spec["TaskTemplate"]["Placement"]["Constraints"] = Value::Array(all);
+        all.extend(added.iter().map(|added| Value::from(added.as_str())));
+        edit::Spec(&mut spec).set_constraints(all);
     }
     record.constraints = added;
-    spec["Labels"][IMPORT_STATE.name] = serde_json::to_string(&record)?.into();
+    edit::Spec(&mut spec).set_label(IMPORT_STATE.name, &serde_json::to_string(&record)?);
     Ok(spec)
 }
 
@@ -147,9 +148,7 @@ pub fn start(spec: &Value, record: &Record, tasks: TaskCounts, nodes: &[&str]) -
         }
         let mut spec = spec.clone();
         undo(&mut spec)?;
-        if let Value::Object(labels) = &mut spec["Labels"] {
-            labels.remove(IMPORT_STATE.name);
-        }
+        edit::Spec(&mut spec).remove_label(IMPORT_STATE.name);
         let is_monitored = !volumes.is_empty() && expected > 0;
         return Ok(if is_monitored { Start::RemoveConstraints(spec, expected) } else { Start::Update(spec) });
     };

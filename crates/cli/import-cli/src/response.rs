@@ -1,4 +1,4 @@
-//! The fields of responses that the commands read, from either cluster.
+//! The responses that the commands only read. Objects that they send back have the views of `swarm_import::view`.
 
 use anyhow::Result;
 use client::{EngineClient, Route};
@@ -21,7 +21,6 @@ pub struct Versioned {
 #[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Annotations {
-    pub name: String,
     pub labels: Labels,
 }
 
@@ -103,50 +102,6 @@ pub struct VolumeCopy {
     pub node: String,
     pub status: String,
     pub replicas: Vec<String>,
-}
-
-/// The networks and ports in the spec of a service.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct Connectivity {
-    pub task_template: TaskNetworks,
-    pub endpoint_spec: Endpoint,
-}
-
-/// The networks of a task.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct TaskNetworks {
-    pub networks: Vec<Attachment>,
-}
-
-/// The attachment to a network.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct Attachment {
-    pub target: String,
-}
-
-/// The ports of a service.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct Endpoint {
-    pub ports: Vec<Port>,
-}
-
-/// A published port.
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "PascalCase", default)]
-pub struct Port {
-    pub protocol: String,
-    pub publish_mode: String,
-    pub published_port: Option<u32>,
-    pub target_port: u32,
-}
-
-/// Reads fields of an object that is kept as JSON, since it may be sent back with fields that Drover does not know.
-pub fn read<T: DeserializeOwned>(json: &serde_json::Value) -> Result<T> {
-    Ok(engine_json::decode(json.to_string().as_bytes())?)
 }
 
 /// Requests an object. As in Go, null is the zero value of a field.

@@ -77,7 +77,7 @@ impl Source {
         let mut state = self.read_confirmed().await?;
         state.configs.retain(|config| config.name() != lock::CONFIG_NAME);
         for service in &mut state.services {
-            record::undo(&mut service.json["Spec"])?;
+            record::undo(swarm_import::edit::Spec::of(&mut service.json).0)?;
         }
         Ok(state)
     }
@@ -129,10 +129,6 @@ fn has_same_versions(stored: &[Object], listed: &[Versioned]) -> bool {
 /// Returns a response as it is, so that a spec that is sent back keeps the fields that Drover does not know.
 pub async fn get(engine: &EngineClient, route: Route) -> Result<Value> {
     Ok(serde_json::from_slice(&engine.get_raw(route).await?)?)
-}
-
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 pub fn items(value: &Value) -> &[Value] {

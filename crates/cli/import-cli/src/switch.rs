@@ -13,7 +13,6 @@ use swarm_import::view::View;
 use swarm_import::{Finding, Group, Options, Plan, Risk};
 
 use crate::lock::Lock;
-use crate::response::{self, Connectivity};
 use crate::source::Source;
 use crate::transfer::observation::Observation;
 use crate::transfer::step::{Goal, InSwarm, Step};
@@ -184,16 +183,19 @@ fn check_overlap(group: &Group) -> Result<()> {
     );
     for service in group.services.iter().filter(|service| !service.is_skipped) {
         let name = &service.name;
-        let spec: Connectivity = response::read(&service.spec)?;
+        let spec = service.spec.spec_view();
         ensure!(
-            spec.task_template.networks.iter().all(|network| network.target != "host"),
+            spec.task_template()
+                .networks()
+                .iter()
+                .all(|network| network.attachment_view().target() != "host"),
             "{name} uses the network of the host: {REMEDY}"
         );
-        for port in spec.endpoint_spec.ports {
+        for port in spec.endpoint_spec().ports().iter().map(View::port_view) {
             ensure!(
-                port.publish_mode != "host" && matches!(port.protocol.as_str(), "" | "tcp"),
+                port.publish_mode() != "host" && matches!(port.protocol(), "" | "tcp"),
                 "port {} of {name} is not a TCP port of the routing mesh: {REMEDY}",
-                port.published_port.unwrap_or(port.target_port)
+                if port.published_port() == 0 { port.target_port() } else { port.published_port() }
             );
         }
     }

@@ -2,7 +2,9 @@
 
 use anyhow::{Result, anyhow, ensure};
 use client::{Context, Error, Route};
-use serde_json::{Value, json};
+use engine_json::DryRunResult;
+use serde::Serialize;
+use serde_json::Value;
 use swarm_import::Plan;
 use swarm_import::view::View;
 
@@ -10,14 +12,24 @@ use swarm_import::view::View;
 const BATCH_BYTES_MAX: usize = 1 << 20;
 
 /// The forecast for an object, or the reason for which it is refused.
-type Outcome = Result<Value, String>;
+type Outcome = Result<DryRunResult, String>;
+
+/// An `engine_json::DryRunRequest` whose objects keep all their fields.
+#[derive(Default, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Request {
+    networks: Vec<Value>,
+    services: Vec<Value>,
+    names: Vec<String>,
+}
 
 /// Adds the findings of a dry run to one group of a plan, or to all.
 pub(crate) async fn check(context: &Context, plan: &mut Plan, group: Option<&str>) -> Result<()> {
     let networks = plan.objects.iter().enumerate();
     let (indexes, networks): (Vec<_>, Vec<_>) =
         networks.filter_map(|(index, object)| Some((index, plan.network_to_validate(object)?))).unzip();
-    let outcomes = find_refusals(context, &networks, &|part| json!({"Networks": part})).await?;
+    let outcomes =
+        find_refusals(context, &networks, &|networks| Request { networks, ..Request::default() }).await?;
     let networks = accepted(&networks, &outcomes);
     for (index, outcome) in indexes.into_iter().zip(outcomes) {
         if let Err(reason) = outcome {
@@ -51,17 +63,18 @@ pub(crate) async fn check(context: &Context, plan: &mut Plan, group: Option<&str
 }
 
 /// Returns the outcome of each service. This takes one request unless some are refused.
-async fn forecast_services(context: &Context, networks: &[&Value], specs: &[Value]) -> Result<Vec<Outcome>> {
+async fn forecast_services(context: &Context, networks: &[Value], specs: &[Value]) -> Result<Vec<Outcome>> {
+    let without_names =
+        |services: Vec<Value>| Request { networks: networks.to_vec(), services, names: Vec::new() };
     // Names make the manager simulate the cluster, which the search for refusals does not need.
-    let with_names = |specs: Vec<&Value>| {
-        let names: Vec<&str> = specs.iter().map(|spec| spec.spec_view().name()).collect();
-        json!({"Networks": networks, "Services": specs, "Names": names})
+    let with_names = |specs: Vec<Value>| {
+        let names = specs.iter().map(|spec| spec.spec_view().name().to_owned()).collect();
+        Request { names, ..without_names(specs) }
     };
-    let mut outcomes = vec![Ok(Value::Null); specs.len()];
+    let mut outcomes = vec![Ok(DryRunResult::default()); specs.len()];
     let mut response = dry_run(context, &with_names(accepted(specs, &outcomes))).await?;
     if response.is_err() {
-        outcomes =
-            find_refusals(context, specs, &|part| json!({"Networks": networks, "Services": part})).await?;
+        outcomes = find_refusals(context, specs, &without_names).await?;
         response = dry_run(context, &with_names(accepted(specs, &outcomes))).await?;
     }
     let forecasts = response.map_err(|reason| anyhow!("check the services in a dry run: {reason}"))?;
@@ -77,9 +90,9 @@ async fn forecast_services(context: &Context, networks: &[&Value], specs: &[Valu
 async fn find_refusals(
     context: &Context,
     objects: &[Value],
-    request: &(dyn Fn(&[&Value]) -> Value + Sync),
+    request: &(dyn Fn(Vec<Value>) -> Request + Sync),
 ) -> Result<Vec<Outcome>> {
-    let mut outcomes = vec![Ok(Value::Null); objects.len()];
+    let mut outcomes = vec![Ok(DryRunResult::default()); objects.len()];
     for is_cumulative in [false, true] {
         let mut parts = vec![(0_usize, objects.len())];
         while let Some((start, end)) = parts.pop() {
@@ -87,7 +100,7 @@ async fn find_refusals(
                 continue;
             }
             let first = if is_cumulative { 0 } else { start };
-            match dry_run(context, &request(&accepted(&objects[first..end], &outcomes[first..end]))).await? {
+            match dry_run(context, &request(accepted(&objects[first..end], &outcomes[first..end]))).await? {
                 Ok(_) if end - start == objects.len() => return Ok(outcomes),
                 Ok(_) => {}
                 Err(reason) if end - start == 1 => outcomes[start] = Err(reason),
@@ -98,12 +111,17 @@ async fn find_refusals(
     Ok(outcomes)
 }
 
-fn accepted<'a>(objects: &'a [Value], outcomes: &[Outcome]) -> Vec<&'a Value> {
-    objects.iter().zip(outcomes).filter(|(_, outcome)| outcome.is_ok()).map(|(object, _)| object).collect()
+fn accepted(objects: &[Value], outcomes: &[Outcome]) -> Vec<Value> {
+    objects
+        .iter()
+        .zip(outcomes)
+        .filter(|(_, outcome)| outcome.is_ok())
+        .map(|(object, _)| object.clone())
+        .collect()
 }
 
 /// Returns the forecasts for the names in a request, or the reason for which the manager refuses it.
-async fn dry_run(context: &Context, request: &Value) -> Result<Result<Vec<Value>, String>> {
+async fn dry_run(context: &Context, request: &Request) -> Result<Result<Vec<DryRunResult>, String>> {
     match context.engine.post(Route::new("/drover/forecast"), request).await {
         Ok(forecasts) => Ok(Ok(forecasts)),
         Err(Error::ErrorResponse { status, message, .. }) if status.as_u16() != 503 => {

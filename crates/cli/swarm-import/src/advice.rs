@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use crate::json::text;
 use crate::service::{has_ended, is_job};
 use crate::task::{Task, TaskState};
-use crate::view::View;
+use crate::view::{View, text};
 use crate::{Cluster, Level, Risk, Service};
 
 const PROXY_SUBNET_HINT: &str = "Drover's routes connect from 198.18.0.0/16, but many applications accept \
@@ -84,7 +83,7 @@ pub(crate) fn check(source: &Value, tasks: &[&Task], cluster: &Cluster, service:
         .container_spec()
         .hosts()
         .iter()
-        .any(|host| text(host, "").contains("host-gateway"))
+        .any(|host| text(host).contains("host-gateway"))
     {
         let message = "TaskTemplate.ContainerSpec.Hosts: host-gateway is no longer the address of docker0, unless the \
                        daemons have --host-gateway-ip: check the addresses on which programs of the host listen";

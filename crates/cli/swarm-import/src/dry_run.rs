@@ -1,10 +1,11 @@
 //! The objects of a plan as a manager can validate them before anything exists, and the findings from its answers.
 
+use engine_json::DryRunResult;
 use serde_json::Value;
 
-use crate::json::{CONSTRAINTS, MOUNTS, entries, list, remove, text};
-use crate::view::View;
-use crate::{Action, Kind, Level, Object, Plan, Service, advice, secret};
+use crate::edit;
+use crate::view::{View, text};
+use crate::{Action, Kind, Level, Object, Plan, Service, advice};
 
 impl Plan {
     /// Returns the body of a network for a dry run, unless it needs none.
@@ -18,11 +19,11 @@ impl Plan {
         // A dry run cannot remove networks, whose names and subnets would therefore conflict.
         let mut body = object.body.clone();
         if object.action == Action::Replace {
-            body["Name"] = object.swarm_id.as_str().into();
-            remove(&mut body, "Ingress");
+            edit::Spec(&mut body).set_name(&object.swarm_id);
+            edit::Network(&mut body).remove_ingress();
         }
         if self.objects.iter().any(Object::releases_subnet) {
-            remove(&mut body["IPAM"], "Config");
+            edit::Network(&mut body).remove_subnets();
         }
         Some(body)
     }
@@ -33,18 +34,19 @@ impl Plan {
             return None;
         }
         let mut spec = service.spec.clone();
-        for (pointer, _) in secret::REFERENCES {
-            retain(&mut spec, pointer, &|_| false);
-        }
+        edit::Spec(&mut spec).secrets().retain(|_| false);
+        edit::Spec(&mut spec).configs().retain(|_| false);
         if service.objects.iter().any(|index| self.objects[*index].is_refused()) {
-            remove(&mut spec["TaskTemplate"], "Networks");
+            edit::Spec(&mut spec).remove_networks();
         }
         if self.has_node_updates() {
-            retain(&mut spec, CONSTRAINTS, &|constraint| !text(constraint, "").contains("node.labels."));
+            edit::Spec(&mut spec)
+                .constraints()
+                .retain(|constraint| !text(constraint).contains("node.labels."));
         }
         // The volumes are not in Drover yet. A constraint stands for their binding.
         if let [first, others @ ..] = &service.storage.copies[..] {
-            retain(&mut spec, MOUNTS, &|mount| {
+            edit::Spec(&mut spec).mounts().retain(|mount| {
                 mount.mount_view().kind() != "volume" || mount.mount_view().source().contains("{{")
             });
             let node = self.node(&first.node).and_then(|node| node.id.as_ref());
@@ -54,7 +56,7 @@ impl Plan {
                     &[format!("node.id=={id}").into()],
                 ]
                 .concat();
-                spec["TaskTemplate"]["Placement"]["Constraints"] = constraints.into();
+                edit::Spec(&mut spec).set_constraints(constraints);
             }
         }
         Some(spec)
@@ -80,28 +82,21 @@ impl Service {
         self.findings.add(Level::Refused, reason);
     }
 
-    /// Adds the findings of an `engine_json::DryRunResult`.
-    pub fn add_forecast(&mut self, result: &Value) {
-        for warning in list(result, "/Warnings") {
-            self.findings.add(Level::Warning, text(warning, ""));
+    /// Adds the findings of a dry run.
+    pub fn add_forecast(&mut self, result: &DryRunResult) {
+        for warning in &result.warnings {
+            self.findings.add(Level::Warning, warning);
         }
-        if result["PlacementUnknown"] == true {
+        if result.placement_unknown {
             return;
         }
-        let stops =
-            self.running > 0 && entries(result, "/Nodes").next().is_none() && !advice::is_cronjob(&self.spec);
+        let stops = self.running > 0 && result.nodes.is_empty() && !advice::is_cronjob(&self.spec);
         if stops {
             self.refuse("it runs in Swarm, but no node of Drover would run it");
         }
-        for (reason, count) in entries(result, "/Waiting") {
+        for (reason, count) in &result.waiting {
             let level = if stops { Level::Refused } else { Level::Warning };
             self.findings.add(level, &format!("{count} of its tasks would be pending: {reason}"));
         }
-    }
-}
-
-fn retain(spec: &mut Value, pointer: &str, keeps: &dyn Fn(&Value) -> bool) {
-    if let Some(items) = spec.pointer_mut(pointer).and_then(Value::as_array_mut) {
-        items.retain(keeps);
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::edit;
 use crate::service::{RunningContainer, push_new};
 use crate::view::View;
 use crate::{Cluster, Level, Plan, Risk, Service};
@@ -39,7 +40,7 @@ pub(crate) fn convert(
             .findings
             .add(Level::Changed, &format!("{FIELD}: {tag} is pinned to Docker's image {}", short_id(id)));
         if let Some(copy) = copy_of(id) {
-            service.spec["TaskTemplate"]["ContainerSpec"]["Image"] = format!("{tag}@{copy}").into();
+            edit::Spec(&mut service.spec).set_image(format!("{tag}@{copy}"));
         }
     }
     let other = cluster.nodes.iter().find_map(|node| {

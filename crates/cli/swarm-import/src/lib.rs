@@ -9,6 +9,7 @@
 
 mod advice;
 mod dry_run;
+pub mod edit;
 mod finding;
 mod firewall;
 mod group;

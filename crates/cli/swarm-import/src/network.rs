@@ -1,13 +1,14 @@
 //! Conversion of networks.
 
+use crate::edit;
 use crate::swarm_state::State;
-use crate::view::View;
+use crate::view::{View, text};
 use engine_json::NetworkCreate;
 use model::{NetworkSpec, Subnet};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{import_id, remove, text};
+use crate::json::import_id;
 use crate::{Action, Cluster, Kind, Level, Object};
 
 const FIELDS: [&str; 9] =
@@ -54,21 +55,24 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
 
 fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
     let mut findings = Findings::with_unknown_fields("network", network);
-    let mut body = json!({"Scope": "swarm"});
+    let mut body = Value::Null;
+    edit::Network(&mut body).set_scope("swarm");
     for field in FIELDS {
         body[field] = network.json[field].clone();
     }
-    remove(&mut body["Options"], NetworkSpec::VNI_OPTION);
+    edit::Network(&mut body).remove_option(NetworkSpec::VNI_OPTION);
     if matches!(body.network_view().driver(), "" | "overlay") {
         convert_mtu(&mut body, &mut findings);
     }
-    body["Labels"][label::IMPORT_ID.name] = network.id.as_str().into();
-    let key = if body.network_view().ingress() { "Ingress" } else { "Name" };
-    let existing = cluster.networks.iter().find(|existing| existing[key] == body[key]);
+    edit::Spec(&mut body).set_label(label::IMPORT_ID.name, &network.id);
+    let wanted = body.network_view();
+    let existing = cluster.networks.iter().find(|it| {
+        if wanted.ingress() { it.network_view().ingress() } else { it.network_view().name() == wanted.name() }
+    });
     let action = existing.map_or(Action::Create, |existing| compare(&body, existing, cluster, &mut findings));
     let source = network.json.network_view().config_from_network();
     if action != Action::Keep && !source.is_empty() {
-        body["ConfigFrom"] = json!({"Network": source});
+        edit::Network(&mut body).set_config_from(source);
         if cluster
             .networks
             .iter()
@@ -92,9 +96,9 @@ fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
 fn convert_mtu(body: &mut Value, findings: &mut Findings) {
     const VXLAN_OVERHEAD_BYTES: u32 = 50;
     let option = NetworkSpec::MTU_OPTION;
-    let Ok(path_mtu) = text(&body.network_view().options()[option], "").parse::<u32>() else { return };
+    let Ok(path_mtu) = text(&body.network_view().options()[option]).parse::<u32>() else { return };
     let mtu = path_mtu.saturating_sub(VXLAN_OVERHEAD_BYTES);
-    body["Options"][option] = mtu.to_string().into();
+    edit::Network(body).set_option(option, &mtu.to_string());
     let message = format!(
         "Options.{option}: {path_mtu} becomes {mtu}, the MTU that its tasks have in Swarm: change it in compose files too"
     );
@@ -140,9 +144,12 @@ fn compare(wanted: &Value, existing: &Value, cluster: &Cluster, findings: &mut F
 }
 
 fn differences<'a>(wanted: &'a Value, existing: &'a Value) -> Vec<&'a str> {
-    let mut names = vec!["Internal", "Attachable", "EnableIPv6"];
-    names.retain(|flag| (wanted[flag] == true) != (existing[flag] == true));
-    names.extend((wanted.network_view().driver() != existing.network_view().driver()).then_some("Driver"));
+    let (new, old) = (wanted.network_view(), existing.network_view());
+    let mut names = Vec::new();
+    names.extend((new.internal() != old.internal()).then_some("Internal"));
+    names.extend((new.attachable() != old.attachable()).then_some("Attachable"));
+    names.extend((new.enable_ipv6() != old.enable_ipv6()).then_some("EnableIPv6"));
+    names.extend((new.driver() != old.driver()).then_some("Driver"));
     names.extend((subnet(wanted) != subnet(existing)).then_some("Subnet"));
     for (name, _) in wanted
         .network_view()
@@ -169,7 +176,7 @@ fn differences<'a>(wanted: &'a Value, existing: &'a Value) -> Vec<&'a str> {
 }
 
 fn subnet(network: &Value) -> Option<Subnet> {
-    text(network.network_view().ipam_config().first()?, "/Subnet").parse().ok()
+    network.network_view().first_subnet().parse().ok()
 }
 
 fn overlaps(a: &Value, b: &Value) -> bool {
@@ -190,6 +197,8 @@ fn is_used(network: &Value, cluster: &Cluster) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]

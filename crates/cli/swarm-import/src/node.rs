@@ -1,15 +1,14 @@
 //! The counterparts of Swarm's nodes, and their labels and availability.
 
+use crate::edit;
 use crate::swarm_state::State;
-use crate::view::View;
+use crate::view::{View, text};
 use engine_json::import::Dockerd;
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{at, import_id, import_state, remove, text};
+use crate::json::{import_id, import_state};
 use crate::{Cluster, Finding, Level};
-
-const HOSTNAME: &str = "/Description/Hostname";
 
 /// A node of the swarm.
 #[derive(Debug, Clone, Default)]
@@ -101,27 +100,29 @@ fn merge(source: &crate::swarm_state::Object, present: &Value, cluster: &Cluster
     for (name, _) in
         imported.spec_view().labels().as_object().into_iter().flatten().filter(|(name, _)| needs_update(name))
     {
-        remove(&mut spec["Labels"], name);
+        edit::Spec(&mut spec).remove_label(name);
     }
     for (name, value) in
         wanted.spec_view().labels().as_object().into_iter().flatten().filter(|(name, _)| needs_update(name))
     {
-        spec["Labels"][name] = value.clone();
+        edit::Spec(&mut spec).set_label(name, text(value));
     }
-    if wanted["Name"].is_string() && wanted["Name"] != imported["Name"] {
-        spec["Name"] = wanted["Name"].clone();
+    let name = wanted.spec_view().name();
+    if !name.is_empty() && name != imported.spec_view().name() {
+        edit::Spec(&mut spec).set_name(name);
     }
     // Draining a node before it leaves the swarm must not stop the services that have been switched.
     let has_switched =
         || cluster.services.iter().any(|service| import_id(service.object_view().spec().json()).is_some());
     let availability = wanted.spec_view().availability();
-    if availability != imported["Availability"].as_str().unwrap_or("active")
+    let former = Some(imported.spec_view().availability()).filter(|it| !it.is_empty());
+    if availability != former.unwrap_or("active")
         && (availability == "active" || imported.is_null() || !has_switched())
     {
-        spec["Availability"] = availability.into();
+        edit::Spec(&mut spec).set_availability(availability);
     }
-    spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
-    spec["Labels"][label::IMPORT_STATE.name] = wanted.to_string().into();
+    edit::Spec(&mut spec).set_label(label::IMPORT_ID.name, &source.id);
+    edit::Spec(&mut spec).set_label(label::IMPORT_STATE.name, &wanted.to_string());
     spec
 }
 
@@ -133,7 +134,7 @@ fn is_in_constraint(label: &str, cluster: &Cluster) -> bool {
         .iter()
         .flat_map(|service| service.object_view().spec().task_template().placement().constraints());
     constraints
-        .filter_map(|it| text(it, "").split(['=', '!']).next())
+        .filter_map(|it| text(it).split(['=', '!']).next())
         .any(|it| it.trim().eq_ignore_ascii_case(&key))
 }
 
@@ -144,9 +145,13 @@ fn compare(source: &Value, target: &Value, spec: &Value, findings: &mut Findings
             findings.add(Level::Changed, &format!("{name} is {old} in Swarm, and {new} in Drover"));
         }
     };
-    check("Hostname", at(source, HOSTNAME), at(target, HOSTNAME));
-    for field in ["Role", "Availability"] {
-        check(field, &source.object_view().spec().json()[field], &spec[field]);
+    let in_swarm = source.object_view();
+    for (name, old, new) in [
+        ("Hostname", in_swarm.description().hostname(), target.object_view().description().hostname()),
+        ("Role", in_swarm.spec().role(), spec.spec_view().role()),
+        ("Availability", in_swarm.spec().availability(), spec.spec_view().availability()),
+    ] {
+        check(name, &Value::from(old), &Value::from(new));
     }
     for (name, value) in source.object_view().spec().labels().as_object().into_iter().flatten() {
         check(&format!("Labels.{name}"), value, &spec.spec_view().labels()[name]);

@@ -3,8 +3,7 @@
 use model::{Constraint, Operator, ServiceSpec};
 use serde_json::Value;
 
-use crate::json::{entries, text};
-use crate::view::View;
+use crate::view::{View, text};
 use crate::{Cluster, Node, Plan};
 
 /// A node of Drover.
@@ -38,7 +37,7 @@ impl Candidate<'_> {
 /// Returns all nodes whatever their availability, which may change at any time.
 pub(crate) fn candidates<'a>(cluster: &'a Cluster, plan: &'a Plan) -> Vec<Candidate<'a>> {
     let candidate = |json: &'a Value| {
-        let id = json["ID"].as_str();
+        let id = Some(json.object_view().id());
         let node = plan.nodes.iter().find(|node| node.id.as_deref() == id);
         Candidate { hostname: json.object_view().description().hostname(), node, json }
     };
@@ -57,16 +56,15 @@ pub(crate) fn allowed<'a>(spec: &ServiceSpec, candidates: &'a [Candidate<'a>]) -
 
 /// Constraints on platforms and addresses exclude no node here, which errs towards a finding.
 fn may_match(constraint: &Constraint, node: &Value, spec: &Value) -> bool {
-    let label = |owner, pointer| {
-        let name = constraint.key.splitn(3, '.').last().unwrap_or_default();
-        entries(owner, pointer).find(|(key, _)| *key == name).map_or("", |(_, value)| text(value, ""))
-    };
+    let label = constraint.key.splitn(3, '.').last().unwrap_or_default();
     let value = match constraint.key.to_ascii_lowercase().as_str() {
         "node.id" => node.object_view().id(),
         "node.hostname" => node.object_view().description().hostname(),
         "node.role" => spec.spec_view().role(),
-        key if key.starts_with("node.labels.") => label(spec, "/Labels"),
-        key if key.starts_with("engine.labels.") => label(node, "/Description/Engine/Labels"),
+        key if key.starts_with("node.labels.") => text(&spec.spec_view().labels()[label]),
+        key if key.starts_with("engine.labels.") => {
+            text(&node.object_view().description().engine_labels()[label])
+        }
         _ => return true,
     };
     value.eq_ignore_ascii_case(&constraint.value) == (constraint.operator == Operator::Equal)

@@ -3,7 +3,8 @@
 use image_reference::Digest;
 use serde_json::{Value, json};
 
-use crate::json::{import_state, remove};
+use crate::edit;
+use crate::json::import_state;
 use crate::service::{is_desired_running_or_ready, is_job};
 use crate::task::Task;
 use crate::view::View;
@@ -45,10 +46,10 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], s
 /// Records from which spec a service is created, and reports if Swarm has got another one since.
 pub(crate) fn track_spec(source: &Value, imported: Option<&Value>, service: &mut Service) {
     let mut spec = source.object_view().spec().json().clone();
-    remove(&mut spec["Labels"], label::IMPORT_STATE.name);
+    edit::Spec(&mut spec).remove_label(label::IMPORT_STATE.name);
     remove_empty(&mut spec);
     let state = json!({"Source": Digest::of(spec.to_string().as_bytes()).hex()});
-    service.spec["Labels"][label::IMPORT_STATE.name] = state.to_string().into();
+    edit::Spec(&mut service.spec).set_label(label::IMPORT_STATE.name, &state.to_string());
     if !service.is_stopped && imported.is_some_and(|it| import_state(it.object_view().spec().json()) != state)
     {
         let message = "its spec in Swarm is not the one that was imported, and Drover keeps its own: after an unfinished \

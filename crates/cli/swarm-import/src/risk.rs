@@ -1,5 +1,6 @@
 //! The findings for which `switch` needs the consent of the user.
 
+use crate::edit;
 use crate::view::View;
 use crate::{Level, Risk, Service};
 
@@ -21,7 +22,7 @@ impl Service {
         let own = risks.iter().filter(|risk| self.findings.list.iter().any(|it| it.risk() == Some(**risk)));
         let names = Risk::join(own);
         if !names.is_empty() && self.spec.spec_view().labels()[label::ACCEPT_RISKS.name].is_null() {
-            self.spec["Labels"][label::ACCEPT_RISKS.name] = names.into();
+            edit::Spec(&mut self.spec).set_label(label::ACCEPT_RISKS.name, &names);
         }
     }
 }

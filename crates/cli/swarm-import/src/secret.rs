@@ -2,20 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use crate::edit;
 use crate::swarm_state::State;
 use crate::view::View;
 use engine_json::{SecretKind, SecretSpec};
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{import_id, list};
+use crate::json::import_id;
 use crate::{Action, Cluster, Kind, Level, Object};
-
-/// The lists of references in the spec of a service, each with the field of the id.
-pub(crate) const REFERENCES: [(&str, &str); 2] = [
-    ("/TaskTemplate/ContainerSpec/Secrets", "SecretID"),
-    ("/TaskTemplate/ContainerSpec/Configs", "ConfigID"),
-];
 
 pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
     let mut objects = Vec::new();
@@ -34,7 +29,7 @@ pub(crate) fn convert_all(state: &State, cluster: &Cluster) -> Vec<Object> {
 fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cluster: &Cluster) -> Object {
     let mut findings = Findings::with_unknown_fields(kind.as_str(), secret);
     let mut body = secret.json.object_view().spec().json().clone();
-    body["Labels"][label::IMPORT_ID.name] = secret.id.as_str().into();
+    edit::Spec(&mut body).set_label(label::IMPORT_ID.name, &secret.id);
     let (id, present) = (existing.object_view().id(), existing.object_view().spec().json());
     let action = match import_id(present) {
         None if existing.is_null() => Action::Create,
@@ -43,7 +38,7 @@ fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cl
         }
         Some(source) if source == secret.id => Action::Update,
         Some(_) if !is_used(id, cluster) => Action::Replace,
-        None if body["Driver"].is_object() => {
+        None if body.spec_view().driver().is_object() => {
             findings.add(Level::Changed, "Driver: the secret of this name in Drover is used instead");
             body = Value::Null;
             Action::Keep
@@ -51,7 +46,7 @@ fn convert(kind: Kind, secret: &crate::swarm_state::Object, existing: &Value, cl
         Some(_) | None => {
             findings
                 .add(Level::Warning, "Drover has another one of this name, which must have the same content");
-            body["Labels"] = present.spec_view().labels().clone();
+            edit::Spec(&mut body).copy_labels(present.spec_view());
             Action::Update
         }
     };
@@ -75,8 +70,8 @@ fn validate(kind: Kind, body: &Value, findings: &mut Findings) -> Option<()> {
 
 fn is_used(id: &str, cluster: &Cluster) -> bool {
     cluster.services.iter().any(|service| {
-        REFERENCES.iter().any(|(pointer, field)| {
-            list(service.object_view().spec().json(), pointer).iter().any(|it| it[field] == id)
-        })
+        let container = service.object_view().spec().task_template().container_spec();
+        container.secrets().iter().any(|it| it.secret_id() == Some(id))
+            || container.configs().iter().any(|it| it.config_id() == Some(id))
     })
 }

@@ -3,21 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use crate::edit;
 use crate::swarm_state::State;
-use crate::view::View;
+use crate::view::{View, text};
 use engine_json::ServiceSpec;
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{
-    CONSTRAINTS, MOUNTS, NETWORKS, PORTS, at, import_id, import_state, list_mut, remove, text,
-};
+use crate::json::{import_id, import_state};
 use crate::task::{Task, TaskState};
 use crate::volume::{self, Inventory, Storage};
 use crate::{
-    Cluster, Level, Node, Options, Plan, advice, firewall, image, network, progress, risk, secret, slot,
-    template, time_zone,
+    Cluster, Level, Node, Options, Plan, advice, firewall, image, network, progress, risk, slot, template,
+    time_zone,
 };
 
 pub(crate) const DOCKER_SOCKETS: [&str; 2] = ["/run/docker.sock", "/var/run/docker.sock"];
@@ -150,9 +149,9 @@ impl Converter<'_> {
             findings,
             ..Service::default()
         };
-        remove(&mut service.spec["Labels"], label::IMPORT_STATE.name);
+        edit::Spec(&mut service.spec).remove_label(label::IMPORT_STATE.name);
         advice::check(&source.json, tasks, self.cluster, &mut service);
-        service.spec["Labels"][label::IMPORT_ID.name] = source.id.as_str().into();
+        edit::Spec(&mut service.spec).set_label(label::IMPORT_ID.name, &source.id);
         match self.existing.get(source.name()) {
             Some(it) if service.is_origin_of(it.object_view().spec().json()) => {
                 service.id = Some(it.object_view().id().into())
@@ -198,16 +197,12 @@ impl Converter<'_> {
 
     /// Refers to networks by name, which is valid before and after they are created.
     fn convert_networks(&self, service: &mut Service) {
-        if let Some(legacy) = remove(&mut service.spec, "Networks")
-            && service.spec.spec_view().task_template().networks().is_empty()
-        {
-            service.spec["TaskTemplate"]["Networks"] = legacy;
-        }
-        for attachment in list_mut(&mut service.spec, NETWORKS) {
+        edit::Spec(&mut service.spec).move_legacy_networks();
+        for attachment in edit::Spec(&mut service.spec).networks().items() {
             let id = attachment.attachment_view().target();
             service.objects.extend(self.objects.get(id));
             match self.network_names.get(id) {
-                Some(&name) => attachment["Target"] = name.into(),
+                Some(&name) => edit::Attachment(attachment).set_target(name),
                 None => service.findings.add(Level::Refused, &format!("Swarm has no network {id}")),
             }
         }
@@ -217,26 +212,30 @@ impl Converter<'_> {
     }
 
     fn convert_secrets(&self, service: &mut Service) {
-        for (pointer, field) in secret::REFERENCES {
-            for reference in list_mut(&mut service.spec, pointer) {
-                let index = reference[field].as_str().and_then(|id| self.objects.get(id));
-                if index.is_none() {
-                    service
-                        .findings
-                        .add(Level::Refused, &format!("Swarm has no {field} {}", reference[field]));
-                }
-                service.objects.extend(index);
-                let id = index.map(|index| self.plan.objects[*index].id.as_str()).filter(|id| !id.is_empty());
-                // An object that is yet to be created needs any valid id.
-                reference[field] =
-                    id.map_or_else(|| model::SecretId::from_bits(0).to_string(), String::from).into();
+        let Service { spec, findings, objects, .. } = service;
+        let mut id_in_drover = |field: &str, id: Option<&str>| {
+            let index = id.and_then(|id| self.objects.get(id));
+            if index.is_none() {
+                findings.add(Level::Refused, &format!("Swarm has no {field} {}", Value::from(id)));
             }
+            objects.extend(index);
+            let id = index.map(|index| self.plan.objects[*index].id.as_str()).filter(|id| !id.is_empty());
+            // An object that is yet to be created needs any valid id.
+            id.map_or_else(|| model::SecretId::from_bits(0).to_string(), String::from)
+        };
+        for reference in edit::Spec(spec).secrets().items() {
+            let id = id_in_drover("SecretID", reference.reference_view().secret_id());
+            edit::Reference(reference).set_secret_id(id);
+        }
+        for reference in edit::Spec(spec).configs().items() {
+            let id = id_in_drover("ConfigID", reference.reference_view().config_id());
+            edit::Reference(reference).set_config_id(id);
         }
     }
 
     fn convert_constraints(&self, service: &mut Service) {
-        for constraint in list_mut(&mut service.spec, CONSTRAINTS) {
-            let old = text(constraint, "").to_owned();
+        for constraint in edit::Spec(&mut service.spec).constraints().items() {
+            let old = text(constraint).to_owned();
             let operator = if old.contains("==") { "==" } else { "!=" };
             // Swarm compares keys and values in any case.
             let parts =
@@ -337,8 +336,8 @@ fn is_ended_job(service: &Value, tasks: &[&Task]) -> bool {
 /// Returns `true` if the last task that has ended in some slot has failed. Earlier runs of a job do not count.
 fn has_failed(service: &Value, tasks: &[&Task]) -> bool {
     let iteration = service.object_view().job_status_job_iteration().index();
-    let is_global =
-        ["/Spec/Mode/Global", "/Spec/Mode/GlobalJob"].iter().any(|mode| at(service, mode).is_object());
+    let mode = service.object_view().spec().mode();
+    let is_global = mode.global().is_object() || mode.global_job().is_object();
     let mut last: BTreeMap<(u64, &str), &Task> = BTreeMap::new();
     for &task in tasks
         .iter()
@@ -358,31 +357,36 @@ fn has_failed(service: &Value, tasks: &[&Task]) -> bool {
 /// Writes the ports that Swarm has chosen into the spec, since clients know them.
 fn keep_assigned_ports(source: &Value, service: &mut Service) {
     let is_ingress = |port: &Value| port.port_view().publish_mode() != "host";
-    let is_same = |a: &Value, b: &Value, field: &str| a[field] == b[field] && a["Protocol"] == b["Protocol"];
-    let ports = list_mut(&mut service.spec, PORTS);
+    let ports = edit::Spec(&mut service.spec).ports().items();
     for assigned in source.object_view().endpoint().ports().iter().filter(|port| is_ingress(port)) {
-        if ports.iter().any(|port| is_same(port, assigned, "PublishedPort")) {
+        let assigned = assigned.port_view();
+        let (target, published) = (assigned.target_port(), assigned.published_port());
+        let has_protocol = |port: &Value| port.port_view().protocol() == assigned.protocol();
+        if ports.iter().any(|port| has_protocol(port) && port.port_view().published_port() == published) {
             continue;
         }
         let mut unset =
             ports.iter_mut().filter(|port| is_ingress(port) && port.port_view().published_port() == 0);
-        if let Some(port) = unset.find(|port| is_same(port, assigned, "TargetPort")) {
-            let (target, published) = (&assigned["TargetPort"], &assigned["PublishedPort"]);
-            port["PublishedPort"] = published.clone();
+        if let Some(port) = unset.find(|port| has_protocol(port) && port.port_view().target_port() == target)
+        {
+            edit::Port(port).set_published_port(published);
             let message =
                 format!("EndpointSpec.Ports: {target} is published on {published}, which Swarm has assigned");
             service.findings.add(Level::Changed, &message);
         }
     }
     for port in ports.iter().filter(|port| port.port_view().published_port() == 0) {
-        let message = format!("EndpointSpec.Ports: {} is published on a new random port", port["TargetPort"]);
+        let message = format!(
+            "EndpointSpec.Ports: {} is published on a new random port",
+            port.port_view().target_port()
+        );
         service.findings.add(Level::Warning, &message);
     }
 }
 
 /// While dockerd runs, its socket would show a proxy such as Traefik the stopped services of Swarm.
 fn replace_docker_socket(service: &mut Service) {
-    for mount in list_mut(&mut service.spec, MOUNTS) {
+    for mount in edit::Spec(&mut service.spec).mounts().items() {
         let source = mount.mount_view().source();
         if DOCKER_SOCKETS.map(Path::new).contains(&Path::new(source)) {
             let message = format!(
@@ -390,7 +394,7 @@ fn replace_docker_socket(service: &mut Service) {
                  files too, as long as dockerd runs"
             );
             service.findings.add(Level::Changed, &message);
-            mount["Source"] = DROVER_SOCKET.into();
+            edit::Mount(mount).set_source(DROVER_SOCKET);
         }
     }
 }

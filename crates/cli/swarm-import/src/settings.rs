@@ -4,7 +4,6 @@ use crate::swarm_state::State;
 use crate::view::View;
 
 use crate::finding::Findings;
-use crate::json::at;
 use crate::{Cluster, Finding, Level};
 
 /// Each setting, and how it is made in Drover.
@@ -22,8 +21,8 @@ pub(crate) fn compare(state: &State, cluster: &Cluster) -> Vec<Finding> {
     for swarm in &state.clusters {
         findings.list.extend(Findings::with_unknown_fields("cluster", swarm).list);
         for (pointer, command) in SETTINGS {
-            let value = at(&swarm.json, pointer);
-            if !value.is_null() && value != at(&cluster.settings, pointer) {
+            let Some(value) = swarm.json.pointer(pointer) else { continue };
+            if !value.is_null() && Some(value) != cluster.settings.pointer(pointer) {
                 let name = pointer[1..].replace('/', ".");
                 findings.add(Level::Ignored, &format!("{name} is {value} in Swarm: see 'drover {command}'"));
             }

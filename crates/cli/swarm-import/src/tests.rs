@@ -4,6 +4,7 @@ use engine_json::import::{Container, Dockerd, Location};
 use serde_json::json;
 
 use super::*;
+use crate::view::View;
 
 mod copies;
 mod environment;
@@ -209,11 +210,11 @@ fn node_ids_assigned_ports_and_the_socket_are_rewritten() {
 
     let spec = &plan.groups[0].services[0].spec;
     assert_eq!(
-        json::list(spec, json::CONSTRAINTS),
+        spec.spec_view().task_template().placement().constraints(),
         ["node.id==new-a", "node.id!=new-b", "node.labels.id==a"]
     );
-    assert_eq!(json::list(spec, json::PORTS), [port(30000), port(80), port(30001)]);
-    assert_eq!(json::list(spec, json::MOUNTS)[0]["Source"], "/run/drover.sock");
+    assert_eq!(spec.spec_view().endpoint_spec().ports(), [port(30000), port(80), port(30001)]);
+    assert_eq!(spec.spec_view().task_template().container_spec().mounts()[0]["Source"], "/run/drover.sock");
     assert!(!plan.groups[0].has_storage);
     sides.assert_prints(&[
         "becomes node.id==new-a",
@@ -352,10 +353,13 @@ fn running_service_is_refused_if_it_does_not_fit_the_node_of_its_volume() {
     let mut plan = sides.plan();
 
     let spec = plan.service_to_validate(&plan.groups[0].services[0]).unwrap();
-    plan.groups[0].services[0]
-        .add_forecast(&json!({"Waiting": {"drained": 1}, "Warnings": ["service db: slow"]}));
+    plan.groups[0].services[0].add_forecast(&engine_json::DryRunResult {
+        waiting: [("drained".into(), 1)].into(),
+        warnings: vec!["service db: slow".into()],
+        ..Default::default()
+    });
 
-    assert_eq!(json::list(&spec, json::CONSTRAINTS), ["node.id==new-b"]);
+    assert_eq!(spec.spec_view().task_template().placement().constraints(), ["node.id==new-b"]);
     assert_eq!(plan.groups[0].refusals()[1], "service db: 1 of its tasks would be pending: drained");
     assert!(plan.to_text().contains("warning  service db: slow"));
 }

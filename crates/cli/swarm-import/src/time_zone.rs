@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use crate::edit;
 use crate::swarm_state::State;
 use crate::view::View;
 use crate::{Cluster, Level, Service, advice};
 
-const SCHEDULE: &str = "/Labels/swarm.cronjob.schedule";
+const SCHEDULE: &str = "swarm.cronjob.schedule";
 const DEFAULT_ZONE: &str = "UTC";
 
 /// Returns the time zones of the instances of swarm-cronjob in both clusters.
@@ -31,8 +32,8 @@ pub(crate) fn of_schedulers(state: &State, cluster: &Cluster) -> BTreeSet<String
 
 /// Adds the time zone to a schedule without one, in the notation that both Drover and swarm-cronjob read.
 pub(crate) fn keep(zones: &BTreeSet<String>, service: &mut Service) {
-    let Some(label) = service.spec.pointer_mut(SCHEDULE) else { return };
-    let schedule = label.as_str().unwrap_or_default().trim();
+    let Some(label) = service.spec.spec_view().labels()[SCHEDULE].as_str() else { return };
+    let schedule = label.trim();
     if schedule.starts_with("CRON_TZ=") || schedule.starts_with("TZ=") {
         return;
     }
@@ -43,7 +44,7 @@ pub(crate) fn keep(zones: &BTreeSet<String>, service: &mut Service) {
             let message =
                 format!("Labels: the schedule becomes '{schedule}'; change it in compose files too");
             service.findings.add(Level::Changed, &message);
-            *label = schedule.into();
+            edit::Spec(&mut service.spec).set_label(SCHEDULE, &schedule);
         }
         several => {
             let message = format!(

@@ -51,6 +51,7 @@ view! {"The spec of an object.", Spec<'a> {
     networks: &'a [Value] = "Networks" => list,
     network_attachment_spec_container_id: &'a str = "NetworkAttachmentSpec" "ContainerID" => text,
     external_cas: &'a [Value] = "CAConfig" "ExternalCAs" => list,
+    driver: &'a Value = "Driver" => identity,
     templating: &'a Value = "Templating" => identity,
 }}
 
@@ -60,11 +61,14 @@ view! {"A network, or the request that creates it.", Network<'a> {
     driver: &'a str = "Driver" => text,
     scope: &'a str = "Scope" => text,
     ingress: bool = "Ingress" => flag,
+    internal: bool = "Internal" => flag,
+    attachable: bool = "Attachable" => flag,
+    enable_ipv6: bool = "EnableIPv6" => flag,
     config_only: bool = "ConfigOnly" => flag,
     labels: &'a Value = "Labels" => identity,
     options: &'a Value = "Options" => identity,
     config_from_network: &'a str = "ConfigFrom" "Network" => text,
-    ipam_config: &'a [Value] = "IPAM" "Config" => list,
+    first_subnet: &'a str = "IPAM" "Config" 0 "Subnet" => text,
 }}
 
 view! {"A mount of a container.", Mount<'a> {
@@ -74,6 +78,8 @@ view! {"A mount of a container.", Mount<'a> {
 }}
 
 view! {"A published port.", Port<'a> {
+    protocol: &'a str = "Protocol" => text,
+    target_port: u64 = "TargetPort" => number,
     publish_mode: &'a str = "PublishMode" => text,
     published_port: u64 = "PublishedPort" => number,
 }}
@@ -85,6 +91,22 @@ view! {"The attachment to a network.", Attachment<'a> {
 view! {"What a switch has recorded about a service.", Record<'a> {
     running: u64 = "Running" => number,
     volumes: &'a [Value] = "Volumes" => list,
+}}
+
+view! {"A volume in the record of a switch.", RecordedVolume<'a> {
+    name: &'a str = "Name" => text,
+    node: &'a str = "Node" => text,
+    replicas: Vec<Replica<'a>> = "Replicas" => replicas,
+}}
+
+view! {"A replica that uses a volume.", Replica<'a> {
+    service: &'a str = "Service" => text,
+    slot: u64 = "Slot" => number,
+}}
+
+view! {"The reference to a secret or config.", Reference<'a> {
+    secret_id: Option<&'a str> = "SecretID" => Value::as_str,
+    config_id: Option<&'a str> = "ConfigID" => Value::as_str,
 }}
 
 view! {"The version of an object.", Version<'a> {
@@ -134,6 +156,8 @@ view! {"The container of a task.", ContainerSpec<'a> {
     labels: &'a Value = "Labels" => identity,
     env: &'a [Value] = "Env" => list,
     hosts: &'a [Value] = "Hosts" => list,
+    secrets: Vec<Reference<'a>> = "Secrets" => references,
+    configs: Vec<Reference<'a>> = "Configs" => references,
     mounts: &'a [Value] = "Mounts" => list,
 }}
 
@@ -157,6 +181,8 @@ pub trait View {
     fn port_view(&self) -> Port<'_>;
     fn attachment_view(&self) -> Attachment<'_>;
     fn record_view(&self) -> Record<'_>;
+    fn reference_view(&self) -> Reference<'_>;
+    fn recorded_volume_view(&self) -> RecordedVolume<'_>;
 }
 
 impl View for Value {
@@ -187,9 +213,18 @@ impl View for Value {
     fn record_view(&self) -> Record<'_> {
         Record(self)
     }
+
+    fn reference_view(&self) -> Reference<'_> {
+        Reference(self)
+    }
+
+    fn recorded_volume_view(&self) -> RecordedVolume<'_> {
+        RecordedVolume(self)
+    }
 }
 
-fn text(value: &Value) -> &str {
+/// Returns an item of a list of strings, or the value of a label.
+pub fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
@@ -199,6 +234,14 @@ fn number(value: &Value) -> u64 {
 
 fn flag(value: &Value) -> bool {
     value.as_bool().unwrap_or_default()
+}
+
+fn references(value: &Value) -> Vec<Reference<'_>> {
+    list(value).iter().map(Reference).collect()
+}
+
+fn replicas(value: &Value) -> Vec<Replica<'_>> {
+    list(value).iter().map(Replica).collect()
 }
 
 fn list(value: &Value) -> &[Value] {

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{import_state, list, number, text};
+use crate::json::import_state;
 use crate::placement::{self, Candidate};
 use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, push_new};
 use crate::slot::Slots;
@@ -134,16 +134,17 @@ pub(crate) fn locate(
     storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
     // Swarm deletes the tasks of a stopped service, so that `switch` records their volumes.
     // A task that someone has started since then may have an empty namesake.
-    storage
-        .copies
-        .retain(|copy| record.record_view().volumes().iter().all(|it| it.spec_view().name() != copy.name));
+    storage.copies.retain(|copy| {
+        record.record_view().volumes().iter().all(|it| it.recorded_volume_view().name() != copy.name)
+    });
     for recorded in record.record_view().volumes() {
-        let (name, node) = (text(recorded, "/Name").into(), text(recorded, "/Node").into());
-        let replica = |it| Replica { service: text(it, "/Service").into(), slot: number(it, "/Slot") };
+        let recorded = recorded.recorded_volume_view();
+        let replicas = recorded.replicas().into_iter();
+        let replicas = replicas.map(|it| Replica { service: it.service().into(), slot: it.slot() }).collect();
         storage.recorded.push(Volume {
-            name,
-            node,
-            replicas: list(recorded, "/Replicas").iter().map(replica).collect(),
+            name: recorded.name().into(),
+            node: recorded.node().into(),
+            replicas,
         });
     }
     storage.copies.extend_from_slice(&storage.recorded);

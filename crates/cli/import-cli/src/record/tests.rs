@@ -1,3 +1,4 @@
+use serde_json::json;
 use swarm_import::Replica;
 
 use super::*;

@@ -2,10 +2,9 @@
 
 use serde_json::Value;
 use swarm_import::Volume;
-use swarm_import::view::View;
+use swarm_import::view::{View, text};
 
 use crate::response::ClusterNode;
-use crate::source::text;
 
 /// Returns why a node of Swarm takes no task of a spec.
 pub fn obstacle(spec: &Value, node: &ClusterNode) -> Option<String> {

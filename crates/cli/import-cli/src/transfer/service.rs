@@ -12,7 +12,7 @@ use super::observation::{Observation, ServiceState};
 use super::step::{Goal, Step};
 use super::{Transfer, awaited_start, report};
 use crate::record::{self, Record, Start};
-use crate::response::{self, ClusterNode, Connectivity, Versioned, fetch};
+use crate::response::{ClusterNode, Versioned, fetch};
 
 /// Swarm removes virtual IPs at once, also under requests that its frontends are still serving.
 const DRAIN_PERIOD: Duration = Duration::from_secs(5);
@@ -62,8 +62,9 @@ impl Transfer<'_> {
             if service.swarm.running() == 0 {
                 continue;
             }
-            for port in response::read::<Connectivity>(&service.planned.spec)?.endpoint_spec.ports {
-                let port = port.published_port.context("Swarm has not assigned a published port")?;
+            for port in service.planned.spec.spec_view().endpoint_spec().ports() {
+                let port = std::num::NonZeroU64::new(port.port_view().published_port())
+                    .context("Swarm has not assigned a published port")?;
                 report(context, &format!("Redirecting port {port} to Drover"));
                 for node in &self.plan.nodes {
                     let Ok(id) = self.drover_node(&node.swarm_id) else { continue };
@@ -138,13 +139,13 @@ impl Transfer<'_> {
 
     /// Updates a service in Swarm. If it has changed since it was observed, the next observation repeats the step.
     async fn update(&self, state: &ServiceState, spec: &Value) -> Result<()> {
-        let observed: Versioned = response::read(&state.service)?;
-        let (path, version) = (format!("/services/{}", observed.id), observed.version.index);
+        let observed = state.service.object_view();
+        let (path, version) = (format!("/services/{}", observed.id()), observed.version().index());
         let route = Route::new(format!("{path}/update")).with("version", version.to_string());
         if let Err(error) = self.docker.post_raw(route, spec).await
             && fetch::<Versioned>(self.docker, Route::new(path)).await?.version.index == version
         {
-            return Err(error).with_context(|| format!("update {} in Swarm", observed.spec.name));
+            return Err(error).with_context(|| format!("update {} in Swarm", observed.spec().name()));
         }
         Ok(())
     }
@@ -174,7 +175,7 @@ pub(super) async fn create_in_drover(context: &mut Context, services: &[Observat
 pub(super) async fn remove_from_drover(context: &mut Context, services: &[Observation<'_>]) -> Result<()> {
     for Observation { planned, drover, .. } in services {
         report(context, &format!("Removing {} from Drover", planned.name));
-        let id = response::read::<Versioned>(&drover.service)?.id;
+        let id = drover.service.object_view().id();
         // A refusal would leave the group in neither cluster.
         let route = Route::new(format!("/services/{id}"))
             .with("acceptRisks", engine_json::Risk::RemovedRestriction.as_str());

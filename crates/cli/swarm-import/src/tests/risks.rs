@@ -21,20 +21,20 @@ impl Sides {
 
 fn binding(source: &str) -> Value {
     let mut spec = mounting(source);
-    json::list_mut(&mut spec, json::MOUNTS)[0]["Type"] = "bind".into();
+    edit::Spec(&mut spec).mounts().items()[0]["Type"] = "bind".into();
     spec
 }
 
 fn mounting_device(source: &str, options: Value) -> Value {
     let mut spec = mounting(source);
-    json::list_mut(&mut spec, json::MOUNTS)[0]["VolumeOptions"]["DriverConfig"]["Options"] = options;
+    edit::Spec(&mut spec).mounts().items()[0]["VolumeOptions"]["DriverConfig"]["Options"] = options;
     spec
 }
 
 #[test]
 fn data_of_one_host_is_a_risk_for_replicas_that_can_move() {
     let mut read_only = binding("/srv");
-    json::list_mut(&mut read_only, json::MOUNTS)[0]["ReadOnly"] = true.into();
+    edit::Spec(&mut read_only).mounts().items()[0]["ReadOnly"] = true.into();
     for (spec, is_local) in [
         (read_only, true),
         (mounting_device("", json!({"o": "bind", "device": "/srv"})), true),
