@@ -76,6 +76,10 @@ fn collectors_find_names_labels_and_volumes_but_no_keys() {
     output(&format!("{shell} -v new:/new drover/whoami ls /new/file"));
     let reported = output("volume inspect -f {{.Mountpoint}} new");
     output(&format!("{shell} -v /var/lib/docker:/var/lib/docker:ro drover/whoami ls {reported}/file"));
+    let write = format!("{shell} -v /var/lib/docker:/var/lib/docker drover/whoami touch");
+    for volume in ["/var/lib/docker/volumes/new/_data", reported.as_str()] {
+        lab.drover("m1", &format!("{write} {volume}/other")).fails_with(&["Read-only file system"]);
+    }
     output("volume create -o type=none -o o=bind -o device=/var/lib/docker/containers logs");
     output(&format!("{shell} -v logs:/logs:ro drover/whoami ls /logs/{id}"));
 
