@@ -2,6 +2,7 @@
 
 pub(crate) mod converge;
 mod create;
+pub(crate) mod docker_paths;
 mod exposure;
 mod history;
 pub(crate) mod image;

@@ -252,6 +252,9 @@ pub struct Distribution {
     /// The manifest to which the name refers.
     pub descriptor: Descriptor,
     pub platforms: Vec<OciPlatform>,
+    /// Set if the dockerd of the host has a newer image of the tag.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// A descriptor of content in a registry, as in OCI.

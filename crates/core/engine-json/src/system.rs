@@ -212,6 +212,9 @@ pub struct SwarmInfo {
     #[serde(rename = "NodeID")]
     pub node_id: String,
     pub node_addr: String,
+    /// The address of this host to which NAT translates the data path address.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub translated_addr: Option<String>,
     /// `inactive`, `pending`, `active`, `error` or `locked`.
     pub local_node_state: String,
     /// Set if the node is a manager that can be used.

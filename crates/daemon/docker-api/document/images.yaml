@@ -457,6 +457,7 @@ components:
       properties:
         Descriptor: {$ref: '#/components/schemas/Descriptor', description: The manifest to which the name refers.}
         Platforms: {type: array, items: {$ref: '#/components/schemas/OciPlatform'}}
+        Warning: {type: string, description: Set if the dockerd of the host has a newer image of the tag.}
 
     Descriptor:
       type: object

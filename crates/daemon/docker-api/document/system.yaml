@@ -261,6 +261,7 @@ components:
       properties:
         NodeID: {type: string}
         NodeAddr: {type: string}
+        TranslatedAddr: {type: string, description: The address of this host to which NAT translates the data path address.}
         LocalNodeState: {type: string, description: '`inactive`, `pending`, `active`, `error` or `locked`.'}
         ControlAvailable: {type: boolean, description: Set if the node is a manager that can be used.}
         Error: {type: string, description: The reason if the node is not active or does not take its part in the cluster.}

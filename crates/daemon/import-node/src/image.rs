@@ -1,6 +1,7 @@
 //! Copying an image from dockerd, with the digests to which Swarm has pinned its services.
 
 use std::pin::Pin;
+use std::time::Duration;
 
 use engine_json::{RegistryAuth, Time};
 use image::{Auth, Digest, Image, ImageStore, Platform, ProgressReporter, Reference};
@@ -11,6 +12,32 @@ use crate::Error;
 use crate::dockerd::Dockerd;
 use crate::progress::Reporter;
 use crate::response::DockerImage;
+
+/// How long a deployment waits for dockerd.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Returns a warning if dockerd has a later build of a tag than the image on this node to which the tag was resolved.
+pub async fn newer_image_warning(
+    images: &ImageStore,
+    name: &str,
+    resolved: Option<Digest>,
+) -> Option<String> {
+    let name = name.parse::<Reference>().ok().filter(|name| name.digest().is_none())?;
+    let tag = name.familiar();
+    let own = match resolved {
+        Some(digest) => {
+            images.find(&name.by_digest(digest).familiar()).or_else(|| images.find(&digest.to_string()))?
+        }
+        None => images.find(&tag)?,
+    };
+    let path = format!("/images/{tag}/json");
+    let request =
+        blocking_task::spawn_blocking(move || Dockerd::find().ok()?.get::<DockerImage>(&path).ok()?);
+    let in_docker = tokio::time::timeout(WARNING_TIMEOUT, request).await.ok()?.ok()??;
+    (time(&in_docker.created) > time(&own.created)).then(|| {
+format!("dockerd has a newer image {tag}, which Drover does not use: run `docker save {tag} | drover load`")
+})
+}
 
 /// Adds Drover's tags, and its copies of dockerd's images, to a description that has the digests of these.
 pub(crate) fn add_drover_images(images: &ImageStore, found: &mut engine_json::import::Dockerd) {

@@ -24,6 +24,7 @@ use engine::VolumeService;
 use engine_json::{Progress, RegistryAuth};
 use tokio::sync::mpsc;
 
+pub use self::image::newer_image_warning;
 use dockerd::Dockerd;
 pub use error::Error;
 use progress::Reporter;

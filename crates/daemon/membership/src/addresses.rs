@@ -130,6 +130,11 @@ impl Addresses {
         DataPathAddress { local: self.data_path, public: self.public_data_path.unwrap_or(self.data_path) }
     }
 
+    /// Returns the local data path address if NAT translates another one to it.
+    pub(crate) fn translated(&self) -> Option<IpAddr> {
+        self.public_data_path.map(|_| self.data_path)
+    }
+
     /// Returns the address at which this host reaches its own manager.
     pub fn own_manager(&self) -> SocketAddr {
         let is_local = self.advertise.ip() == self.data_path || is_on_host(self.advertise.ip());

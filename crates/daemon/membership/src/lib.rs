@@ -31,7 +31,7 @@ mod supervision;
 mod tests;
 mod worker;
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::Mutex as StdMutex;
@@ -106,6 +106,7 @@ enum MemberStatus {
     Running {
         node: NodeId,
         address: SocketAddr,
+        translated_address: Option<IpAddr>,
         managers: watch::Receiver<Vec<String>>,
         manager_nodes: watch::Receiver<dispatcher::ManagerAddresses>,
         manager_status: watch::Receiver<ManagerStatus>,
@@ -153,6 +154,7 @@ impl Member {
                 state,
                 node: None,
                 address: String::new(),
+                translated_address: None,
                 managers: Vec::new(),
                 error,
                 control: None,
@@ -160,6 +162,7 @@ impl Member {
             MemberStatus::Running {
                 node,
                 address,
+                translated_address,
                 managers,
                 manager_nodes,
                 manager_status,
@@ -181,6 +184,7 @@ impl Member {
                     state: if has_failed { LocalState::Error } else { LocalState::Active },
                     node: Some(node),
                     address: address.ip().to_string(),
+                    translated_address,
                     managers,
                     error,
                     control: handle.map(|handle| handle.control),
@@ -398,11 +402,12 @@ impl Member {
     fn activate(&self, active: &mut Option<ActiveNode>, started: ActiveNode) {
         let (managers, manager_status) =
             (started.worker.managers.clone(), started.role_controller.watch_status());
-        let address = started.addresses.advertise;
+        let (address, translated_address) = (started.addresses.advertise, started.addresses.translated());
         let manager_nodes = started.worker.manager_nodes.clone();
         self.set_status(MemberStatus::Running {
             node: started.node,
             address,
+            translated_address,
             managers,
             manager_nodes,
             manager_status,

@@ -1,5 +1,7 @@
 //! The membership of this host, as other components read it.
 
+use std::net::IpAddr;
+
 use control::Control;
 use model::NodeId;
 
@@ -11,6 +13,8 @@ pub struct Membership {
     pub node: Option<NodeId>,
     /// The address for other nodes; empty outside a cluster.
     pub address: String,
+    /// The address of this host to which NAT translates the data path address.
+    pub translated_address: Option<IpAddr>,
     /// The managers that it knows: node id and address.
     pub managers: Vec<(String, String)>,
     /// The reason of the state `Error`, or why an active node does not take its part in the cluster.

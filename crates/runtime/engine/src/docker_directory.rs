@@ -98,8 +98,12 @@ impl DockerDirectory {
 
     /// Returns a warning for each mount that gets a path of the host, where it may expect the data of Drover.
     pub(crate) fn warnings(&self, mounts: &[Mount]) -> Vec<String> {
-        let (Some(data_root), DockerPaths::Host) = (&self.data_root, self.paths) else { return Vec::new() };
-        mounts.iter().filter_map(|mount| bind_source::warning(bind_source::of(mount)?, data_root)).collect()
+        mounts.iter().filter_map(|mount| self.warning(bind_source::of(mount)?)).collect()
+    }
+
+    /// Returns that warning for the source of a mount.
+    pub(crate) fn warning(&self, path: &Path) -> Option<String> {
+        bind_source::warning(path, self.data_root.as_deref().filter(|_| self.paths == DockerPaths::Host)?)
     }
 
     fn served_root(&self) -> Option<&Path> {
@@ -189,6 +193,6 @@ mod tests {
         let path = Path::new("/var/lib/docker/volumes/db");
 
         assert_eq!(directory.source(path), path);
-        assert!(bind_source::warning(path, Path::new("/d")).unwrap().contains("/d/volumes/db"));
+        assert!(directory.warning(path).unwrap().contains("/d/volumes/db"));
     }
 }

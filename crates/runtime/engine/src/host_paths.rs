@@ -26,7 +26,11 @@ impl Engine {
     pub async fn inspect_host_paths(&self, paths: Vec<String>) -> BTreeMap<String, PathStatus> {
         let directory = self.docker_directory().clone();
         run_blocking(move || {
-            paths.iter().map(|path| (path.clone(), status(&directory.source(Path::new(path))))).collect()
+            let inspect = |path: &Path| PathStatus {
+                warning: directory.warning(path),
+                ..status(&directory.source(path))
+            };
+            paths.iter().map(|path| (path.clone(), inspect(Path::new(path)))).collect()
         })
         .await
     }
@@ -53,7 +57,13 @@ fn status(path: &Path) -> PathStatus {
         }
     };
     let has_content = content.as_ref().is_none_or(|bytes| !bytes.is_empty());
-    PathStatus { kind, storage, has_content, digest: content.map(|bytes| Digest::of(&bytes).to_string()) }
+    PathStatus {
+        kind,
+        storage,
+        has_content,
+        digest: content.map(|bytes| Digest::of(&bytes).to_string()),
+        warning: None,
+    }
 }
 
 fn read_file(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {

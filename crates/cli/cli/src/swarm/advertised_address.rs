@@ -1,15 +1,21 @@
-//! The warning for a node that advertises another address than the requested one.
+//! The warnings for a node that advertises another address than the requested one, or one that its host lacks.
 
 use std::net::{IpAddr, SocketAddr};
 
 use client::{Context, Route};
 use engine_json::Info;
 
-/// Warns if the daemon has replaced the address. The node is a member already, so a failed request is ignored.
-pub(super) async fn warn(context: &mut Context, requested: &str) {
+/// Warns if the daemon has replaced the address, or assumes NAT. The node is a member already, so a failed request is ignored.
+pub(super) async fn warn(context: &mut Context, requested: &str, data_path: &str) {
     let Some(requested) = parse(requested) else { return };
     let info: Option<Info> = context.engine.get(Route::new("/info")).await.ok();
-    if let Some(text) = info.and_then(|info| warning(requested, &info.swarm.node_addr)) {
+    let Some(swarm) = info.map(|info| info.swarm) else { return };
+    let nat = swarm.translated_addr.filter(|_| data_path.is_empty()).map(|local| {
+        format!(
+            "WARNING: this host lacks the address {requested}: assuming that NAT translates it to {local}."
+        )
+    });
+    if let Some(text) = warning(requested, &swarm.node_addr).or(nat) {
         context.console.write_error_line(&text);
     }
 }

@@ -74,7 +74,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if request.data_path_port == 0 && !request.force_new_cluster {
         report_chosen_ports(context).await?;
     }
-    advertised_address::warn(context, &request.advertise_addr).await;
+    advertised_address::warn(context, &request.advertise_addr, &request.data_path_addr).await;
     trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;

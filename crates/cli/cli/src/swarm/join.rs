@@ -32,7 +32,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     };
     context.engine.post_raw(Route::new("/swarm/join"), &request).await?;
     let info: Info = context.engine.get(Route::new("/info")).await?;
-    advertised_address::warn(context, &request.advertise_addr).await;
+    advertised_address::warn(context, &request.advertise_addr, &request.data_path_addr).await;
     let role = if info.swarm.control_available { "manager" } else { "worker" };
     Ok(context.console.write_line(&format!("This node joined a swarm as a {role}."))?)
 }

@@ -80,7 +80,7 @@ pub(crate) fn image_of(spec: &ServiceSpec) -> &str {
 /// Writes the image's digest and platforms into a spec. If the registry cannot be queried, leaves the spec unchanged
 /// and returns the image, so that the caller can warn once the daemon has accepted the spec.
 pub(super) async fn pin_digest(
-    context: &Context,
+    context: &mut Context,
     spec: &mut ServiceSpec,
 ) -> Result<Option<UnresolvedImage>, Error> {
     let Some(container) = &mut spec.task_template.container_spec else { return Ok(None) };
@@ -95,7 +95,7 @@ pub(super) async fn pin_digest(
 
 /// Queries an image's registry for its digest and platforms.
 pub(crate) async fn query_registry(
-    context: &Context,
+    context: &mut Context,
     image: &str,
 ) -> Result<Result<PinnedImage, UnresolvedImage>, Error> {
     let reference = match image.parse::<Reference>() {
@@ -110,6 +110,9 @@ pub(crate) async fn query_registry(
         Err(error @ Error::Unreachable { .. }) => return Err(error),
         Err(error) => return Ok(Err(UnresolvedImage { image, cause: error.to_string() })),
     };
+    if let Some(warning) = &distribution.warning {
+        context.console.write_error_line(&format!("WARNING: {warning}"));
+    }
     let platforms = distribution.platforms.into_iter().map(|platform| Platform {
         // `arm` without a variant is too unspecific to be matched against nodes.
         architecture: if platform.architecture == "arm" { String::new() } else { platform.architecture },

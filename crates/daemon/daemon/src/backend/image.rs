@@ -135,7 +135,13 @@ impl Images for Daemon {
         reference: &str,
         auth: json::RegistryAuth,
     ) -> Result<json::Distribution, ApiError> {
-        responses::distribution(&self.images, reference, auth).await
+        let result = responses::distribution(&self.images, reference, auth).await;
+        let digest = result.as_ref().ok().and_then(|found| found.descriptor.digest.parse().ok());
+        match (result, import_node::newer_image_warning(&self.images, reference, digest).await) {
+            (Ok(found), warning) => Ok(json::Distribution { warning, ..found }),
+            (Err(error), Some(warning)) => Err(ApiError::new(error.status, format!("{error}; {warning}"))),
+            (Err(error), None) => Err(error),
+        }
     }
 }
 

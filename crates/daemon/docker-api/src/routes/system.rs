@@ -94,6 +94,7 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
     let mut info = json::SwarmInfo {
         node_id: membership.node.map(|node| node.to_string()).unwrap_or_default(),
         node_addr: membership.address.clone(),
+        translated_addr: membership.translated_address.map(|address| address.to_string()),
         local_node_state: membership.state.as_str().into(),
         control_available: membership.control.is_some(),
         error: membership.error.clone(),

@@ -198,5 +198,6 @@ fn distribution_response(
     json::Distribution {
         descriptor: descriptor_json(::image::Descriptor::new(media_type, digest, size_bytes)),
         platforms: platforms.into_iter().map(|platform| platform_json(&platform)).collect(),
+        warning: None,
     }
 }

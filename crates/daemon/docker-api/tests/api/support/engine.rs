@@ -64,6 +64,7 @@ impl FakeEngine {
             state,
             node: node.as_ref().map(|(id, _)| *id),
             address: "10.1.1.1".into(),
+            translated_address: None,
             managers: Vec::new(),
             error: String::new(),
             control: node.map(|(_, control)| control),
