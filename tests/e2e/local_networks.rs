@@ -57,8 +57,8 @@ fn stop_first_update_needs_no_spare_address() {
     let [drover, docker] = Client::both(&lab, "m1");
     drover.load("busybox");
     let range = "--subnet 10.98.0.0/24 --gateway 10.98.0.1 --ip-range 10.98.0.53/32";
-    docker.run(&format!("network create --config-only {range} settings")).success();
-    docker.run("network create -d bridge --scope swarm --config-from settings lan").success();
+    docker.run(&format!("network create --config-only {range} -o parent=eth0 settings")).success();
+    docker.run("network create -d macvlan --scope swarm --config-from settings lan").success();
     let flags = "-d --no-resolve-image --name web --network lan --stop-grace-period 1s";
     docker.run(&format!("service create {flags} {SERVER}")).success();
     let wait_for_states = |expected: &[&str]| {

@@ -255,6 +255,24 @@ fn names_of_other_stacks_cannot_be_taken() {
 }
 
 #[test]
+fn bridge_and_macvlan_networks_are_joined_like_overlays_but_not_created() {
+    for driver in ["bridge", "macvlan"] {
+        let mut view = notation::parse("net lan");
+        for (stack, expected) in [(None, ""), (Some("bank"), "concerns the stack bank"), (Some("shop"), "")] {
+            let mut network = (**view.networks().next().unwrap()).clone();
+            network.spec.driver = driver.into();
+            network.spec.labels = stack.map(|stack| labels(&[(STACK_LABEL, stack)])).unwrap_or_default();
+            put(&mut view, network);
+
+            check(&view, attach(web(), "lan", &[]), expected);
+        }
+        let mut network = (**view.networks().next().unwrap()).clone();
+        (network.id, network.spec.name) = (NetworkId::from_bits(1), "shop_lan".into());
+        check(&view, network, "creates a network of the host");
+    }
+}
+
+#[test]
 fn aliases_on_a_shared_network_take_no_requests_of_other_stacks() {
     let mut view = notation::parse("net proxy | net private");
     put(

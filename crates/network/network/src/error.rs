@@ -79,7 +79,9 @@ pub enum Error {
     #[error("the container has an interface called {name} already: choose another name")]
     InterfaceExists { name: String },
     /// The parent link of a macvlan network does not exist.
-    #[error("this host has no link {link}, the parent of the network")]
+    #[error(
+        "this host has no link {link}, the parent of the network: define it in the host's network configuration"
+    )]
     UnknownParentLink { link: String },
     /// The network cannot be removed, as containers are connected to it.
     #[error("containers are on network {network}")]

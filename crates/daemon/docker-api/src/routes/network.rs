@@ -120,6 +120,8 @@ pub(super) fn spec(body: json::NetworkCreate) -> Result<NetworkSpec, ApiError> {
     if spec.driver.is_empty() {
         spec.driver = if spec.ingress { "overlay" } else { "bridge" }.to_owned();
     }
+    // In Swarm, managers check the name, and their errors have a prefix.
+    model::check_name(&spec.name).map_err(control::Error::from)?;
     spec.validate()?;
     Ok(spec)
 }

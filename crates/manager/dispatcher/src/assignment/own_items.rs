@@ -217,3 +217,33 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         && before.generic == *generic
         && before.volumes == *volumes
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn template_has_the_networks_that_its_node_creates() {
+        let view = testkit::notation::parse("node a | net lan | web : 1→a running");
+        for (driver, expected) in
+            [("overlay", vec![]), ("bridge", vec!["bridge"]), ("macvlan", vec!["macvlan"])]
+        {
+            let mut network = (**view.networks().next().unwrap()).clone();
+            network.spec.driver = driver.into();
+            let mut template = Arc::clone(view.template(view.tasks().next().unwrap().template_id()).unwrap());
+            Arc::make_mut(&mut template).task.networks.push(model::NetworkAttachment {
+                target: network.id.to_string(),
+                aliases: Vec::new(),
+                driver_opts: model::Labels::new(),
+            });
+            let mut draft = store::Draft::new(view.clone());
+            draft.put(network);
+
+            let assigned = with_node_networks(draft.view(), template);
+
+            let drivers: Vec<&str> =
+                assigned.node_networks.iter().map(|it| it.spec.driver.as_str()).collect();
+            assert_eq!(drivers, expected);
+        }
+    }
+}
