@@ -135,16 +135,21 @@ fn make_healthy(lab: &Lab, task: &Task) {
 }
 
 #[test]
-fn container_of_a_task_has_endpoint_ids_and_survives_a_refused_restart() {
+fn container_of_a_task_has_endpoint_ids_and_is_restarted_in_place() {
     let lab = Lab::start("taskcont", 1, 0);
     lab.docker("m1", "network create --driver overlay back").success();
-    Service::create(&lab, "m1", "web", "--network back drover/whoami").wait_until_running(1);
+    Service::create(&lab, "m1", "web", "--network back --restart-condition none drover/whoami")
+        .wait_until_running(1);
     let container = lab.docker("m1", "ps -q").success();
     let inspect =
         |format: &str| lab.docker("m1", &format!("inspect --format '{format}' {container}")).success();
+    let started = inspect("{{.State.StartedAt}}");
 
-    lab.docker("m1", &format!("restart {container}")).fails_with(&["is a task of a service"]);
+    lab.docker("m1", &format!("restart {container}")).success();
 
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.wait_for_output(30, "service ls", "1/1");
+    assert_ne!(inspect("{{.State.StartedAt}}"), started);
     assert_eq!(inspect("{{.State.Running}}"), "true");
     let task = lab.docker("m1", "service ps -q web").success();
     for client in Client::both(&lab, "m1") {

@@ -81,10 +81,12 @@ def expect_page(port: int, expected: str) -> None:
 
 
 def restart(service: str) -> None:
-    """Does what the restart button of a service does."""
+    """Does what the restart button of a container does."""
     [old] = containers(service)
-    docker(f"service update --detach --force {service}")
-    eventually("the task is replaced", lambda: containers(service) != [old])
+    started = docker(f"inspect {old} --format", "{{.State.StartedAt}}")
+    docker(f"restart {old}")
+    assert docker(f"inspect {old} --format", "{{.State.StartedAt}}") != started
+    eventually("the task keeps its container", lambda: containers(service) == [old])
 
 
 def setUpModule() -> None:

@@ -15,7 +15,7 @@ pub enum EndpointPhase {
     Gone,
 }
 
-/// The verdict on a running task whose health check has used up its retries.
+/// The verdict on a running task whose health check has used up its retries, or has yet to pass after a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CheckFailure {
     /// The check times out while the task answers its clients. The task keeps serving, and may recover.
@@ -25,6 +25,8 @@ pub enum CheckFailure {
     Unresponsive,
     /// The node stops the task once its endpoints are withdrawn.
     Unhealthy,
+    /// A user has restarted the container. The task gets no traffic until it is ready again, also without a health check.
+    Restarting,
 }
 
 impl Task {
@@ -44,6 +46,16 @@ impl Task {
     /// Returns `true` if the node of the task is stopping it for its health check.
     pub fn is_unhealthy(&self) -> bool {
         self.status.check_failure == Some(CheckFailure::Unhealthy)
+    }
+
+    /// Returns `true` from a user's restart of the container until it is ready again.
+    pub fn is_restarting(&self) -> bool {
+        self.status.check_failure == Some(CheckFailure::Restarting)
+    }
+
+    /// Returns `true` if the status of a running task excludes it from traffic, whatever its ports.
+    pub fn is_out_of_service(&self) -> bool {
+        self.is_unhealthy() || self.is_restarting()
     }
 
     /// Returns `true` if the node of the task waits for the orchestrator to declare it unhealthy.

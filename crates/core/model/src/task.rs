@@ -127,7 +127,7 @@ pub struct TaskStatus {
     pub err: StatusText,
     /// The cause of an end that managers have not requested. Read it through [`Task::end_cause`].
     pub cause: Option<EndCause>,
-    /// Absent unless the task runs with a failed health check. The orchestrator turns `Unresponsive` into `Unhealthy`.
+    /// Absent unless the task restarts, or runs with a failed health check. The orchestrator turns `Unresponsive` into `Unhealthy`.
     pub check_failure: Option<CheckFailure>,
     /// Absent until the container is created.
     pub container: Option<ContainerStatus>,

@@ -360,7 +360,7 @@ impl Assignment {
     /// Returns `true` if the message contains a task that has to stop.
     pub fn has_stopping_tasks(&self) -> bool {
         self.put.iter().any(
-            |item| matches!(item, AssignmentItem::Task(task) if task.is_stopping() || task.is_unhealthy()),
+            |item| matches!(item, AssignmentItem::Task(task) if task.is_stopping() || task.is_out_of_service()),
         )
     }
 

@@ -202,6 +202,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
             model::CheckFailure::Overloaded,
             model::CheckFailure::Unresponsive,
             model::CheckFailure::Unhealthy,
+            model::CheckFailure::Restarting,
         ])),
     );
     (task_state(), time(), text(), text(), cause, maybe(container), vec(port(), 0..3), maybe(listeners))

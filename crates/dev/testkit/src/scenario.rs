@@ -109,6 +109,7 @@ fn report_state(cluster: &mut TestCluster, label: &str, words: &str) {
                         "overloaded" => Some(model::CheckFailure::Overloaded),
                         "unresponsive" => Some(model::CheckFailure::Unresponsive),
                         "unhealthy" => Some(model::CheckFailure::Unhealthy),
+                        "restarting" => Some(model::CheckFailure::Restarting),
                         "passing" => None,
                         _ => panic!("no such result of a check: {name}"),
                     };

@@ -50,7 +50,9 @@ pub(crate) fn expected_ports(
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
 /// it did not listen on them either, as with a standby replica.
 pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {
-    task.status.state == TaskState::Running && !task.is_unhealthy() && missing_ports(slot, task).is_empty()
+    task.status.state == TaskState::Running
+        && !task.is_out_of_service()
+        && missing_ports(slot, task).is_empty()
 }
 
 /// Returns `true` if a task has not [started](has_started) because of a target port.
@@ -101,7 +103,8 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
 /// Returns new required ports for a running task if they change its readiness, and the delay after the task's last change
 /// from which they apply.
 fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> Option<(PortSet, Duration)> {
-    let Listeners { open, closed } = task.status.listeners.as_deref()?;
+    // During a restart, the listeners are those of the former process.
+    let Listeners { open, closed } = task.status.listeners.as_deref().filter(|_| !task.is_restarting())?;
     let missing = closed.intersection(served);
     if task.is_ready() {
         // A task that serves on any port stays in service.

@@ -386,6 +386,7 @@ fn endpoint_phase_follows_the_task() {
         ("running", "check=overloaded", Serving),
         ("running", "check=unresponsive", Serving),
         ("running", "check=unhealthy", Draining),
+        ("running", "check=restarting", Starting),
         ("running to-shutdown", "check=overloaded", Draining),
         ("starting to-remove", "running", Draining),
         ("running", "failed", Gone),

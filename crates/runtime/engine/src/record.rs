@@ -61,7 +61,7 @@ pub(crate) struct Record {
 pub(crate) enum Origin {
     /// A user of this host.
     User,
-    /// A service: it provides the networks, and the container is never restarted here.
+    /// A service: it provides the networks, and only the runner of the task starts the container.
     Task,
 }
 

@@ -300,7 +300,7 @@ impl Engine {
 }
 
 /// Returns an error for the container of a task, which only its service starts.
-pub(crate) fn check_not_task(entry: &ContainerEntry) -> Result<(), Error> {
+fn check_not_task(entry: &ContainerEntry) -> Result<(), Error> {
     let record = entry.record();
     match record.origin {
         Origin::User => Ok(()),

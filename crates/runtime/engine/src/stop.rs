@@ -9,7 +9,7 @@ use container_config::restart::UserAction;
 
 use crate::events::Action;
 use crate::lifecycle::LifecycleState;
-use crate::start::check_not_task;
+use crate::record::Origin;
 use crate::table::ContainerEntry;
 use crate::{ContainerId, Engine, Error, ErrorKind};
 
@@ -29,7 +29,7 @@ pub struct StopOptions {
 }
 
 impl StopOptions {
-    fn parse_signal(&self) -> Result<Option<Signal>, Error> {
+    pub(crate) fn parse_signal(&self) -> Result<Option<Signal>, Error> {
         self.signal.as_deref().filter(|signal| !signal.is_empty()).map(parse_signal).transpose()
     }
 }
@@ -44,7 +44,7 @@ impl Engine {
         .await
     }
 
-    async fn stop_inner(
+    pub(crate) async fn stop_inner(
         &self,
         entry: &Arc<ContainerEntry>,
         signal: Option<Signal>,
@@ -102,8 +102,10 @@ impl Engine {
     /// Stops a container if it is running, and starts it again.
     pub async fn restart(&self, name: &str, options: StopOptions) -> Result<(), Error> {
         let (entry, signal) = (self.entry(name)?, options.parse_signal()?);
-        // Checked before the container is stopped.
-        check_not_task(&entry)?;
+        let origin = entry.record().origin;
+        if origin == Origin::Task {
+            return crate::task_restart::request(&entry, options).await;
+        }
         self.run_to_completion(move |engine| async move {
             entry.is_auto_remove_suspended.store(true, Ordering::Relaxed);
             let result = match engine.stop_inner(&entry, signal, options.timeout).await {

@@ -13,6 +13,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::Record;
+use crate::task_restart::PendingRestart;
 use crate::{ContainerId, Error};
 
 /// The shared state of one container.
@@ -35,6 +36,8 @@ pub(crate) struct ContainerEntry {
     pub is_stopping_task: AtomicBool,
     /// The end of the grace period of a task that has got its stop signal.
     pub stop_deadline: OnceLock<Instant>,
+    /// The latest request to restart a task, until its runner takes it.
+    pub pending_restart: watch::Sender<Option<PendingRestart>>,
     /// Wakes the task that waits for an automatic restart, after a user started, stopped or removed the container.
     pub restart_interrupt: Notify,
     /// The health; written by the task that monitors the container.
@@ -54,6 +57,7 @@ impl ContainerEntry {
             is_auto_remove_suspended: AtomicBool::new(false),
             is_stopping_task: AtomicBool::new(false),
             stop_deadline: OnceLock::new(),
+            pending_restart: watch::Sender::new(None),
             restart_interrupt: Notify::new(),
             health: watch::Sender::new(Health::without_check()),
         }

@@ -243,7 +243,7 @@ impl Engine {
         self.containers().remove_in_memory_files(id).await;
         let started = started?;
         if entry.lifecycle().state == LifecycleState::Created {
-            // Not written to disk: a task is started only once, and its shim knows the start time.
+            // Not written to disk: its shim knows the start time.
             entry.record().started_at = json_time(started.at);
             entry.lifecycle.send_modify(|lifecycle| lifecycle.state = LifecycleState::Running);
             self.monitor(entry.clone(), started, None);

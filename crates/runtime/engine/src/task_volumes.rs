@@ -113,7 +113,7 @@ impl Engine {
         .await
     }
 
-    /// Releases a volume for the tasks whose exit may not have been handled yet. They are never started again.
+    /// Releases a volume for the tasks whose exit may not have been handled yet. A restart acquires it again.
     fn release_exited_tasks(&self, volume: &str) -> Result<(), Error> {
         for id in self.inner.table.containers_using_volume(volume) {
             let is_task = self.entry(&id).is_ok_and(|entry| entry.record().origin == Origin::Task);

@@ -34,7 +34,7 @@ use crate::volume_gate::VolumeGate;
 
 /// The minimum interval between writes of the journal. The first change is written immediately, since a restarted
 /// agent uses the journal until a manager has sent the complete assignments.
-const JOURNAL_WRITE_INTERVAL: Duration = Duration::from_millis(10);
+pub(crate) const JOURNAL_WRITE_INTERVAL: Duration = Duration::from_millis(10);
 /// The pause after a failed write of the journal, for example on a full disk.
 const JOURNAL_RETRY_BACKOFF: Duration =
     if cfg!(test) { Duration::from_millis(10) } else { Duration::from_secs(1) };

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ForwardingMode, Protocol, SpecVersion, Task, TaskId, TaskState};
+use model::{ForwardingMode, Protocol, SpecVersion, StopCause, Task, TaskId, TaskState};
 use tokio::sync::watch;
-use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey};
+use wire::assignment::{AssignedEndpoint, AssignedPort, AssignmentItem, AssignmentItems, ItemKey};
 
 use crate::runtime::{Runtime, TaskAssignment};
 
@@ -17,6 +17,8 @@ use crate::runtime::{Runtime, TaskAssignment};
 const REQUEST_DEADLINE_FACTOR: u32 = 5;
 /// The time for which proxies ask the last replica of a version for the assets of pages that it has just served.
 const ASSET_GRACE_PERIOD: Duration = Duration::from_secs(3);
+/// The shortest stop grace period that limits the drain of a removed service. A shorter one would cut ordinary requests.
+const LIMITING_GRACE_PERIOD_MIN: Duration = Duration::from_secs(5);
 
 /// The connections for which a stopping task waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,11 +49,9 @@ impl DrainScope {
 
     fn active(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
         let task = &assignment.task;
-        let mut ports = items
-            .range(ItemKey::Port(0, Protocol::Tcp)..)
-            .map_while(|(_, item)| if let AssignmentItem::Port(port) = item { Some(port) } else { None });
         let has_http_ingress = items.contains_key(&ItemKey::Routes(task.service))
-            || ports.any(|port| port.service == task.service && port.forwarding_mode == ForwardingMode::Http);
+            || ports(items)
+                .any(|port| port.service == task.service && port.forwarding_mode == ForwardingMode::Http);
         let balanced_ports = match items.get(&ItemKey::Policy(task.service)) {
             Some(AssignmentItem::Policy(policy)) => policy.traffic.balanced_ports.clone(),
             _ => BTreeSet::new(),
@@ -59,10 +59,29 @@ impl DrainScope {
         let labels = &assignment.spec.service_labels;
         let idle_timeout = labels.extensions().drain_idle_timeout;
         // No replacement waits for a task that is removed.
-        let request_deadline = (task.desired_state == TaskState::Shutdown && !labels.has_drain_timeout())
+        let request_deadline = (task.desired_state != TaskState::Remove && !labels.has_drain_timeout())
             .then(|| idle_timeout.saturating_mul(REQUEST_DEADLINE_FACTOR));
         Self::Active { idle_timeout, request_deadline, has_http_ingress, balanced_ports }
     }
+}
+
+/// Returns the limit for the drain of a removed service that sets a stop grace period, but no drain timeout. Terraform
+/// waits only that period for the exit. No name, port or route leads to a removed service.
+pub(crate) fn removal_timeout(assignment: &TaskAssignment, items: &AssignmentItems) -> Option<Duration> {
+    let TaskAssignment { task, spec, .. } = assignment;
+    let grace = spec.task.container.stop_grace_period.filter(|it| *it >= LIMITING_GRACE_PERIOD_MIN)?;
+    let names = task.addresses.iter().map(|address| ItemKey::Service(address.network, task.service));
+    let is_removed = task.desired_state == TaskState::Remove
+        && task.is_stopped_for(StopCause::User)
+        && !names.chain([ItemKey::Routes(task.service)]).any(|key| items.contains_key(&key))
+        && ports(items).all(|port| port.service != task.service);
+    (is_removed && !spec.service_labels.has_drain_timeout()).then(|| grace / 5 * 4)
+}
+
+fn ports(items: &AssignmentItems) -> impl Iterator<Item = &AssignedPort> {
+    items
+        .range(ItemKey::Port(0, Protocol::Tcp)..)
+        .map_while(|(_, item)| if let AssignmentItem::Port(port) = item { Some(port) } else { None })
 }
 
 /// Waits while proxies may still ask a withdrawn task for assets.
@@ -125,7 +144,7 @@ fn ready_replicas<'a>(
 mod tests {
     use model::{NodeId, PortTimeouts, ServiceId, TrafficPolicy};
     use testkit::notation::{self, id_bits};
-    use wire::assignment::{AssignedPolicy, AssignedPort};
+    use wire::assignment::{AssignedPolicy, AssignedService};
 
     use super::*;
 
@@ -162,6 +181,38 @@ mod tests {
         let task = Arc::clone(own_tasks().find(|task| !task.is_live()).unwrap());
         let spec = Arc::clone(view.template(task.template_id()).unwrap());
         (TaskAssignment { task, spec, ..crate::fake::assignment("1→a running") }, items)
+    }
+
+    #[test]
+    fn removed_service_drains_within_its_stop_grace_period() {
+        let name = AssignmentItem::Service(AssignedService {
+            network: model::NetworkId::from_bits(id_bits("back")),
+            service: ServiceId::from_bits(id_bits("db")),
+            name: "db".to_owned(),
+            aliases: Vec::new(),
+            stack: None,
+            virtual_ip: None,
+            ports: Vec::new(),
+        });
+        for (options, item, state, grace, expected) in [
+            ("", None, TaskState::Remove, Some(10), Some(8)),
+            ("", None, TaskState::Remove, Some(1), None),
+            ("", None, TaskState::Remove, None, None),
+            ("", None, TaskState::Shutdown, Some(10), None),
+            ("", Some(name), TaskState::Remove, Some(10), None),
+            ("drover.drain.timeout=10s", None, TaskState::Remove, Some(10), None),
+        ] {
+            let (mut assignment, items) = stopping(&format!("db {options} : {STOPPING}"), item);
+            Arc::make_mut(&mut assignment.spec).task.container.stop_grace_period =
+                grace.map(Duration::from_secs);
+            let task = Arc::make_mut(&mut assignment.task);
+            task.desired_state = TaskState::Running;
+            task.request_stop(state, StopCause::User);
+
+            let timeout = removal_timeout(&assignment, &items);
+
+            assert_eq!(timeout, expected.map(Duration::from_secs), "{options} {state:?} {grace:?}");
+        }
     }
 
     #[test]

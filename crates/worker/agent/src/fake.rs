@@ -13,7 +13,7 @@ use crate::runtime::{
     ContainerPhase, Error, Exit, LogOptions, LogStream, Runtime, StartedContainer, TaskAssignment,
     TaskContainer, VolumeUser,
 };
-use crate::{NetworkChange, NetworkState, backoff};
+use crate::{NetworkChange, NetworkState, RestartOptions, RestartRequest, Restarter, backoff};
 
 /// The behavior of the next calls.
 #[derive(Debug, Clone, Default)]
@@ -30,6 +30,7 @@ pub(crate) struct Script {
     pub check_failure: Option<CheckFailure>,
     /// Set while containers have open connections or requests.
     pub is_busy: bool,
+    pub is_restart_requested: bool,
     pub stop_hangs: bool,
     pub stop_fails: Option<String>,
     pub remove_hangs: bool,
@@ -126,7 +127,34 @@ fn scripted_error(text: &Option<String>) -> Result<(), Error> {
 }
 
 #[async_trait]
+impl Restarter for FakeRuntime {
+    async fn next_request(&self, _task: TaskId) -> RestartRequest {
+        self.wait_until(|fake| fake.state().script.is_restart_requested).await;
+        self.state().script.is_restart_requested = false;
+        RestartRequest { options: RestartOptions::default(), reply: Box::new(|_| {}) }
+    }
+
+    async fn stop_for_restart(&self, task: TaskId, _options: RestartOptions) -> Result<(), Error> {
+        self.call("stop for restart");
+        self.wait_until(|fake| !fake.state().script.stop_hangs).await;
+        self.exit(task, 0, false);
+        Ok(())
+    }
+
+    async fn start_again(&self, assignment: &TaskAssignment) -> Result<u32, Error> {
+        self.call("start again");
+        scripted_error(&self.state().script.start_fails)?;
+        self.put(assignment.task.id, ContainerPhase::Running(43));
+        Ok(43)
+    }
+}
+
+#[async_trait]
 impl Runtime for FakeRuntime {
+    fn restarter(&self) -> Option<&dyn Restarter> {
+        Some(self)
+    }
+
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), Error> {
         let task = assignment.task.id;
         self.call("prepare");

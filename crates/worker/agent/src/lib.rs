@@ -28,6 +28,7 @@ mod network_state;
 mod planned_restart;
 mod reconnection;
 mod recovery;
+mod restarter;
 mod routing_index;
 mod runner;
 mod runtime;
@@ -51,6 +52,7 @@ pub use network_state::{
 };
 pub use planned_restart::announce_restart;
 pub use reconnection::Reconnection;
+pub use restarter::{RestartOptions, RestartRequest, Restarter};
 pub use runtime::{
     ContainerPhase, Error as RuntimeError, Exit, HeldImage, LogLine, LogOptions, LogStream, Runtime,
     StartedContainer, TaskAssignment, TaskContainer, VolumeUser,

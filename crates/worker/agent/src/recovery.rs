@@ -1,6 +1,6 @@
 //! Recovery of task statuses from the containers that exist on the host when the agent starts.
 
-use model::{ContainerStatus, EndCause, Task, TaskState, TaskStatus, Timestamp};
+use model::{CheckFailure, ContainerStatus, EndCause, Task, TaskState, TaskStatus, Timestamp};
 
 use crate::runtime::{ContainerPhase, TaskContainer};
 
@@ -21,8 +21,9 @@ pub(crate) fn recover_status(
         }
         return had_container;
     };
+    let is_restarting = status.check_failure == Some(CheckFailure::Restarting);
     let (state, message, pid) = match phase {
-        ContainerPhase::Created if status.state == TaskState::Running => {
+        ContainerPhase::Created if status.state == TaskState::Running && !is_restarting => {
             fail(status, "the container does not run: its host was restarted", now);
             return true;
         }
@@ -63,6 +64,7 @@ pub(crate) fn lose_prepared(status: &mut TaskStatus, phase: Option<ContainerPhas
 
 fn fail(status: &mut TaskStatus, err: &str, now: Timestamp) {
     status.state = TaskState::Failed;
+    status.check_failure = None;
     status.at = now;
     status.err = err.into();
     status.cause = Some(EndCause::HostShutdown);

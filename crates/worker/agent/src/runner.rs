@@ -1,5 +1,7 @@
 //! Runs one task by moving its observed state towards the desired state, step by step.
 
+mod restart;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -88,6 +90,10 @@ impl Runner {
                     if self.status.check_failure == Some(CheckFailure::Unhealthy) =>
                 {
                     self.stop_unhealthy().await
+                }
+                // A reboot has removed the network namespace, and ends the task.
+                RunnerStep::WaitForExit if self.is_restarting() && self.recovered_cause.is_none() => {
+                    self.resume_restart().await
                 }
                 RunnerStep::WaitForExit => self.wait_for_exit().await,
                 RunnerStep::Stop => self.stop().await,
@@ -186,7 +192,7 @@ impl Runner {
                     container.pid = pid;
                 }
                 self.status.ports = ports.into();
-                self.wait_until_ready(task).await;
+                self.wait_until_ready().await;
             }
             Err(error) => self.failed_to_start(&error).await,
         }
@@ -232,17 +238,20 @@ impl Runner {
     }
 
     /// Waits until a started container is healthy, has exited or has to stop.
-    async fn wait_until_ready(&mut self, task: TaskId) {
+    async fn wait_until_ready(&mut self) {
+        let mut assignments = self.assignments.clone();
+        let task = assignments.borrow().task.id;
         let runtime = self.runtime.clone();
         let early_exit = tokio::select! {
             biased;
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
-            ready = runtime.wait_until_ready(task) => ready.map(|()| None),
+            ready = self.readiness() => ready.map(|()| None),
             exit = runtime.wait(task) => exit.map(Some),
-            () = wait_for_stop(&mut self.assignments) => return,
+            () = wait_for_stop(&mut assignments) => return,
         };
         match early_exit {
             Ok(None) => {
+                self.status.check_failure = None;
                 self.status.listeners = self.listeners().await.map(Arc::new);
                 self.report(TaskState::Running, "started", "");
             }
@@ -282,6 +291,7 @@ impl Runner {
             () = sleep_until(unhealthy_at) => return self.report_check(Some(CheckFailure::Unhealthy)),
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             _changed = self.assignments.changed() => return,
+            request = restart::next_request(&*runtime, task) => return self.handle_restart(request).await,
             failure = runtime.wait_for_check(task, self.status.check_failure) => {
                 return self.report_check(failure);
             }
@@ -307,6 +317,7 @@ impl Runner {
             Some(CheckFailure::Overloaded) => "overloaded",
             Some(CheckFailure::Unresponsive) => "unresponsive",
             Some(CheckFailure::Unhealthy) => "unhealthy",
+            Some(CheckFailure::Restarting) => "restarting",
         };
         self.status.message = message.into();
         self.send_status();
@@ -377,10 +388,17 @@ impl Runner {
         if assignment.task.addresses.is_empty() || !assignment.task.desired_state.is_stop() {
             return;
         }
+        let since = Instant::now();
         self.wait_for_withdrawal().await;
         let items = self.networks.borrow().items.clone();
         drain::serve_assets(assignment, &items).await;
-        self.runtime.drain(assignment, &DrainScope::of(assignment, &items)).await;
+        let scope = DrainScope::of(assignment, &items);
+        let deadline = drain::removal_timeout(assignment, &items).and_then(|it| since.checked_add(it));
+        tokio::select! {
+            biased;
+            () = self.runtime.drain(assignment, &scope) => {}
+            () = sleep_until(deadline) => return,
+        }
         drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }
 
@@ -390,6 +408,7 @@ impl Runner {
         let withdrawn = async {
             let is_withdrawn = |it: &TaskAssignment| {
                 matches!(it.task.endpoint_phase(), EndpointPhase::Draining | EndpointPhase::Gone)
+                    || it.task.is_restarting()
             };
             // The assignment may come from an old journal, so any log index sent by a manager is sufficient.
             let log_index = assignments.wait_for(is_withdrawn).await.map_or(0, |it| it.log_index.max(1));

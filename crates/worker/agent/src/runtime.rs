@@ -53,6 +53,11 @@ pub trait Runtime: Send + Sync + 'static {
     /// Waits until the container has exited.
     async fn wait(&self, task: TaskId) -> Result<Exit, Error>;
 
+    /// Returns the interface for restarts, if users can request them on this host.
+    fn restarter(&self) -> Option<&dyn crate::Restarter> {
+        None
+    }
+
     /// Records that the container has to stop, so that standalone containers wait for it before they use its volumes. A
     /// runtime without such containers ignores this.
     fn mark_stopping(&self, _task: TaskId) {}

@@ -41,6 +41,7 @@ mod proxied_services;
 mod proxy_subnets;
 mod pull;
 mod reserved_ports;
+mod restart;
 mod switch_probes;
 
 use std::sync::Arc;
@@ -198,6 +199,10 @@ impl agent::Runtime for Runtime {
 
     async fn wait(&self, task: TaskId) -> Result<Exit, RuntimeError> {
         end_cause::exit_or_error(self.wait_for_exit(task).await?)
+    }
+
+    fn restarter(&self) -> Option<&dyn agent::Restarter> {
+        Some(self)
     }
 
     fn mark_stopping(&self, task: TaskId) {

@@ -52,7 +52,7 @@ enums! {
     RevisionOutcome { Pending, Succeeded, Failed, Superseded }
     Role { Worker, Manager }
     SecretKind { Secret, Config }
-    CheckFailure { Overloaded, Unresponsive, Unhealthy }
+    CheckFailure { Overloaded, Unresponsive, Unhealthy, Restarting }
     StopCause { User, Cluster, Withdrawn, Abandoned, Autoscaler }
     TunnelImplementation { Kernel, UserSpace }
     UserRole { View, Deploy, Admin }

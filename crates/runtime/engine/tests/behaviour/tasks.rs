@@ -60,12 +60,12 @@ async fn task(host: &TestHost, number: u32, script: &str) -> TaskContainer {
 
 pub fn task_containers_are_managed_by_their_service(host: &TestHost) {
     let engine = host.engine();
-    let id = host.block_on(async {
+    let (id, files) = host.block_on(async {
         let task = task(host, 1, "cat /store/seed; stat -c %u%a /run/secrets/key; grep web /etc/hosts || hostname; exec sleep 1000").await;
-        let id = task.id.clone();
+        let (id, files) = (task.id.clone(), task.files.clone());
         engine.create_task(task).await.unwrap();
         engine.start_task(&id).await.unwrap();
-        id
+        (id, files)
     });
 
     host.wait_until("it says what it sees", || host.logs(&id).contains("seed\n33400\n"));
@@ -77,6 +77,11 @@ pub fn task_containers_are_managed_by_their_service(host: &TestHost) {
     let restart_error = host.block_on(engine.restart(&id, StopOptions::default())).unwrap_err();
     assert_eq!(restart_error.kind(), ErrorKind::Conflict);
     assert_eq!(host.inspect(&id).state.pid, inspect.state.pid);
+    host.block_on(engine.stop_task_for_restart(&id, StopOptions { signal: None, timeout: Some(0) })).unwrap();
+    host.block_on(engine.start_task_again(&id, files)).unwrap();
+    host.wait_until("it has its volume and secret again", || {
+        host.logs(&id).matches("seed\n33400\n").count() == 2
+    });
     host.stop(&id);
     assert_eq!(host.block_on(engine.wait_task(&id)).unwrap().code, 137);
     assert_eq!(host.block_on(engine.start(&id)).unwrap_err().kind(), ErrorKind::Conflict);

@@ -26,7 +26,10 @@ impl Scenario {
     }
 
     fn on(fake: Arc<FakeRuntime>, text: &str) -> Self {
-        let assignment = fake::assignment(text);
+        Self::with_assignment(fake, fake::assignment(text))
+    }
+
+    fn with_assignment(fake: Arc<FakeRuntime>, assignment: TaskAssignment) -> Self {
         let (task, status) = (assignment.task.id, assignment.task.status.clone());
         let (sender, assignments) = watch::channel(assignment);
         let (report_sender, reports) = mpsc::unbounded_channel();
@@ -92,6 +95,65 @@ impl Scenario {
 const UP_TO_READY: &[&str] = &["accepted accepted", "preparing preparing", "ready prepared"];
 const UP_TO_RUNNING: &[&str] =
     &["accepted accepted", "preparing preparing", "ready prepared", "starting starting", "running started"];
+
+async fn restarting(script: impl FnOnce(&mut fake::Script)) -> Scenario {
+    let mut scenario = Scenario::begin("1→a assigned");
+    scenario.expect_reports(UP_TO_RUNNING).await;
+    scenario.fake.script(script);
+    scenario.fake.script(|script| script.is_restart_requested = true);
+    scenario.expect_reports(&["running restarting"]).await;
+    scenario
+}
+
+#[tokio::test]
+async fn restart_keeps_the_task_and_ends_once_it_is_healthy() {
+    let mut scenario = restarting(|script| script.is_starting = true).await;
+    scenario.wait_for_call("start again").await;
+    assert!(scenario.reports.try_recv().is_err());
+
+    scenario.fake.script(|script| script.is_starting = false);
+
+    scenario.expect_reports(&["running started"]).await;
+    assert_eq!(scenario.fake.calls(), ["prepare", "start", "stop for restart", "start again"]);
+}
+
+#[tokio::test]
+async fn restart_fails_the_task_if_the_start_fails() {
+    let mut scenario = restarting(|script| script.start_fails = Some("no such file".into())).await;
+
+    scenario.expect_reports(&["failed starting: no such file"]).await;
+    assert!(scenario.withdraw().await.is_clean());
+}
+
+#[tokio::test]
+async fn shutdown_during_a_restart_prevents_the_start() {
+    let mut scenario = restarting(|script| script.stop_hangs = true).await;
+    scenario.wait_for_call("stop for restart").await;
+
+    scenario.set_desired_state(Shutdown);
+    scenario.fake.script(|script| script.stop_hangs = false);
+
+    scenario.expect_reports(&["shutdown shutdown"]).await;
+    assert!(!scenario.fake.calls().contains(&"start again"));
+}
+
+#[tokio::test]
+async fn next_agent_completes_a_restart() {
+    let exited = ContainerPhase::Exited(Exit { code: 0, cause: None });
+    for phase in [ContainerPhase::Running(42), exited, ContainerPhase::Created] {
+        let (runtime, mut assignment) = (Arc::<FakeRuntime>::default(), fake::assignment("1→a running"));
+        let task = assignment.task.id;
+        let status = &mut Arc::make_mut(&mut assignment.task).status;
+        status.check_failure = Some(CheckFailure::Restarting);
+        crate::recovery::recover_status(status, Some(crate::TaskContainer { task, phase }), Timestamp(1));
+        runtime.put(task, phase);
+
+        let mut scenario = Scenario::with_assignment(runtime, assignment);
+
+        scenario.expect_reports(&["running started"]).await;
+        assert_eq!(scenario.fake.phase(task), Some(ContainerPhase::Running(43)), "{phase:?}");
+    }
+}
 
 #[tokio::test]
 async fn container_exit_status_is_reported() {
