@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
-use clap::Args;
+use clap::{Args, Command, Id};
 use client::{Context, Route};
 use docker_host::SwarmPorts;
 use engine_json::{InitRequest, Swarm, SwarmSpec};
@@ -14,9 +14,13 @@ use super::passphrase::PassphraseOptions;
 use super::settings::Settings;
 use super::{advertised_address, join_token, patch, restore, trusted_proxies, unlock_key};
 
-/// The flags, and the group of flags, for what a backup determines.
-const NOT_WITH_RESTORE: [&str; 5] =
-    ["data_path_port", "default_addr_pool", "default_addr_pool_mask_length", "force_new_cluster", "Settings"];
+/// Returns the flags for what a backup determines. The group that clap derives for [`Settings`] cannot stand for its
+/// flags: it is empty for a struct with a flattened field.
+fn not_with_restore() -> Vec<Id> {
+    let own = ["data_path_port", "default_addr_pool", "default_addr_pool_mask_length", "force_new_cluster"];
+    let settings = Settings::augment_args(Command::new("settings"));
+    settings.get_arguments().map(|flag| flag.get_id().clone()).chain(own.map(Id::from)).collect()
+}
 
 /// Arguments of `swarm init`.
 #[derive(Debug, Args)]
@@ -36,7 +40,7 @@ pub struct Arguments {
     #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port", "hold_format"])]
     force_new_cluster: bool,
     /// Restore the swarm and its settings from a file of `swarm backup`, or from standard input with `-`
-    #[arg(long, value_name = "FILE", conflicts_with_all = NOT_WITH_RESTORE)]
+    #[arg(long, value_name = "FILE", conflicts_with_all = not_with_restore())]
     restore: Option<PathBuf>,
     #[command(flatten)]
     passphrase: PassphraseOptions,
@@ -108,4 +112,23 @@ async fn recommend_encryption(context: &mut Context, settings: &Settings) -> Res
          'drover swarm update --data-path-encryption'."
     ));
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_flag_is_used_by_a_restore_or_conflicts_with_it() {
+        let init = Arguments::augment_args(Command::new("init"));
+        let used = PassphraseOptions::augment_args(NodeOptions::augment_args(Command::new("used")));
+        let restore = init.get_arguments().find(|flag| flag.get_id() == "restore").unwrap();
+
+        let conflicts = init.get_arg_conflicts_with(restore);
+
+        for id in init.get_arguments().map(clap::Arg::get_id).filter(|id| id.as_str() != "restore") {
+            let is_used = used.get_arguments().any(|flag| flag.get_id() == id);
+            assert_ne!(is_used, conflicts.iter().any(|flag| flag.get_id() == id), "{id}");
+        }
+    }
 }
