@@ -106,7 +106,13 @@ async fn repeated_rollbacks_go_further_back_over_revisions_that_have_succeeded()
     );
     assert_eq!(roll_back(&cluster, None).await.unwrap(), "v3");
     assert_eq!(roll_back(&cluster, None).await.unwrap(), "v1");
-    assert!(roll_back(&cluster, None).await.unwrap_err().message.contains("no earlier revision"));
+    assert!(
+        roll_back(&cluster, None)
+            .await
+            .unwrap_err()
+            .message
+            .contains("before the one that was last deployed or restored")
+    );
 }
 
 #[tokio::test]

@@ -63,7 +63,8 @@ pub enum RollbackError {
     #[error("{kind} {name} has no revision {number}: see `drover {kind} history {name}`")]
     UnknownRevision { kind: &'static str, name: String, number: u32 },
     #[error(
-        "no earlier revision of stack {0} has succeeded: choose one of `drover stack history {0}` with --to"
+        "stack {0} has no successful revision before the one that was last deployed or restored: \
+         choose one of `drover stack history {0}` with --to"
     )]
     NoSuccess(String),
 }
