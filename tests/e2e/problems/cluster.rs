@@ -61,7 +61,7 @@ fn failures_of_nodes_and_managers_are_named_and_remedied() {
         .induce_with(|| run("kill", &["m2", "m3"]))
         .says(&["no answer from m2, m3"])
         .repair(START, || run("start", &["m2", "m3"]))]);
-    table.check_timed(&[cluster_failure("locked manager", "node-down", "m3")
+    table.check(&[cluster_failure("locked manager", "node-down", "m3")
         .prepare("drover swarm update --autolock=true")
         .induce_with(|| restart_locked(&lab, "m3"))
         .says(&["autolock is on"])

@@ -19,7 +19,7 @@ fn failures_of_running_tasks_are_named_and_remedied() {
 
     // The failures that take longest to be named begin last, when no other step loads the machine.
     let rows = [omissions(lab), requests(lab, clients), limits(lab, clients), peers(lab, clients)];
-    Table::open(lab).check_timed(&Vec::from_iter(rows.into_iter().flatten()));
+    Table::open(lab).check(&Vec::from_iter(rows.into_iter().flatten()));
 }
 
 fn requests<'a>(lab: &'a Lab, clients: &'a Clients) -> Vec<Failure<'a>> {

@@ -16,7 +16,7 @@ fn failed_starts_are_named_and_remedied_and_false_alarms_are_silenced() {
     let _registry = start_registry(lab);
     let table = Table::open(lab);
 
-    table.check_timed(&Vec::from_iter([exits(lab), programs(lab), host_failures(lab)].into_iter().flatten()));
+    table.check(&Vec::from_iter([exits(lab), programs(lab), host_failures(lab)].into_iter().flatten()));
 
     false_alarms::check(lab, &table);
 }

@@ -15,10 +15,6 @@ pub const MANAGER: &str = "m1";
 /// The time limit on a busy machine. The time that each failure took is printed.
 pub const SECONDS_MAX: u64 = 90;
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
-/// The time from the beginning of a failure to its entry, on an idle machine.
-const NAMING_TIME: Duration = Duration::from_secs(30);
-/// The load of the machine delays the container, its node and the leader, each about as much as a read of the list.
-const DELAYED_STAGES: u32 = 3;
 /// The kinds that change no exit status.
 const ADVICE: [&str; 4] = ["risk", "two-managers", "no-backup", "route-without-backend"];
 
@@ -34,8 +30,6 @@ pub struct Shown {
 struct Row<'a> {
     failure: &'a Failure<'a>,
     began: Instant,
-    /// The age of the failure at the start of the last read that did not name it. Slow reads do not add to it.
-    unnamed_for: Duration,
     is_named: bool,
     problem: Value,
     /// The state of the current wait.
@@ -58,16 +52,6 @@ impl<'a> Table<'a> {
         Self { lab, browser, errors: RefCell::default(), _ui: ui }
     }
 
-    /// Induces failures side by side, applies their remedies in order, and checks the results.
-    pub fn check(&self, failures: &[Failure]) {
-        self.check_within(Duration::MAX, failures);
-    }
-
-    /// Also requires that each failure is named within [`NAMING_TIME`].
-    pub fn check_timed(&self, failures: &[Failure]) {
-        self.check_within(NAMING_TIME, failures);
-    }
-
     /// Runs a part of a row. Records a panic, and returns `false` then.
     pub fn attempt(&self, title: &str, action: impl FnOnce()) -> bool {
         let Err(panic) = catch_unwind(AssertUnwindSafe(action)) else { return true };
@@ -79,10 +63,11 @@ impl<'a> Table<'a> {
         self.errors.borrow_mut().push(format!("{title}: {reason}"));
     }
 
-    fn check_within(&self, limit: Duration, failures: &[Failure]) {
+    /// Induces failures side by side, applies their remedies in order, and checks the results.
+    pub fn check(&self, failures: &[Failure]) {
         let mut exposure = self.exposure();
         let mut rows = self.induce(failures);
-        self.wait_until_named(&mut rows, limit);
+        self.wait_until_named(&mut rows);
         if !rows.iter().any(|row| row.problem["Kind"] == "quorum-lost") {
             exposure.extend(self.exposure());
         }
@@ -120,29 +105,18 @@ impl<'a> Table<'a> {
         Vec::from_iter(induced.map(|failure| Row {
             failure,
             began: Instant::now(),
-            unnamed_for: Duration::ZERO,
             is_named: false,
             problem: Value::Null,
             outcome: Ok(()),
         }))
     }
 
-    fn wait_until_named(&self, rows: &mut [Row], limit: Duration) {
-        let mut slowest_read = Duration::ZERO;
+    fn wait_until_named(&self, rows: &mut [Row]) {
         self.wait_for_rows(rows, |rows| {
-            let start = Instant::now();
             let shown = self.read()?;
-            slowest_read = slowest_read.max(start.elapsed());
-            rows.iter_mut().for_each(|row| row.observe(&shown, start));
+            rows.iter_mut().for_each(|row| row.observe(&shown));
             Ok(())
         });
-        let limit = limit.saturating_add(slowest_read * DELAYED_STAGES);
-        for row in rows.iter().filter(|row| row.is_named && row.unnamed_for > limit) {
-            self.fail(
-                &row.failure.title,
-                &format!("not yet named after {}", format_duration(row.unnamed_for)),
-            );
-        }
     }
 
     /// Polls until all rows have a good outcome, and records those that get none.
@@ -215,13 +189,11 @@ impl Drop for Table<'_> {
 }
 
 impl Row<'_> {
-    fn observe(&mut self, shown: &Shown, read_at: Instant) {
+    fn observe(&mut self, shown: &Shown) {
         if !self.is_named {
             self.is_named = shown.problems.iter().any(|problem| self.failure.is_named_by(problem));
             if self.is_named {
                 println!("{}: named after {}", self.failure.title, format_duration(self.began.elapsed()));
-            } else {
-                self.unnamed_for = read_at.duration_since(self.began);
             }
         }
         match self.failure.find(shown) {

@@ -3,6 +3,7 @@
 //! * [`Problem`]: what is wrong with an object, with its evidence and a [`Remedy`].
 //! * [`ProblemList`]: the response of `/drover/problems`.
 //! * [`Detected`]: a problem as a detector returns it.
+//! * [`latency`]: the times until a problem opens.
 //! * [`node_report`]: what a node observes, as the evidence of problems.
 //!
 //! It detects nothing.
@@ -10,6 +11,7 @@
 mod detected;
 mod entry;
 mod kind;
+pub mod latency;
 mod list;
 pub mod node_report;
 mod remedy;

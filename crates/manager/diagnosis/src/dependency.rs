@@ -10,7 +10,7 @@ use crate::network::route::is_stopped;
 use crate::replicas::has_writable_mount;
 
 /// The time in which a user stops or starts several services.
-const DELAY: Duration = Duration::from_secs(8);
+const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(8));
 
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
     view.services().filter_map(|service| problem(view, service)).collect()

@@ -5,6 +5,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use model::{NetworkId, Node, PortSet, Service, ServiceId, Task, TaskState};
+use problem::latency::{CPU_DELAY, REFUSAL_DELAY};
 use problem::node_report::Reports;
 use problem::node_report::container::{CrashLoop, Faults};
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
@@ -12,10 +13,6 @@ use store::View;
 
 use crate::Input;
 
-/// Longer than the time between two samples, so that the load of a start has left the report of a ready task.
-const CPU_DELAY: Duration = Duration::from_secs(6);
-/// The time in which a new port reaches the status of its task.
-const REFUSAL_DELAY: Duration = Duration::from_secs(2);
 /// The time for which clients may wait for a server that seems to be starting.
 const SERVER_START_DELAY: Duration = Duration::from_secs(120);
 

@@ -17,7 +17,7 @@ use crate::update::waiting_reason;
 use crate::{constraint, volume};
 
 /// The time in which nodes reconnect, and stopped tasks free their reservations.
-const DELAY: Duration = Duration::from_secs(5);
+const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(5));
 const ADDRESS_ADVICE: &str = "scale down or remove what uses it, or name another network or port";
 /// The number of nodes whose reasons are part of a warning.
 const NODES_NAMED_MAX: usize = 3;

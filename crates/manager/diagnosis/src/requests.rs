@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use model::{NodeId, ServiceId, Task, TaskId, VerdictState};
+use problem::latency::LOG_DELAY;
 use problem::node_report::Reports;
 use problem::{Detected, Kind, Problem, Remedy, Severity};
 use store::View;
@@ -20,8 +21,6 @@ use crate::{Input, listener, rollback};
 use failures::Failures;
 use stack_change::StackChange;
 
-/// The time in which the leader reads the log. Nodes have already waited.
-const LOG_DELAY: Duration = Duration::from_secs(1);
 /// Longer than nodes take to report a full queue, which replaces this problem.
 const SATURATION_DELAY: Duration = Duration::from_secs(20);
 /// The problems that explain why replicas give no response.

@@ -16,7 +16,7 @@ use crate::failure::{Failure, advice, kind_of};
 use crate::replicas::{Replicas, is_refused};
 
 /// The time that a replica has to return after a single exit. The default restart delay is 5 s.
-const SINGLE_EXIT_DELAY: Duration = Duration::from_secs(10);
+const SINGLE_EXIT_DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(10));
 /// The least uptime that ends a crash loop. A task also has to run twice as long as its predecessor.
 const RECOVERY_UPTIME_MIN: Duration = Duration::from_secs(30);
 /// The uptime or restart delay from which a program that exits with 0 counts as periodic work.

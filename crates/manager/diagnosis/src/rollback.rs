@@ -17,7 +17,7 @@ use crate::requests::stack_change::StackChange;
 
 const REPORT_PERIOD_MILLISECONDS: i64 = 24 * 3600 * 1000;
 /// The time in which the rollback of a stack follows that of its service.
-const DELAY: Duration = Duration::from_secs(2);
+const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(2));
 
 /// Returns the automatic rollbacks that no deployment has followed, whatever their age.
 pub(crate) fn problems(view: &View) -> Vec<Detected> {

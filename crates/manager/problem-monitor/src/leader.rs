@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use node_client::NodeClient;
+use problem::latency::{EVALUATION_PAUSE_MIN, FETCH_INTERVAL};
 use tokio::time::{Instant, sleep};
 
 use crate::ProblemMonitor;
@@ -14,11 +15,9 @@ use crate::reports::ReportCache;
 use crate::request_logs::RequestLogs;
 use crate::tracker::Tracker;
 
-const FETCH_INTERVAL: Duration = Duration::from_millis(500);
 const CONCURRENT_FETCHES: usize = 64;
 /// The pause between two evaluations is this multiple of their duration, within bounds, so that large clusters pay little.
 const PAUSE_FACTOR: u32 = 60;
-const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 struct Leader<'a> {
@@ -79,7 +78,10 @@ impl Leader<'_> {
                 snapshot.list = list.clone();
             });
             self.monitor.publish(list);
-            sleep(((self.elected_at.elapsed() - elapsed) * PAUSE_FACTOR).clamp(PAUSE_MIN, PAUSE_MAX)).await;
+            sleep(
+                ((self.elected_at.elapsed() - elapsed) * PAUSE_FACTOR).clamp(EVALUATION_PAUSE_MIN, PAUSE_MAX),
+            )
+            .await;
         }
     }
 

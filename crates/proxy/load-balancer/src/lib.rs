@@ -46,6 +46,7 @@ pub use outlier::ResponseClass;
 pub use p2c::TriedBackends;
 pub use policy::Policy;
 pub use pool::PickError;
+pub use problem::latency::AUTHENTICATION_WAIT_MAX;
 pub use problem::node_report::requests::{RequestFault, RequestOutcomes};
 pub use queue::Rejection;
 pub use responses::{Responses, Sample};

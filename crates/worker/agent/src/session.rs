@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use identity::{Issuer, NodeIdentity, Tls};
 use model::{NodeDescription, NodeId, PortFailure, TlsInfo};
+use problem::latency::ANNOUNCE_INTERVAL;
 use timing::SessionTiming;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -136,7 +137,11 @@ impl SessionLoop {
         mut description: DescriptionWatch<'_>,
     ) -> Result<(), tonic::Status> {
         let mut has_new_description = false;
+        let mut announced = self.runtime.report_digest();
+        let mut report_check = tokio::time::interval(ANNOUNCE_INTERVAL);
+        report_check.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
+            let has_long_period = heartbeat.period() > ANNOUNCE_INTERVAL;
             tokio::select! {
                 received = incoming.message() => {
                     let Some(received) = received? else { return Ok(()) };
@@ -152,12 +157,18 @@ impl SessionLoop {
                     has_new_description = true;
                     heartbeat.reset_immediately();
                 }
+                _ = report_check.tick(), if has_long_period => {
+                    if self.runtime.report_digest() != announced {
+                        heartbeat.reset_immediately();
+                    }
+                }
                 _ = heartbeat.tick() => {
                     has_new_description |= description.refresh_host();
                     if has_new_description && outbox.try_send(description.hello()).is_ok() {
                         has_new_description = false;
                     }
-                    let beat = pb::Heartbeat { report_digest: Some(self.runtime.report_digest()) };
+                    announced = self.runtime.report_digest();
+                    let beat = pb::Heartbeat { report_digest: Some(announced) };
                     match outbox.try_send(message(pb::agent_message::Kind::Heartbeat(beat))) {
                         // The queued messages count as heartbeats as well.
                         Ok(()) | Err(mpsc::error::TrySendError::Full(_)) => {}

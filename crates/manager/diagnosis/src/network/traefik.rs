@@ -7,7 +7,7 @@ use problem::{Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
 /// The time in which the deployment of a stack creates Traefik.
-const DELAY: Duration = Duration::from_secs(10);
+const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(10));
 const CAUSE: &str =
     "its labels of Traefik have no effect: no service runs Traefik, and the cluster does not read them";
 const ADVICE: &str =

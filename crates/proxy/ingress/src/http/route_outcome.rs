@@ -1,12 +1,13 @@
 //! Counts each request that ends in the options of its route. An admitted request is counted when it is forwarded.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use http::{HeaderMap, Method, Response};
-use load_balancer::{RequestFault, Upstream};
+use load_balancer::{AUTHENTICATION_WAIT_MAX, RequestFault, Upstream};
 use route::AuthServer;
 use router::{AdmittedRequest, AuthError, AuthTransport, Client, Reply, RequestHead, Target};
 
@@ -21,6 +22,8 @@ struct Admission<'a> {
     upstream: &'a Upstream,
     state: &'a WorkerState,
     has_authentication_failed: AtomicBool,
+    /// Set if it has been counted as an error while it waited.
+    is_counted: AtomicBool,
     reply_status: Option<u16>,
 }
 
@@ -41,12 +44,38 @@ pub(super) async fn admit(
     if target.mark_used() {
         upstream.record_route_change();
     }
-    let mut admission =
-        Admission { upstream, state, has_authentication_failed: AtomicBool::new(false), reply_status: None };
+    let mut admission = Admission {
+        upstream,
+        state,
+        has_authentication_failed: AtomicBool::new(false),
+        is_counted: AtomicBool::new(false),
+        reply_status: None,
+    };
     let admitted = target.admit(head, client, &admission).await;
     admission.reply_status = admitted.as_ref().err().map(|reply| reply.status);
     drop(admission);
     admitted
+}
+
+/// Waits for an answer, and calls `report` as soon as that has taken longer than `limit`.
+async fn report_if_late<F: Future + Unpin>(
+    mut answer: F,
+    limit: Duration,
+    report: impl FnOnce(),
+) -> F::Output {
+    if let Ok(output) = tokio::time::timeout(limit, &mut answer).await {
+        return output;
+    }
+    report();
+    answer.await
+}
+
+impl Admission<'_> {
+    fn count_error(&self) {
+        if !self.is_counted.swap(true, Relaxed) {
+            self.upstream.record_local_reply(Some(RequestFault::Authentication));
+        }
+    }
 }
 
 impl AuthTransport for Admission<'_> {
@@ -57,7 +86,8 @@ impl AuthTransport for Admission<'_> {
         fields: HeaderMap,
     ) -> Result<Response<Vec<u8>>, AuthError> {
         let unanswered = Check { has_failed: &self.has_authentication_failed, started_at: Instant::now() };
-        let answer = AuthTransport::send(self.state, server, method, fields).await;
+        let asking = pin!(AuthTransport::send(self.state, server, method, fields));
+        let answer = report_if_late(asking, AUTHENTICATION_WAIT_MAX, || self.count_error()).await;
         drop(unanswered);
         // 501 and 505 answer the unknown methods and versions that scanners send.
         let has_decided =
@@ -76,9 +106,22 @@ impl Drop for Check<'_> {
 impl Drop for Admission<'_> {
     fn drop(&mut self) {
         if self.has_authentication_failed.load(Relaxed) {
-            self.upstream.record_local_reply(Some(RequestFault::Authentication));
+            self.count_error();
         } else if let Some(status) = self.reply_status {
             self.upstream.record_route_reply(status);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn late_answer_is_reported_before_it_arrives_and_is_still_used() {
+        let (sender, answer) = tokio::sync::oneshot::channel();
+
+        assert_eq!(report_if_late(answer, Duration::ZERO, || sender.send(1).unwrap()).await, Ok(1));
+        assert_eq!(report_if_late(std::future::ready(2), WAIT_MIN, || panic!("it is not late")).await, 2);
     }
 }

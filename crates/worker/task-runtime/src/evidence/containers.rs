@@ -14,7 +14,7 @@ use problem::node_report::container::{ContainersReport, Faults};
 use super::{crash_loops, full_mounts, limits, refusals};
 use crate::task_of;
 
-const INTERVAL_MIN: Duration = Duration::from_secs(4);
+pub(super) const INTERVAL_MIN: Duration = Duration::from_secs(4);
 /// Bounds the share of a core on a node with hundreds of tasks.
 const INTERVAL_PER_TASK: Duration = Duration::from_millis(50);
 /// The time for which the mounts of a failed task are checked: a full volume may be why it has failed.

@@ -49,12 +49,15 @@ impl Observer {
 mod tests {
     use std::time::Duration;
 
+    use problem::latency::{CPU_DELAY, naming_time};
+
     use super::*;
+    use crate::evidence::containers::INTERVAL_MIN;
 
     fn observe(samples: &[u64], counters: impl Fn(u64) -> LimitCounters) -> Observer {
         let (mut observer, mut now) = (Observer::default(), Instant::now());
         for sample in samples {
-            now += Duration::from_secs(4);
+            now += INTERVAL_MIN;
             observer.record(counters(*sample), now);
         }
         observer
@@ -89,6 +92,21 @@ mod tests {
                 observe(samples, |refused_pids| LimitCounters { refused_pids, pids, throttled_periods: 0 });
 
             assert_eq!(observer.reached_pids_limit(), expected.then_some(5), "{samples:?}");
+        }
+    }
+
+    #[test]
+    fn cpu_limit_is_named_within_24_seconds() {
+        let per_sample = (INTERVAL_MIN.as_millis() / PERIOD_MS) as u64;
+        let counters = |throttled_periods| LimitCounters { throttled_periods, ..LimitCounters::default() };
+        for first in 0..per_sample {
+            let samples = Vec::from_iter(std::iter::once(0).chain((0..10).map(|it| first + it * per_sample)));
+
+            let last =
+                (0..samples.len()).find(|last| observe(&samples[..=*last], counters).is_at_cpu_limit());
+
+            let observation = Duration::from_millis(samples[last.unwrap()] * PERIOD_MS as u64);
+            assert!(naming_time(observation, CPU_DELAY) <= Duration::from_secs(24), "{first}");
         }
     }
 }

@@ -91,7 +91,12 @@ impl History {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use problem::latency::{REFUSAL_DELAY, naming_time};
+
     use super::*;
+    use crate::evidence::containers::INTERVAL_MIN;
 
     #[test]
     fn packets_are_monitored_only_after_connections_have_failed() {
@@ -122,5 +127,18 @@ mod tests {
                 "{samples}"
             );
         }
+    }
+
+    #[test]
+    fn closed_port_is_named_within_22_seconds() {
+        let (mut history, address) = (History::default(), SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 2), 80));
+
+        let samples = (1..100_u32).find(|sample| {
+            let refusal = history.needs_monitor().then_some(address);
+            history.record(u64::from(*sample), refusal.into_iter().collect());
+            !history.lasting().is_empty()
+        });
+
+        assert!(naming_time(INTERVAL_MIN * samples.unwrap(), REFUSAL_DELAY) <= Duration::from_secs(22));
     }
 }

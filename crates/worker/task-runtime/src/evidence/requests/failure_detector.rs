@@ -15,7 +15,8 @@ use super::streak::FailureStreak;
 /// The successes that outweigh an error, so that the score rises above about 5 % of errors. It is also the most that one
 /// reading changes the score, so that a short burst of any size is no failure.
 const ERROR_WEIGHT: u64 = 20;
-const FAILING_SCORE: u64 = 6 * ERROR_WEIGHT;
+/// Six readings with errors, and a few successes between them.
+const FAILING_SCORE: u64 = 6 * ERROR_WEIGHT - ERROR_WEIGHT / 2;
 /// A replica fails after so many consecutive failures, in so many readings.
 const REPLICA_FAILURES: u32 = 6;
 const REPLICA_READINGS: u32 = 4;

@@ -1,5 +1,8 @@
 //! Simulated traffic.
 
+use std::time::Duration;
+
+use problem::latency::{AUTHENTICATION_WAIT_MAX, LOG_DELAY, naming_time};
 use problem::node_report::requests::{RequestFault, RequestOutcomes};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -88,7 +91,8 @@ fn failures_begin_within_16_seconds_and_end_with_successes() {
         let mut detector = FailureDetector::default();
         assert_eq!(change(&mut detector, |_| Some(successes(2))), None);
 
-        assert!(change(&mut detector, |_| Some(reading.clone())).unwrap() <= 16, "{reading:?}");
+        let seconds = change(&mut detector, |_| Some(reading.clone())).unwrap();
+        assert!(seconds <= 16 && is_named_within_22_seconds(Duration::ZERO, seconds), "{reading:?}");
 
         let report = detector.failing().unwrap();
         assert_eq!((report.is_outage, report.is_unanswered), (true, is_unanswered));
@@ -269,5 +273,23 @@ fn failing_authentication_is_an_outage() {
     let reading = RequestOutcomes { has_arrivals: false, ..errors(RequestFault::Authentication, 2, 0) };
 
     assert_eq!(change(&mut detector, |_| Some(reading.clone())), Some(12));
+    assert!(is_named_within_22_seconds(AUTHENTICATION_WAIT_MAX, 12));
     assert!(detector.failing().unwrap().is_outage);
+}
+
+fn is_named_within_22_seconds(wait: Duration, seconds: usize) -> bool {
+    naming_time(wait + Duration::from_secs(seconds as u64), LOG_DELAY) <= Duration::from_secs(22)
+}
+
+#[test]
+fn full_queue_between_successes_is_named_within_22_seconds() {
+    // One request arrives per second, and two of each period find a free replica.
+    for (period, phase) in [(6, 0), (6, 1), (7, 0), (7, 1)] {
+        let seconds = change(&mut FailureDetector::default(), |index| {
+            let served = (0..2_usize).filter(|it| (2 * index + it + phase) % period < 2).count() as u64;
+            Some(errors(RequestFault::QueueFull, 2 - served, served))
+        });
+
+        assert!(is_named_within_22_seconds(Duration::ZERO, seconds.unwrap()), "{period} {phase}");
+    }
 }
