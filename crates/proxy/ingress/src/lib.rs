@@ -38,6 +38,7 @@ mod port;
 mod ports;
 mod proxy_header;
 mod read_buffer;
+mod removed_hosts;
 mod routes;
 mod splice;
 mod stream;

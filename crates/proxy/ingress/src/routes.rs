@@ -14,6 +14,7 @@ use router::{Certificates, HostCertificate, Pem, Router};
 
 use crate::http::Health;
 use crate::port::{Port, PortConfig};
+use crate::removed_hosts::RemovedHosts;
 use crate::{
     AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, RoutingChange, Timeouts,
     Transport, table,
@@ -25,6 +26,7 @@ pub(crate) struct Routes {
     pub(crate) trust: Trust,
     pub(crate) health: Health,
     pub(crate) access_log: OnceLock<Arc<AccessLog>>,
+    pub(crate) removed_hosts: RemovedHosts,
     snapshot: RwLock<Arc<RoutesSnapshot>>,
     sources: Mutex<Sources>,
 }
@@ -119,11 +121,19 @@ impl Routes {
             if let Some(service) = service {
                 let ports = update_upstreams(&id, &service, &mut previous.ports, registry);
                 hosts.extend(service.routes.iter().map(|route| route.host.to_string()));
+                let port = ports.values().next().cloned();
                 sources.insert(id, service, ports);
+                if let Some(port) = port {
+                    for host in previous.hosts.iter().filter(|host| !sources.hosts.contains_key(*host)) {
+                        self.removed_hosts.insert(host, &port.upstream);
+                        port.upstream.record_route_change();
+                    }
+                }
             }
             hosts.extend(previous.hosts);
             removed.extend(previous.ports.into_values());
         }
+        self.removed_hosts.retain(|host| !sources.hosts.contains_key(host));
         let previous = self.snapshot();
         let next = Arc::new(sources.rebuild(&previous, &hosts));
         *self.snapshot.write().unwrap_or_else(PoisonError::into_inner) = next;

@@ -2,7 +2,7 @@
 //!
 //! A request that is served only reads this state, except for the first one after a reading.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -23,6 +23,7 @@ pub(crate) struct Outcomes {
     without_replica: AtomicU64,
     long_requests: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
+    failed_versions: Mutex<BTreeSet<u32>>,
     repeated: RepeatedErrors,
 }
 
@@ -61,9 +62,12 @@ impl PoolMember {
             }
             // Answers to the unknown methods and versions that scanners send.
             ResponseClass::Error if matches!(status, 501 | 505) => self.service.outcomes.record_error(None),
-            ResponseClass::Error if !repeated.record_error(source) => {}
+            ResponseClass::Error if !repeated.record_error(source) => {
+                self.service.outcomes.record_error(None)
+            }
             ResponseClass::Error => {
                 failures.fetch_add(1, Relaxed);
+                lock(&self.service.outcomes.failed_versions).insert(self.backend.version);
                 let fault = if status < 500 { RequestFault::Grpc } else { RequestFault::Status(status) };
                 self.service.outcomes.record_error(Some(fault));
             }
@@ -86,7 +90,7 @@ impl Upstream {
         *lock(&pool.service.outcomes.refusals).entry(RequestFault::RouteReply(status)).or_default() += 1;
     }
 
-    /// Records the first request of a new or changed route.
+    /// Records the first request of a new or changed route, or the removal of a host.
     pub fn record_route_change(&self) {
         self.pool().service.outcomes.has_route_changed.store(true, Relaxed);
     }
@@ -115,6 +119,7 @@ impl Service {
             without_replica,
             long_requests,
             faults,
+            failed_versions,
             repeated,
         } = &self.outcomes;
         repeated.end_reading();
@@ -129,6 +134,7 @@ impl Service {
             successes: self.responses.take_successes(),
             long_requests: long_requests.swap(0, Relaxed),
             faults: std::mem::take(&mut *lock(faults)).into_iter().collect(),
+            failed_versions: std::mem::take(&mut *lock(failed_versions)),
             ..RequestOutcomes::default()
         };
         if taken == RequestOutcomes::default() {
@@ -138,6 +144,7 @@ impl Service {
             taken.versions.insert(member.backend.version);
             let failures = member.replica.consecutive_failures.load(Relaxed);
             if failures > 0 {
+                taken.failed_versions.insert(member.backend.version);
                 taken.consecutive_failures.insert(member.backend.task.clone(), failures);
             }
         }
@@ -170,6 +177,7 @@ mod tests {
         assert_eq!(taken.refusals, [(RequestFault::ClientError(404), 1), (RequestFault::RouteReply(429), 1)]);
         assert_eq!((taken.has_arrivals, taken.successes, taken.consecutive_failures["a"]), (true, 2, 1));
         assert_eq!(taken.faults, [(RequestFault::Status(500), 2), (RequestFault::QueueFull, 1)]);
+        assert_eq!(taken.failed_versions, taken.versions);
         assert_eq!(service.take_outcomes(), None);
     }
 }

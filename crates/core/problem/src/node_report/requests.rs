@@ -19,7 +19,9 @@ pub enum RequestFault {
     QueueTimeout,
     /// The application has answered with this 4xx status.
     ClientError(u16),
-    /// An option of the route has answered with this status.
+    /// The application answers with 404 instead of serving its clients, without any change.
+    NotFound,
+    /// An option of the route has answered with this status, or the proxy with 404 for a removed host.
     RouteReply(u16),
     /// The authentication server of the route has failed, or has not answered.
     Authentication,
@@ -60,6 +62,8 @@ pub struct RequestOutcomes {
     pub consecutive_failures: BTreeMap<String, u32>,
     /// The versions of the replicas.
     pub versions: BTreeSet<u32>,
+    /// The versions of the replicas that have answered with an error, or whose last attempt has failed.
+    pub failed_versions: BTreeSet<u32>,
 }
 
 impl RequestOutcomes {
@@ -85,6 +89,15 @@ pub struct FailingRequests {
     pub tasks: BTreeSet<String>,
     /// The versions of the replicas at the first failure; 0 is an unknown one.
     pub first_versions: BTreeSet<u32>,
-    /// Those at the last failure.
+    /// The versions to which the last failure is attributed.
     pub last_versions: BTreeSet<u32>,
+}
+
+impl FailingRequests {
+    /// Attributes the failures to the failed versions of a reading, if it has any.
+    pub fn attribute(&mut self, versions: &BTreeSet<u32>) {
+        if !versions.is_empty() {
+            self.last_versions.clone_from(versions);
+        }
+    }
 }

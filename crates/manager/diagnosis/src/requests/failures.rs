@@ -86,7 +86,12 @@ impl<'a> Failures<'a> {
     pub fn severity(&self) -> Severity {
         let may_be_intended = matches!(
             self.main_fault(),
-            Some(RequestFault::ClientError(_) | RequestFault::RouteReply(_) | RequestFault::NoReplica)
+            Some(
+                RequestFault::ClientError(_)
+                    | RequestFault::NotFound
+                    | RequestFault::RouteReply(_)
+                    | RequestFault::NoReplica
+            )
         );
         if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
@@ -98,6 +103,7 @@ impl<'a> Failures<'a> {
             Some(
                 RequestFault::Status(_)
                     | RequestFault::Grpc
+                    | RequestFault::NotFound
                     | RequestFault::ClientError(_)
                     | RequestFault::RouteReply(_)
                     | RequestFault::Authentication
@@ -161,6 +167,13 @@ impl<'a> Failures<'a> {
             }
             Some(RequestFault::Authentication) => {
                 return "check the log and the replicas of the authentication service".to_owned();
+            }
+            Some(RequestFault::NotFound) => "check whether its files or data are missing",
+            Some(RequestFault::RouteReply(404)) => {
+                return format!(
+                    "check the hosts and options of its routes, or {}; if this is intended, silence this problem",
+                    self.undo_change()
+                );
             }
             Some(RequestFault::RouteReply(_)) => {
                 return "check allow, deny, rate_limit and forward_auth of the route and its sets; if this is intended, \
@@ -276,6 +289,8 @@ fn describe(fault: RequestFault) -> String {
         RequestFault::ClientError(status) => {
             return format!("the application answers only with 4xx ({status}) after a change");
         }
+        RequestFault::NotFound => "the application answers only with status 404",
+        RequestFault::RouteReply(404) => "clients ask for a removed host, or the route refuses them (404)",
         RequestFault::RouteReply(status) => {
             return format!("the route refuses requests with status {status} after a change");
         }

@@ -113,7 +113,13 @@ fn select_with_retry<F: Fields>(
     let mut previous = None;
     loop {
         let snapshot = routes.snapshot();
-        let selection = select(request, connection, affinity, &snapshot)?;
+        let selection = select(request, connection, affinity, &snapshot).inspect_err(|reply| {
+            if reply.status == 404
+                && let Some(upstream) = routes.removed_hosts.upstream(request.authority)
+            {
+                upstream.record_route_reply(reply.status);
+            }
+        })?;
         let member = selection.sticky.as_deref().or(selection.pinned.as_deref());
         let mut attempts = member.map_or(Attempts::new(Unit::Request), Attempts::sticky);
         let port = &selection.target.upstream;

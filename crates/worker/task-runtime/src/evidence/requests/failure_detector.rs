@@ -48,6 +48,8 @@ pub(super) struct FailureDetector {
     period: Option<FailurePeriod>,
     streak: Option<FailureStreak>,
     refusals: RefusedRequests,
+    /// The versions at the previous reading.
+    versions: BTreeSet<u32>,
     /// The versions at the last request that has succeeded, timed out or lost its client.
     tried_versions: BTreeSet<u32>,
     /// The time since which the replicas have been of versions whose clients all still wait.
@@ -82,10 +84,22 @@ impl FailureDetector {
     pub fn advance(&mut self, outcomes: Option<RequestOutcomes>, now: i64) {
         self.time += 1;
         let time = self.time;
-        if let Some(outcomes) = outcomes {
+        if let Some(mut outcomes) = outcomes {
+            self.resolve_failed_versions(&mut outcomes);
             self.add(outcomes, now);
         }
         self.period.take_if(|period| time - period.last_sign_at > EXPIRY || period.has_ended(time));
+    }
+
+    /// Failures without a known replica concern all versions. Those during a replacement are attributed to none, so that
+    /// new tasks do not inherit the errors of their predecessors.
+    fn resolve_failed_versions(&mut self, outcomes: &mut RequestOutcomes) {
+        if self.versions != outcomes.versions {
+            self.versions.clone_from(&outcomes.versions);
+            outcomes.failed_versions.clear();
+        } else if outcomes.failed_versions.is_empty() {
+            outcomes.failed_versions.clone_from(&outcomes.versions);
+        }
     }
 
     fn add(&mut self, outcomes: RequestOutcomes, now: i64) {
@@ -107,6 +121,8 @@ impl FailureDetector {
         self.untried_since = is_untried.then_some(self.untried_since.unwrap_or(time));
         let may_be_polling = self.may_be_polling();
         let long_share = self.update_long_share(&outcomes);
+        // Until a first request has ended, all may be long polls.
+        let long_share = if may_be_polling && self.tried_versions.is_empty() { 1.0 } else { long_share };
         self.streak = FailureStreak::after(self.streak.take(), &outcomes, time, now);
         let period = self.period.get_or_insert_with(|| {
             let first_versions = outcomes.versions.clone();
@@ -125,7 +141,8 @@ impl FailureDetector {
 
     pub fn failing(&self) -> Option<&FailingRequests> {
         let errors = self.period.as_ref().filter(|period| period.is_failing).map(|period| &period.report);
-        self.refusals.without_replica(self.time).or(errors).or(self.refusals.client_errors(self.time))
+        let client_errors = self.refusals.client_errors(self.time).or(self.refusals.not_found(self.time));
+        self.refusals.without_replica(self.time).or(errors).or(client_errors)
     }
 
     /// Returns the failures that count only together with those of other nodes.
@@ -173,7 +190,7 @@ impl FailurePeriod {
             (self.last_sign_at, self.recovery) = (time, None);
             self.is_failing |= self.score >= FAILING_SCORE || has_replica_failed || is_unanswered;
             self.report.is_unanswered = is_unanswered;
-            self.report.last_versions = outcomes.versions;
+            self.report.attribute(&outcomes.failed_versions);
             self.update_report();
         } else if successes > 0 {
             self.recovery.get_or_insert((0, time)).0 += successes;

@@ -37,7 +37,9 @@ impl FailureStreak {
         });
         streak.continued_at = time;
         streak.arrivals = streak.arrivals.saturating_add(i32::from(outcomes.has_arrivals));
-        streak.report.last_versions.clone_from(&outcomes.versions);
+        if streak.errors.is_none() || !outcomes.faults.is_empty() {
+            streak.report.attribute(&outcomes.failed_versions);
+        }
         for &(fault, count) in &outcomes.faults {
             streak.errors.get_or_insert((time, time)).1 = time;
             match streak.report.faults.iter_mut().find(|it| it.0 == fault) {

@@ -231,7 +231,8 @@ fn requests_without_a_replica_fail_if_they_are_sustained() {
 fn first_requests_of_a_version_are_no_outage_while_their_clients_wait() {
     for has_abandoned in [false, true] {
         let mut detector = FailureDetector::default();
-        let reading = |_: usize| answers(1, 0, 0).map(|it| RequestOutcomes { has_abandoned, ..it });
+        detector.advance(answers(1, 1, 0), 0);
+        let reading = |_: usize| answers(2, 0, 0).map(|it| RequestOutcomes { has_abandoned, ..it });
 
         change(&mut detector, reading).unwrap();
         assert_eq!(detector.failing().unwrap().is_outage, has_abandoned);
@@ -247,6 +248,8 @@ fn changed_route_fails_only_if_it_refuses_everybody() {
     let cases = [
         (ClientError(404), 0, 0, true),
         (RouteReply(403), 0, 0, true),
+        (RouteReply(404), 0, 0, true),
+        (RouteReply(404), 0, 1, false),
         (RouteReply(429), 0, 0, true),
         (RouteReply(403), 0, 1, false),
         (RouteReply(403), HOUR, 0, false),
@@ -292,4 +295,66 @@ fn full_queue_between_successes_is_named_within_22_seconds() {
 
         assert!(is_named_within_22_seconds(Duration::ZERO, seconds.unwrap()), "{period} {phase}");
     }
+}
+
+#[test]
+fn first_long_polls_of_a_service_are_no_failure() {
+    // The first reading with an answer, whether clients leave, and the seconds until it fails.
+    for (answered_at, has_abandoned, expected) in
+        [(20, false, None), (HOUR, false, Some(302)), (HOUR, true, Some(16))]
+    {
+        let reading = |index: usize| {
+            let long_requests = u64::from(index >= answered_at);
+            Some(RequestOutcomes { has_abandoned, long_requests, ..answers(1, long_requests, 0)? })
+        };
+
+        assert_eq!(change(&mut FailureDetector::default(), reading), expected);
+    }
+}
+
+#[test]
+fn errors_stay_with_the_version_that_has_produced_them() {
+    let reading = |versions: &[u32], failed: &[u32]| {
+        Some(RequestOutcomes {
+            versions: versions.iter().copied().collect(),
+            failed_versions: failed.iter().copied().collect(),
+            ..errors(RequestFault::Status(500), 2, 0)
+        })
+    };
+    for (readings, expected) in [
+        (vec![reading(&[3], &[2])], 2_u32),
+        (vec![reading(&[], &[]), reading(&[3], &[3])], 2),
+        (vec![reading(&[2, 3], &[2]), reading(&[2, 3], &[2]), reading(&[3], &[])], 2),
+        (vec![reading(&[3], &[3]), reading(&[3], &[3])], 3),
+        (vec![reading(&[3], &[]), reading(&[3], &[])], 3),
+    ] {
+        let mut detector = FailureDetector::default();
+        change(&mut detector, |_| reading(&[2], &[2])).unwrap();
+
+        for outcomes in readings {
+            detector.advance(outcomes, 0);
+        }
+
+        assert_eq!(Vec::from_iter(detector.failing().unwrap().last_versions.clone()), [expected]);
+    }
+}
+
+#[test]
+fn only_404_without_a_change_fails_if_it_continues_the_served_requests() {
+    // The readings before the first 404, their number per reading, and the seconds until it fails.
+    for (gap, count, expected) in [(0, 4, Some(60)), (5, 4, None), (0, 1, None), (0, 40, None)] {
+        let mut detector = FailureDetector::default();
+        assert_eq!(change(&mut detector, |_| answers(1, 4, 0)), None);
+
+        assert_eq!(change(&mut detector, |index| answers(1, 0, count).filter(|_| index >= gap)), expected);
+    }
+}
+
+#[test]
+fn steady_scanner_is_no_failure_when_the_visitors_leave() {
+    let reading = |index: usize| {
+        if index < 100 && index.is_multiple_of(2) { answers(1, 2, 0) } else { answers(1, 0, 2) }
+    };
+
+    assert_eq!(change(&mut FailureDetector::default(), reading), None);
 }
