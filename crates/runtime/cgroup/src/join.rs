@@ -106,7 +106,7 @@ impl JoinableCgroups {
 }
 
 /// Enables the controllers that the limits need in `cgroup.subtree_control` of all ancestors.
-fn enable_controllers(cgroup: &Cgroup<'_>, resources: &Resources) -> Result<(), Error> {
+pub(crate) fn enable_controllers(cgroup: &Cgroup<'_>, resources: &Resources) -> Result<(), Error> {
     let parent = cgroup.dir.parent().unwrap_or(cgroup.mount);
     create_cgroup(parent)?;
     let ancestors = parent.ancestors().take_while(|dir| dir.starts_with(cgroup.mount)).collect::<Vec<_>>();

@@ -8,8 +8,9 @@
 //! The crate libcgroups is not used: it parses the mount table once for each of twelve controllers, and lacks some
 //! limits.
 //!
-//! This crate knows nothing of containers beyond the path of their cgroups, and reads no resource usage.
+//! This crate knows nothing of containers beyond the path of their cgroups, and reports no resource usage.
 
+mod background;
 mod block_io;
 mod cgroups;
 mod dbus;
@@ -27,6 +28,7 @@ mod resources;
 mod scope;
 mod systemd;
 
+pub use background::BackgroundCgroup;
 pub use block_io::{BlockDeviceLimit, BlockLimitKind};
 pub use cgroups::{Cgroup, Cgroups, Hierarchies};
 pub use device::{Access, DevicePolicy, InvalidDeviceRule, Kind as DeviceKind, Rule as DeviceRule};

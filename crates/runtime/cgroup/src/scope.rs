@@ -17,7 +17,7 @@ use crate::{Cgroups, Error, Resources};
 
 const UNIT_PREFIX: &str = "drover-";
 const UNIT_SUFFIX: &str = ".scope";
-const ROOT_SLICE: &str = "-.slice";
+pub(crate) const ROOT_SLICE: &str = "-.slice";
 const CONTAINER: &str = "container";
 const SHIM: &str = "shim";
 const RETRY_INTERVAL: Duration = Duration::from_millis(10);
@@ -46,12 +46,7 @@ impl Scope {
 
     /// Returns the cgroup of a container in a slice; `a-b.slice` is a child of `a.slice`.
     pub(crate) fn container_cgroup(slice: &str, id: &str) -> PathBuf {
-        let mut path = PathBuf::from("/");
-        if slice != ROOT_SLICE {
-            path.extend(slice.match_indices('-').map(|(end, _)| format!("{}.slice", &slice[..end])));
-            path.push(slice);
-        }
-        path.join(format!("{UNIT_PREFIX}{id}{UNIT_SUFFIX}")).join(CONTAINER)
+        slice_cgroup(slice).join(format!("{UNIT_PREFIX}{id}{UNIT_SUFFIX}")).join(CONTAINER)
     }
 
     /// Returns the scope of the container with this cgroup; `None` if it has none.
@@ -92,10 +87,7 @@ impl Scope {
 
     /// Updates the properties of the running scope.
     pub fn update(&self, resources: &Resources) -> Result<(), Error> {
-        let is_runtime_only = Value::Bool(true);
-        let arguments = [text(&self.unit), is_runtime_only, property_list(relative_properties(resources))];
-        let reply = PendingCall::send("SetUnitProperties", &arguments).and_then(|mut call| call.wait_reply());
-        reply.map(drop).map_err(|source| Error::UpdateScope { unit: self.unit.clone(), source })
+        set_unit_properties(&self.unit, relative_properties(resources))
     }
 
     fn contains_caller(&self) -> bool {
@@ -128,6 +120,24 @@ impl PendingScope {
         create_cgroup(&shim)?;
         write(&shim.join("cgroup.procs"), "0")
     }
+}
+
+/// Returns the cgroup of a slice.
+pub(crate) fn slice_cgroup(slice: &str) -> PathBuf {
+    let mut path = PathBuf::from("/");
+    if slice != ROOT_SLICE {
+        path.extend(slice.match_indices('-').map(|(end, _)| format!("{}.slice", &slice[..end])));
+        path.push(slice);
+    }
+    path
+}
+
+/// Sets properties of a unit until the next reboot.
+pub(crate) fn set_unit_properties(unit: &str, properties: Vec<(&'static str, Value)>) -> Result<(), Error> {
+    let is_runtime_only = Value::Bool(true);
+    let arguments = [text(unit), is_runtime_only, property_list(properties)];
+    let reply = PendingCall::send("SetUnitProperties", &arguments).and_then(|mut call| call.wait_reply());
+    reply.map(drop).map_err(|source| Error::UpdateScope { unit: unit.to_owned(), source })
 }
 
 fn start_unit(arguments: &[Value]) -> io::Result<PendingCall> {

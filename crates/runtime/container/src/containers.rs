@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use blocking_task::spawn_blocking;
-use cgroup::Cgroups;
+use cgroup::{BackgroundCgroup, Cgroups};
 use shim::paths::{ContainerPaths, LaunchConfig, Progress};
 use shim::protocol::{Message, Request};
 use tokio::sync::mpsc;
@@ -385,6 +385,11 @@ impl Containers {
 
     pub(crate) fn paths(&self, id: &str) -> ContainerPaths {
         ContainerPaths::new(&self.shared.config.root, &self.shared.config.run, id)
+    }
+
+    /// Returns the parent cgroup for the steps of builds.
+    pub fn background_cgroup(&self) -> BackgroundCgroup {
+        BackgroundCgroup::below(&self.shared.config.cgroup_parent, self.options().cgroup_driver)
     }
 
     /// Returns the cgroup of a container. An empty parent selects that of the configuration.
