@@ -13,6 +13,7 @@ mod between_services;
 mod build_cache_property;
 mod build_git;
 mod build_options;
+mod build_role;
 mod build_sources;
 mod build_steps;
 mod buildx_driver;

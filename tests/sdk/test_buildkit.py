@@ -70,3 +70,8 @@ class BuildKit(TestCase):
         self.addCleanup(manager.images.remove, image.id)
         self.assertEqual((refused, image.labels), (b"", {"a": "b"}))
         self.assertIn(image.id.encode(), built)
+
+    def test_builds_run_on_the_manager_without_a_builder_node(self) -> None:
+        response = manager.api.get(f"{manager.api.base_url}/drover/builder", headers={"X-Drover-Stack": "shop"})
+
+        self.assertEqual(response.json(), {"NodeID": "", "NodeName": "", "Restricted": False})

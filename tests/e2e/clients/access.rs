@@ -3,10 +3,12 @@
 use super::project::Project;
 
 #[test]
-fn builds_need_the_role_admin_belong_to_their_user_and_are_recorded() {
+fn builds_belong_to_their_user_and_are_recorded() {
     let project = Project::start("build-access");
     project.write("Dockerfile", "FROM busybox\nCOPY . /app\n");
-    for (name, role) in [("alice", "admin"), ("bob", "admin"), ("ci", "deploy --stack shop")] {
+    for (name, role) in
+        [("alice", "admin"), ("bob", "admin"), ("ci", "deploy --stack shop"), ("viewer", "view")]
+    {
         project.sh(&format!("drover user create {name} --role {role} --output ../{name}")).success();
     }
     let server = format!("{}:2376", project.lab.address("m1"));
@@ -22,7 +24,9 @@ fn builds_need_the_role_admin_belong_to_their_user_and_are_recorded() {
     assert_eq!(project.sh("docker buildx du | grep -c context-").success(), "3", "each user has a copy");
     for path in ["grpc", "session"] {
         let curl = "curl -sS --noproxy '*' --cacert ca.pem --cert cert.pem --key key.pem -X POST";
-        project.sh(&format!("cd ../ci && {curl} https://{server}/{path}")).prints(&["needs the role admin"]);
+        project
+            .sh(&format!("cd ../viewer && {curl} https://{server}/{path}"))
+            .prints(&["needs the role deploy"]);
     }
     project.sh(&format!("{} builder prune -f", docker("bob"))).success();
     let log = project.sh("drover audit").success();
@@ -32,9 +36,14 @@ fn builds_need_the_role_admin_belong_to_their_user_and_are_recorded() {
         count(&["image build"]),
         count(&["alice", "image build", "a:1"]),
         count(&["bob", "build prune"]),
-        count(&["ci", "build connect"]),
+        count(&["viewer", "build connect"]),
     ];
     assert_eq!(counts, [4, 2, 1, 2], "{log}");
+
+    let as_ci = |command: &str| project.sh(&format!("{} {command}", docker("ci")));
+    as_ci("build -t localhost:5000/stacks/shop/a:1 .").success();
+    as_ci("build -t a:1 .").fails_with(&["assigns the tag a:1"]);
+    as_ci("builder prune -f").fails_with(&["role deploy"]);
 
     project.write("Dockerfile", "FROM busybox\nRUN sleep 1000\n");
     let _build = project.spawn(&format!("{} build .", docker("bob")));

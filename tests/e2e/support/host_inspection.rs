@@ -29,7 +29,8 @@ impl Lab {
             let Some(pid) = entry.file_name().to_str().and_then(|name| name.parse().ok()) else { continue };
             let text = fs::read_to_string(entry.path().join("cgroup")).unwrap_or_default();
             let Some((_, rest)) = text.split_once(&cgroup_prefix) else { continue };
-            let id: String = rest.chars().take_while(char::is_ascii_hexdigit).collect();
+            let id: String =
+                rest.trim_start_matches("builds/").chars().take_while(char::is_ascii_hexdigit).collect();
             if id.len() == ID_LENGTH {
                 found.entry(id).or_default().insert(pid);
             }
@@ -67,7 +68,7 @@ impl Lab {
         let script = format!(
             "ls -d /run/drover/c/* /run/drover/net/netns/* /run/drover/net/attached/*; \
              ip -o link | grep -o 'dv[0-9a-f]*@.*'; grep '^overlay ' /proc/mounts; \
-             find /sys/fs/cgroup -path '*drover-{}-{host}/*' -type d ! -name host",
+             find /sys/fs/cgroup -path '*drover-{}-{host}/*' -type d ! -name host ! -name builds",
             self.name()
         );
         let text = self.sh(host, &script).stdout;

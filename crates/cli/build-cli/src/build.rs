@@ -26,7 +26,7 @@ pub(crate) async fn run(
             bail!("this daemon does not support {option}: upgrade it to the version of this client")
         }
     };
-    let route = route.with_registry_config(registry_config(&files, request));
+    let route = request.placement.apply(route).with_registry_config(registry_config(&files, request));
     let lines = if session.is_some() && files.directory().is_some() {
         context.engine.post_lines(route).await?
     } else {

@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::context::BuildContext;
 use crate::display::{self, Style};
 use crate::output::{Destination, Outputs};
+use crate::placement::Placement;
 use crate::request::Request;
 use crate::{build, values};
 
@@ -108,6 +109,12 @@ pub struct Arguments {
     /// The output: `plain` (also `auto` and `tty`), `quiet`, `none` or `rawjson`
     #[arg(long, value_name = "TYPE")]
     progress: Option<String>,
+    /// Build for this stack, as the role deploy has to (default: the user's only stack)
+    #[arg(long, value_name = "STACK")]
+    stack: Option<String>,
+    /// Build on this node, which then has the image
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
     /// Accepted for compatibility: images have no attestations
     #[arg(long, hide = true, value_parser = ["false"])]
     provenance: Option<String>,
@@ -117,7 +124,9 @@ pub struct Arguments {
 
 /// Builds an image.
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let request = arguments.request()?;
+    let mut request = arguments.request()?;
+    request.placement =
+        Placement::resolve(context, arguments.stack.as_deref(), arguments.node.as_deref()).await?;
     let has_archive_on_stdout = request.outputs.has(&Destination::Stdout);
     if has_archive_on_stdout && context.console.is_terminal() {
         bail!(
@@ -141,7 +150,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     }
     let mut digest = id.clone();
     for name in request.outputs.names.iter().filter(|_| request.outputs.is_pushed) {
-        digest = push(context, name, style).await?;
+        digest = push(context, &request.placement, name, style).await?;
     }
     if let Some(id) = id.as_ref().filter(|_| is_quiet && !has_archive_on_stdout) {
         context.console.write_line(id)?;
@@ -164,12 +173,17 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 }
 
 /// Pushes an image, and returns the digest of its manifest.
-async fn push(context: &mut Context, name: &str, style: Style) -> Result<Option<String>> {
+async fn push(
+    context: &mut Context,
+    placement: &Placement,
+    name: &str,
+    style: Style,
+) -> Result<Option<String>> {
     let reference: Reference = name.parse()?;
     let route = Route::new(format!("/images/{}/push", percent_encode_path(&reference.familiar_name())))
         .with("tag", reference.tag().unwrap_or("latest"))
         .with_registry_auth(credentials::auth_header(name));
-    display::show(&mut context.console, context.engine.post_lines(route).await?, style).await
+    display::show(&mut context.console, context.engine.post_lines(placement.apply(route)).await?, style).await
 }
 
 impl Arguments {
@@ -190,6 +204,7 @@ impl Arguments {
         let cache_from: Vec<Vec<String>> = parse_all("cache-from", &self.cache_from, values::cache_images)?;
         Ok(Request {
             outputs,
+            placement: Placement::default(),
             build_args: values::default_args().chain(self.build_arg.iter().filter_map(build_arg)).collect(),
             labels: flags::text::pairs(&self.label),
             target: self.target.clone(),

@@ -15,10 +15,12 @@ mod display;
 pub mod image;
 mod image_names;
 mod output;
+mod placement;
 mod request;
 mod session;
 mod stack;
 mod values;
 
 pub use command::{Arguments, run};
+pub use placement::Placement;
 pub use stack::{BuiltImage, Tagging, build_stack, tag_images};

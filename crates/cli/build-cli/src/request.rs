@@ -9,11 +9,13 @@ use serde_json::{Value, json};
 
 use crate::context::BuildContext;
 use crate::output::{Exporter, Outputs};
+use crate::placement::Placement;
 use crate::session::{DOCKERFILE_DIRECTORY, directory_name};
 
 /// The options of a build. It has secrets, and therefore no `Debug`.
 pub(crate) struct Request {
     pub outputs: Outputs,
+    pub placement: Placement,
     pub build_args: BTreeMap<String, String>,
     pub labels: BTreeMap<String, String>,
     pub target: Option<String>,

@@ -54,7 +54,9 @@ impl Session {
             .add_service(AuthServer::new(credentials::Registries))
             .add_service(SshServer::new(ssh::Agents::open(&request.ssh, files.url()).await?));
         let id = format!("{:032x}", rand::random::<u128>());
-        let route = Route::new("/session")
+        let route = request
+            .placement
+            .apply(Route::new("/session"))
             .with_header(metadata::SESSION_ID, id.clone())
             .with_header(metadata::SHARED_KEY, shared_key(files));
         let (headers, connection) = match engine.upgrade_to_http2(route).await {

@@ -12,6 +12,7 @@ use image_reference::Reference;
 use crate::context::BuildContext;
 use crate::display::Style;
 use crate::output::Outputs;
+use crate::placement::Placement;
 use crate::request::{NamedContext, Request};
 use crate::{build, image_names, values};
 
@@ -29,11 +30,14 @@ pub enum Tagging {
     WithBuild,
     /// By [`tag_images`], or before a build that can find its base only by the tag.
     Deferred,
+    /// For users who may not assign them.
+    Never,
 }
 
 /// Executes builds one after the other, with output on standard error. Returns the images by all their names.
 pub async fn build_stack(
     context: &mut Context,
+    placement: &Placement,
     builds: &[Build],
     tagging: Tagging,
     is_quiet: bool,
@@ -43,18 +47,22 @@ pub async fn build_stack(
     for build in order(builds)? {
         let name = &build.names[0];
         if !is_quiet {
-            context.console.write_error_line(&format!("Building {name}"));
+            let node = placement.node_name().map(|node| format!(" on {node}")).unwrap_or_default();
+            context.console.write_error_line(&format!("Building {name}{node}"));
         }
-        let image = build_image(context, build, &images, tagging, style).await;
+        let image = build_image(context, placement, build, &images, tagging, style).await;
         // The exit status is that of the deployment, not that of a step.
         let image = image.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
         // `arm` without a variant is too unspecific to be matched against nodes.
         let architecture = if image.architecture == "arm" { String::new() } else { image.architecture };
         let platform = Platform { architecture, os: image.os };
         for tag in &build.names {
+            // A forced update would replace the image by another one that has the tag.
+            let name =
+                if tagging == Tagging::Never { image_reference::familiar_name(tag) } else { tag.clone() };
             images.insert(
                 tag.clone(),
-                BuiltImage { reference: format!("{tag}@{}", image.id), platform: platform.clone() },
+                BuiltImage { reference: format!("{name}@{}", image.id), platform: platform.clone() },
             );
         }
     }
@@ -62,35 +70,49 @@ pub async fn build_stack(
 }
 
 /// Gives built images their names.
-pub async fn tag_images(context: &Context, images: &BTreeMap<String, BuiltImage>) -> Result<()> {
+pub async fn tag_images(
+    context: &Context,
+    placement: &Placement,
+    images: &BTreeMap<String, BuiltImage>,
+) -> Result<()> {
     for (name, image) in images {
         let target: Reference = name.parse()?;
         let route = Route::new(format!("/images/{}/tag", client::percent_encode_path(&image.reference)))
             .with("repo", target.familiar_name())
             .with("tag", target.tag().unwrap_or_default());
-        context.engine.post_empty(route).await.with_context(|| format!("failed to tag {name}"))?;
+        context
+            .engine
+            .post_empty(placement.apply(route))
+            .await
+            .with_context(|| format!("failed to tag {name}"))?;
     }
     Ok(())
 }
 
 async fn build_image(
     context: &mut Context,
+    placement: &Placement,
     build: &Build,
     images: &BTreeMap<String, BuiltImage>,
     tagging: Tagging,
     style: Style,
 ) -> Result<ImageInspect> {
     let mut request = request(build.clone(), images)?;
-    if tagging == Tagging::Deferred {
+    request.placement = placement.clone();
+    if tagging != Tagging::WithBuild {
         request.outputs.names.clear();
         let needs_tag = |used: &UsedImage| used.context.is_none() && images.contains_key(&used.image);
-        if read_context(build)?.parse().is_none() || used_images(build)?.iter().any(needs_tag) {
-            tag_images(context, images).await?;
+        let by_tag = used_images(build)?.into_iter().find(needs_tag);
+        if let (Tagging::Never, Some(UsedImage { image, context: _ })) = (tagging, &by_tag) {
+            bail!("a stage or context has the name of the image {image}, which gets no tag: rename it");
+        }
+        if tagging == Tagging::Deferred && (by_tag.is_some() || read_context(build)?.parse().is_none()) {
+            tag_images(context, placement, images).await?;
         }
     }
     let id = build::run(context, &request, read_context(build)?, style).await?;
     let id = id.context("the daemon has reported no image")?;
-    Ok(context.engine.get(Route::new(format!("/images/{id}/json"))).await?)
+    Ok(context.engine.get(placement.apply(Route::new(format!("/images/{id}/json")))).await?)
 }
 
 fn read_context(build: &Build) -> Result<BuildContext> {
@@ -178,6 +200,7 @@ fn request(mut build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Re
     let contexts = build.contexts.into_iter().chain(build.built_contexts.into_iter().map(built));
     let cache_from: Result<Vec<_>> = build.cache_from.iter().map(|text| values::cache_images(text)).collect();
     Ok(Request {
+        placement: Placement::default(),
         outputs: Outputs { names: build.names, is_pushed: false, exporters: Vec::new() },
         build_args: values::default_args().chain(build.args).collect(),
         labels: build.labels,

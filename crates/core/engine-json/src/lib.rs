@@ -13,6 +13,7 @@
 mod api_version;
 mod audit;
 mod auth;
+mod build_target;
 mod certificate;
 mod cluster_settings;
 pub mod container;
@@ -71,6 +72,7 @@ mod version_gate;
 pub use api_version::{ApiVersion, InvalidVersion};
 pub use audit::AuditRecord;
 pub use auth::{InvalidAuth, LoginResponse, RegistryAuth};
+pub use build_target::BuildTarget;
 pub use certificate::{CertificateRenewal, CertificateStatus};
 pub use cluster_settings::ClusterSettings;
 pub use container_spec::{

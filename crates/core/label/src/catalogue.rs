@@ -513,4 +513,15 @@ catalogue! {
         example: "w1",
         summary: "on an object in a list of the whole cluster: its node",
     };
+    BUILDER = Label {
+        name: "drover.builder",
+        object: Object::Node,
+        value: Type::Choice(&["true"]),
+        since: FormatVersion::V5,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "true",
+        summary: "the node [runs the builds](../builds.md#builder-nodes) of stacks",
+    };
 }

@@ -57,6 +57,7 @@ fn heading(label: &Label) -> &'static str {
         Object::Service => "Services",
         Object::Container => "Containers of services",
         Object::Cluster => "Cluster",
+        Object::Node => "Nodes",
         other => panic!("the page has no section for {other:?}"),
     }
 }

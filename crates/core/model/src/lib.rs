@@ -11,6 +11,7 @@
 mod address_pool;
 mod anonymous_volume;
 mod attachment;
+mod build_access;
 mod certificate;
 mod cluster;
 mod confidential_label;
@@ -72,6 +73,7 @@ mod volume_import;
 pub use address_pool::check_pools;
 pub use anonymous_volume::{AnonymousVolumes, slot_volume_name};
 pub use attachment::Attachment;
+pub use build_access::BuildAccess;
 pub use certificate::{
     AcmeAccount, Certificate, DnsRecord, FinalizedOrder, IssuedCertificate, OrderFailure, Revocation,
     RevocationReason,

@@ -41,6 +41,11 @@ impl Node {
         plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::HOST_IP)
     }
 
+    /// Returns `true` if the node is labelled to run the builds of stacks.
+    pub fn is_builder(&self) -> bool {
+        self.spec.labels.get(label::BUILDER.name).is_some_and(|value| value == "true")
+    }
+
     /// Returns the name to display: the one set by the user, or the hostname, or the id.
     pub fn name(&self) -> String {
         let hostname = self.description.as_ref().map(|description| description.hostname.as_str());

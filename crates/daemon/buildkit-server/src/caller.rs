@@ -2,15 +2,20 @@
 
 use std::sync::Arc;
 
+use builder::{BuildAccess, Restriction};
+use serde::{Deserialize, Serialize};
+
 use crate::Error;
 
 /// The user to whom sessions, builds and copies of contexts belong.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Owner {
     /// The user id of a process on this host.
     Local(u32),
     /// The digest of the certificate of a user of the cluster.
     Certificate(Vec<u8>),
+    /// A client of the manager with this id.
+    Forwarded(String, Box<Owner>),
     /// Any client of a listener that does not distinguish its clients.
     Anonymous,
 }
@@ -27,10 +32,18 @@ pub trait AuditLog: Send + Sync + 'static {
 #[derive(Clone)]
 pub(crate) struct Caller {
     pub owner: Owner,
+    pub restriction: Option<Restriction>,
     pub audit_log: Arc<dyn AuditLog>,
 }
 
 impl Caller {
+    pub fn authorize(&self, access: BuildAccess<'_>) -> Result<(), Error> {
+        self.restriction
+            .as_ref()
+            .map_or(Ok(()), |restriction| restriction.authorize(access))
+            .map_err(Error::Refused)
+    }
+
     pub fn record(&self, action: &'static str, object: String) -> OpenRecord {
         OpenRecord(Some(self.audit_log.record_start(action, object)))
     }

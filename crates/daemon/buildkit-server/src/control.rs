@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use builder::BuildAccess;
 use buildkit_wire::control::control_server::Control;
 use buildkit_wire::control::{
     DiskUsageRequest, DiskUsageResponse, InfoResponse, ListWorkersResponse, PruneRequest, SolveRequest,
@@ -63,6 +64,7 @@ impl Control for ControlService {
     }
 
     async fn disk_usage(&self, request: Request<DiskUsageRequest>) -> Result<Response<DiskUsageResponse>> {
+        self.caller.authorize(BuildAccess::ManageCache)?;
         let DiskUsageRequest { filters, unused_ns } = request.into_inner();
         let (kinds, used_ms_min) = (CacheKind::matching(&filters)?, used_ms_min(unused_ns));
         let mut records = self.server.cache_records().await?;
@@ -72,7 +74,11 @@ impl Control for ControlService {
 
     async fn prune(&self, request: Request<PruneRequest>) -> Result<Response<Self::PruneStream>> {
         let mut record = self.caller.record("build prune", String::new());
-        let removed = async { self.server.prune(prune_options(request.into_inner())?).await }.await;
+        let removed = async {
+            self.caller.authorize(BuildAccess::ManageCache)?;
+            self.server.prune(prune_options(request.into_inner())?).await
+        }
+        .await;
         record.end(removed.as_ref().err());
         Ok(Response::new(stream::iter(removed?).map(usage_record).map(Ok).boxed()))
     }

@@ -14,6 +14,8 @@ pub enum Error {
     Unsupported { feature: String, remedy: &'static str },
     #[error("the network of the host needs the permission of the client: add --allow network.host")]
     HostNetwork,
+    #[error(transparent)]
+    Refused(#[from] builder::Refusal),
     #[error("this user has no {kind} {id:?}: all connections of a build must reach the same daemon")]
     NotFound { kind: &'static str, id: String },
     #[error("the {kind} {id:?} exists already: choose a random id")]

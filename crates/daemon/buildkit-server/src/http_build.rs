@@ -79,6 +79,7 @@ impl Server {
             outputs.push(TransferSpec { kind: IMAGE_EXPORTER.to_owned(), attributes: None });
         }
         let exporters = Exporter::parse_all(outputs, &mut options)?;
+        options.request.authorize_options()?;
         let canceled = CancellationToken::new();
         let registration = (!build_id.is_empty())
             .then(|| self.cancellations.register(&owner, &build_id, canceled.clone()))

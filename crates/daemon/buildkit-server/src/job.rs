@@ -54,7 +54,8 @@ impl Job {
         let (progress, statuses) = Progress::new(&request.build_id);
         // A short build may end before the client asks for its progress.
         server.statuses.offer(&caller.owner, &request.build_id, statuses)?;
-        let (options, exporters) = parse_request(&request)?;
+        let (mut options, exporters) = parse_request(&request)?;
+        options.request.restriction.clone_from(&caller.restriction);
         let (returned, mut returns) = mpsc::channel(1);
         let job = Arc::new(Self {
             server,
@@ -155,6 +156,8 @@ impl Job {
     async fn export(&self, returned: Returned) -> Result<Option<Digest>, Error> {
         let Some(result) = returned? else { return Ok(None) };
         self.open_audit_record();
+        // The result may be that of another build, which had other names.
+        self.options.request.authorize_options()?;
         let session = self.server.find_session(self.owner(), &self.session_id).await?;
         let export = Export {
             server: &self.server,

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use builder::{BuildResult, Builder};
+use builder::{BuildResult, Builder, Restriction};
 use buildkit_wire::control::StatusResponse;
 use buildkit_wire::control::control_server::ControlServer;
 use buildkit_wire::gateway::llb_bridge_server::{self, LlbBridgeServer};
@@ -103,11 +103,14 @@ impl Server {
         self: Arc<Self>,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         owner: Owner,
+        restriction: Option<Restriction>,
         audit_log: Arc<dyn AuditLog>,
     ) -> Result<(), Error> {
         let gateway = LlbBridgeServer::new(GatewayService { server: self.clone(), owner: owner.clone() });
-        let control =
-            ControlServer::new(ControlService { server: self, caller: Caller { owner, audit_log } });
+        let control = ControlServer::new(ControlService {
+            server: self,
+            caller: Caller { owner, restriction, audit_log },
+        });
         // Both answer unknown calls with UNIMPLEMENTED, from which clients conclude that there is no history and no tracing.
         let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {
             let path = request.uri().path().to_owned();

@@ -69,6 +69,30 @@ paths:
           description: Progress records, one per line. A record with `error` means that the operation failed.
           content: {application/json: {schema: {$ref: '#/components/schemas/Progress'}}}
 
+  /drover/builder:
+    get:
+      operationId: inspectBuilder
+      summary: Get the node and the restrictions of a build
+      description: '`/build`, `/build/cancel`, `/grpc` and `/session` take the same headers.'
+      x-drover-extension: true
+      parameters:
+        - {name: X-Drover-Stack, in: header, schema: {type: string}, description: The stack of the build.}
+        - name: X-Drover-Build-Node
+          in: header
+          schema: {type: string}
+          description: The name or id of a node. It also applies to inspecting, tagging and pushing an image.
+      responses:
+        '200':
+          description: The node and the restrictions.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  NodeID: {type: string, description: Empty for the host that has answered.}
+                  NodeName: {type: string, description: The name of that node.}
+                  Restricted: {type: boolean, description: Whether the restrictions of the role `deploy` apply.}
+
   /build/cancel:
     post:
       operationId: cancelBuild

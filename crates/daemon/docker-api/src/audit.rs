@@ -89,12 +89,13 @@ impl Client {
 /// Records the gRPC calls of a client.
 pub(crate) struct BuildAuditLog {
     pub backend: Arc<dyn Backend>,
-    pub client: Arc<Client>,
+    /// As from [`Client::describe`].
+    pub client: (String, String),
 }
 
 impl buildkit_server::AuditLog for BuildAuditLog {
     fn record_start(&self, action: &'static str, object: String) -> AuditEnd {
-        let (user, source) = self.client.describe();
+        let (user, source) = self.client.clone();
         let record = AuditRecord {
             time: Time::now(),
             user,

@@ -5,6 +5,7 @@
 //! those of other nodes. [`Access::Cluster`] covers these too.
 
 mod audit;
+mod build;
 mod cluster;
 mod container_list;
 mod image_prune;
@@ -90,6 +91,9 @@ impl Forwarder {
     /// Forwards a request, or returns it if this host handles it.
     pub async fn forward(&self, mut request: Request) -> Result<Response, Request> {
         // The futures that contact other nodes are boxed: they are large, and every request would copy them.
+        if build::is_part_of_build(&request) {
+            return Box::pin(self.forward_build(request)).await;
+        }
         if request.uri().path() == "/drover/audit"
             && Query::from_uri(request.uri()).is_ok_and(|query| query.flag("managers"))
             && let Some(get) = GetRequest::of(&request)

@@ -13,6 +13,7 @@ mod api_http;
 mod audit;
 mod audit_details;
 pub mod backend;
+mod build_target;
 mod forward;
 mod list_filter;
 mod masking;
@@ -29,5 +30,6 @@ use crate::api_http::{
 
 pub use access::Access;
 pub use audit::ApiUser;
+pub use authorization::STACK_IMAGE_PREFIX;
 pub use backend::{ApiError, Backend, LocalState, Membership, Status};
 pub use server::{Listener, serve};

@@ -25,6 +25,8 @@ pub(crate) enum Permission {
     Administer,
     /// Reads what only administrators need, without files and keys.
     Inspect,
+    /// Builds or loads images. The route restricts a user to the user's stacks.
+    Build,
     /// Opens a connection of BuildKit's protocol. Its builds and prunings are recorded, instead of the request.
     ConnectBuilder,
 }
@@ -59,15 +61,17 @@ impl Permission {
             | Self::AccessTask
             | Self::QueryTask
             | Self::CreateExec
-            | Self::AccessExec => UserRole::Deploy,
-            Self::Administer | Self::Inspect | Self::ConnectBuilder => UserRole::Admin,
+            | Self::AccessExec
+            | Self::Build
+            | Self::ConnectBuilder => UserRole::Deploy,
+            Self::Administer | Self::Inspect => UserRole::Admin,
         }
     }
 
     /// Returns `true` if the audit log has a request also when it is not refused.
     pub fn is_recorded(self) -> bool {
         match self {
-            Self::Write | Self::AccessTask | Self::CreateExec | Self::Administer => true,
+            Self::Write | Self::AccessTask | Self::CreateExec | Self::Build | Self::Administer => true,
             Self::Read(_)
             | Self::Validate
             | Self::Renew

@@ -61,7 +61,7 @@ pub use image::Image;
 pub use image_gc::Watermark;
 pub use import::ImportOptions;
 pub use inventory::{Inventory, TaggedImage};
-pub use load::LoadedImage;
+pub use load::{LoadedImage, NameFilter};
 pub use model::ProjectArchive;
 pub use peers::{ContentRequest, ContentSource, Fallback, NoLeader, NoPeers, NoRequest, Peers};
 pub use progress::{Progress, ProgressDetail, ProgressReporter, PushResult};

@@ -21,7 +21,12 @@ pub struct LoadedImage {
     /// The short reference, or `None` if the archive has no name for the image.
     pub name: Option<String>,
     pub id: Digest,
+    /// The names of the archive that the image has not got. Only its first entry has them.
+    pub skipped_names: Vec<String>,
 }
+
+/// Decides whether a loaded image gets a name of its archive, which is given as a short reference.
+pub type NameFilter = Box<dyn Fn(&str) -> bool + Send + Sync>;
 
 impl ImageStore {
     /// Loads all images of a `docker save` archive or an OCI image layout, which may be compressed.
@@ -32,7 +37,7 @@ impl ImageStore {
         archive: impl AsyncRead + Send + Unpin + 'static,
         reporter: &ProgressReporter,
     ) -> Result<Vec<LoadedImage>, Error> {
-        self.load_platforms(archive, Vec::new(), reporter).await
+        self.load_platforms(archive, Vec::new(), Box::new(|_: &str| true), reporter).await
     }
 
     /// Loads like [`ImageStore::load`], but only the images for some platforms, if any are given. A name means
@@ -41,6 +46,7 @@ impl ImageStore {
         &self,
         archive: impl AsyncRead + Send + Unpin + 'static,
         mut platforms: Vec<Platform>,
+        may_assign: NameFilter,
         reporter: &ProgressReporter,
     ) -> Result<Vec<LoadedImage>, Error> {
         let archive = SyncIoBridge::new(archive);
@@ -59,7 +65,7 @@ impl ImageStore {
         .await?;
         let mut loaded = Vec::new();
         for image in archived {
-            loaded.extend(self.load_image(image, reporter).await?);
+            loaded.extend(self.load_image(image, &may_assign, reporter).await?);
         }
         run_blocking(move || {
             // Deleting a large archive takes time.
@@ -79,6 +85,7 @@ impl ImageStore {
     async fn load_image(
         &self,
         image: ArchivedImage,
+        may_assign: &NameFilter,
         reporter: &ProgressReporter,
     ) -> Result<Vec<LoadedImage>, Error> {
         let ArchivedImage { names, config, layers } = image;
@@ -86,7 +93,8 @@ impl ImageStore {
         let display_name = names.first().cloned().unwrap_or_else(|| id.short());
         let references: Result<Vec<Reference>, _> =
             names.iter().map(|name| name.parse::<Reference>()).collect();
-        let references = references?;
+        let (references, skipped): (Vec<_>, Vec<_>) =
+            references?.into_iter().partition(|name| may_assign(&name.familiar()));
         let parsed: ConfigFile = parse_json("image configuration", &config)?;
         let diff_ids = parsed.rootfs.diff_ids;
         if diff_ids.len() != layers.len() {
@@ -104,11 +112,14 @@ impl ImageStore {
         let pins = unpack_tasks.join_all(self, loads).await?;
         let images = self.clone();
         run_blocking(move || {
-            let mut loaded: Vec<LoadedImage> =
-                references.iter().map(|name| LoadedImage { name: Some(name.familiar()), id }).collect();
+            let mut loaded: Vec<LoadedImage> = references
+                .iter()
+                .map(|name| LoadedImage { name: Some(name.familiar()), id, skipped_names: Vec::new() })
+                .collect();
             if loaded.is_empty() {
-                loaded.push(LoadedImage { name: None, id });
+                loaded.push(LoadedImage { name: None, id, skipped_names: Vec::new() });
             }
+            loaded[0].skipped_names = skipped.iter().map(Reference::familiar).collect();
             images.register(NewImage {
                 id,
                 config: &config,

@@ -108,7 +108,7 @@ fn is_weakened(privileges: &Privileges) -> bool {
     !matches!(seccomp, None | Some(Seccomp::Default)) || !matches!(app_armor, None | Some(AppArmor::Default))
 }
 
-fn check_ulimit(Ulimit { name, soft, hard }: &Ulimit) -> Result<(), Denied> {
+pub(crate) fn check_ulimit(Ulimit { name, soft, hard }: &Ulimit) -> Result<(), Denied> {
     // A negative value means no limit.
     let is_at_most = |max: i64| [soft, hard].iter().all(|value| (0..=max).contains(*value));
     let is_allowed = match name.as_str() {

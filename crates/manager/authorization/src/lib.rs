@@ -1,6 +1,7 @@
 //! Authorization of the users of the Engine API.
 //!
 //! * [`authorize`]: decides whether a user may perform an [`Operation`].
+//! * [`build_stack`], [`authorize_build`]: decide the same for builds, which may run on a worker.
 //! * [`Principal`]: a client that has authenticated with a certificate.
 //! * [`Denied`]: the reason for a refusal.
 //!
@@ -8,6 +9,7 @@
 //! destructures them without `..`, so that a new field does not compile until it has been classified.
 
 mod aliases;
+mod build;
 mod change;
 mod container;
 mod log_driver;
@@ -25,6 +27,7 @@ mod volumes;
 use model::{Task, User, UserRole};
 use store::{Change, Object, View};
 
+pub use crate::build::{STACK_IMAGE_PREFIX, authorize_build, build_stack, may_tag};
 use crate::scope::Scope;
 
 /// A client that has authenticated with a certificate.

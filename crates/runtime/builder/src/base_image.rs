@@ -105,8 +105,12 @@ impl Build<'_> {
         let pull = async move {
             let reporter = ProgressReporter::new(sender);
             match purpose {
-                Purpose::Input => images.pull(&name, auth.as_ref(), platform, &reporter).await,
-                Purpose::Cache => images.pull_untagged(&name, auth.as_ref(), platform, &reporter).await,
+                Purpose::Input if self.request.restriction.is_none() => {
+                    images.pull(&name, auth.as_ref(), platform, &reporter).await
+                }
+                Purpose::Input | Purpose::Cache => {
+                    images.pull_untagged(&name, auth.as_ref(), platform, &reporter).await
+                }
             }
         };
         let forward = async move {

@@ -93,6 +93,7 @@ pub(crate) struct Build<'a> {
 
 impl Build<'_> {
     async fn run(&self, context: ContextSource) -> Result<BuildResult, Error> {
+        self.request.authorize_options()?;
         let (text, context) = self.load_definition(context).await?;
         let file = Dockerfile::parse(&text)?;
         let planner = Planner::new(&file, self.request)?;

@@ -20,7 +20,15 @@ pub(crate) fn step(stage: &StageState, inputs: &Value) -> Digest {
         "layers": stage.diff_ids(),
         "inputs": inputs,
     });
-    Digest::of(key.to_string().as_bytes())
+    Digest::of(scoped(stage, key).to_string().as_bytes())
+}
+
+/// Makes the key of a step or a cache mount differ from those of other stacks, and from those of administrators.
+pub(crate) fn scoped(stage: &StageState, key: Value) -> Value {
+    match &stage.cache_stack {
+        Some(stack) => json!({ "stack": stack, "key": key }),
+        None => key,
+    }
 }
 
 /// Returns the key of an instruction that has changed only the configuration of `stage`. The cache has its time. Later

@@ -138,6 +138,7 @@ impl Build<'_> {
 
     /// Requests a file, with the secret that the client has for its host.
     pub(crate) async fn request_file(&self, url: &str) -> Result<FileDownload, crate::Error> {
+        self.request.authorize(model::BuildAccess::Download)?;
         let host = host_name(url);
         let header = match self.header_secret(format!("HTTP_AUTH_HEADER_{host}")).await? {
             Some(header) => Some(header),

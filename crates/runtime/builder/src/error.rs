@@ -27,6 +27,11 @@ pub enum Error {
     /// The message is Docker's, followed by the end of the output.
     #[error("The command '{command}' returned a non-zero code: {code}{}", excerpt(.output))]
     CommandFailed { command: String, code: i32, output: String },
+    #[error(
+        "The command '{command}' returned a non-zero code: {code}: a process was killed for lack of memory. Builds may \
+         use 80 % of the node's available memory, and at most --memory: build on another node, or add memory or swap"
+    )]
+    OutOfMemory { command: String, code: i32 },
     /// An instruction could not be executed.
     #[error("{instruction} (line {line}): {reason}")]
     Instruction { instruction: String, line: usize, reason: String },
@@ -43,6 +48,8 @@ pub enum Error {
          file, set build.entitlements"
     )]
     HostNetwork,
+    #[error(transparent)]
+    Refused(#[from] crate::Refusal),
     #[error("the secret {0} is missing: build with --secret id={0},src=FILE")]
     NoSuchSecret(String),
     #[error("the secret {0} is no text, which env needs: mount it as a file")]
@@ -73,7 +80,7 @@ impl Error {
     /// Returns the exit code of a failed command.
     pub fn exit_code(&self) -> Option<i32> {
         match self {
-            Self::CommandFailed { code, .. } => Some(*code),
+            Self::CommandFailed { code, .. } | Self::OutOfMemory { code, .. } => Some(*code),
             _ => None,
         }
     }

@@ -135,6 +135,7 @@ impl<'a> StageExecution<'a> {
     fn new(execution: &'a Execution<'a>, index: usize, planned: &'a PlannedStage, base: &StageState) -> Self {
         let (build, mut state) = (execution.build, base.derive());
         state.config.config.on_build.clear();
+        state.cache_stack = build.request.restriction.as_ref().map(|restriction| restriction.stack.clone());
         let mut scope = Scope::new(build.request.build_args.clone(), BTreeMap::new());
         scope.enter_stage(&state.config.config.env);
         scope.inherit_args(&state.args);

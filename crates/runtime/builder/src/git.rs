@@ -12,6 +12,7 @@ const SSH_AGENT_ID: &str = "default";
 impl Build<'_> {
     /// Checks a repository out into a new workspace.
     pub(crate) async fn checkout(&self, source: &Source) -> Result<(Checkout, Workspace), Error> {
+        self.request.authorize(model::BuildAccess::Download)?;
         let workspace = Workspace::create(&self.builder.directory)?;
         // Submodules may need the agent too. A path below the data root can be too long for the address of a socket.
         let listen = |session| AgentSocket::listen(session, SSH_AGENT_ID, &std::env::temp_dir());

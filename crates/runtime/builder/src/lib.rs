@@ -37,6 +37,7 @@ mod plan;
 mod progress;
 mod remote_context;
 mod request;
+mod restriction;
 mod run;
 mod run_instruction;
 mod session;
@@ -47,7 +48,7 @@ mod step_cache;
 mod tar_header;
 mod transfer;
 
-pub use ::image::{Auth, Platform, Reference};
+pub use ::image::{Auth, NameFilter, Platform, Reference};
 pub use build::Builder;
 pub use cache_directory::CacheMountUsage;
 pub use context::TextError;
@@ -55,7 +56,9 @@ pub use error::Error;
 
 pub use export::{BuildResult, ExportTimes};
 pub use files::ResultFiles;
+pub use model::BuildAccess;
 pub use progress::{ClassicEvent, Event, Outcome, StepId};
 pub use request::{BuildRequest, ContextSource, NamedContext, NoCache, Protocol};
+pub use restriction::{Refusal, Restriction};
 pub use session::{ClientDirectory, FileFilter, Session, SessionError};
 pub use stage::CACHE_KEY_PREFIX;

@@ -12,7 +12,7 @@ use crate::files::InputFiles;
 use crate::mount_options::{CacheSpec, FilePermissions, MountSpec};
 use crate::plan::Input;
 use crate::sources::{self, Owners};
-use crate::{Error, build_args};
+use crate::{Error, build_args, cache_key};
 
 /// A mount with absolute paths, whose source is known.
 #[derive(Debug)]
@@ -52,6 +52,7 @@ impl StageExecution<'_> {
             MountSpec::Cache(CacheSpec { target, id, sharing, source: _, permissions, is_read_only }) => {
                 let namespace = self.build.request.build_args.get(build_args::CACHE_MOUNT_NAMESPACE);
                 let id = json!([namespace, id.as_ref().unwrap_or(target), numbers(permissions), content]);
+                let id = cache_key::scoped(&self.state, id);
                 let path = self.build.builder.caches.path(&id.to_string());
                 cache = Some(CacheDirectory { path, sharing: *sharing });
                 json!(["cache", target, id, is_read_only])

@@ -304,6 +304,8 @@ impl<'a> Planner<'a> {
             input = Some(resolve(copy.from.as_deref()));
         }
         if let InstructionKind::Run(run) = &instruction.kind {
+            let network = model::BuildAccess::Network(self.request.network_of(run));
+            self.request.authorize(network).map_err(|refusal| instruction_error(&instruction, refusal))?;
             if self.request.network_of(run) == "host" && !self.request.allows_host_network {
                 return Err(instruction_error(&instruction, Error::HostNetwork));
             }

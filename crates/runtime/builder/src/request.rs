@@ -6,7 +6,7 @@ use engine_json::container::Resources;
 use image::{Auth, Platform, Reference};
 use tokio::io::AsyncRead;
 
-use crate::BuildResult;
+use crate::{BuildResult, Restriction};
 
 /// The parameters of `docker build`.
 #[derive(Debug, Clone, Default)]
@@ -42,6 +42,8 @@ pub struct BuildRequest {
     /// The size of `/dev/shm` in bytes; 0 for the default.
     pub shm_size: i64,
     pub resources: Resources,
+    /// `None` for an administrator.
+    pub restriction: Option<Restriction>,
 }
 
 impl BuildRequest {

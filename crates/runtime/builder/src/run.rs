@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use dockerfile::{Command, HereDocument, Run, Scope};
-use engine::{AttachOptions, Secrets, WaitCondition};
+use engine::{AttachOptions, DiskUsageQuery, Secrets, WaitCondition};
 use engine_json::Frame;
-use engine_json::container::{Config, HostConfig, LogConfig};
+use engine_json::container::{Config, HostConfig, LogConfig, Resources};
 use image::{Digest, PinnedLayer, StagedImage, shell_command};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, DuplexStream};
 
-use crate::build::Build;
+use crate::build::{Build, run_blocking};
 use crate::cache_directory::{CacheDirectory, CacheLock};
 use crate::execution::StageExecution;
 use crate::mount::StepMount;
@@ -20,6 +20,8 @@ use crate::stage::StageState;
 use crate::{Error, build_args, cache_key};
 
 const OUTPUT_BYTES: usize = 64 << 10;
+/// The highest value: when the host runs out of memory, the kernel kills steps first.
+const OOM_SCORE_ADJ: i64 = 1000;
 
 /// A `RUN` that is ready to be executed.
 #[derive(Debug)]
@@ -98,11 +100,13 @@ impl RunStep {
         let mut config = self.config.clone();
         // First, so that an `ENV` takes precedence.
         config.env.splice(..0, agents.first().map(|path| format!("SSH_AUTH_SOCK={path}")));
+        let resources = step_resources(build).await?;
         let host_config = HostConfig {
             network_mode: self.network.clone(),
             extra_hosts: build.request.extra_hosts.clone(),
             shm_size: build.request.shm_size,
-            resources: build.request.resources.clone(),
+            resources,
+            oom_score_adj: OOM_SCORE_ADJ,
             mounts,
             log_config: LogConfig { kind: "none".to_owned(), ..LogConfig::default() },
             ..HostConfig::default()
@@ -112,6 +116,10 @@ impl RunStep {
         stage.report(ClassicEvent::Container(container.id.clone())).await?;
         let code = run_container(build, &container.id, secrets, step).await?;
         if code != 0 {
+            let inspected = build.containers.engine.inspect(&container.id, DiskUsageQuery::Skip).await;
+            if inspected.is_ok_and(|container| container.state.oom_killed) {
+                return Err(Error::OutOfMemory { command: self.command(), code });
+            }
             return Err(Error::CommandFailed { command: self.command(), code, output: String::new() });
         }
         if !targets.is_empty() {
@@ -119,6 +127,22 @@ impl RunStep {
         }
         Ok(build.containers.engine.take_layer(&container.id).await?)
     }
+}
+
+/// Returns the resources of a step, which runs in the cgroup of builds unless the request names another one.
+async fn step_resources(build: &Build<'_>) -> Result<Resources, Error> {
+    let mut resources = build.request.resources.clone();
+    if resources.cgroup_parent.is_empty() {
+        let cgroup = build.containers.engine.containers().background_cgroup();
+        cgroup.name().clone_into(&mut resources.cgroup_parent);
+        // Hosts that lack a controller build too.
+        if let Err(error) = run_blocking(move || cgroup.prepare()).await? {
+            let warning =
+                format!("cannot limit the CPU and memory of builds: {}", format::error_chain(&error));
+            build.progress.send(Event::Warning(warning)).await?;
+        }
+    }
+    Ok(resources)
 }
 
 /// Starts a container and forwards its output. Returns its exit code.

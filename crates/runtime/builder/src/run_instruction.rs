@@ -39,7 +39,9 @@ impl StageExecution<'_> {
         };
         match self.cached_or(run.key, Box::pin(execute)).await {
             Ok(result) => Ok((result, paths)),
-            Err(error @ (Error::CommandFailed { .. } | Error::Canceled)) => Err(error),
+            Err(error @ (Error::CommandFailed { .. } | Error::OutOfMemory { .. } | Error::Canceled)) => {
+                Err(error)
+            }
             Err(error) => Err(instruction_error(&step.instruction, error)),
         }
     }

@@ -53,6 +53,8 @@ pub(crate) struct StageState {
     /// The numbers of layers and of history entries that come from the base image.
     base_layers: usize,
     base_history: usize,
+    /// The stack whose caches the next steps use; `None` for those of administrators.
+    pub(crate) cache_stack: Option<String>,
 }
 
 impl StageState {
@@ -69,6 +71,7 @@ impl StageState {
             steps: Vec::new(),
             base_layers: 0,
             base_history: 0,
+            cache_stack: None,
         }
     }
 
@@ -85,6 +88,7 @@ impl StageState {
             steps: Vec::new(),
             base_layers: image.diff_ids.len(),
             base_history: image.history.len(),
+            cache_stack: None,
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use anyhow::{Result, bail};
-use build_cli::{BuiltImage, Tagging};
+use build_cli::{BuiltImage, Placement, Tagging};
 use clap::Args;
 use client::{Console, Context, Route, percent_encode_path};
 use compose::{BuildMode, FileReference, Network, ObjectKind, Stack};
@@ -40,6 +40,9 @@ pub(super) struct DeployOptions {
     /// Build the images of the services that have `build`
     #[arg(long)]
     build: bool,
+    /// Build on this node (default: one that is labelled as builder, or else the manager)
+    #[arg(long, value_name = "NODE", requires = "build")]
+    build_node: Option<String>,
     /// Remove services, networks, secrets and configs that are no longer in the files
     #[arg(long)]
     prune: bool,
@@ -136,13 +139,18 @@ impl DeployOptions {
             return Ok(BTreeMap::new());
         }
         let images = || ImageResolver::before_builds(self.resolve_image, &stack.builds);
-        if !self.check(context, stack, info, images).await?.risks.are_refused {
-            return build_cli::build_stack(context, &stack.builds, Tagging::WithBuild, is_quiet).await;
+        let refuses_risks = self.check(context, stack, info, images).await?.risks.are_refused;
+        let placement =
+            Placement::resolve(context, Some(self.stack.as_str()), self.build_node.as_deref()).await?;
+        if placement.is_restricted() || !refuses_risks {
+            let tagging = if placement.is_restricted() { Tagging::Never } else { Tagging::WithBuild };
+            return build_cli::build_stack(context, &placement, &stack.builds, tagging, is_quiet).await;
         }
-        let built = build_cli::build_stack(context, &stack.builds, Tagging::Deferred, is_quiet).await?;
+        let built =
+            build_cli::build_stack(context, &placement, &stack.builds, Tagging::Deferred, is_quiet).await?;
         self.check(context, stack, info, || ImageResolver::before_tagging(self.resolve_image, built.clone()))
             .await?;
-        build_cli::tag_images(context, &built).await?;
+        build_cli::tag_images(context, &placement, &built).await?;
         Ok(built)
     }
 

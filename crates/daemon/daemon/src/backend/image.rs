@@ -4,7 +4,7 @@ mod archives;
 mod responses;
 mod transfer;
 
-use ::image::{Auth, Force, LabelFilter, Platform, PruneFilter, PruneScope, Reference, Removed};
+use ::image::{Auth, Force, LabelFilter, NameFilter, Platform, PruneFilter, PruneScope, Reference, Removed};
 use async_trait::async_trait;
 use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest, ProgressStream};
 use docker_api::{ApiError, Status};
@@ -60,9 +60,10 @@ impl Images for Daemon {
         &self,
         archive: ByteStream,
         platforms: Vec<Platform>,
+        may_assign: NameFilter,
         quiet: bool,
     ) -> Result<ProgressStream, ApiError> {
-        Ok(self.transfer().load(archive, platforms, quiet))
+        Ok(self.transfer().load(archive, platforms, may_assign, quiet))
     }
 
     async fn save_images(

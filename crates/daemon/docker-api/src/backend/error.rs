@@ -155,6 +155,7 @@ impl From<buildkit_server::Error> for ApiError {
         let message = error.message();
         match error {
             Error::Invalid { .. } | Error::HostNetwork | Error::NoSession(_) => Self::bad_request(message),
+            Error::Refused(_) => Self::new(Status::Forbidden, message),
             Error::Unsupported { .. } => Self::not_supported(message),
             Error::NotFound { .. } => Self::not_found(message),
             Error::Duplicate { .. } => Self::new(Status::Conflict, message),

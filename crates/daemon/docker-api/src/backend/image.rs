@@ -1,7 +1,7 @@
 //! Images on this host and in registries.
 
 use async_trait::async_trait;
-use builder::Platform;
+use builder::{NameFilter, Platform};
 use engine_json as json;
 use model::ProjectArchive;
 
@@ -45,6 +45,7 @@ pub trait Images: Send + Sync + 'static {
         &self,
         archive: ByteStream,
         platforms: Vec<Platform>,
+        may_assign: NameFilter,
         quiet: bool,
     ) -> Result<ProgressStream, ApiError>;
 

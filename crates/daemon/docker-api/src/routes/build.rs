@@ -2,21 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
-use std::sync::Arc;
 
-use axum::Extension;
 use axum::body::Body;
 use builder::{Auth, BuildRequest, NoCache, Protocol, Reference};
 use buildkit_server::HttpBuild;
 use engine::CommitOptions;
 use engine_json::container::{BuildCachePruned, Committed, Resources};
-use engine_json::{RegistryAuth, Ulimit};
+use engine_json::{BuildTarget, RegistryAuth, Ulimit};
 use http::{HeaderMap, StatusCode};
 use serde::de::DeserializeOwned;
 
 use super::route_table::Routes;
 use crate::ApiError;
-use crate::audit::Client;
+use crate::build_target::BuildClient;
 use crate::permission::Permission;
 use crate::request::{App, OptionalJson, Query, RouteResult, body_stream};
 use crate::respond;
@@ -27,22 +25,23 @@ const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .post(Permission::Administer, "/build", build)
+        .post(Permission::Build, "/build", build)
         .post(Permission::Administer, "/build/prune", prune)
         .post(Permission::Administer, "/commit", commit)
+        .get(Permission::Validate, "/drover/builder", target)
 }
 
-async fn build(
-    app: App,
-    Extension(client): Extension<Arc<Client>>,
-    query: Query,
-    headers: HeaderMap,
-    body: Body,
-) -> RouteResult {
+async fn target(app: App, client: BuildClient, headers: HeaderMap) -> RouteResult {
+    let node = client.node(&*app.backend, &headers)?;
+    let (node_id, node_name) = node.map(|(id, name)| (id.to_string(), name)).unwrap_or_default();
+    Ok(respond::ok(&BuildTarget { node_id, node_name, restricted: client.restriction().is_some() }))
+}
+
+async fn build(app: App, client: BuildClient, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
     refuse_unsupported(&query)?;
     let build = HttpBuild {
         owner: client.owner(),
-        request: build_request(&query, &headers)?,
+        request: BuildRequest { restriction: client.restriction(), ..build_request(&query, &headers)? },
         build_id: query.text("buildid").to_owned(),
         session_id: query.text("session").to_owned(),
         outputs: json_parameter::<Option<_>>(&query, "outputs")?.unwrap_or_default(),

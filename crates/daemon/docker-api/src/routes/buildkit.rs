@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use axum::Extension;
 use buildkit_server::SessionHeaders;
 use http::HeaderMap;
 
 use super::route_table::Routes;
 use crate::ApiError;
-use crate::audit::{BuildAuditLog, Client};
+use crate::audit::BuildAuditLog;
+use crate::build_target::BuildClient;
 use crate::hijack::Hijack;
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
@@ -18,26 +18,21 @@ pub(super) fn routes() -> Routes {
     Routes::default()
         .post(Permission::ConnectBuilder, "/grpc", control)
         .post(Permission::ConnectBuilder, "/session", session)
-        .post(Permission::Administer, "/build/cancel", cancel)
+        .post(Permission::Build, "/build/cancel", cancel)
 }
 
-async fn control(app: App, Extension(client): Extension<Arc<Client>>, hijack: Hijack) -> RouteResult {
-    let (server, owner) = (app.backend.buildkit()?, client.owner());
-    let audit_log = Arc::new(BuildAuditLog { backend: app.backend, client });
-    hijack.into_http2(|connection| server.serve_control(connection, owner, audit_log))
+async fn control(app: App, client: BuildClient, hijack: Hijack) -> RouteResult {
+    let (server, owner, restriction) = (app.backend.buildkit()?, client.owner(), client.restriction());
+    let audit_log = Arc::new(BuildAuditLog { backend: app.backend, client: client.description });
+    hijack.into_http2(|connection| server.serve_control(connection, owner, restriction, audit_log))
 }
 
-async fn session(
-    app: App,
-    Extension(client): Extension<Arc<Client>>,
-    headers: HeaderMap,
-    hijack: Hijack,
-) -> RouteResult {
+async fn session(app: App, client: BuildClient, headers: HeaderMap, hijack: Hijack) -> RouteResult {
     let (headers, server) = (SessionHeaders::parse(&headers)?, app.backend.buildkit()?);
     hijack.into_http2(move |connection| server.serve_session(connection, client.owner(), headers))
 }
 
-async fn cancel(app: App, Extension(client): Extension<Arc<Client>>, query: Query) -> RouteResult {
+async fn cancel(app: App, client: BuildClient, query: Query) -> RouteResult {
     match query.text("id") {
         "" => {
             return Err(ApiError::bad_request("the parameter id is missing: pass the buildid of the build"));

@@ -16,7 +16,7 @@ use crate::{omitted_fields, respond};
 pub(super) fn routes() -> Routes {
     Routes::default()
         .post(Permission::Administer, "/images/create", create)
-        .post(Permission::Administer, "/images/load", load)
+        .post(Permission::Build, "/images/load", load)
         .post(Permission::Administer, "/images/prune", prune)
         .get(Permission::Administer, "/images/get", save)
         .get(Permission::Read(Content::Shared), "/images/{*rest}/json", dispatch_by_suffix)
@@ -70,9 +70,20 @@ fn tagged(name: &str, tag: &str) -> String {
 }
 
 async fn load(app: App, query: Query, body: Body) -> RouteResult {
+    let user = match &app.principal {
+        Some(principal) => Some(principal.find(&app.control()?.view())?.clone()),
+        None => None,
+    };
+    let may_assign =
+        Box::new(move |name: &str| user.as_ref().is_none_or(|user| authorization::may_tag(user, name)));
     let progress = app
         .backend
-        .load_images(body_stream(body), platform::all_from_query(&query, "platform")?, query.flag("quiet"))
+        .load_images(
+            body_stream(body),
+            platform::all_from_query(&query, "platform")?,
+            may_assign,
+            query.flag("quiet"),
+        )
         .await?;
     Ok(respond::progress(progress))
 }

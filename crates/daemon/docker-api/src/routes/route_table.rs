@@ -198,6 +198,7 @@ mod tests {
                 | Permission::Write
                 | Permission::Administer
                 | Permission::Inspect
+                | Permission::Build
                 | Permission::ConnectBuilder => "/",
             };
 

@@ -88,7 +88,11 @@ impl Api {
         let Some(route) = route.filter(|_| user.role != UserRole::Admin) else { return Ok(request) };
         match route.permission {
             Permission::Read(content) => check_read(&request, content).map(|()| request),
-            Permission::Validate | Permission::Write | Permission::Renew => Ok(request),
+            Permission::Validate
+            | Permission::Write
+            | Permission::Renew
+            | Permission::Build
+            | Permission::ConnectBuilder => Ok(request),
             Permission::AccessTask | Permission::QueryTask => with_container_id(view, user, route, request),
             Permission::CreateExec => {
                 let (parts, body) = with_container_id(view, user, route, request)?.into_parts();
@@ -104,7 +108,7 @@ impl Api {
                 }
                 Ok(request)
             }
-            Permission::Administer | Permission::Inspect | Permission::ConnectBuilder => {
+            Permission::Administer | Permission::Inspect => {
                 Ok(authorize(view, user, Operation::Administer("needs the role admin")).map(|()| request)?)
             }
         }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 
-use ::image::{Digest, ImageStore, Platform, ProgressReporter, Reference};
-use docker_api::ApiError;
+use ::image::{Digest, ImageStore, NameFilter, Platform, ProgressReporter, Reference};
 use docker_api::backend::{ByteStream, ImportRequest, ProgressStream};
+use docker_api::{ApiError, STACK_IMAGE_PREFIX};
 use engine::{Action, EventSubject, Events};
 use engine_json as json;
 use futures_util::StreamExt;
@@ -121,11 +121,20 @@ impl Transfer {
     }
 
     /// Loads images from an archive.
-    pub fn load(self, archive: ByteStream, platforms: Vec<Platform>, quiet: bool) -> ProgressStream {
+    pub fn load(
+        self,
+        archive: ByteStream,
+        platforms: Vec<Platform>,
+        may_assign: NameFilter,
+        quiet: bool,
+    ) -> ProgressStream {
         let (reporter, lines) = mpsc::channel(PROGRESS_CHANNEL_CAPACITY);
         let loading = tokio::spawn(async move {
             let reporter = if quiet { ProgressReporter::none() } else { ProgressReporter::new(reporter) };
-            let loaded = self.images.load_platforms(StreamReader::new(archive), platforms, &reporter).await;
+            let loaded = self
+                .images
+                .load_platforms(StreamReader::new(archive), platforms, may_assign, &reporter)
+                .await;
             self.image_gc.trigger();
             let loaded = loaded?;
             for image in &loaded {
@@ -138,13 +147,7 @@ impl Transfer {
         let lines = ReceiverStream::new(lines).map(progress);
         let last = futures_util::stream::once(async move {
             let records = match loading.await {
-                Ok(Ok(loaded)) => loaded
-                    .into_iter()
-                    .map(|loaded| match loaded.name {
-                        Some(name) => json::Progress::stream(format!("Loaded image: {name}\n")),
-                        None => json::Progress::stream(format!("Loaded image ID: {}\n", loaded.id)),
-                    })
-                    .collect(),
+                Ok(Ok(loaded)) => loaded.into_iter().flat_map(describe_loaded).collect(),
                 Ok(Err(error)) => vec![json::Progress::error(error.error_chain())],
                 Err(error) => vec![json::Progress::error(format!("loading was aborted: {error}"))],
             };
@@ -285,6 +288,20 @@ fn missing_without_leader<T>(found: Result<Option<T>, ::image::Error>) -> Result
         return Ok(None);
     }
     found.map_err(|error| image_error(&error))
+}
+
+fn describe_loaded(loaded: ::image::LoadedImage) -> Vec<json::Progress> {
+    let result = match loaded.name {
+        Some(name) => format!("Loaded image: {name}\n"),
+        None => format!("Loaded image ID: {}\n", loaded.id),
+    };
+    let warnings = loaded.skipped_names.into_iter().map(|name| {
+        format!(
+            "Warning: the tag {name} is not assigned, since others may use it: name the image \
+             {STACK_IMAGE_PREFIX}STACK/NAME, or use its ID\n"
+        )
+    });
+    warnings.chain([result]).map(json::Progress::stream).collect()
 }
 
 #[cfg(test)]

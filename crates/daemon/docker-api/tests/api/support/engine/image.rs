@@ -49,6 +49,7 @@ impl Images for FakeEngine {
         &self,
         mut archive: ByteStream,
         _: Vec<Platform>,
+        _: builder::NameFilter,
         quiet: bool,
     ) -> Result<ProgressStream, ApiError> {
         let mut size = 0;

@@ -1,0 +1,53 @@
+//! The stack and the node of builds.
+
+use anyhow::{Result, bail};
+use client::{Context, Route};
+use engine_json::BuildTarget;
+
+/// The stack and the node that all requests of a build name.
+#[derive(Debug, Clone, Default)]
+pub struct Placement {
+    stack: String,
+    target: BuildTarget,
+}
+
+impl Placement {
+    /// Asks the daemon for the node once, so that all builds of a command find each other's images.
+    pub async fn resolve(context: &Context, stack: Option<&str>, node: Option<&str>) -> Result<Self> {
+        let target = BuildTarget { node_id: node.unwrap_or_default().to_owned(), ..BuildTarget::default() };
+        let requested = Self { stack: stack.unwrap_or_default().to_owned(), target };
+        if stack.is_none() && node.is_none() {
+            return Ok(requested);
+        }
+        match context.engine.get::<BuildTarget>(requested.apply(Route::new("/drover/builder"))).await {
+            Ok(target) => Ok(Self { stack: requested.stack, target }),
+            // A proxy may refuse the routes that Docker lacks. A refusal of the daemon is repeated by the build.
+            Err(client::Error::ErrorResponse { status, .. })
+                if node.is_none() && matches!(status.as_u16(), 403 | 404) =>
+            {
+                Ok(requested)
+            }
+            Err(client::Error::ErrorResponse { status, .. }) if status.as_u16() == 404 => {
+                bail!("this daemon cannot build on another node: upgrade it to the version of this client")
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns `true` if the user may assign only the tags of the stack.
+    pub fn is_restricted(&self) -> bool {
+        self.target.restricted
+    }
+
+    /// Returns the name of the node, if one was requested or is labelled.
+    pub(crate) fn node_name(&self) -> Option<&str> {
+        Some(self.target.node_name.as_str()).filter(|name| !name.is_empty())
+    }
+
+    pub(crate) fn apply(&self, route: Route) -> Route {
+        [(BuildTarget::STACK_HEADER, &self.stack), (BuildTarget::NODE_HEADER, &self.target.node_id)]
+            .into_iter()
+            .filter(|(_, value)| !value.is_empty())
+            .fold(route, |route, (name, value)| route.with_header(name, value.clone()))
+    }
+}

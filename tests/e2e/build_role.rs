@@ -1,0 +1,69 @@
+//! Builds and loads of the role `deploy`, on a builder node.
+
+use std::fs;
+
+use crate::support::{Client, Lab};
+
+const COMPOSE_FILE: &str = r#"
+services:
+  job:
+    image: localhost:5000/shared:1
+    build: .
+    command: grep -x 1000 /score
+    deploy: {mode: replicated-job, placement: {constraints: [node.role == manager]}}
+"#;
+/// Fails with the cache mount of another build.
+const DOCKERFILE: &str = "FROM busybox
+RUN --mount=type=cache,target=/cache mkdir /cache/used && cat /proc/self/oom_score_adj > /score
+";
+
+#[test]
+fn deploy_role_builds_and_loads_within_its_stacks() {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("build-role", 1, 1, &[dir.path()]);
+    let [[manager, _], [worker, _]] = ["m1", "w1"].map(|host| Client::both(&lab, host));
+    manager.load("busybox");
+    worker.load("busybox");
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+    write("compose.yaml", COMPOSE_FILE);
+    write("Dockerfile", DOCKERFILE);
+    let admin = |command: &str| lab.workstation("m1", dir.path(), &format!("drover {command}"));
+    let variables =
+        format!("DOCKER_HOST=tcp://{}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=ci", lab.address("m1"));
+    let ci = |command: &str| lab.workstation("m1", dir.path(), &format!("{variables} drover {command}"));
+    admin("user create ci --role deploy --stack shop --stack blog --output ci").success();
+    admin("node update --label-add drover.builder=true w1").success();
+    let shared = admin("build -q --node w1 -t localhost:5000/shared:1 .").success();
+
+    ci("stack deploy --build --detach=false -c compose.yaml shop").success();
+
+    let deployed = ci("build -q --stack shop -t localhost:5000/stacks/shop/job:1 .").success();
+    admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared@{deployed}")]);
+    assert!(!ci("build --stack blog .").success().contains("Using cache"));
+    let id =
+        |name: &str| worker.run(&format!("image inspect -f '{{{{.Id}}}}' localhost:5000/{name}")).success();
+    assert_eq!([id("shared:1"), id("stacks/shop/job:1")], [shared, deployed]);
+    let limits = format!(
+        "cd /sys/fs/cgroup; cat cpu/drover-{0}-w1/builds/cpu.shares drover-{0}-w1/builds/cpu.weight",
+        lab.name()
+    );
+    let weight = lab.sh("w1", &limits).stdout;
+    assert!(["64", "3"].contains(&weight.trim()), "{weight}");
+
+    for (flags, step, expected) in [
+        ("--stack bank", "", "concerns the stack bank"),
+        ("--stack shop -t localhost:5000/shared:1", "", "assigns the tag"),
+        ("--stack shop --allow network.host", "RUN --network=host true", "in the network host"),
+        ("--stack shop", "ADD http://localhost:5000/v2/ /file", "fetch a URL"),
+        ("--stack shop --node m1", "ADD http://localhost:5000/a.git /a", "fetch a URL"),
+        ("--stack shop --memory 16m", "RUN dd if=/dev/zero of=/dev/null bs=64M count=1", "lack of memory"),
+    ] {
+        write("Dockerfile", &format!("FROM busybox\n{step}\n"));
+        ci(&format!("build {flags} .")).fails_with(&[expected]);
+    }
+
+    admin("tag busybox localhost:5000/stacks/shop/base:1").success();
+    admin("save -o images.tar busybox localhost:5000/stacks/shop/base:1").success();
+    ci("load -i images.tar")
+        .prints(&["busybox:latest is not assigned", "image: localhost:5000/stacks/shop/base:1"]);
+}
