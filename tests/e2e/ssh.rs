@@ -1,73 +1,87 @@
-//! Clients that reach a daemon over SSH.
+//! Clients that reach a cluster over SSH, and their contexts.
 
 use std::fs;
-use std::net::TcpListener;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-use std::process::Command;
+use std::os::unix::fs::PermissionsExt as _;
 
-use crate::support::{BackgroundProcess, CommandOutput, Lab, drover, eventually};
-
-fn run(program: &str, args: &[&str]) -> String {
-    CommandOutput::run(Command::new(program).args(args)).success()
-}
-
-/// Starts an SSH server on this machine alone, and returns its port. Only the key in the directory is accepted.
-fn start_server(dir: &Path, socket: &Path) -> (BackgroundProcess, u16) {
-    let path = |name: &str| dir.join(name).display().to_string();
-    for key in ["host_key", "key"] {
-        run("ssh-keygen", &["-q", "-t", "ed25519", "-N", "", "-f", &path(key)]);
-    }
-    fs::copy(dir.join("key.pub"), dir.join("authorized_keys")).unwrap();
-    // The server looks there for the program that each client runs.
-    for name in ["drover", "docker"] {
-        std::os::unix::fs::symlink(drover(), dir.join(name)).unwrap();
-    }
-    fs::create_dir_all("/run/sshd").unwrap();
-    let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
-    let config = format!(
-        "ListenAddress 127.0.0.1:{port}\nHostKey {}\nAuthorizedKeysFile {}\nStrictModes no\nUsePAM no\n\
-         PermitRootLogin prohibit-password\nPidFile none\nSetEnv PATH={}:/usr/bin:/bin DROVER_HOST=unix://{}\n",
-        path("host_key"),
-        path("authorized_keys"),
-        dir.display(),
-        socket.display()
-    );
-    fs::write(dir.join("sshd_config"), config).unwrap();
-    let mut server = Command::new("sshd");
-    server.args(["-D", "-e", "-f", &path("sshd_config")]);
-    (BackgroundProcess::start(server), port)
-}
+use crate::support::{Lab, SshServers, Terminal, box_archive, drover, eventually};
 
 #[test]
 fn clients_reach_a_daemon_over_ssh() {
-    let lab = Lab::start("ssh", 1, 0);
-    let dir = tempfile::tempdir().unwrap();
-    let (_server, port) = start_server(dir.path(), &lab.socket("m1"));
-    // Options that users have in ~/.ssh/config.
-    let wrapper = dir.path().join("bin/ssh");
-    fs::create_dir(dir.path().join("bin")).unwrap();
-    let options = "-F none -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -o LogLevel=ERROR";
-    let script = format!("#!/bin/sh\nexec /usr/bin/ssh {options} -i {}/key \"$@\"\n", dir.path().display());
-    fs::write(&wrapper, script).unwrap();
-    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755)).unwrap();
-    let host = format!("ssh://root@127.0.0.1:{port}{}", lab.socket("m1").display());
-    let client = |args: &[&str]| {
-        let path = format!("{}/bin:{}", dir.path().display(), std::env::var("PATH").unwrap());
-        CommandOutput::run(Command::new(drover()).env("PATH", path).args(["-H", &host]).args(args))
-    };
+    let lab = Lab::start("ssh", 2, 0);
+    let servers = SshServers::start(&lab, &["m1", "m2"]);
+    let host = format!("ssh://root@{}", lab.address("m1"));
+    lab.load_on_all_hosts(&box_archive(servers.dir()));
 
-    eventually(10, "the server accepts clients", || client(&["version"]).into_result());
-    client(&["service", "create", "--replicas", "2", "--name", "web", "drover/whoami"]).success();
-    client(&["service", "ls"]).prints(&["web", "2/2"]);
-    client(&["exec", "web.1", "/whoami", "--help"]).into_result().unwrap_or_default();
+    servers.sh(&format!("drover context create prod {host} && drover context use prod")).success();
+    commands_log_in_once(&servers, "web");
+    servers.sh(&format!("drover -H {host}{} service ls", lab.socket("m1").display())).prints(&["web"]);
+    servers.sh(&format!("drover -H {host}/no/such.sock ps")).fails_with(&["/no/such.sock"]);
 
-    let missing = format!("ssh://root@127.0.0.1:{port}/no/such.sock");
-    let path = format!("{}/bin:/usr/bin:/bin", dir.path().display());
-    let host = format!("ssh://root@127.0.0.1:{port}");
-    let with_docker = format!("{path}:{}", std::env::var("PATH").unwrap());
-    CommandOutput::run(Command::new("docker").env("PATH", with_docker).args(["-H", &host, "service", "ls"]))
-        .prints(&["web"]);
-    let output = CommandOutput::run(Command::new(drover()).env("PATH", path).args(["-H", &missing, "ps"]));
-    output.fails_with(&["/no/such.sock"]);
+    servers.sh("docker --context prod service ls").prints(&["web"]);
+    servers.sh(&format!("docker context create other --docker host={host}")).success();
+    servers.sh("drover --context other service ls").prints(&["web"]);
+    servers.sh("docker context use other && drover context ls").prints(&["prod *", "other"]);
+
+    // A server that does not recognize the offer to multiplex passes it to the daemon, as older ones do.
+    replace_remote_program(&servers, r"{ printf '\r\n'; exec cat; } <&3 >$0.$$ 2>&- & exec <$0.$$");
+    commands_log_in_once(&servers, "older");
+
+    replace_remote_program(&servers, "case $DROVER_HOST in */m1/*) exit 1;; esac");
+    servers
+        .sh("drover service rm older 2>&1")
+        .prints(&[&format!("manager at ssh://root@{}", lab.address("m2"))]);
+    servers.sh("drover volume create local").fails_with(&["Cannot connect"]);
+
+    replace_remote_program(&servers, "echo Welcome");
+    servers.sh(r#"sed -i 's/"DroverClusterID":"/&x/' $DOCKER_CONFIG/contexts/meta/*/meta.json"#).success();
+    servers.sh("drover service rm web").fails_with(&["another cluster"]);
+
+    ssh_prompts_and_survives_an_interrupt(&lab, &servers);
+}
+
+fn commands_log_in_once(servers: &SshServers, service: &str) {
+    let before = servers.logins("m1");
+
+    servers
+        .sh(&format!("drover service create --replicas 2 --update-monitor 1s --name {service} drover/whoami"))
+        .success();
+    servers.sh("drover service ls").prints(&[service, "2/2"]);
+    servers.sh("echo typed | drover run --rm -i test/box:1 cat").prints(&["typed"]);
+
+    assert_eq!((servers.logins("m1"), servers.logins("m2")), (before + 3, 0));
+}
+
+/// Has the sessions run a line of the shell before `drover`. It has a FIFO at `$0.$$`, and its input also as descriptor 3.
+fn replace_remote_program(servers: &SshServers, line: &str) {
+    let path = servers.dir().join("remote/drover");
+    fs::remove_file(&path).unwrap();
+    fs::write(
+        &path,
+        format!("#!/bin/sh\nmkfifo $0.$$; exec 3<&0\n{line}\nexec {} \"$@\"\n", drover().display()),
+    )
+    .unwrap();
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+fn ssh_prompts_and_survives_an_interrupt(lab: &Lab, servers: &SshServers) {
+    servers.forget_host_keys();
+    let before = servers.logins("m1");
+    let run = r#"drover --context other run --rm test/box:1 sh -c 'trap "exit 7" INT; echo started; while :; do sleep 1; done'"#;
+    let terminal = Terminal::start(
+        lab,
+        "ssh",
+        &format!("{} trap : INT; {run}; echo status $?; read line", servers.environment()),
+    );
+
+    terminal.wait_for("continue connecting");
+    terminal.press(&["yes", "Enter"]);
+    terminal.wait_for("started");
+    terminal.press(&["C-c"]);
+
+    terminal.wait_for("status 7");
+    assert_eq!(servers.logins("m1"), before + 1);
+    eventually(30, "ssh has ended", || {
+        let open = lab.sh("m1", "ss -Htn state established sport = :22").success();
+        if open.trim().is_empty() { Ok(()) } else { Err(open) }
+    });
 }

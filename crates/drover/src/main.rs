@@ -14,7 +14,6 @@ mod whoami;
 mod wiring;
 
 use std::ffi::{OsStr, OsString};
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -28,9 +27,8 @@ const EXIT_CONFIG: u8 = 64;
 #[derive(Parser)]
 #[command(name = "drover", version = version(), arg_required_else_help = true)]
 struct Program {
-    /// The daemon to talk to: unix:///PATH, tcp://HOST:PORT or ssh://[USER@]HOST [env: DROVER_HOST, DOCKER_HOST] [default: unix:///run/drover.sock]
-    #[arg(short = 'H', long, value_name = "ADDRESS")]
-    host: Option<String>,
+    #[command(flatten)]
+    connection: cli::ConnectionFlags,
     #[command(subcommand)]
     command: Command,
 }
@@ -74,7 +72,7 @@ fn parse_frequent_command(args: &[OsString]) -> Option<clap::ArgMatches> {
         "whoami" => whoami::Args::augment_args(clap::Command::new("whoami")),
         _ => return None,
     };
-    let program = clap::Command::new("drover").arg(clap::Arg::new("host").long("host"));
+    let program = cli::ConnectionFlags::augment_args(clap::Command::new("drover"));
     program.subcommand(cli::allow_hyphen_values(command)).try_get_matches_from(args).ok()
 }
 
@@ -115,11 +113,11 @@ fn main() -> ExitCode {
     };
     match program.command {
         Command::Client(command) => {
-            run_client(program.host, async |host| cli::run(command, host, Program::command).await)
+            run_client(async || cli::run(command, program.connection, Program::command).await)
         }
         Command::Complete { words } => {
             let request = cli::shell_completion::Request::parse(Program::command(), &words);
-            run_client(request.host.clone(), async |host| cli::complete(request, host).await)
+            run_client(async || cli::complete(request).await)
         }
         Command::Daemon { validate: true, args } => with_config(args, validate),
         Command::Daemon { validate: false, args } => {
@@ -132,24 +130,10 @@ fn main() -> ExitCode {
     }
 }
 
-fn run_client(flag: Option<String>, run: impl AsyncFnOnce(cli::DaemonHost) -> ExitCode) -> ExitCode {
-    let env = |name: &str| std::env::var(name).ok();
-    let certificates = env("DOCKER_TLS_VERIFY").filter(|value| !value.is_empty()).map(|_| {
-        let home = || std::env::home_dir().unwrap_or_default().join(".docker");
-        env("DOCKER_CERT_PATH").filter(|path| !path.is_empty()).map_or_else(home, PathBuf::from)
-    });
-    let (drover_host, docker_host) = (env("DROVER_HOST"), env("DOCKER_HOST"));
-    let host = cli::DaemonHost::choose(
-        flag.as_deref(),
-        drover_host.as_deref(),
-        docker_host.as_deref(),
-        certificates,
-    );
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    match (host, runtime) {
-        (Ok(host), Ok(runtime)) => runtime.block_on(run(host)),
-        (Err(error), _) => exit_code(Err(error.into())),
-        (_, Err(error)) => exit_code(Err(error.into())),
+fn run_client(run: impl AsyncFnOnce() -> ExitCode) -> ExitCode {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(run()),
+        Err(error) => exit_code(Err(error.into())),
     }
 }
 
@@ -205,7 +189,8 @@ mod tests {
 
     #[test]
     fn host_flag_selects_the_daemon_only_before_the_subcommand() {
-        let parse = |line: &str| Program::try_parse_from(line.split(' ')).map(|program| program.host);
+        let parse =
+            |line: &str| Program::try_parse_from(line.split(' ')).map(|program| program.connection.host);
 
         assert_eq!(parse("drover -H tcp://a:1 service ls").unwrap().as_deref(), Some("tcp://a:1"));
         assert_eq!(parse("drover service create --host a:1.2.3.4 x").unwrap(), None);

@@ -23,6 +23,9 @@ pub enum Command {
     Node(node::Command),
     /// Replace the binary of the cluster's nodes, one at a time
     Upgrade(upgrade::Arguments),
+    /// Manage contexts: the clusters that this computer knows
+    #[command(subcommand, arg_required_else_help = true)]
+    Context(crate::context::Command),
     /// Manage services
     #[command(subcommand, arg_required_else_help = true)]
     Service(service::Command),
@@ -117,6 +120,7 @@ impl Command {
             Self::Swarm(command) => command.run(context).await,
             Self::Node(command) => command.run(context).await,
             Self::Upgrade(arguments) => upgrade::run(context, arguments).await,
+            Self::Context(command) => command.run(context).await,
             Self::Service(command) => command.run(context).await,
             Self::Stack(command) => command.run(context).await,
             Self::Route(command) => command.run(context).await,

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use crate::shell_completion::{Request, Shell};
 use anyhow::Result;
 use clap::{Args, Command};
-use client::{Console, Context, DaemonHost, EngineClient};
+use client::{Console, Context, EngineClient};
 
 /// Arguments of `completion`.
 #[derive(Debug, Args)]
@@ -19,8 +19,10 @@ pub(crate) fn run(context: &mut Context, arguments: Arguments, program: fn() -> 
 }
 
 /// Prints the candidates for a completion script. Fails if the shell should complete files.
-pub async fn complete(request: Request, host: DaemonHost) -> ExitCode {
-    match request.candidates(&EngineClient::new(host)).await {
+pub async fn complete(request: Request) -> ExitCode {
+    let Ok(endpoint) = request.flags.clone().endpoint() else { return ExitCode::FAILURE };
+    client::disable_ssh_prompts();
+    match request.candidates(&EngineClient::new(endpoint.host)).await {
         Some(lines) if Console::stdio().write(&lines).is_ok() => ExitCode::SUCCESS,
         Some(_) | None => ExitCode::FAILURE,
     }

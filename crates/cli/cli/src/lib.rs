@@ -1,7 +1,7 @@
 //! Drover's command line: Docker's commands, flags and output, over the Engine API of one daemon.
 //!
 //! * [`Command`]: all commands, as clap subcommands that a program adds to its own.
-//! * [`DaemonHost`]: the address of the daemon.
+//! * [`ConnectionFlags`]: the flags that choose the daemon.
 //! * [`run`]: runs a command and returns the exit code; [`print_usage_error`] reports an invalid command line, and
 //!   [`allow_hyphen_values`] has flag values parsed as docker does.
 //! * [`command_help`] and [`shell_completion`]: the help and the reference of all commands, and their completion.
@@ -12,7 +12,9 @@ mod audit;
 mod command;
 pub mod command_help;
 mod completion;
+mod connection_flags;
 mod container;
+mod context;
 mod inspect;
 mod login;
 mod network;
@@ -25,6 +27,7 @@ mod secret;
 pub mod shell_completion;
 mod swarm;
 mod system;
+mod target;
 mod top;
 mod ui;
 mod ui_proxy;
@@ -36,16 +39,21 @@ use std::process::ExitCode;
 
 use client::{Console, Context, EngineClient};
 
-pub use client::{DaemonHost, InvalidDaemonHost};
 pub use command::Command;
 pub use completion::complete;
+pub use connection_flags::ConnectionFlags;
 pub use container_cli::RunArguments;
 pub use usage::{allow_hyphen_values, print_usage_error, suggest_subcommands};
 
 /// Runs a command and returns the exit code. `program` builds the definition of the whole command line, for shell
 /// completion.
-pub async fn run(command: Command, host: DaemonHost, program: fn() -> clap::Command) -> ExitCode {
-    let mut context = Context { engine: EngineClient::new(host), console: Console::stdio() };
+pub async fn run(command: Command, flags: ConnectionFlags, program: fn() -> clap::Command) -> ExitCode {
+    let mut console = Console::stdio();
+    let host = match target::choose(&command, flags, &mut console) {
+        Ok(host) => host,
+        Err(error) => return ExitCode::from(client::finish(Err(error.context("drover")), &mut console)),
+    };
+    let mut context = Context { engine: EngineClient::new(host), console };
     let result = command.run(&mut context, program).await;
     ExitCode::from(client::finish(result, &mut context.console))
 }

@@ -15,6 +15,11 @@ pub(crate) async fn run(context: &mut Context) -> Result<()> {
             "drover top needs a terminal; for scripts, there are `drover why`, `drover stats` and GET /metrics"
         );
     }
+    if matches!(context.engine.host().current(), client::DaemonHost::Ssh(_)) {
+        // ssh may need the terminal to log in.
+        context.engine.get_raw(client::Route::new("/_ping")).await?;
+    }
+    client::disable_ssh_prompts();
     let mut state = TopState::default();
     while let Exit::Exec { task, name } = top::run(&context.engine, &mut state).await? {
         context.console.write_line(&format!("Shell in {name}; `exit` returns to the list."))?;

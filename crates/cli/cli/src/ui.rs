@@ -22,6 +22,8 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let Arguments { port, address } = arguments;
     // Reports a daemon that cannot be reached before anyone opens the link.
     let _reachable = context.engine.get_raw(client::Route::new("/_ping")).await?;
+    // The proxy checks several managers at once.
+    client::disable_ssh_prompts();
     let address = SocketAddr::new(address, port);
     let proxy = UiProxy::bind(address, context.engine.host().clone()).await;
     let proxy = proxy.with_context(|| format!("listen on {address}"))?;

@@ -89,7 +89,7 @@ impl Console {
     }
 
     /// Returns input as a reader. It must be called only once.
-    pub fn reader(&mut self) -> impl AsyncRead + Send + Unpin + 'static {
+    pub fn reader(&mut self) -> impl AsyncRead + Send + Unpin + use<> {
         let chunks = futures_util::stream::unfold(self.input(), async |mut receiver| {
             let chunk = receiver.recv().await?;
             Some((Ok::<_, io::Error>(chunk), receiver))

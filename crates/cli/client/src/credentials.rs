@@ -10,6 +10,7 @@ use engine_json::RegistryAuth;
 use image_reference::Reference;
 
 pub use config_file::ConfigFile;
+pub(crate) use config_file::user_directory;
 pub use credential_helper::HelperError;
 
 /// The key under which Docker stores the credentials of its own registry.

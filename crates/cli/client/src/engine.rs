@@ -5,7 +5,7 @@ mod hijacked;
 mod response_stream;
 
 use bytes::Bytes;
-use engine_json::{ApiVersion, ErrorBody, Filters, decode};
+use engine_json::{ApiVersion, ErrorBody, Filters, Info, SwarmInfo, decode};
 use futures_util::TryStreamExt as _;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -28,6 +28,8 @@ type BoxBody = UnsyncBoxBody<Bytes, std::io::Error>;
 
 /// The chunk size of uploads. Each chunk wakes the receiver: with 4 KiB, an image takes several times as long.
 const CHUNK_BYTES: usize = 256 << 10;
+const TLS_ADVICE: &str = "does not answer plain HTTP, and probably needs TLS: set DROVER_CREDENTIALS, or use --tlsverify \
+    with the user's certificate in DOCKER_CERT_PATH";
 
 /// A client of the Engine API of one daemon.
 #[derive(Debug, Clone)]
@@ -238,9 +240,16 @@ impl EngineClient {
     ) -> BoxFuture<'a, Result<Response<Incoming>, Error>> {
         // Boxed, so that the crates of callers get no copies of its code.
         Box::pin(async move {
-            let request = request(method, self.version, route, body)?;
-            let stream = connect(&self.host).await.map_err(|error| self.unreachable(error))?;
-            let response = send_over(stream, request).await?;
+            // Any other request may have taken effect before its connection failed.
+            let may_repeat = method.is_safe() && self.host.cluster().is_some();
+            let mut result = self.send(request(method.clone(), self.version, route, body)?).await;
+            if may_repeat && matches!(result, Err(Error::Connection(_))) {
+                result = self.send(request(method, self.version, route, RequestBody::Empty)?).await;
+            }
+            let response = result?;
+            if response.status() == StatusCode::SERVICE_UNAVAILABLE {
+                self.report_failure();
+            }
             let status = response.status();
             // 304 Not Modified: the object is already in the requested state.
             let is_done = status.is_success() || status == StatusCode::NOT_MODIFIED;
@@ -249,6 +258,23 @@ impl EngineClient {
             }
             Err(response_error(status, &collect(response.into_body()).await?))
         })
+    }
+
+    async fn send(&self, request: Request<BoxBody>) -> Result<Response<Incoming>, Error> {
+        let stream = connect(&self.host).await.map_err(|error| self.unreachable(error))?;
+        send_over(stream, request).await.map_err(|error| {
+            self.report_failure();
+            if error.is_parse() && matches!(self.host.current(), DaemonHost::Tcp(_)) {
+                return Error::Connection(format!("{} {TLS_ADVICE}", self.host));
+            }
+            Error::from(error)
+        })
+    }
+
+    fn report_failure(&self) {
+        if let Some(managers) = self.host.cluster() {
+            managers.report_failure();
+        }
     }
 
     fn unreachable(&self, cause: std::io::Error) -> Error {
@@ -306,11 +332,23 @@ fn request(
     request.body(body).map_err(|error| Error::Request(error.to_string()))
 }
 
-async fn send_over(stream: Connection, request: Request<BoxBody>) -> Result<Response<Incoming>, Error> {
+/// Asks the daemon behind a connection for its membership.
+pub(crate) async fn swarm_info(stream: Connection) -> Result<SwarmInfo, Error> {
+    let request = request(Method::GET, Some(ApiVersion::DEFAULT), &Route::new("/info"), RequestBody::Empty)?;
+    let response = send_over(stream, request).await?;
+    let status = response.status();
+    let body = collect(response.into_body()).await?;
+    if !status.is_success() {
+        return Err(response_error(status, &body));
+    }
+    decode::<Info>(&body).map(|info| info.swarm).map_err(Error::InvalidResponse)
+}
+
+async fn send_over(stream: Connection, request: Request<BoxBody>) -> hyper::Result<Response<Incoming>> {
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     // The task of the connection ends when the response has been read or dropped.
     tokio::spawn(connection.with_upgrades());
-    Ok(sender.send_request(request).await?)
+    sender.send_request(request).await
 }
 
 async fn collect(body: Incoming) -> Result<Bytes, Error> {

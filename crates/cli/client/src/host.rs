@@ -4,6 +4,10 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::{Certificates, Managers};
 
 /// The address of the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,15 +20,16 @@ pub enum DaemonHost {
     Tls {
         /// `address:port`
         address: String,
-        /// The directory with `ca.pem`, `cert.pem` and `key.pem`.
-        certificates: PathBuf,
+        certificates: Arc<Certificates>,
     },
     /// The daemon of another computer, through its SSH server.
     Ssh(SshHost),
+    /// Any manager of a context or a bundle.
+    Cluster(Arc<Managers>),
 }
 
 /// A computer with an SSH server.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SshHost {
     /// `host` or `user@host`
     pub destination: String,
@@ -41,23 +46,14 @@ pub struct InvalidDaemonHost(String);
 impl DaemonHost {
     /// The default address.
     pub const DEFAULT: &'static str = "unix:///run/drover.sock";
+    /// The path in the default address.
+    pub const DEFAULT_SOCKET: &'static str = "/run/drover.sock";
     /// The default ports of TCP addresses, without and with TLS.
     const TCP_PORT: u16 = 2375;
     const TLS_PORT: u16 = 2376;
 
-    /// Returns the address given by a flag or by one of two environment variables, in this order, or the default. TCP
-    /// addresses use TLS if there is a directory with certificates.
-    pub fn choose(
-        flag: Option<&str>,
-        drover_host: Option<&str>,
-        docker_host: Option<&str>,
-        certificates: Option<PathBuf>,
-    ) -> Result<Self, InvalidDaemonHost> {
-        let requested = [flag, drover_host, docker_host].into_iter().flatten().find(|host| !host.is_empty());
-        Self::parse(requested.unwrap_or(Self::DEFAULT), certificates)
-    }
-
-    fn parse(text: &str, certificates: Option<PathBuf>) -> Result<Self, InvalidDaemonHost> {
+    /// Parses an address. A TCP address uses TLS if there are certificates.
+    pub fn parse(text: &str, certificates: Option<Certificates>) -> Result<Self, InvalidDaemonHost> {
         if let Some(path) = text.strip_prefix("unix://").filter(|path| !path.is_empty()) {
             return Ok(Self::Unix(path.into()));
         }
@@ -71,12 +67,37 @@ impl DaemonHost {
         let with_port = |port: u16| if has_port { address.to_owned() } else { format!("{address}:{port}") };
         Ok(match certificates {
             None => Self::Tcp(with_port(Self::TCP_PORT)),
-            Some(certificates) => Self::Tls { address: with_port(Self::TLS_PORT), certificates },
+            Some(certificates) => {
+                Self::Tls { address: with_port(Self::TLS_PORT), certificates: Arc::new(certificates) }
+            }
         })
     }
 }
 
 impl DaemonHost {
+    /// Returns the name of the context that this address comes from.
+    pub fn context_name(&self) -> Option<&str> {
+        self.cluster()?.context()
+    }
+
+    /// Returns the manager in use, or this address if it is that of a single daemon.
+    pub fn current(&self) -> &Self {
+        self.cluster().map_or(self, Managers::current)
+    }
+
+    /// Returns an address for each daemon that this one may lead to. Each still refuses another cluster.
+    pub fn managers(&self) -> Vec<Self> {
+        let Some(managers) = self.cluster() else { return vec![self.clone()] };
+        managers.hosts().iter().filter_map(|host| managers.only(host.clone())).collect()
+    }
+
+    pub(crate) fn cluster(&self) -> Option<&Managers> {
+        match self {
+            Self::Cluster(managers) => Some(managers.as_ref()),
+            Self::Unix(_) | Self::Tcp(_) | Self::Tls { .. } | Self::Ssh(_) => None,
+        }
+    }
+
     /// Returns the address of the daemon at another IP address, which is reached in the same way; `None` for a Unix
     /// socket.
     pub fn at(&self, ip: IpAddr) -> Option<Self> {
@@ -86,6 +107,7 @@ impl DaemonHost {
         };
         Some(match self {
             Self::Unix(_) => return None,
+            Self::Cluster(managers) => managers.only(managers.current().at(ip)?)?,
             Self::Tcp(address) => Self::Tcp(with_port(address)?),
             Self::Tls { address, certificates } => {
                 Self::Tls { address: with_port(address)?, certificates: certificates.clone() }
@@ -103,7 +125,7 @@ impl DaemonHost {
 
 impl SshHost {
     /// Parses `[USER@]HOST[:PORT][/SOCKET]`.
-    fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (address, socket) = text.find('/').map_or((text, ""), |at| text.split_at(at));
         let (destination, port) = match address.rsplit_once(':') {
             Some((destination, port)) if !destination.is_empty() => (destination, Some(port.parse().ok()?)),
@@ -120,14 +142,19 @@ impl SshHost {
         })
     }
 
-    /// Returns the arguments for ssh to connect to the daemon.
-    pub(crate) fn arguments(&self) -> Vec<String> {
+    /// Returns the arguments of ssh up to the remote command. It gives up on a server that is silent for about 30 s.
+    pub(crate) fn arguments(&self, connect_timeout: Duration) -> Vec<String> {
         let port = self.port.into_iter().flat_map(|port| ["-p".to_owned(), port.to_string()]);
+        let timeout = format!("ConnectTimeout={}", connect_timeout.as_secs());
+        let options = ["-o", timeout.as_str(), "-o", "ServerAliveInterval=10", "-T"].map(str::to_owned);
+        options.into_iter().chain(port).chain(["--".to_owned(), self.destination.clone()]).collect()
+    }
+
+    /// Returns the remote command that connects to the daemon.
+    pub(crate) fn dial_command(&self) -> String {
         let host =
             if self.socket.is_empty() { String::new() } else { format!("--host unix://{} ", self.socket) };
-        let command = format!("drover {host}system dial-stdio");
-        let options = ["-o", "ConnectTimeout=30", "-T"].map(str::to_owned).into_iter().chain(port);
-        options.chain(["--".to_owned(), self.destination.clone(), command]).collect()
+        format!("drover {host}system dial-stdio")
     }
 }
 
@@ -143,6 +170,7 @@ impl fmt::Display for DaemonHost {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unix(path) => write!(f, "unix://{}", path.display()),
+            Self::Cluster(managers) => write!(f, "{}", managers.current()),
             Self::Tcp(address) | Self::Tls { address, .. } => write!(f, "tcp://{address}"),
             Self::Ssh(SshHost { destination, port, socket }) => {
                 let port = port.map(|port| format!(":{port}")).unwrap_or_default();
@@ -157,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_parsed_and_the_flag_takes_precedence() {
+    fn hosts_are_parsed() {
         for (text, expected) in [
             ("unix:///run/x.sock", "unix:///run/x.sock"),
             ("tcp://1.2.3.4:5", "tcp://1.2.3.4:5"),
@@ -184,16 +212,6 @@ mod tests {
         ] {
             assert!(bad.parse::<DaemonHost>().is_err(), "{bad}");
         }
-        let choose = |a, b, c| DaemonHost::choose(a, b, c, None).unwrap().to_string();
-        assert_eq!(choose(Some("tcp://a:1"), Some("tcp://b:1"), None), "tcp://a:1");
-        assert_eq!(choose(None, Some(""), Some("tcp://c:1")), "tcp://c:1");
-        assert_eq!(choose(None, None, None), DaemonHost::DEFAULT);
-        let with_tls = |host| DaemonHost::choose(Some(host), None, None, Some("/c".into())).unwrap();
-        assert_eq!(
-            with_tls("tcp://a"),
-            DaemonHost::Tls { address: "a:2376".into(), certificates: "/c".into() }
-        );
-        assert_eq!(with_tls("unix:///a"), DaemonHost::Unix("/a".into()));
     }
 
     #[test]
@@ -214,8 +232,8 @@ mod tests {
             panic!("an SSH host")
         };
 
-        let expected =
-            "-o ConnectTimeout=30 -T -p 2222 -- me@m1 drover --host unix:///run/x.sock system dial-stdio";
-        assert_eq!(host.arguments().join(" "), expected);
+        let expected = "-o ConnectTimeout=30 -o ServerAliveInterval=10 -T -p 2222 -- me@m1";
+        assert_eq!(host.arguments(Duration::from_secs(30)).join(" "), expected);
+        assert_eq!(host.dial_command(), "drover --host unix:///run/x.sock system dial-stdio");
     }
 }

@@ -1,45 +1,88 @@
-//! TLS connections to a daemon, with the certificate files of Docker's clients.
+//! TLS connections to a daemon, with the certificates of Docker's clients.
 
-use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fmt, io};
 
 use rustls::crypto::ring::default_provider;
 use rustls::{ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use serde::{Deserialize, Serialize};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// Connects to `HOST:PORT`. The directory has `ca.pem`, `cert.pem` and `key.pem`.
-pub(crate) async fn connect(address: &str, directory: &Path) -> io::Result<TlsStream<TcpStream>> {
-    let config = client_config(directory)?;
+/// The CA of a cluster, and the certificate and key of a user, in PEM.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TlsIdentity {
+    pub ca: String,
+    pub certificate: String,
+    pub key: String,
+}
+
+impl fmt::Debug for TlsIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TlsIdentity").finish_non_exhaustive()
+    }
+}
+
+/// The source of a [`TlsIdentity`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Certificates {
+    /// Files, which are read for each connection.
+    Files {
+        ca: PathBuf,
+        certificate: PathBuf,
+        key: PathBuf,
+    },
+    Loaded(TlsIdentity),
+}
+
+impl Certificates {
+    /// Returns the identity, from its files if necessary.
+    pub fn load(&self) -> io::Result<TlsIdentity> {
+        let read = |path: &Path| {
+            std::fs::read_to_string(path)
+                .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
+        };
+        match self {
+            Self::Files { ca, certificate, key } => {
+                Ok(TlsIdentity { ca: read(ca)?, certificate: read(certificate)?, key: read(key)? })
+            }
+            Self::Loaded(identity) => Ok(identity.clone()),
+        }
+    }
+}
+
+/// Connects to `HOST:PORT`.
+pub(crate) async fn connect(address: &str, certificates: &Certificates) -> io::Result<TlsStream<TcpStream>> {
+    let config = client_config(&certificates.load()?)?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
     let stream = TcpStream::connect(address).await?;
+    // Otherwise the request waits until the end of the handshake is acknowledged.
+    stream.set_nodelay(true)?;
     TlsConnector::from(Arc::new(config)).connect(name, stream).await
 }
 
-fn client_config(directory: &Path) -> io::Result<ClientConfig> {
-    let invalid = |name: &str, error: &dyn std::error::Error| {
-        io::Error::other(format!("{}: {error}", directory.join(name).display()))
-    };
-    let certificates = |name: &str| {
-        let certificates = CertificateDer::pem_file_iter(directory.join(name));
-        let certificates = certificates.and_then(|certificates| certificates.collect::<Result<Vec<_>, _>>());
+fn client_config(identity: &TlsIdentity) -> io::Result<ClientConfig> {
+    let invalid =
+        |name: &str, error: &dyn std::error::Error| io::Error::other(format!("invalid {name}: {error}"));
+    let certificates = |name: &str, pem: &str| {
+        let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<Vec<_>, _>>();
         certificates.map_err(|error| invalid(name, &error))
     };
     let mut roots = RootCertStore::empty();
-    for root in certificates("ca.pem")? {
-        roots.add(root).map_err(|error| invalid("ca.pem", &error))?;
+    for root in certificates("CA certificate", &identity.ca)? {
+        roots.add(root).map_err(|error| invalid("CA certificate", &error))?;
     }
-    let key = PrivateKeyDer::from_pem_file(directory.join("key.pem"));
-    let key = key.map_err(|error| invalid("key.pem", &error))?;
+    let key = PrivateKeyDer::from_pem_slice(identity.key.as_bytes());
+    let key = key.map_err(|error| invalid("client key", &error))?;
     ClientConfig::builder_with_provider(Arc::new(default_provider()))
         .with_safe_default_protocol_versions()
         .map_err(io::Error::other)?
         .with_root_certificates(roots)
-        .with_client_auth_cert(certificates("cert.pem")?, key)
-        .map_err(|error| invalid("cert.pem", &error))
+        .with_client_auth_cert(certificates("client certificate", &identity.certificate)?, key)
+        .map_err(|error| invalid("client certificate", &error))
 }

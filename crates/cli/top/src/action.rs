@@ -55,6 +55,7 @@ impl Action {
 pub fn drover_command(engine: &EngineClient) -> Command {
     // Unlike the path of the file, the link stays valid after an upgrade.
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("drover").args(["--host", &engine.host().to_string()]);
+    let host = client::local_relay(engine.host()).unwrap_or_else(|_| engine.host().clone());
+    command.arg0("drover").args(["--host", &host.to_string()]);
     command
 }

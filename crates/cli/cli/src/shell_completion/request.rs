@@ -3,14 +3,15 @@
 use clap::{Arg, Command};
 use client::EngineClient;
 
+use crate::ConnectionFlags;
 use crate::shell_completion::kind::{Kind, kinds, value_name};
 use crate::shell_completion::names;
 
 /// A request for the completion of a word.
 #[derive(Debug)]
 pub struct Request {
-    /// The value of `--host` in the command line.
-    pub host: Option<String>,
+    /// The flags of the command line that choose the daemon.
+    pub(crate) flags: ConnectionFlags,
     word: String,
     /// The start of the word that precedes the value, as in `--network=`.
     prefix: String,
@@ -37,12 +38,7 @@ impl Request {
         let mut parser = Parser::new(&program);
         words.into_iter().for_each(|word| parser.advance(word));
         let (prefix, expected) = parser.expect(word);
-        Self {
-            host: parser.host.map(str::to_owned),
-            word: word.to_owned(),
-            prefix: prefix.to_owned(),
-            expected,
-        }
+        Self { flags: parser.connection.clone(), word: word.to_owned(), prefix: prefix.to_owned(), expected }
     }
 
     /// Returns the candidates as lines for the script; `None` if the shell should complete files.
@@ -67,7 +63,7 @@ struct Parser<'a> {
     /// The flag whose value is the next word.
     open_flag: Option<&'a Arg>,
     accepts_flags: bool,
-    host: Option<&'a str>,
+    connection: ConnectionFlags,
 }
 
 impl<'a> Parser<'a> {
@@ -78,7 +74,7 @@ impl<'a> Parser<'a> {
             positional_count: 0,
             open_flag: None,
             accepts_flags: true,
-            host: None,
+            connection: ConnectionFlags::default(),
         }
     }
 
@@ -103,8 +99,10 @@ impl<'a> Parser<'a> {
     }
 
     fn set(&mut self, flag: &Arg, value: &'a str) {
-        if self.path.is_empty() && flag.get_long() == Some("host") {
-            self.host = Some(value);
+        if self.path.is_empty()
+            && let Some(name) = flag.get_long()
+        {
+            self.connection.set(name, value);
         }
     }
 

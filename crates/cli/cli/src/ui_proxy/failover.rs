@@ -51,7 +51,7 @@ pub(crate) async fn run(upstream: &Upstream) -> Infallible {
         let health = current.check(CHECK_TIMEOUT).await;
         if let Some(peers) = current.peers.take() {
             // The first host may be the only one that this computer can reach.
-            let hosts = peers.into_iter().filter_map(|ip| first.at(ip)).chain([first.clone()]);
+            let hosts = peers.into_iter().filter_map(|ip| first.at(ip)).chain(first.managers());
             update(&mut others, hosts.filter(|host| *host != current.host).collect());
         }
         if health != Health::Available && fail_over(&mut current, &mut others).await {

@@ -122,9 +122,13 @@ impl ConfigFile {
 
 /// Returns the path of the user's configuration file, unless there is no home directory.
 fn user_path() -> Option<PathBuf> {
+    Some(user_directory()?.join("config.json"))
+}
+
+/// Returns the directory of docker's configuration, unless there is no home directory.
+pub(crate) fn user_directory() -> Option<PathBuf> {
     let dir = std::env::var_os("DOCKER_CONFIG").filter(|dir| !dir.is_empty()).map(PathBuf::from);
-    let dir = dir.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".docker")))?;
-    Some(dir.join("config.json"))
+    dir.or_else(|| Some(PathBuf::from(std::env::var_os("HOME")?).join(".docker")))
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use engine_json::DecodeError;
 use http::StatusCode;
 
 use crate::DaemonHost;
+use crate::managers::NoManager;
 
 /// An error of a request to the daemon.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +42,9 @@ impl Error {
 }
 
 fn unreachable_text(host: &DaemonHost, cause: &std::io::Error) -> String {
+    if cause.get_ref().is_some_and(|cause| cause.is::<NoManager>()) {
+        return cause.to_string();
+    }
     match cause.kind() {
         std::io::ErrorKind::PermissionDenied => format!(
             "permission denied while trying to connect to the Drover daemon at {host}: run the command as root or as a member of the socket's group"

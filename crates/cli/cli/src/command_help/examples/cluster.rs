@@ -96,6 +96,27 @@ pub(super) const EXAMPLES: &[Examples] = &[
         )],
     },
     Examples {
+        commands: &["context create"],
+        lines: &[("Reach a cluster over SSH", "drover context create prod ssh://ubuntu@m1")],
+    },
+    Examples {
+        commands: &["context inspect"],
+        lines: &[("Show the id and the managers of a cluster", "drover context inspect prod")],
+    },
+    Examples {
+        commands: &["context ls"],
+        lines: &[("List the contexts, including those of docker", "drover context ls")],
+    },
+    Examples { commands: &["context rm"], lines: &[("Forget a cluster", "drover context rm staging")] },
+    Examples {
+        commands: &["context show"],
+        lines: &[("Show which context commands use", "drover context show")],
+    },
+    Examples {
+        commands: &["context use"],
+        lines: &[("Send further commands to a cluster", "drover context use prod")],
+    },
+    Examples {
         commands: &["node ls"],
         lines: &[("List the managers", "drover node ls --filter role=manager")],
     },

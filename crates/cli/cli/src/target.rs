@@ -1,0 +1,73 @@
+//! The daemon of a command.
+
+use anyhow::Result;
+use client::endpoint::Endpoint;
+use client::{Console, DaemonHost, context_store};
+use container_cli::TopLevelCommand;
+use service_cli::stack;
+
+use crate::{Command, ConnectionFlags, context, system};
+
+/// Returns the daemon of a command, and names it if the user may expect another.
+pub(crate) fn choose(
+    command: &Command,
+    mut flags: ConnectionFlags,
+    console: &mut Console,
+) -> Result<DaemonHost> {
+    // A client that logs in to this host means its daemon, whichever context the account has selected.
+    if matches!(command, Command::System(system::Command::DialStdio))
+        && flags.host.is_none()
+        && flags.context.is_none()
+    {
+        flags.context = Some(context_store::DEFAULT.to_owned());
+    }
+    let endpoint = flags.endpoint();
+    if needs_no_daemon(command) {
+        return Ok(endpoint
+            .map_or_else(|_| DaemonHost::Unix(DaemonHost::DEFAULT_SOCKET.into()), |endpoint| endpoint.host));
+    }
+    let Endpoint { host, notice } = endpoint?;
+    let named =
+        host.context_name().filter(|_| changes_stack(command)).map(|name| format!("Using context {name:?}"));
+    if let Some(line) = notice.or(named) {
+        console.write_error_line(&line);
+    }
+    Ok(if may_fail_over(command) { host } else { host.managers().into_iter().next().unwrap_or(host) })
+}
+
+/// Returns `true` for commands that work even if the selected context has been removed.
+fn needs_no_daemon(command: &Command) -> bool {
+    matches!(command, Command::Completion(_))
+        || matches!(command, Command::Context(command) if !matches!(command, context::Command::Show))
+}
+
+fn changes_stack(command: &Command) -> bool {
+    use stack::Command::{Cancel, Deploy, Rm, Rollback};
+    matches!(command, Command::Stack(Cancel(_) | Deploy(_) | Rm(_) | Rollback(_)))
+}
+
+/// Returns `true` if any manager can run a command. `volume rm` or `swarm leave` on another would change the wrong node.
+fn may_fail_over(command: &Command) -> bool {
+    if let Command::TopLevelContainer(command) = command {
+        return command.is_cluster_top() || matches!(**command, TopLevelCommand::Logs(_));
+    }
+    matches!(
+        command,
+        Command::Stack(_)
+            | Command::Service(_)
+            | Command::Route(_)
+            | Command::Secret(_)
+            | Command::Config(_)
+            | Command::Node(_)
+            | Command::User(_)
+            | Command::Registry(_)
+            | Command::Why(_)
+            | Command::Ui(_)
+            | Command::Events(_)
+            | Command::Audit(_)
+            | Command::Inspect(_)
+            | Command::PortForward(_)
+            | Command::Info(_)
+            | Command::Version(_)
+    )
+}
