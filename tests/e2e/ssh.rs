@@ -11,6 +11,10 @@ fn clients_reach_a_daemon_over_ssh() {
     let servers = SshServers::start(&lab, &["m1", "m2"]);
     let host = format!("ssh://root@{}", lab.address("m1"));
     lab.load_on_all_hosts(&box_archive(servers.dir()));
+    eventually(30, "m1 lists m2 as a manager", || {
+        let managers = lab.drover("m1", "info --format '{{json .Swarm.RemoteManagers}}'").success();
+        if managers.contains(&format!("{}:", lab.address("m2"))) { Ok(()) } else { Err(managers) }
+    });
 
     servers.sh(&format!("drover context create prod {host} && drover context use prod")).success();
     commands_log_in_once(&servers, "web");

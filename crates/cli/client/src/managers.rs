@@ -152,6 +152,10 @@ impl Managers {
     async fn check(&self, host: &DaemonHost) -> io::Result<Health> {
         let connection = connect_within(host, self.limit()).await?;
         let swarm = tokio::time::timeout(self.limit(), engine::swarm_info(connection)).await?;
+        // Without a quorum a manager refuses users, but still answers `why`. The CA has identified its cluster.
+        if matches!((host, &swarm), (DaemonHost::Tls { .. }, Err(engine::Error::ErrorResponse { .. }))) {
+            return Ok(Health::Degraded);
+        }
         assess(self.cluster_id.as_deref(), &swarm.map_err(io::Error::other)?).map_err(io::Error::other)
     }
 }

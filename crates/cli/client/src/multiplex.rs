@@ -121,7 +121,7 @@ impl AsyncRead for Stream {
                 }
                 Input::Open(input) => match ready!(input.poll_data(context)) {
                     Some(Ok(bytes)) => {
-                        input.flow_control().release_capacity(bytes.len()).map_err(io::Error::other)?;
+                        let _already_closed = input.flow_control().release_capacity(bytes.len());
                         stream.buffer = bytes;
                     }
                     Some(Err(error)) if error.reason() != Some(Reason::NO_ERROR) => {
