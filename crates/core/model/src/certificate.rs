@@ -138,6 +138,20 @@ impl Certificate {
         self.replaced.truncate(REPLACED_MAX);
     }
 
+    /// Returns what remains once nodes no longer serve it: the certificates that can still be revoked, if there are any.
+    pub fn retired(&self, now: Timestamp) -> Option<Self> {
+        let valid =
+            self.issued.iter().chain(&self.replaced).filter(|it| it.not_after > now && !it.is_staging());
+        let replaced: Vec<_> = valid.take(REPLACED_MAX).cloned().collect();
+        (!replaced.is_empty()).then(|| Self { meta: self.meta, replaced, ..Self::new(&self.host) })
+    }
+
+    /// Returns `true` if it is stored only for a later revocation.
+    pub fn is_retired(&self) -> bool {
+        let is_pending = self.is_renewal_requested || self.failure.is_some() || !self.revocations.is_empty();
+        self.issued.is_none() && !self.replaced.is_empty() && !is_pending
+    }
+
     /// Returns the server for the next order. While a staging server is tried, a valid certificate stays with its issuer.
     pub fn next_directory<'a>(&'a self, configured: &'a str, now: Timestamp) -> &'a str {
         let trusted = self.issued.as_ref().filter(|issued| issued.not_after > now && !issued.is_staging());

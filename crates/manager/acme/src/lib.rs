@@ -26,7 +26,7 @@ use consensus::{Proposer, UpdateError};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::{Certificate, CertificateId, OrderFailure};
-use store::{Change, Key};
+use store::Change;
 use tokio::sync::{Mutex, watch};
 
 pub use crate::connector::{Connector, HttpClient, HttpError, HttpsConnector};
@@ -102,10 +102,10 @@ impl CertificateController {
             for job in startable.take(CONCURRENT_JOBS_MAX - jobs.len()) {
                 jobs.push(self.execute(job));
             }
-            let deletions =
-                unused.iter().map(|unused| Change::Delete(Key::Certificate(unused.id), unused.meta.version));
-            if !unused.is_empty()
-                && let Err(error) = self.proposer.propose_in_parts(deletions.collect()).await
+            let removals: Vec<Change> =
+                unused.iter().filter_map(|it| plan::removal(it, view.format(), now)).collect();
+            if !removals.is_empty()
+                && let Err(error) = self.proposer.propose_in_parts(removals).await
             {
                 tracing::debug!(%error, "cannot remove unused certificates yet");
             }

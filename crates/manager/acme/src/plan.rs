@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use control::{CertificateSource, CertificateSources};
 use instant_acme::ChallengeType::{self, Dns01, Http01, TlsAlpn01};
-use model::{AcmeSettings, Certificate, CertificateId, Revocation, Timestamp, Version};
-use store::View;
+use model::{AcmeSettings, Certificate, CertificateId, FormatVersion, Revocation, Timestamp, Version};
+use store::{Change, Key, View};
 
 use crate::error::BACKOFF;
 use crate::order_inputs::OrderInputs;
@@ -107,6 +107,15 @@ pub(crate) fn plan(
     }
 }
 
+/// Returns the change that takes an unused certificate from the nodes, or deletes it once it cannot be revoked.
+pub(crate) fn removal(unused: &Certificate, format: FormatVersion, now: Timestamp) -> Option<Change> {
+    match unused.retired(now).filter(|_| format >= FormatVersion::V5) {
+        Some(retired) if retired == *unused => None,
+        Some(retired) => Some(Change::Put(retired.into())),
+        None => Some(Change::Delete(Key::Certificate(unused.id), unused.meta.version)),
+    }
+}
+
 fn revocations(certificate: &Certificate) -> impl Iterator<Item = (Timestamp, Job)> {
     certificate.revocations.iter().map(|revocation| {
         let time = revocation.failure.as_ref().map(|failure| failure.retry_at).unwrap_or_default();
@@ -181,7 +190,6 @@ fn remove_at(
 #[cfg(test)]
 mod tests {
     use model::{IssuedCertificate, LabelFormat, Meta, OrderFailure, SecretData};
-    use store::Change;
 
     use super::*;
 
@@ -210,6 +218,18 @@ mod tests {
 
     fn stored(host: &str, issuer: Option<&str>) -> Certificate {
         Certificate { issued: certificate(issuer, None).issued, ..Certificate::new(host) }
+    }
+
+    #[test]
+    fn unused_certificate_is_retired_once_and_deleted_when_it_expires() {
+        let (served, time) = (stored("a.org", Some(DIRECTORY)), Timestamp::from_seconds);
+        let retired = served.retired(time(500)).unwrap();
+
+        assert!(retired.is_retired() && !served.is_retired());
+        assert!(matches!(removal(&served, FormatVersion::V5, time(500)), Some(Change::Put(_))));
+        assert!(removal(&retired, FormatVersion::V5, time(899)).is_none());
+        assert!(matches!(removal(&retired, FormatVersion::V5, time(900)), Some(Change::Delete(..))));
+        assert!(matches!(removal(&served, FormatVersion::new(4), time(500)), Some(Change::Delete(..))));
     }
 
     #[test]

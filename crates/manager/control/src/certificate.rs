@@ -37,7 +37,7 @@ fn with_renewal(view: &View, host: &str, now: Timestamp) -> Result<Certificate, 
     if let CertificateSource::Provided(_) = sources.source(host)
         && let Some(mut superseded) = sources.served(host).filter(|it| it.host == host).cloned()
     {
-        // The leader removes it.
+        // The leader retires it.
         superseded.request_renewal(now);
         return Ok(superseded);
     }
@@ -72,7 +72,10 @@ fn with_revocation(
 ) -> Result<Certificate, Error> {
     let stored = view.certificate(CertificateId::of_host(name));
     let valid = stored.and_then(|it| it.issued.clone()).filter(|issued| issued.not_after > now);
-    let Some((stored, issued)) = stored.zip(valid) else {
+    let replaced = stored
+        .filter(|_| reason == RevocationReason::KeyCompromise)
+        .and_then(|it| it.replaced.iter().find(|issued| issued.not_after > now));
+    let Some((stored, issued)) = stored.zip(valid.or_else(|| replaced.cloned())) else {
         return Err(invalid(match ordered_name(&CertificateSources::new(view, now), name)? {
             shared if shared != name => {
                 format!("{name} shares the certificate '{shared}': name that to revoke it")

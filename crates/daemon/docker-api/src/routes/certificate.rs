@@ -18,7 +18,7 @@ pub(super) fn routes() -> Routes {
 async fn inspect(app: App, Name(name): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    let certificate = view.certificate(CertificateId::of_host(&name));
+    let certificate = view.certificate(CertificateId::of_host(&name)).filter(|it| !it.is_retired());
     let certificate = certificate.ok_or_else(|| control::Error::not_found("certificate", &name))?;
     let mut status = CertificateStatus::new(certificate, control.proposer().now());
     if let Some(Err(refusal)) = view.acme_settings().map(|settings| settings.directory_for(&name)) {

@@ -179,3 +179,16 @@ async fn pending_revocations_are_limited() {
         assert_eq!(result.is_ok(), number < 10, "{result:?}");
     }
 }
+
+#[tokio::test]
+async fn key_compromise_revokes_a_certificate_that_is_no_longer_served() {
+    let cluster = Cluster::with_clock(clock).await;
+    let replaced = vec![IssuedCertificate { not_after: Timestamp(i64::MAX), ..Default::default() }];
+    cluster.put(vec![Change::Put(Certificate { replaced, ..Certificate::new("a.org") }.into())]).await;
+
+    cluster.control.revoke_certificate("a.org", RevocationReason::Unspecified).await.unwrap_err();
+    cluster.control.revoke_certificate("a.org", RevocationReason::KeyCompromise).await.unwrap();
+
+    let stored = (**cluster.view().certificates().next().unwrap()).clone();
+    assert_eq!((stored.revocations.len(), stored.replaced.len()), (1, 0));
+}
