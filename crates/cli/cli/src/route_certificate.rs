@@ -49,15 +49,28 @@ pub(crate) async fn revoke(context: &mut Context, arguments: RevokeArguments) ->
 }
 
 async fn run(context: &mut Context, Arguments { detach, hosts }: Arguments, action: Action) -> Result<()> {
-    let (mut names, mut errors) = (BTreeSet::new(), Vec::new());
+    let (mut names, mut errors) = (BTreeSet::<String>::new(), Vec::new());
+    let includes_replaced = matches!(action, Action::Revoke { key_compromise: true });
     for host in hosts.iter().map(|text| host_of(text)).collect::<BTreeSet<_>>() {
+        let is_covered =
+            host.split_once('.').is_some_and(|(_, parent)| names.contains(&format!("*.{parent}")));
+        let has_none = (is_covered || includes_replaced) && status(context, &host).await?.is_none();
         // Each further request could cause another order of the same wildcard.
-        if host.split_once('.').is_some_and(|(_, parent)| names.contains(&format!("*.{parent}")))
-            && status(context, &host).await?.is_none()
-        {
+        if has_none && !includes_replaced {
             continue;
         }
-        names.extend(request(context, host, action).await.map_err(|error| errors.push(error)));
+        match request(context, host, action).await {
+            Ok(name) => {
+                if has_none && !is_covered {
+                    context.console.write_error_line(&format!(
+                        "WARNING: this revokes earlier certificates of {name}, not the wildcard or provided one that has replaced them"
+                    ));
+                }
+                names.insert(name);
+            }
+            Err(error) if has_none && is_covered && has_nothing_to_revoke(&error) => {}
+            Err(error) => errors.push(error),
+        }
     }
     for name in names {
         let outcome = if detach { Ok("requested".to_owned()) } else { wait(context, &name, action).await };
@@ -68,6 +81,10 @@ async fn run(context: &mut Context, Arguments { detach, hosts }: Arguments, acti
     }
     errors.iter().for_each(|error| context.console.write_error_line(&format!("{error:#}")));
     if errors.is_empty() { Ok(()) } else { Err(ExitError::silent(1).into()) }
+}
+
+fn has_nothing_to_revoke(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref::<client::Error>(), Some(client::Error::ErrorResponse { status, .. }) if matches!(status.as_u16(), 400 | 404))
 }
 
 /// Accepts the URLs that `route ls` prints.
