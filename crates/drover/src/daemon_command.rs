@@ -176,6 +176,9 @@ impl Tasks {
         if config.backups.is_some() {
             self.spawn_until_stopped(daemon::report_backups(daemon.reporter.clone(), daemon.member.clone()));
         }
+        if let Some(port) = config.registry_port.filter(|_| !config.is_registry_port_read_only) {
+            self.spawn_until_stopped(daemon::report_writable_registry(daemon.reporter.clone(), port));
+        }
         let metrics = daemon.node_metrics.clone();
         self.spawn_until_stopped(async move { metrics.sample().await });
         if let Some(traces) = &config.monitoring.traces {

@@ -37,7 +37,7 @@ impl Problem {
 
     /// Returns `true` for a risk that is not accepted, and for advice. Nothing has failed, so it changes no exit status.
     pub fn is_risk(&self) -> bool {
-        [Kind::Risk, Kind::NoBackup, Kind::RouteWithoutBackend, Kind::TwoManagers]
+        [Kind::Risk, Kind::NoBackup, Kind::RegistryWritable, Kind::RouteWithoutBackend, Kind::TwoManagers]
             .into_iter()
             .any(|kind| self.is(kind))
     }

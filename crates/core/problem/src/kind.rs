@@ -68,6 +68,7 @@ kinds! {
     PidsLimitReached = "pids-limit-reached",
     PortUnavailable = "port-unavailable",
     QuorumLost = "quorum-lost",
+    RegistryWritable = "registry-writable",
     ReleaseIncomplete = "release-incomplete",
     RequestsFailing = "requests-failing",
     Risk = "risk",

@@ -29,7 +29,7 @@ mod tls_connections;
 pub use api_config::{ApiConfig, Listen, SOCKET_DEFAULT, Tls, TlsFiles};
 pub use backend::{BuildHost, Daemon, security_options};
 pub use error::{ListenError, TlsError};
-pub use host_report::report_backups;
+pub use host_report::{report_backups, report_writable_registry};
 pub use node_parts::NodeParts;
 pub use tcp_endpoint::{MissingAddresses, TcpEndpoint, TcpService};
 pub use tls_connections::acceptor as tls_acceptor;

@@ -26,6 +26,7 @@ mod observations;
 mod placement;
 mod port;
 mod rebalance;
+mod registry;
 mod release;
 mod replicas;
 mod requests;
