@@ -64,12 +64,15 @@ fn definition() -> clap::Command {
     cli::command_help::add_to(cli::allow_hyphen_values(Program::command()))
 }
 
-/// Parses the commands that run once per container without the [`definition`] of all others, which takes 4 ms and 2 MiB.
-/// Returns `None` for other commands, for errors and for help.
+/// Parses the commands that run once per container, or per command in a lab, without the [`definition`] of all others,
+/// which takes 4 ms and 2 MiB. Returns `None` for other commands, for errors and for help.
 fn parse_frequent_command(args: &[OsString]) -> Option<clap::ArgMatches> {
     let command = match args.get(1)?.to_str()? {
         "run" => cli::RunArguments::augment_args(clap::Command::new("run")),
         "whoami" => whoami::Args::augment_args(clap::Command::new("whoami")),
+        "lab" if args.get(2)? == "exec" => {
+            lab_command::Command::augment_subcommands(clap::Command::new("lab"))
+        }
         _ => return None,
     };
     let program = cli::ConnectionFlags::augment_args(clap::Command::new("drover"));
@@ -294,11 +297,18 @@ mod tests {
         let describe = |matches| match Program::from_arg_matches(&matches).unwrap().command {
             Command::Client(command) => format!("{command:?}"),
             Command::Whoami(args) => format!("{args:?}"),
+            Command::Lab(command) => format!("{command:?}"),
             _ => panic!("another command"),
         };
-        for line in
-            ["run --rm -h a --name b --name c -e -x image ls --help", "run --help", "run", "whoami --port 1"]
-        {
+        for line in [
+            "run --rm -h a --name b --name c -e -x image ls --help",
+            "run --help",
+            "run",
+            "whoami --port 1",
+            "lab",
+            "lab exec --help",
+            "lab exec --name a m1 -- ls --help",
+        ] {
             let args: Vec<OsString> = format!("drover {line}").split(' ').map(OsString::from).collect();
             let expected = definition().try_get_matches_from(&args).ok().map(describe);
 
