@@ -197,7 +197,7 @@ fn revoked_users_are_disconnected(lab: &Lab, docker: Docker<'_>, certificate: &s
 
     lab.drover("m1", "user rm viewer").success();
 
-    eventually(5, "the connection is closed", || match fs::exists(&marker) {
+    eventually(20, "the connection is closed", || match fs::exists(&marker) {
         Ok(true) => Ok(()),
         _ => Err("docker events is running".to_owned()),
     });

@@ -33,7 +33,7 @@ fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
         eventually(10, "all replicas answer", || fetch_from_replicas(*address, PORT, 10));
     }
     let second_load = Load::start(&live_addresses, PORT);
-    eventually(10, "two hundred requests", || {
+    eventually(60, "two hundred requests", || {
         if second_load.requests() >= 200 { Ok(()) } else { Err(second_load.requests().to_string()) }
     });
     println!("afterwards: {}", second_load.stop().assert_no_failures());

@@ -3,9 +3,10 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// The interval between polls. Each poll runs programs on a host: without a long interval, waiting tests would slow
-/// down others.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval between polls is a fifth of the elapsed time, within these bounds. Each poll runs programs on a host:
+/// without a long interval, waiting tests would slow down others.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// Polls until a value is available, and returns it with the elapsed time. Panics with the last error after the time
 /// limit.
@@ -17,12 +18,14 @@ pub fn eventually<T>(
     let started = Instant::now();
     let deadline = Duration::from_secs(seconds);
     loop {
+        // A slow poll may report a state from before the deadline.
+        let is_last = started.elapsed() > deadline;
         match poll() {
             Ok(value) => return (value, started.elapsed()),
-            Err(reason) if started.elapsed() > deadline => {
+            Err(reason) if is_last => {
                 panic!("{condition}: not within {seconds} s; at last: {reason}")
             }
-            Err(_) => thread::sleep(POLL_INTERVAL),
+            Err(_) => thread::sleep((started.elapsed() / 5).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)),
         }
     }
 }
