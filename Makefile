@@ -32,8 +32,10 @@ test-clients: root packages-test packages-clients ## Test with current docker, b
 	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/with-cadvisor.sh ./tests/current-dockerd.sh $(CARGO) xtask test --clients
 
 test-release: root test-arm64 packages-test ## Run the long tests, and those with the previous release and on arm64; needs root
-	@./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --release
+	@FULL_SIZE=1 ./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
+	FULL_SIZE=1 $(CARGO) xtask test --only zero_downtime:: upgrade::upgrade_and_rollback
+	PROPTEST_CASES=1024 $(CARGO) test --locked -p testkit --test stages invariants_hold_for_any_sequence
 	RELEASE_SEEDS=0..2000 $(CARGO) test --locked -p control --test verbs release_model
 	@./tests/minimal-root.sh bookworm
 	@./tests/minimal-root.sh trixie

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Lab, Load, Service, eventually, fetch};
+use crate::support::{Lab, Load, Service, eventually, fetch, repetitions};
 
 /// The port that is balanced by connection.
 const TCP_PORT: u16 = 8080;
@@ -27,7 +27,7 @@ fn no_request_fails_while_services_are_scaled() {
         Load::start(&hosts, HTTP_PORT),
         Load::start_keep_alive(&hosts, HTTP_PORT),
     ];
-    for count in [12, 3].into_iter().cycle().take(SCALES) {
+    for count in [12, 3].into_iter().cycle().take(repetitions(SCALES)) {
         lab.drover("m1", &format!("service scale --detach bytes={count} http={count}")).success();
         bytes.wait_until_running(count);
         http.wait_until_running(count);
@@ -85,7 +85,7 @@ fn no_request_fails_while_services_are_updated_and_nodes_drained() {
         Load::start(&hosts, HTTP_PORT),
         Load::start_keep_alive(&hosts, HTTP_PORT),
     ];
-    for (number, order) in (0..UPDATES).zip(["stop-first", "start-first"].into_iter().cycle()) {
+    for (number, order) in (0..repetitions(UPDATES)).zip(["stop-first", "start-first"].into_iter().cycle()) {
         for name in ["bytes", "http"] {
             let flags = "--update-parallelism 2 --update-monitor 1ms --rollback-monitor 1ms";
             lab.drover(
@@ -98,13 +98,13 @@ fn no_request_fails_while_services_are_updated_and_nodes_drained() {
         }
         until_updated(&lab, "completed");
     }
-    for _ in 0..ROLLBACKS {
+    for _ in 0..repetitions(ROLLBACKS) {
         for name in ["bytes", "http"] {
             lab.drover("m1", &format!("service rollback --detach {name}")).success();
         }
         until_updated(&lab, "rollback_completed");
     }
-    for (_, host) in (0..DRAINS).zip(["w1", "w2"].into_iter().cycle()) {
+    for (_, host) in (0..repetitions(DRAINS)).zip(["w1", "w2"].into_iter().cycle()) {
         lab.drover("m1", &format!("node update --availability drain {host}")).success();
         for service in [bytes, http] {
             service.wait_until(&format!("{host} is empty"), |tasks| {

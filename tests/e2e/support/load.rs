@@ -8,9 +8,12 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use super::size::is_full_size;
+
 /// Longer than the retransmission of a lost packet takes, shorter than a user would wait.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// About a hundred requests per second to each host.
+/// About a hundred requests per second: to each host at full size, otherwise to all hosts of a load together.
+/// Unoptimized proxies need much CPU time for them.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 /// Enough requests that one of ten replicas without a response is a fault and not chance: 0.9^200 is below one in a
 /// billion.
@@ -135,9 +138,11 @@ impl Load {
 
     fn spawn(hosts: &[Ipv4Addr], port: u16, fetch_once: FetchFn) -> Self {
         let (stop, request_count) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
+        let interval =
+            REQUEST_INTERVAL * if is_full_size() { 1 } else { u32::try_from(hosts.len()).unwrap() };
         let start_thread = |host: &Ipv4Addr| {
             let (host, stop, request_count) = (*host, Arc::clone(&stop), Arc::clone(&request_count));
-            thread::spawn(move || send_requests(host, port, fetch_once, &stop, &request_count))
+            thread::spawn(move || send_requests(host, port, fetch_once, interval, &stop, &request_count))
         };
         let threads = hosts.iter().map(start_thread).collect();
         Self { stop, request_count, threads }
@@ -198,6 +203,7 @@ fn send_requests(
     host: Ipv4Addr,
     port: u16,
     fetch_once: FetchFn,
+    interval: Duration,
     stop: &AtomicBool,
     request_count: &AtomicUsize,
 ) -> LoadStats {
@@ -218,7 +224,7 @@ fn send_requests(
                 stats.first_error.get_or_insert(error);
             }
         }
-        thread::sleep(REQUEST_INTERVAL);
+        thread::sleep(interval);
     }
     stats.longest_interruption = stats.longest_interruption.max(last_response.elapsed());
     stats

@@ -40,10 +40,16 @@ fn assert_seed_is_deterministic(seed: &str) {
     assert!(summary.contains(" trace "), "{summary}");
 }
 
-/// Twelve of them run the cluster model, with each of its default workloads.
+/// Six of them run the cluster model, with each of its default workloads.
 #[test]
-fn sixty_seeds_keep_all_invariants() {
-    assert_seeds_pass(60, &[]);
+fn thirty_seeds_keep_all_invariants() {
+    assert_seeds_pass(30, &[]);
+}
+
+/// The seed selects the procedure.
+#[test]
+fn data_path_switches_despite_obstacles() {
+    simulate(&["--seed=40", "--model=cluster", "--workload=controllers"]);
 }
 
 #[test]

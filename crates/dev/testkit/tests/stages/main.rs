@@ -88,7 +88,13 @@ fn check_events(actions: &[Event]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { max_shrink_iters: 8000, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        // `make test-release` extends the search with `PROPTEST_CASES`.
+        cases: ProptestConfig::default().cases / 4,
+        max_shrink_iters: 8000,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn invariants_hold_for_any_sequence_of_events(actions in prop::collection::vec(any_event(), 1..80)) {
