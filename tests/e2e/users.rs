@@ -31,6 +31,7 @@ fn roles_limit_what_users_may_do() {
         lab.sh("w1", &format!("{variables} docker {args}"))
     };
 
+    check_bundle(&lab);
     let compose = path("compose.yaml");
     fs::write(&compose, STACK).unwrap();
     let deploy =
@@ -202,4 +203,24 @@ fn revoked_users_are_disconnected(lab: &Lab, docker: Docker<'_>, certificate: &s
         _ => Err("docker events is running".to_owned()),
     });
     docker("viewer", "ps").fails_with(&["this manager does not know the user"]);
+}
+
+/// Uses a granted secret with a bundle, before and after its renewal.
+fn check_bundle(lab: &Lab) {
+    let issue = |command: &str| lab.drover("m1", command).success().trim().to_owned();
+    let run = |bundle: &str, args: &str| lab.sh("w1", &format!("DROVER_CREDENTIALS={bundle} drover {args}"));
+    let create = "service create -d --name job_a --label com.docker.stack.namespace=job --replicas 0 \
+                  --no-resolve-image --secret granted busybox";
+    lab.sh("m1", "echo a | drover secret create granted -").success();
+    lab.drover("m1", "user create job --role deploy --grant a=b --bundle")
+        .fails_with(&["no user was created"]);
+    let first = issue("user create job --role deploy --stack job --bundle");
+    run(&first, create).fails_with(&["--grant-add secret=granted"]);
+
+    lab.drover("m1", "user update job --grant-add secret=granted").success();
+    let second = issue("user renew job --bundle");
+
+    run(&first, "service ls").fails_with(&["does not know the user"]);
+    run(&second, create).success();
+    run(&second, "service rm job_a").success();
 }

@@ -84,10 +84,14 @@ class Swarm(TestCase):
 
     def test_user_is_created_and_audited(self) -> None:
         created = send(manager, "POST", "/drover/users/create", json={"Name": "ci", "Role": "deploy"}).json()
+        send(manager, "POST", "/drover/users/ci/update", json={"AddGrants": ["secret=db"]})
+        renewed = send(manager, "POST", "/drover/users/ci/renew", json={"ValiditySeconds": 0}).json()
         users = send(manager, "GET", "/drover/users").json()
         send(manager, "DELETE", "/drover/users/ci")
 
         self.assertIn("BEGIN CERTIFICATE", created["Certificate"])
+        self.assertNotEqual(renewed["Key"], created["Key"])
+        self.assertEqual(users[0]["Grants"], ["secret=db"])
         self.assertEqual([(user["Name"], user["Role"]) for user in users], [("ci", "deploy")])
         self.assertEqual(send(manager, "GET", "/drover/audit").json()[-1]["Object"], "ci")
 

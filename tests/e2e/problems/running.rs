@@ -129,10 +129,7 @@ fn omissions(lab: &Lab) -> Vec<Failure<'_>> {
         Failure::new("certificate of a user expires tomorrow", "user-certificate-expiring", "")
             .induce("drover user create --role deploy --days 1 -o /run/ci ci")
             .says(&["the certificate of user ci expires"])
-            .repair(
-                "remove the user",
-                shell(lab, "drover user rm ci && drover user create --role deploy -o /run/new ci"),
-            )
+            .repair("drover user renew ci", shell(lab, "drover user renew ci -o /run/new"))
             .answers_at("http://billing.test"),
         Failure::new("labels of Traefik without Traefik", "route-ignored", "old")
             .induce(&format!("{CREATE} -d --name old --network app {traefik} busybox {SERVER}"))

@@ -29,5 +29,11 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let proxy = proxy.with_context(|| format!("listen on {address}"))?;
     context.console.write_line(&proxy.link())?;
     context.console.write_error_line("Open this link in a web browser. Ctrl+C ends the connection.");
+    if !address.ip().is_loopback() {
+        context.console.write_error_line(
+            "WARNING: the link uses plain HTTP, so whoever sees it or its traffic has your access to the cluster; \
+             prefer a port that SSH forwards",
+        );
+    }
     match proxy.serve().await {}
 }

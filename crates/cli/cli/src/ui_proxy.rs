@@ -99,6 +99,14 @@ async fn handle(
         Admission::Refused(reason) => return text(StatusCode::FORBIDDEN, format!("{reason}\n")),
     }
     if stack_command::is_requested(&request) {
+        // The daemon does not see the headers of this request.
+        if request
+            .headers()
+            .get("sec-fetch-site")
+            .is_some_and(|site| site == "cross-site" || site == "same-site")
+        {
+            return text(StatusCode::FORBIDDEN, "pages of other sites have no access\n".to_owned());
+        }
         return stack_command::respond(request, upstream.host()).await;
     }
     let mut response = forward(request, upstream)

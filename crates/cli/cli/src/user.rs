@@ -1,18 +1,15 @@
 //! `user`
 
-use std::fs::{self, OpenOptions, Permissions};
-use std::io::Write;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+mod credentials;
 
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand, ValueEnum};
 use client::{Context, Route, for_each_name, parse_filters, percent_encode};
-use engine_json::{User, UserCreate, UserCreated};
+use engine_json::{User, UserCreate, UserCreated, UserRenew, UserUpdate};
 use format::Listing;
 use serde_json::json;
 
-const SECONDS_PER_DAY: u64 = 24 * 3600;
+use credentials::CredentialFlags;
 
 /// Commands that manage users of the API.
 #[derive(Debug, Subcommand)]
@@ -22,6 +19,14 @@ pub enum Command {
     /// List users
     #[command(visible_alias = "list")]
     Ls(Ls),
+    /// Replace the certificate of a user; the previous one is refused from then on
+    Renew {
+        /// The name
+        #[arg(value_name = "USER")]
+        name: String,
+        #[command(flatten)]
+        credentials: CredentialFlags,
+    },
     /// Remove users, whose certificates are refused from then on
     #[command(visible_alias = "remove")]
     Rm {
@@ -29,6 +34,8 @@ pub enum Command {
         #[arg(value_name = "USER", required = true)]
         users: Vec<String>,
     },
+    /// Change the stacks and grants of a user with the role `deploy`
+    Update(Update),
 }
 
 /// Arguments of `user create`.
@@ -42,12 +49,31 @@ pub struct Create {
     /// A stack that a user with the role `deploy` may change, such as `shop*`; repeatable [default: all]
     #[arg(long = "stack", value_name = "PATTERN")]
     stacks: Vec<String>,
-    /// The validity of the certificate in days
-    #[arg(long, value_name = "DAYS", default_value_t = 365)]
-    days: u64,
-    /// The new directory for the certificate and its key [default: the name]
-    #[arg(short, long, value_name = "DIR")]
-    output: Option<PathBuf>,
+    /// Allow the role `deploy` a path, host, secret, config, network, alias or auth, such as `secret=db`; repeatable
+    #[arg(long = "grant", value_name = "KIND=VALUE")]
+    grants: Vec<String>,
+    #[command(flatten)]
+    credentials: CredentialFlags,
+}
+
+/// Arguments of `user update`.
+#[derive(Debug, Args)]
+pub struct Update {
+    /// The name
+    #[arg(value_name = "USER")]
+    name: String,
+    /// Allow a path, host, secret, config, network, alias or auth, such as `path=/srv/media:ro`; repeatable
+    #[arg(long = "grant-add", value_name = "KIND=VALUE")]
+    add_grants: Vec<String>,
+    /// Remove a grant; repeatable
+    #[arg(long = "grant-rm", value_name = "KIND=VALUE")]
+    remove_grants: Vec<String>,
+    /// Add a stack that the user may change; repeatable
+    #[arg(long = "stack-add", value_name = "PATTERN")]
+    add_stacks: Vec<String>,
+    /// Remove a stack; repeatable
+    #[arg(long = "stack-rm", value_name = "PATTERN")]
+    remove_stacks: Vec<String>,
 }
 
 /// Arguments of `user ls`.
@@ -81,12 +107,11 @@ impl Command {
         match self {
             Self::Create(arguments) => create(context, arguments).await,
             Self::Ls(arguments) => list(context, arguments).await,
+            Self::Renew { name, credentials } => renew(context, &name, &credentials).await,
+            Self::Update(arguments) => update(context, arguments).await,
             Self::Rm { users } => {
                 for_each_name(context, &users, async |context, name| {
-                    context
-                        .engine
-                        .delete(Route::new(format!("/drover/users/{}", percent_encode(name))))
-                        .await?;
+                    context.engine.delete(route(name, "")).await?;
                     Ok(context.console.write_line(name)?)
                 })
                 .await
@@ -96,51 +121,44 @@ impl Command {
 }
 
 async fn create(context: &mut Context, arguments: Create) -> Result<()> {
-    let Create { name, role, stacks, days, output } = arguments;
-    let directory = output.unwrap_or_else(|| PathBuf::from(&name));
-    if directory.exists() {
-        bail!("{} exists: choose another directory with --output", directory.display());
-    }
+    let Create { name, role, stacks, grants, credentials } = arguments;
+    let destination = credentials.destination(context, &name).await?;
     let role = match role {
         Role::View => "view",
         Role::Deploy => "deploy",
         Role::Admin => "admin",
     };
-    let validity_seconds = days.saturating_mul(SECONDS_PER_DAY);
-    let body = UserCreate { name, role: role.to_owned(), stacks, validity_seconds };
+    let body =
+        UserCreate { name, role: role.to_owned(), stacks, validity_seconds: credentials.validity_seconds() };
     let user: UserCreated = context.engine.post(Route::new("/drover/users/create"), &body).await?;
-    write_files(&directory, &user).with_context(|| {
-        format!("user {0} was created without its files: remove it with `drover user rm {0}`", user.name)
-    })?;
-    let path = |file: &str| directory.join(file).display().to_string();
-    let message = format!(
-        "Created user {name}. To use a manager with `--listen tcp://0.0.0.0:2376 --tlsverify`:\n\n    \
-         docker context create {name} --docker host=tcp://MANAGER:2376,ca={},cert={},key={}\n",
-        path("ca.pem"),
-        path("cert.pem"),
-        path("key.pem"),
-        name = user.name,
-    );
-    Ok(context.console.write(&message)?)
+    // An older daemon refuses this request, whereas it would ignore a field of the first.
+    let body = UserUpdate { add_grants: grants, ..UserUpdate::default() };
+    if !body.add_grants.is_empty()
+        && let Err(error) = context.engine.post_raw(route(&user.name, "/update"), &body).await
+    {
+        let removal = context.engine.delete(route(&user.name, "")).await;
+        removal.with_context(|| format!("remove the user {}, who got no grants ({error})", user.name))?;
+        return Err(error).context("no user was created, since the grants were refused");
+    }
+    destination.write(context, user, "Created")
 }
 
-/// Writes the files with the names that clients expect in `DOCKER_CERT_PATH`.
-fn write_files(directory: &Path, user: &UserCreated) -> Result<()> {
-    fs::create_dir_all(directory).with_context(|| format!("create {}", directory.display()))?;
-    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
-    for (name, text) in
-        [("ca.pem", &user.trust_root), ("cert.pem", &user.certificate), ("key.pem", &user.key)]
-    {
-        let path = directory.join(name);
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)
-            .with_context(|| format!("create {}", path.display()))?;
-        file.write_all(text.as_bytes()).with_context(|| format!("write {}", path.display()))?;
-    }
-    Ok(())
+async fn renew(context: &mut Context, name: &str, credentials: &CredentialFlags) -> Result<()> {
+    let destination = credentials.destination(context, name).await?;
+    let body = UserRenew { validity_seconds: credentials.validity_seconds() };
+    let user: UserCreated = context.engine.post(route(name, "/renew"), &body).await?;
+    destination.write(context, user, "Renewed")
+}
+
+async fn update(context: &mut Context, arguments: Update) -> Result<()> {
+    let Update { name, add_grants, remove_grants, add_stacks, remove_stacks } = arguments;
+    let body = UserUpdate { add_stacks, remove_stacks, add_grants, remove_grants };
+    context.engine.post_raw(route(&name, "/update"), &body).await?;
+    Ok(context.console.write_line(&name)?)
+}
+
+fn route(name: &str, suffix: &str) -> Route {
+    Route::new(format!("/drover/users/{}{suffix}", percent_encode(name)))
 }
 
 async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
@@ -151,11 +169,18 @@ async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
     }
     let mut users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
     users.retain(|user| filters.is_prefix("name", &user.name) && filters.is_exactly("role", &user.role));
-    let rows = users.iter().map(|User { name, role, stacks, created_at, expires_at }| {
-        json!({"Name": name, "Role": role, "Stacks": stacks.join(","), "CreatedAt": created_at, "ExpiresAt": expires_at})
+    let rows = users.iter().map(|User { name, role, stacks, grants, created_at, expires_at }| {
+        json!({"Name": name, "Role": role, "Stacks": stacks.join(","), "Grants": grants.join(","),
+            "CreatedAt": created_at, "ExpiresAt": expires_at})
     });
     let listing = Listing {
-        columns: &[("Name", "NAME"), ("Role", "ROLE"), ("Stacks", "STACKS"), ("ExpiresAt", "EXPIRES")],
+        columns: &[
+            ("Name", "NAME"),
+            ("Role", "ROLE"),
+            ("Stacks", "STACKS"),
+            ("ExpiresAt", "EXPIRES"),
+            ("Grants", "GRANTS"),
+        ],
         extra: &[("CreatedAt", "CREATED")],
         rows: rows.collect(),
     };

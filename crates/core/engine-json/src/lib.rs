@@ -150,6 +150,6 @@ pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};
 pub use time::{InvalidTime, Time};
 pub use time_filter::InvalidTimeFilter;
 pub use update::{PendingUpdate, UpdateConfig, UpdateStatus};
-pub use user::{User, UserCreate, UserCreated};
+pub use user::{User, UserCreate, UserCreated, UserRenew, UserUpdate};
 pub use verdict::RequestVerdict;
 pub use version_gate::remove_newer_fields;

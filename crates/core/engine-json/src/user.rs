@@ -17,6 +17,41 @@ pub struct UserCreate {
     pub validity_seconds: u64,
 }
 
+/// A request to replace the certificate of a user.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct UserRenew {
+    /// The validity of the certificate in seconds; 0 selects the default.
+    pub validity_seconds: u64,
+}
+
+/// A request to change the stacks and grants of a user. A grant is `KIND=VALUE`.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct UserUpdate {
+    pub add_stacks: Vec<String>,
+    pub remove_stacks: Vec<String>,
+    pub add_grants: Vec<String>,
+    pub remove_grants: Vec<String>,
+}
+
+impl TryFrom<UserUpdate> for model::UserEdit {
+    type Error = model::Invalid;
+
+    fn try_from(update: UserUpdate) -> Result<Self, model::Invalid> {
+        let UserUpdate { add_stacks, remove_stacks, add_grants, remove_grants } = update;
+        let parse = |texts: Vec<String>| {
+            texts.iter().map(|text| text.parse::<model::Grant>()).collect::<Result<Vec<_>, _>>()
+        };
+        Ok(Self {
+            add_stacks,
+            remove_stacks,
+            add_grants: parse(add_grants)?,
+            remove_grants: parse(remove_grants)?,
+        })
+    }
+}
+
 /// What a new user needs to connect, as PEM texts.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -35,17 +70,20 @@ pub struct User {
     pub name: String,
     pub role: String,
     pub stacks: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub grants: Vec<String>,
     pub created_at: Time,
     pub expires_at: Time,
 }
 
 impl From<(&String, &model::User)> for User {
     fn from((name, user): (&String, &model::User)) -> Self {
-        let model::User { role, stacks, certificate_digest: _, created_at, expires_at } = user;
+        let model::User { role, stacks, grants, certificate_digest: _, created_at, expires_at } = user;
         Self {
             name: name.clone(),
             role: role.as_str().to_owned(),
             stacks: stacks.clone(),
+            grants: grants.iter().map(ToString::to_string).collect(),
             created_at: (*created_at).into(),
             expires_at: (*expires_at).into(),
         }

@@ -22,6 +22,7 @@ mod endpoint;
 mod endpoint_phase;
 mod error_detail;
 mod extension;
+mod grant;
 mod id;
 mod image_tag;
 mod invalid;
@@ -113,6 +114,7 @@ pub use extension::task::{TaskExtensions, TemplateLabels};
 pub use extension::traffic::TrafficPolicy;
 pub use extension::webhook::WebhookFormat;
 pub use format_version::FormatVersion;
+pub use grant::{Grant, GrantKind};
 pub use id::{
     AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
     NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, VolumeBindingId, VolumeId,
@@ -164,7 +166,7 @@ pub use task_state::TaskState;
 pub use task_template::{RegistryAuth, SpecVersion, TaskTemplate, TaskTemplateId};
 pub use tuning::Tuning;
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
-pub use user::{User, UserRole};
+pub use user::{User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};

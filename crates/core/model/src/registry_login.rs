@@ -163,6 +163,7 @@ mod tests {
             let user = User {
                 role: crate::UserRole::Deploy,
                 stacks: stacks.split_whitespace().map(Into::into).collect(),
+                grants: Vec::new(),
                 certificate_digest: Vec::new(),
                 created_at: Timestamp(0),
                 expires_at: Timestamp(0),

@@ -1,6 +1,8 @@
 //! Users of the Engine API, who authenticate with client certificates.
 
-use crate::{Invalid, Timestamp, check_name};
+use crate::{Grant, GrantKind, Invalid, Timestamp, check_name};
+
+const GRANTS_MAX: usize = 100;
 
 /// A user of the Engine API.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -8,11 +10,23 @@ pub struct User {
     pub role: UserRole,
     /// The stacks that the user may change, as patterns with `*`; empty means all. Only for the role `deploy`.
     pub stacks: Vec<String>,
+    /// Only for the role `deploy`.
+    pub grants: Vec<Grant>,
     /// The SHA-256 digest of the client certificate.
     pub certificate_digest: Vec<u8>,
+    /// The time at which the certificate was issued.
     pub created_at: Timestamp,
     /// The end of the certificate's validity.
     pub expires_at: Timestamp,
+}
+
+/// A change of what a user with the role `deploy` may do.
+#[derive(Debug, Clone, Default)]
+pub struct UserEdit {
+    pub add_stacks: Vec<String>,
+    pub remove_stacks: Vec<String>,
+    pub add_grants: Vec<Grant>,
+    pub remove_grants: Vec<Grant>,
 }
 
 /// The role of a user. Each includes those before it.
@@ -51,11 +65,57 @@ impl User {
         }
     }
 
+    /// Returns the user after a change.
+    pub fn edited(&self, edit: &UserEdit) -> Result<Self, Invalid> {
+        if self.role != UserRole::Deploy {
+            return Err(Invalid::because("only users with the role deploy have stacks and grants"));
+        }
+        let stacks = edit_list(&self.stacks, &edit.add_stacks, &edit.remove_stacks)?;
+        let grants = edit_list(&self.grants, &edit.add_grants, &edit.remove_grants)?;
+        if stacks.is_empty() != self.stacks.is_empty() {
+            return Err(Invalid::because(
+                "a user without stacks may change all of them, so that neither a first stack can be added nor the last \
+                 one removed: create another user",
+            ));
+        }
+        if grants.len() > GRANTS_MAX {
+            return Err(Invalid::because(format!("a user has at most {GRANTS_MAX} grants")));
+        }
+        Ok(Self { stacks, grants, ..self.clone() })
+    }
+
+    /// Returns the values of the grants of a kind.
+    pub fn granted(&self, kind: GrantKind) -> impl Iterator<Item = &str> {
+        self.grants.iter().filter(move |grant| grant.kind == kind).map(|grant| grant.value.as_str())
+    }
+
+    /// Returns `true` if a grant of this kind matches a name.
+    pub fn has_grant(&self, kind: GrantKind, name: &str) -> bool {
+        self.granted(kind).any(|pattern| matches(pattern, name))
+    }
+
     /// Returns `true` if the user may change objects of a stack, or those outside of all stacks.
     pub fn may_change(&self, stack: Option<&str>) -> bool {
         self.stacks.is_empty()
             || stack.is_some_and(|stack| self.stacks.iter().any(|pattern| matches(pattern, stack)))
     }
+}
+
+fn edit_list<T>(list: &[T], added: &[T], removed: &[T]) -> Result<Vec<T>, Invalid>
+where
+    T: Clone + PartialEq + std::fmt::Display,
+{
+    // A misspelled removal must not look like a revocation.
+    if let Some(missing) = removed.iter().find(|item| !list.contains(item)) {
+        return Err(Invalid::because(format!("the user does not have {missing}: see `drover user ls`")));
+    }
+    let mut result: Vec<T> = list.iter().filter(|item| !removed.contains(item)).cloned().collect();
+    for item in added {
+        if !result.contains(item) {
+            result.push(item.clone());
+        }
+    }
+    Ok(result)
 }
 
 /// Returns `true` if a pattern matches a text. `*` stands for any characters.
@@ -80,6 +140,7 @@ mod tests {
         let user = |stacks: &[&str]| User {
             role: UserRole::Deploy,
             stacks: stacks.iter().map(|stack| (*stack).to_owned()).collect(),
+            grants: Vec::new(),
             certificate_digest: Vec::new(),
             created_at: Timestamp(0),
             expires_at: Timestamp(0),

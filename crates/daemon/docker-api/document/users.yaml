@@ -28,6 +28,26 @@ paths:
       responses:
         '204': {description: The user was removed.}
 
+  /drover/users/{name}/renew:
+    post:
+      operationId: renewUser
+      summary: Replace the certificate of a user
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/UserRenew'}}}}
+      responses:
+        '200':
+          description: The new credentials.
+          content: {application/json: {schema: {$ref: '#/components/schemas/UserCreated'}}}
+
+  /drover/users/{name}/update:
+    post:
+      operationId: updateUser
+      summary: Change the stacks and grants of a user
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/UserUpdate'}}}}
+      responses:
+        '204': {description: The user was changed.}
+
   /drover/access:
     get:
       operationId: getAccess
@@ -52,6 +72,23 @@ components:
           type: integer
           description: The validity of the certificate in seconds; 0 selects the default.
 
+    UserRenew:
+      type: object
+      description: A request to replace the certificate of a user.
+      properties:
+        ValiditySeconds:
+          type: integer
+          description: The validity of the certificate in seconds; 0 selects the default.
+
+    UserUpdate:
+      type: object
+      description: A request to change the stacks and grants of a user. A grant is `KIND=VALUE`.
+      properties:
+        AddStacks: {type: array, items: {type: string}}
+        RemoveStacks: {type: array, items: {type: string}}
+        AddGrants: {type: array, items: {type: string}}
+        RemoveGrants: {type: array, items: {type: string}}
+
     UserCreated:
       type: object
       description: What a new user needs to connect, as PEM texts.
@@ -70,6 +107,7 @@ components:
         Name: {type: string}
         Role: {type: string}
         Stacks: {type: array, items: {type: string}}
+        Grants: {type: array, items: {type: string}}
         CreatedAt: {type: string, format: date-time}
         ExpiresAt: {type: string, format: date-time}
 

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use control::Rotation;
 use engine_json::container::ExecBody;
-use engine_json::{ClusterSettings, OneOffRequest, UserCreate, decode};
+use engine_json::{ClusterSettings, OneOffRequest, UserCreate, UserUpdate, decode};
 use model::ClusterSpec;
 use tokio::time::Instant;
 
@@ -89,6 +89,7 @@ pub(crate) async fn of_request(
             let UserCreate { role, stacks, .. } = decode(body).ok()?;
             Some(format!("Role={role:?}, Stacks={}", serde_json::json!(stacks)))
         },
+        "/drover/users/{name}/update" => |body| serde_json::to_string(&decode::<UserUpdate>(body).ok()?).ok(),
         "/containers/{id}/terminal" => {
             let query = Query::from_uri(request.uri()).unwrap_or_default();
             return (program(query.all("cmd")), Ok(request));

@@ -126,6 +126,7 @@ fn mask(value: &mut Value) {
                         let confidential =
                             labels.iter_mut().filter(|(label, _)| is_confidential_label(label));
                         confidential.for_each(|(_, value)| mask_strings(value));
+                        labels.iter_mut().for_each(|(label, value)| mask_auth_query(label, value));
                     }
                     ("OnBuild", Value::Array(instructions)) => {
                         instructions.iter_mut().for_each(mask_instruction)
@@ -136,11 +137,22 @@ fn mask(value: &mut Value) {
                     (CONTENT_FIELD, Value::String(content)) => CONTENT_MASK.clone_into(content),
                     (name, value) if SECRET_FIELDS.contains(&name) => mask_strings(value),
                     (name, value) if is_confidential_label(name) => mask_strings(value),
+                    (name, value) if value.is_string() => mask_auth_query(name, value),
                     (_, value) => mask(value),
                 }
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Masks the query in the URL of an authentication server, which may have a token.
+fn mask_auth_query(name: &str, value: &mut Value) {
+    if let Value::String(url) = value
+        && let Some((start, _)) = url.split_once('?')
+        && ["forward_auth", "forwardauth.address"].iter().any(|end| name.to_ascii_lowercase().ends_with(end))
+    {
+        *url = format!("{start}?{MASK}");
     }
 }
 
@@ -185,10 +197,21 @@ mod tests {
         MatchedRoute { pattern: "/", permission: Permission::Read(content), parameters: Vec::new() }
     }
 
+    #[test]
+    fn query_of_an_authentication_server_is_masked() {
+        let mut value =
+            json!({"Labels": {"drover.route.forward_auth": "http://a/b?token=c", "other": "a?b"}});
+
+        mask(&mut value);
+
+        assert_eq!(value["Labels"], json!({"drover.route.forward_auth": "http://a/b?***", "other": "a?b"}));
+    }
+
     fn deployer() -> User {
         User {
             role: model::UserRole::Deploy,
             stacks: vec!["own".into()],
+            grants: Vec::new(),
             certificate_digest: Vec::new(),
             created_at: model::Timestamp(0),
             expires_at: model::Timestamp(0),

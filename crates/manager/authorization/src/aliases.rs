@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use model::{NetworkAttachment, ServiceSpec};
+use model::{GrantKind, NetworkAttachment, ServiceSpec};
 
 use crate::scope::Scope;
-use crate::{Denied, network, placeholders, refuse};
+use crate::{Denied, grants, network, placeholders, refuse};
 
 /// Refuses a new name that would answer the lookups of other stacks: for a public domain, or for one of their services or a standalone container.
 pub(crate) fn check(
@@ -16,7 +16,7 @@ pub(crate) fn check(
     for attachment in spec.task.networks.iter().filter(|_| scope.is_restricted()) {
         let Some(network) = network::find(scope.view, &attachment.target) else { continue };
         let present = current.map(|current| names_on(current, &attachment.target)).unwrap_or_default();
-        let added = &names_on(spec, &attachment.target) - &present;
+        let mut added = &names_on(spec, &attachment.target) - &present;
         if scope.includes(&network.spec.labels) || added.is_empty() {
             continue;
         }
@@ -25,10 +25,12 @@ pub(crate) fn check(
         for alias in aliases.filter(|alias| added.contains(&alias.to_ascii_lowercase())) {
             check_alias(scope, spec, alias, shared)?;
         }
+        added.retain(|name| !scope.user.has_grant(GrantKind::Alias, name));
         if let Some((name, owner)) = find_conflict(scope, attachment, &added) {
             return refuse(format!(
                 "has the name {name} on the shared network {shared}, where it would get the requests for the \
-                 {owner}: change its name, alias or host name"
+                 {owner}: change its name, alias or host name{}",
+                grants::hint(GrantKind::Alias, &name)
             ));
         }
     }

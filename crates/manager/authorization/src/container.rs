@@ -5,7 +5,26 @@ use model::{
     Ulimit, VolumeOptions,
 };
 
-use crate::{Denied, refuse};
+use crate::scope::Scope;
+use crate::{Denied, grants, refuse};
+
+/// The capabilities that a container has by default, which it may add after it has dropped all.
+const DEFAULT_CAPABILITIES: [&str; 14] = [
+    "AUDIT_WRITE",
+    "CHOWN",
+    "DAC_OVERRIDE",
+    "FOWNER",
+    "FSETID",
+    "KILL",
+    "MKNOD",
+    "NET_BIND_SERVICE",
+    "NET_RAW",
+    "SETFCAP",
+    "SETGID",
+    "SETPCAP",
+    "SETUID",
+    "SYS_CHROOT",
+];
 
 /// The limits whose effect stays within the container and its cgroup.
 const CONTAINED_ULIMITS: [&str; 14] = [
@@ -28,7 +47,7 @@ const CONTAINED_ULIMITS: [&str; 14] = [
 const NICE_DEFAULT: i64 = 20;
 
 /// Refuses a container with which a user could get access to its node, or take precedence over its daemons.
-pub(crate) fn check(container: &ContainerSpec) -> Result<(), Denied> {
+pub(crate) fn check(scope: Scope<'_>, container: &ContainerSpec) -> Result<(), Denied> {
     let ContainerSpec {
         labels,
         privileges,
@@ -62,10 +81,10 @@ pub(crate) fn check(container: &ContainerSpec) -> Result<(), Denied> {
         isolation: _,
         capability_drop: _,
     } = container;
-    mounts.iter().try_for_each(check_mount)?;
+    mounts.iter().try_for_each(|mount| check_mount(scope, mount))?;
     check_labels(labels)?;
-    if !capability_add.is_empty() {
-        return refuse("adds capabilities");
+    if !capability_add.iter().all(|name| is_default_capability(name)) {
+        return refuse("adds capabilities beyond the default ones");
     }
     if privileges.as_ref().is_some_and(is_weakened) {
         return refuse("weakens the security profile");
@@ -76,10 +95,15 @@ pub(crate) fn check(container: &ContainerSpec) -> Result<(), Denied> {
     ulimits.iter().try_for_each(check_ulimit)
 }
 
-fn check_mount(mount: &Mount) -> Result<(), Denied> {
+fn is_default_capability(name: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    DEFAULT_CAPABILITIES.contains(&name.strip_prefix("CAP_").unwrap_or(&name))
+}
+
+fn check_mount(scope: Scope<'_>, mount: &Mount) -> Result<(), Denied> {
     let Mount { kind, source: _, target: _, read_only: _, consistency: _ } = mount;
     let is_contained = match kind {
-        MountKind::Bind(_) => false,
+        MountKind::Bind(options) => return grants::check_bind(scope, mount, options),
         // Options can name a path of the host. Nodes confine the subpath to the volume.
         MountKind::Volume(VolumeOptions { no_copy: _, labels: _, subpath: _, driver }) => driver
             .as_ref()

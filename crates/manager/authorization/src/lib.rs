@@ -12,6 +12,7 @@ mod aliases;
 mod build;
 mod change;
 mod container;
+mod grants;
 mod log_driver;
 mod middlewares;
 mod network;

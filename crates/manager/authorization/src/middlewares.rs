@@ -1,10 +1,10 @@
 //! The middlewares that the role `deploy` may define.
 
-use model::{FailureAction, Service, ServiceSpec};
+use model::{FailureAction, GrantKind, Service, ServiceSpec};
 use route::{AuthServer, Middleware};
 
 use crate::scope::Scope;
-use crate::{Denied, refuse};
+use crate::{Denied, grants, refuse};
 
 pub(crate) fn check(
     scope: Scope<'_>,
@@ -115,7 +115,11 @@ fn check_auth_server(scope: Scope<'_>, spec: &ServiceSpec, server: &AuthServer) 
     if is_own {
         return Ok(());
     }
-    refuse(
+    let refusal = refuse(
         "has forward authentication by a server outside of the user's stacks; use an option set of an administrator",
-    )
+    );
+    match server {
+        AuthServer::External { url: _ } => refusal,
+        AuthServer::Service { name, .. } => grants::apply(scope, GrantKind::Auth, name, refusal),
+    }
 }

@@ -1,10 +1,10 @@
 //! The routes that the role `deploy` may add.
 
-use model::ServiceSpec;
+use model::{GrantKind, ServiceSpec};
 use route::{Host, Route};
 
 use crate::scope::Scope;
-use crate::{Denied, refuse, registries};
+use crate::{Denied, grants, refuse, registries};
 
 /// Refuses new routes that could take requests of other stacks, and the certificates of these. Secrets outside of all
 /// stacks are shared for this purpose, in which the user cannot read them.
@@ -39,10 +39,13 @@ pub(crate) fn check(
                     old.has_same_requests(route) && (old.may_precede(taken) || !route.may_precede(taken))
                 })
             };
-            if let Some(route) = routes.iter().find(|route| conflicts(route, taken) && is_new(route)) {
+            if let Some(route) = routes.iter().find(|route| {
+                conflicts(route, taken) && is_new(route) && !grants::allows_route(scope, route, taken)
+            }) {
                 return refuse(format!(
-                    "has the route {route}, whose host belongs to the service {}",
-                    other.name
+                    "has the route {route}, whose host belongs to the service {}{}",
+                    other.name,
+                    grants::hint(GrantKind::Host, route.host.as_str())
                 ));
             }
         }

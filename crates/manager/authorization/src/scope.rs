@@ -47,6 +47,12 @@ impl<'a> Scope<'a> {
         if self.view.is_acme_secret(secret) {
             return refuse(format!("concerns the secret {} of the ACME settings", secret.spec.name));
         }
+        if self.is_restricted() && stack_of(&secret.spec.labels).is_none() {
+            let (kind, name) = (secret.kind, &secret.spec.name);
+            return refuse(format!(
+                "concerns the {kind} {name}, which is outside of all stacks: it lacks the label {STACK_LABEL}"
+            ));
+        }
         self.check_labels(&secret.spec.labels)
     }
 

@@ -8,8 +8,8 @@ use model::{
 
 use crate::scope::Scope;
 use crate::{
-    Denied, aliases, container, log_driver, middlewares, network, ports, project_archive, refuse, routes,
-    volumes,
+    Denied, aliases, container, grants, log_driver, middlewares, network, ports, project_archive, refuse,
+    routes, volumes,
 };
 
 /// Checks the spec of a service. The previous one is checked when a user rolls back to it; an automatic rollback only
@@ -41,7 +41,7 @@ fn check_spec(
         networks,
         log_driver,
     } = task;
-    check_host_access(task)?;
+    check_host_access(scope, task)?;
     if let Some(driver) = log_driver {
         log_driver::check(scope, driver, current.and_then(|current| current.task.log_driver.as_ref()))?;
     }
@@ -56,7 +56,7 @@ fn check_spec(
     networks.iter().try_for_each(|attachment| network::check_attachment(scope, attachment))?;
     for mount in &container.secrets {
         match scope.view.secret(mount.id) {
-            Some(secret) => scope.check_secret(secret)?,
+            Some(secret) => grants::check_secret(scope, secret)?,
             None => return refuse(format!("uses the unknown {} {}", mount.kind, mount.name)),
         }
     }
@@ -85,7 +85,7 @@ pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Resul
     if scope.view.template(template.id).is_none() {
         scope.check_labels(service_labels)?;
     }
-    check_host_access(task)
+    check_host_access(scope, task)
 }
 
 /// Refuses the tasks of other stacks, and those to which an administrator has given access to their node.
@@ -98,12 +98,12 @@ pub(crate) fn check_access(scope: Scope<'_>, task: &Task) -> Result<(), Denied> 
         .view
         .service(template.source_service())
         .map_or(Ok(()), |service| scope.check_labels(&service.spec.labels))?;
-    check_host_access(&template.task)
+    check_host_access(scope, &template.task)
 }
 
-fn check_host_access(task: &TaskSpec) -> Result<(), Denied> {
-    container::check(&task.container)?;
-    task.networks.iter().try_for_each(network::check_not_host)
+fn check_host_access(scope: Scope<'_>, task: &TaskSpec) -> Result<(), Denied> {
+    container::check(scope, &task.container)?;
+    task.networks.iter().try_for_each(|attachment| network::check_not_host(scope, attachment))
 }
 
 fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {

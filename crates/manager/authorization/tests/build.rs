@@ -5,7 +5,14 @@ use model::{BuildAccess, Timestamp, Ulimit, User, UserRole};
 
 fn user(role: UserRole, stacks: &[&str]) -> User {
     let stacks = stacks.iter().map(|stack| (*stack).to_owned()).collect();
-    User { role, stacks, certificate_digest: Vec::new(), created_at: Timestamp(0), expires_at: Timestamp(0) }
+    User {
+        role,
+        stacks,
+        grants: Vec::new(),
+        certificate_digest: Vec::new(),
+        created_at: Timestamp(0),
+        expires_at: Timestamp(0),
+    }
 }
 
 #[test]

@@ -12,7 +12,14 @@ use testkit::notation;
 
 fn user(role: UserRole, stacks: &[&str]) -> User {
     let stacks = stacks.iter().map(|stack| (*stack).to_owned()).collect();
-    User { role, stacks, certificate_digest: Vec::new(), created_at: Timestamp(0), expires_at: Timestamp(0) }
+    User {
+        role,
+        stacks,
+        grants: Vec::new(),
+        certificate_digest: Vec::new(),
+        created_at: Timestamp(0),
+        expires_at: Timestamp(0),
+    }
 }
 
 /// Returns the reason of the refusal, or nothing.
@@ -129,6 +136,11 @@ fn services_get_no_access_to_hosts() {
         (ContainerSpec { labels: labels(&[("drover.privileged", "1")]).into(), ..plain() }, "privileged"),
         (ContainerSpec { labels: labels(&[("drover.privileged", "maybe")]).into(), ..plain() }, "privileged"),
         (ContainerSpec { labels: labels(&[("drover.privileged", "no")]).into(), ..plain() }, ""),
+        (ContainerSpec { capability_add: vec!["CAP_NET_BIND_SERVICE".into()], ..plain() }, ""),
+        (
+            ContainerSpec { capability_add: vec!["chown".into(), "ALL".into()], ..plain() },
+            "adds capabilities",
+        ),
         (ContainerSpec { capability_add: vec!["CAP_SYS_ADMIN".into()], ..plain() }, "adds capabilities"),
         (ContainerSpec { privileges: privileges(Some(Seccomp::Unconfined), None), ..plain() }, "weakens"),
         (ContainerSpec { privileges: privileges(None, Some(AppArmor::Disabled)), ..plain() }, "weakens"),
@@ -255,10 +267,12 @@ fn names_of_other_stacks_cannot_be_taken() {
 }
 
 #[test]
-fn bridge_and_macvlan_networks_are_joined_like_overlays_but_not_created() {
+fn bridge_and_macvlan_networks_need_a_stack_or_a_grant_and_are_not_created() {
     for driver in ["bridge", "macvlan"] {
         let mut view = notation::parse("net lan");
-        for (stack, expected) in [(None, ""), (Some("bank"), "concerns the stack bank"), (Some("shop"), "")] {
+        for (stack, expected) in
+            [(None, "--grant-add network=lan"), (Some("bank"), "concerns the stack bank"), (Some("shop"), "")]
+        {
             let mut network = (**view.networks().next().unwrap()).clone();
             network.spec.driver = driver.into();
             network.spec.labels = stack.map(|stack| labels(&[(STACK_LABEL, stack)])).unwrap_or_default();

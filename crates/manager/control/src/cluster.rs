@@ -162,6 +162,8 @@ impl Control {
         let mut next = (**cluster).clone();
         if rotate.root_ca.is_some() || spec.ca_force_rotate > cluster.spec.ca_force_rotate {
             next.root_rotation = Some(ca_rotation::start_rotation(cluster, rotate.root_ca)?);
+            // Their certificates end with the old root.
+            next.users.values_mut().for_each(|user| user.expires_at = user.expires_at.min((self.clock)()));
         }
         if rotate.data_path_keys || (next.encryption.is_some() && next.root_rotation != cluster.root_rotation)
         {

@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use identity::{RootCa, UserCredentials};
-use model::{Cluster, User, UserRole};
+use model::{Cluster, FormatVersion, Timestamp, User, UserEdit, UserRole};
 use store::{Change, View};
 
 use crate::{Control, Error, error::ErrorKind};
@@ -32,15 +32,12 @@ impl Control {
         let view = self.linearizable_view().await?;
         let cluster = find_cluster(&view)?;
         check_new(cluster, name)?;
-        let signing = cluster.root_rotation.as_ref().map_or(&cluster.root_ca, |rotation| &rotation.root_ca);
         let now = (self.clock)();
-        let time = UNIX_EPOCH + Duration::from_nanos(u64::try_from(now.0).unwrap_or(0));
-        let issued = RootCa::from_pem(&signing.certificate_pem, Some(&signing.key_pem))
-            .and_then(|root| UserCredentials::issue(&root, name, validity, time));
-        let credentials = issued.map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))?;
+        let credentials = issue(cluster, name, validity, now)?;
         let user = User {
             role,
             stacks,
+            grants: Vec::new(),
             certificate_digest: credentials.digest.to_vec(),
             created_at: now,
             expires_at: now.plus(validity),
@@ -58,6 +55,42 @@ impl Control {
         Ok(NewUserCredentials { certificate_pem, key_pem, roots_pem })
     }
 
+    /// Replaces the certificate of a user. The previous one is refused from then on.
+    pub async fn renew_user(&self, name: &str, validity: Duration) -> Result<NewUserCredentials, Error> {
+        if self.proposer.principal.as_ref().is_some_and(|principal| principal.name == name) {
+            let text = "a renewal ends the connections of the user, including this one: use SSH or another administrator";
+            return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
+        }
+        let view = self.linearizable_view().await?;
+        let (cluster, now) = (find_cluster(&view)?, (self.clock)());
+        let UserCredentials { certificate_pem, key_pem, digest } = issue(cluster, name, validity, now)?;
+        let renewed = self.proposer.update(|view| {
+            let mut cluster = find_cluster(view)?.clone();
+            let user = cluster.users.get_mut(name).ok_or_else(|| Error::not_found("user", name))?;
+            user.certificate_digest = digest.to_vec();
+            (user.created_at, user.expires_at) = (now, now.plus(validity));
+            Ok::<_, Error>(vec![Change::Put(cluster.into())])
+        });
+        renewed.await?;
+        Ok(NewUserCredentials { certificate_pem, key_pem, roots_pem: cluster.trusted_roots_pem() })
+    }
+
+    /// Changes the stacks and grants of a user, who keeps the certificate.
+    pub async fn update_user(&self, name: &str, edit: &UserEdit) -> Result<(), Error> {
+        let updated = self.proposer.update(|view| {
+            if !edit.add_grants.is_empty() && view.format() < FormatVersion::V5 {
+                let text = "users cannot have grants before the active format is 5: upgrade all nodes";
+                return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
+            }
+            let mut cluster = find_cluster(view)?.clone();
+            let user = cluster.users.get_mut(name).ok_or_else(|| Error::not_found("user", name))?;
+            *user = user.edited(edit)?;
+            User::validate(name, user.role, &user.stacks)?;
+            Ok(vec![Change::Put(cluster.into())])
+        });
+        updated.await.map(drop)
+    }
+
     /// Removes a user, whose certificate is refused from then on.
     pub async fn remove_user(&self, name: &str) -> Result<(), Error> {
         let removed = self.proposer.update(|view| {
@@ -73,6 +106,19 @@ impl Control {
 
 pub(crate) fn find_cluster(view: &View) -> Result<&Cluster, Error> {
     view.cluster().map(AsRef::as_ref).ok_or_else(|| Error::not_found("cluster", "default"))
+}
+
+fn issue(
+    cluster: &Cluster,
+    name: &str,
+    validity: Duration,
+    now: Timestamp,
+) -> Result<UserCredentials, Error> {
+    let signing = cluster.root_rotation.as_ref().map_or(&cluster.root_ca, |rotation| &rotation.root_ca);
+    let time = UNIX_EPOCH + Duration::from_nanos(u64::try_from(now.0).unwrap_or(0));
+    RootCa::from_pem(&signing.certificate_pem, Some(&signing.key_pem))
+        .and_then(|root| UserCredentials::issue(&root, name, validity, time))
+        .map_err(|error| Error::new(ErrorKind::Unavailable, error.to_string()))
 }
 
 fn check_new(cluster: &Cluster, name: &str) -> Result<(), Error> {

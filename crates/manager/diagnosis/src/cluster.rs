@@ -26,7 +26,9 @@ fn certificate(name: &str, user: &User, now: Timestamp) -> Option<Detected> {
     let cause =
         format!("the certificate of user {name} {}", if now < end { "expires soon" } else { "has expired" });
     let remedy = Remedy::new(
-        "remove the user with `drover user rm`, and create it again with the same role and stacks",
+        format!(
+            "renew it with `drover user renew {name}`, with --bundle for a CI variable, or remove the user"
+        ),
         "its clients are refused until they have the new certificate",
     );
     let detected =

@@ -285,6 +285,7 @@ fn settings_and_age_of_the_cluster_decide_its_problems() {
     let user = User {
         role: UserRole::Deploy,
         stacks: Vec::new(),
+        grants: Vec::new(),
         certificate_digest: Vec::new(),
         created_at: NOW,
         expires_at: NOW.plus(90 * DAY),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{Node, Swarm};
+use engine_json::{Node, Swarm, User};
 use format::duration;
 
 use super::Rotate;
@@ -61,7 +61,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
         config.node_cert_expiry = arguments.cert_expiry.unwrap_or(config.node_cert_expiry);
     };
+    // Docker has no users.
+    let users: Vec<User> = context.engine.get(Route::new("/drover/users")).await.unwrap_or_default();
     super::update::store(context, swarm, |version| Rotate::Nothing.route(version), edit).await?;
+    for User { name, .. } in users {
+        context.console.write_error_line(&format!(
+            "WARNING: user {name} needs a new certificate: run `drover user renew {name}`"
+        ));
+    }
     if arguments.detach {
         return Ok(());
     }

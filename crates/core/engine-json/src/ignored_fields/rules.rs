@@ -8,7 +8,7 @@ use crate::container::{
 use crate::extension::{LoadQuery, ResponseQuery};
 use crate::{
     ApiVersion, DryRunRequest, InitRequest, JoinRequest, NetworkCreate, NodeSpec, RegistryAuth,
-    RegistryLoginRequest, SecretSpec, ServiceSpec, SwarmSpec, UnlockKey, UserCreate,
+    RegistryLoginRequest, SecretSpec, ServiceSpec, SwarmSpec, UnlockKey, UserCreate, UserRenew, UserUpdate,
 };
 use label::Object;
 use serde::Serialize;
@@ -286,6 +286,8 @@ impl RequestBody for RegistryLoginRequest {}
 impl RequestBody for ResponseQuery {}
 impl RequestBody for UnlockKey {}
 impl RequestBody for UserCreate {}
+impl RequestBody for UserRenew {}
+impl RequestBody for UserUpdate {}
 
 fn describe_labels(object: Object, labels: &crate::Labels) -> Vec<String> {
     label::warnings(object, labels).map(|warning| warning.to_string()).collect()

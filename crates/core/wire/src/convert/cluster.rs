@@ -183,11 +183,12 @@ fn removed_node(removed: pb::RemovedNode) -> Result<(NodeId, Timestamp), Error> 
 
 impl From<(&String, &User)> for pb::User {
     fn from((name, user): (&String, &User)) -> Self {
-        let User { role, stacks, certificate_digest, created_at, expires_at } = user;
+        let User { role, stacks, grants, certificate_digest, created_at, expires_at } = user;
         Self {
             name: name.clone(),
             role: pb::UserRole::from(*role).into(),
             stacks: stacks.clone(),
+            grants: grants.iter().map(ToString::to_string).collect(),
             certificate_digest: certificate_digest.clone().into(),
             created_at: created_at.0,
             expires_at: expires_at.0,
@@ -196,10 +197,12 @@ impl From<(&String, &User)> for pb::User {
 }
 
 fn user(user: pb::User) -> Result<(String, User), Error> {
-    let pb::User { name, role, stacks, certificate_digest, created_at, expires_at } = user;
+    let pb::User { name, role, stacks, grants, certificate_digest, created_at, expires_at } = user;
+    let grants: Result<Vec<model::Grant>, model::Invalid> = grants.iter().map(|text| text.parse()).collect();
     let user = User {
         role: convert_enum(role, "role").map_err(|error| error.within("users"))?,
         stacks,
+        grants: grants.map_err(|error| Error::field("users.grants", error.0))?,
         certificate_digest: certificate_digest.into(),
         created_at: Timestamp(created_at),
         expires_at: Timestamp(expires_at),

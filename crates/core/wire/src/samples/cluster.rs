@@ -69,6 +69,11 @@ fn user() -> impl Strategy<Value = User> {
         |(role, stacks, certificate_digest, created_at, expires_at)| User {
             role,
             stacks,
+            grants: certificate_digest
+                .iter()
+                .take(2)
+                .map(|byte| model::Grant { kind: model::GrantKind::Secret, value: byte.to_string() })
+                .collect(),
             certificate_digest,
             created_at,
             expires_at,

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use engine_json::{User, UserCreate, UserCreated};
+use control::NewUserCredentials;
+use engine_json::{User, UserCreate, UserCreated, UserRenew, UserUpdate};
 use http::StatusCode;
-use model::UserRole;
+use model::{UserEdit, UserRole};
 
 use super::route_table::Routes;
 use crate::ApiError;
@@ -20,6 +21,8 @@ pub(super) fn routes() -> Routes {
     Routes::default()
         .get(Permission::Inspect, "/drover/users", list)
         .post(Permission::Administer, "/drover/users/create", create)
+        .post(Permission::Administer, "/drover/users/{name}/renew", renew)
+        .post(Permission::Administer, "/drover/users/{name}/update", update)
         .delete(Permission::Administer, "/drover/users/{name}", remove)
 }
 
@@ -35,21 +38,33 @@ async fn create(app: App, Json(body): Json<UserCreate>) -> RouteResult {
         .into_iter()
         .find(|known| known.as_str() == role)
         .ok_or_else(|| ApiError::bad_request(format!("invalid role {role:?}: use view, deploy or admin")))?;
-    let validity = match validity_seconds {
-        0 => VALIDITY_DEFAULT,
-        seconds => Duration::from_secs(seconds),
-    };
-    if validity > VALIDITY_MAX {
+    let validity = validity(validity_seconds)?;
+    let credentials = app.control()?.create_user(&name, role, stacks, validity).await?;
+    Ok(respond::json(StatusCode::CREATED, &to_json(name, credentials)))
+}
+
+async fn renew(app: App, Name(name): Name, Json(body): Json<UserRenew>) -> RouteResult {
+    let validity = validity(body.validity_seconds)?;
+    let credentials = app.control()?.renew_user(&name, validity).await?;
+    Ok(respond::ok(&to_json(name, credentials)))
+}
+
+async fn update(app: App, Name(name): Name, Json(body): Json<UserUpdate>) -> RouteResult {
+    let edit = UserEdit::try_from(body).map_err(|error| ApiError::bad_request(error.0))?;
+    app.control()?.update_user(&name, &edit).await?;
+    Ok(respond::no_content())
+}
+
+fn validity(seconds: u64) -> Result<Duration, ApiError> {
+    if seconds > VALIDITY_MAX.as_secs() {
         return Err(ApiError::bad_request("a certificate is valid for at most 20 years"));
     }
-    let credentials = app.control()?.create_user(&name, role, stacks, validity).await?;
-    let created = UserCreated {
-        name,
-        certificate: credentials.certificate_pem,
-        key: credentials.key_pem,
-        trust_root: credentials.roots_pem,
-    };
-    Ok(respond::json(StatusCode::CREATED, &created))
+    Ok(if seconds == 0 { VALIDITY_DEFAULT } else { Duration::from_secs(seconds) })
+}
+
+fn to_json(name: String, credentials: NewUserCredentials) -> UserCreated {
+    let NewUserCredentials { certificate_pem, key_pem, roots_pem } = credentials;
+    UserCreated { name, certificate: certificate_pem, key: key_pem, trust_root: roots_pem }
 }
 
 async fn remove(app: App, Name(name): Name) -> RouteResult {

@@ -26,12 +26,22 @@ const PRIVILEGED_PROCESS: Operation<'_> = Operation::Administer("starts a privil
 
 /// Refuses the requests of the read-only socket that could change something, or that need another role than `view`.
 pub(super) fn check_read_only(request: &Request, route: Option<&MatchedRoute<'_>>) -> Result<(), ApiError> {
+    check_container_name(request, route)?;
     let (method, path) = (request.method(), request.uri().path());
     match route.map(|route| route.permission) {
         Some(Permission::Read(content)) if matches!(*method, Method::GET | Method::HEAD) => {
             check_read(request, content)
         }
         _ => Err(forbidden(format!("{method} {path} is not allowed: this socket is for reading only"))),
+    }
+}
+
+/// Answers the inspection of a container whose name has a `/`. `docker inspect` tries images only after a 404.
+fn check_container_name(request: &Request, route: Option<&MatchedRoute<'_>>) -> Result<(), ApiError> {
+    let name = request.uri().path().strip_prefix("/containers/").and_then(|rest| rest.strip_suffix("/json"));
+    match name.filter(|_| route.is_none() && *request.method() == Method::GET) {
+        Some(name) => Err(ApiError::not_found(format!("No such container: {name}"))),
+        None => Ok(()),
     }
 }
 
@@ -77,6 +87,9 @@ impl Api {
         route: Option<&MatchedRoute<'_>>,
         request: Request,
     ) -> Result<Request, ApiError> {
+        if user.role != UserRole::Admin {
+            check_container_name(&request, route)?;
+        }
         let required = route.map_or(UserRole::Admin, |route| route.permission.role());
         if required > user.role {
             let (method, path) = (request.method(), request.uri().path());

@@ -54,6 +54,7 @@ async fn set_deployers(cluster: &Cluster, stacks: &[&str]) {
     let user = |stack: &str| User {
         role: UserRole::Deploy,
         stacks: vec![stack.into()],
+        grants: Vec::new(),
         certificate_digest: Vec::new(),
         created_at: Timestamp(0),
         expires_at: Timestamp(0),

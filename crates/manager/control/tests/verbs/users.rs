@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use authorization::Principal;
 use control::{Control, ErrorKind};
-use model::{RegistryAuth, STACK_LABEL, SecretData, SecretKind, SecretSpec, UserRole};
+use model::{RegistryAuth, STACK_LABEL, SecretData, SecretKind, SecretSpec, UserEdit, UserRole};
 
 use crate::support::{Cluster, spec};
 
@@ -100,4 +100,41 @@ async fn deployer_neither_changes_a_login_nor_takes_the_port_of_its_registry() {
 
     assert_eq!([login.kind, logout.kind], [port.kind; 2]);
     assert!(port.message.contains("credentials of the cluster"), "{port}");
+}
+
+#[tokio::test]
+async fn renewal_replaces_only_the_certificate() {
+    let cluster = Cluster::new().await;
+    let user = deployer(&cluster).await;
+    let edit = UserEdit { add_grants: vec!["secret=db".parse().unwrap()], ..UserEdit::default() };
+    let validity = Duration::from_secs(10 * 86_400);
+    assert!(user.update_user("ci", &edit).await.is_err());
+    assert!(user.renew_user("ci", validity).await.is_err());
+    cluster.control.update_user("ci", &edit).await.unwrap();
+
+    cluster.control.renew_user("ci", validity).await.unwrap();
+
+    let stored = cluster.view().cluster().unwrap().users["ci"].clone();
+    assert_eq!((stored.grants, stored.expires_at), (edit.add_grants, stored.created_at.plus(validity)));
+    assert!(user.create_service(spec("web stack=shop")).await.is_err());
+    let principal = Principal { name: "ci".into(), certificate_digest: stored.certificate_digest };
+    user.with_principal(Some(principal)).create_service(spec("web stack=shop")).await.unwrap();
+}
+
+#[tokio::test]
+async fn user_keeps_a_stack_and_has_at_most_100_grants() {
+    let cluster = Cluster::new().await;
+    deployer(&cluster).await;
+    let grants = |count: u32| {
+        (0..count).map(|it| format!("secret={it}").parse::<model::Grant>().unwrap()).collect::<Vec<_>>()
+    };
+
+    for (edit, is_accepted) in [
+        (UserEdit { remove_stacks: vec!["shop".into()], ..UserEdit::default() }, false),
+        (UserEdit { remove_grants: grants(1), ..UserEdit::default() }, false),
+        (UserEdit { add_grants: grants(101), ..UserEdit::default() }, false),
+        (UserEdit { add_grants: grants(100), add_stacks: vec!["blog".into()], ..UserEdit::default() }, true),
+    ] {
+        assert_eq!(cluster.control.update_user("ci", &edit).await.is_ok(), is_accepted, "{edit:?}");
+    }
 }

@@ -171,6 +171,17 @@ pub(super) const EXAMPLES: &[Examples] = &[
         commands: &["user ls"],
         lines: &[("Print the names of the administrators", "drover user ls --quiet --filter role=admin")],
     },
+    Examples {
+        commands: &["user renew"],
+        lines: &[("Print new credentials for a CI variable", "drover user renew --bundle ci")],
+    },
+    Examples {
+        commands: &["user update"],
+        lines: &[(
+            "Let the services of ci use a secret",
+            "drover user update --grant-add secret=db-password ci",
+        )],
+    },
     Examples { commands: &["user rm"], lines: &[("Revoke the access of ci", "drover user rm ci")] },
     Examples {
         commands: &["registry login"],
