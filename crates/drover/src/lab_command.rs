@@ -34,6 +34,9 @@ pub enum Command {
         /// Only start the daemons, and do not initialize a cluster.
         #[arg(long)]
         no_init: bool,
+        /// Only create the hosts, and start no daemons.
+        #[arg(long, conflicts_with_all = ["no_init", "log_level", "insecure_registries", "binary"])]
+        no_daemons: bool,
         /// Let the hosts reach what this machine reaches, such as public registries (TCP and DNS).
         #[arg(long)]
         egress: bool,
@@ -184,6 +187,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             managers,
             workers,
             no_init,
+            no_daemons,
             egress,
             private_dirs,
             log_level,
@@ -199,6 +203,9 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             let relay = egress.then(|| which.command("relay")).transpose()?;
             let directory = which.directory();
             let spec = LabSpec { name: which.name, managers, workers, directory, relay, private_dirs };
+            if no_daemons {
+                return Ok(Lab::create(&spec, &mut |progress| println!("{progress}")).map(drop)?);
+            }
             up(&spec, no_init, &binary, &flags)
         }
         Command::Down { which } => {
