@@ -80,6 +80,7 @@ mod postgres_faults;
 mod previous_release;
 mod problems;
 mod project_files;
+mod provisioning;
 mod published_ports;
 mod published_udp;
 mod python_sdk;

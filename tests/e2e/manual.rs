@@ -10,7 +10,7 @@ use crate::support::transcript::{self, Step};
 use crate::support::{Client, Lab, eventually, tests_dir};
 
 const LAB_UP: &str = "drover lab up --managers 1 --workers 2 --egress --private-dir ~/notes";
-const IMAGES: [(&str, &str); 2] = [("python", "python:3.13-slim"), ("postgres", "postgres:17")];
+pub const IMAGES: [(&str, &str); 2] = [("python", "python:3.13-slim"), ("postgres", "postgres:17")];
 /// The words of commands that show a state which the cluster reaches in the background. Only these are repeated.
 const QUERIES: [&str; 7] = ["history", "ls", "ps", "services", "inspect", "why", "logs"];
 /// The last line of output of a command that fails.

@@ -6,7 +6,7 @@ set -euo pipefail
 suite=$1 dir=$2
 root=$dir/root
 packages=linux-image-cloud-amd64,systemd-sysv,udev,dbus,kmod,apparmor,iproute2,nftables,procps,curl
-packages+=,wireguard-tools,iperf3,tcpdump
+packages+=,wireguard-tools,iperf3,tcpdump,openssh-server,sudo,ufw,pebble,openssl
 
 rm -rf --one-file-system "$dir"
 mkdir -p "$dir"
@@ -62,10 +62,11 @@ ExecStart=/bin/sh -c 'echo "vm: the boot has failed"; journalctl --boot --priori
 StandardOutput=file:/dev/ttyS0
 UNIT
 chroot "$root" systemctl --quiet enable checks.service
+chroot "$root" systemctl --quiet disable ssh.service
 chroot "$root" systemctl --quiet mask serial-getty@ttyS0.service getty-static.service getty@tty1.service
 
 mv "$root"/boot/vmlinuz-* "$dir/kernel"
 mv "$root"/boot/initrd.img-* "$dir/initrd"
-mke2fs -q -t ext4 -d "$root" "$dir/disk.new" 6G >/dev/null
+mke2fs -q -t ext4 -d "$root" "$dir/disk.new" 12G >/dev/null
 rm -rf --one-file-system "$root" "$dir"/{overlay,archives,docker}
 mv "$dir/disk.new" "$dir/disk"

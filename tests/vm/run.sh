@@ -1,9 +1,9 @@
 #!/bin/bash
-# Runs checks in a Debian machine: run.sh CACHE SUITE PACKAGE DAEMON_IMAGE BUSYBOX_IMAGE POSTGRES_IMAGE [CHECKS…]
+# Runs checks in a Debian machine: run.sh CACHE SUITE PACKAGE DAEMON_IMAGE BUSYBOX_IMAGE POSTGRES_IMAGE PYTHON_IMAGE [CHECKS…]
 # QEMU emulates the processor, so that this needs no KVM. KERNEL_ARGUMENTS is added to the kernel's command line.
 set -euo pipefail
 
-readonly TIME_LIMIT=90m
+readonly TIME_LIMIT=150m
 here=$(cd "$(dirname "$0")" && pwd)
 machine=$1/$2
 for program in busybox mke2fs mmdebstrap qemu-system-x86_64; do
@@ -23,10 +23,12 @@ cp "$3" "$work/files/drover.deb"
 cp "$4" "$work/files/drover.tar"
 cp "$5" "$work/files/busybox.tar"
 cp "$6" "$work/files/postgres.tar"
+cp "$7" "$work/files/python.tar"
+cp -r "$here/../empty-hosts" "$here/../../examples/notes" "$work/files/"
 cp -a "$machine"/programs/* "$work/files/"
 cp "$(command -v busybox)" "$work/files/busybox"
 cp "$here/../e2e/swarm_import/dockerd.sh" "$work/files/dockerd/"
-shift 6
+shift 7
 [ $# -gt 0 ] || set -- "$here"/checks/*.sh
 # All other checks need the package.
 cp "$here/checks/10-installation.sh" "$work/files/checks/"

@@ -26,7 +26,10 @@ pub fn run(arguments: Arguments) -> Result<()> {
     let packages = if arguments.release { package::build_release()? } else { package::build_quick()? };
     let busybox = image::build("busybox", false).context("build image busybox")?;
     let postgres = image::build("postgres", false).context("build image postgres")?;
+    let python = image::build("python", false).context("build image python")?;
     let mut run = Command::new(workspace::root().join("tests/vm/run.sh"));
     run.arg(workspace::target_dir()?.join("vm")).arg(arguments.suite);
-    program::run(run.args([packages.debian, packages.image, busybox, postgres]).args(arguments.checks))
+    program::run(
+        run.args([packages.debian, packages.image, busybox, postgres, python]).args(arguments.checks),
+    )
 }
