@@ -83,7 +83,7 @@ tidy:
 
 # Decisions only: no kernel, no network, no root.
 test-pure:
-	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p diagnosis -p authorization -p testkit -p wire -p engine-json
+	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p diagnosis -p authorization -p provision -p testkit -p wire -p engine-json
 
 root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }

@@ -5,6 +5,7 @@ mod daemon_command;
 mod lab_command;
 mod manual;
 mod memory_pressure;
+mod provision_host;
 mod reexec;
 mod runtime;
 mod service_manager;
@@ -92,6 +93,7 @@ fn main() -> ExitCode {
     }
     match args.next().as_deref().and_then(OsStr::to_str) {
         Some("shim") => return container::shim_main(args),
+        Some(provision_cli::host::SUBCOMMAND) => return exit_code(provision_host::run()),
         Some(log_driver::SUBCOMMAND) => return log_driver::forwarder_main(args),
         Some(dataplane::SUBCOMMAND) => {
             memory_pressure::protect_process();

@@ -15,6 +15,9 @@ use crate::{
 #[derive(Debug, Subcommand)]
 #[command(rename_all = "kebab-case")]
 pub enum Command {
+    /// Set up a cluster over SSH
+    #[command(subcommand, arg_required_else_help = true)]
+    Cluster(swarm::cluster::Command),
     /// Manage the swarm
     #[command(subcommand, arg_required_else_help = true)]
     Swarm(Box<swarm::Command>),
@@ -117,6 +120,7 @@ pub enum Command {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context, program: fn() -> clap::Command) -> Result<()> {
         match self {
+            Self::Cluster(command) => Box::pin(command.run(context)).await,
             Self::Swarm(command) => command.run(context).await,
             Self::Node(command) => command.run(context).await,
             Self::Upgrade(arguments) => upgrade::run(context, arguments).await,

@@ -16,6 +16,8 @@ use engine_json::Info;
 /// Commands that manage nodes.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Install Drover on hosts over SSH, and join them to the cluster
+    Add(provision_cli::AddArguments),
     /// Demote managers to workers
     Demote(role::Arguments),
     /// Move the tasks off a node, and wait until its host can be rebooted
@@ -39,6 +41,7 @@ pub enum Command {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Add(arguments) => Box::pin(provision_cli::add(context, arguments)).await,
             Self::Demote(arguments) => role::run(context, arguments, "worker").await,
             Self::Drain(arguments) => drain::run(context, arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,

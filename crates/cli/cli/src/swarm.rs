@@ -4,6 +4,7 @@ pub(crate) mod active_format;
 mod advertised_address;
 mod backup;
 mod ca;
+pub(crate) mod cluster;
 mod encryption;
 mod init;
 mod inspect;

@@ -37,7 +37,7 @@ pub(crate) fn choose(
 
 /// Returns `true` for commands that work even if the selected context has been removed.
 fn needs_no_daemon(command: &Command) -> bool {
-    matches!(command, Command::Completion(_))
+    matches!(command, Command::Cluster(_) | Command::Completion(_))
         || matches!(command, Command::Context(command) if !matches!(command, context::Command::Show))
 }
 

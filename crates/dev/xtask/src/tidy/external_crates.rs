@@ -86,6 +86,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "build-cli",
             "container-cli",
             "service-cli",
+            "provision-cli",
             "import-cli",
             "cli",
             "drover",

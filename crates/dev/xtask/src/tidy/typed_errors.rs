@@ -11,8 +11,17 @@ pub const RULE: Rule = Rule {
 };
 
 /// The crates whose errors are only printed.
-const COMMANDS: &[&str] =
-    &["drover", "cli", "container-cli", "service-cli", "image-cli", "import-cli", "problem-cli", "build-cli"];
+const COMMANDS: &[&str] = &[
+    "drover",
+    "cli",
+    "container-cli",
+    "service-cli",
+    "image-cli",
+    "provision-cli",
+    "import-cli",
+    "problem-cli",
+    "build-cli",
+];
 const TEXT_TYPES: &[&str] = &["String", "&str", "&'static str"];
 
 fn check(repository: &Repository) -> Vec<Violation> {

@@ -27,6 +27,14 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Check that the hosts can leave the swarm", "drover swarm import finish")],
     },
     Examples {
+        commands: &["cluster create"],
+        lines: &[
+            ("Create a cluster of three managers", "drover cluster create prod ubuntu@a ubuntu@b ubuntu@c"),
+            ("Check a host, and show the plan", "drover cluster create --dry-run staging root@192.0.2.10"),
+        ],
+    },
+    Examples { commands: &["node add"], lines: &[("Add a worker", "drover node add ubuntu@d")] },
+    Examples {
         commands: &["swarm init"],
         lines: &[
             ("Make this host the first manager of a new cluster", "drover swarm init"),

@@ -1,0 +1,253 @@
+//! The two commands.
+
+use anyhow::{Context as _, Result, ensure};
+use clap::Args;
+use client::context_store::{self, ContextStore, StoredContext};
+use client::{Console, Context, DaemonHost, EngineClient, SshHost};
+use engine_json::{ClusterLabels, SwarmSpec};
+use provision::{Api, Goal, Host, Membership, NamedContext, Operation, Planner, Role, is_private};
+
+use crate::binaries::Binaries;
+use crate::execution::{Execution, UNCHANGED, refusal};
+use crate::session::Session;
+use crate::{cluster, login, network_check};
+
+const TUNNEL_PORT_DEFAULT: u16 = 4790;
+
+/// Arguments that `cluster create` and `node add` share.
+#[derive(Debug, Args)]
+pub struct Options {
+    /// The hosts, as `[USER@]HOST[:PORT]` for ssh; the user is root or may use sudo
+    #[arg(value_name = "HOST", required = true, value_parser = parse_host)]
+    hosts: Vec<SshHost>,
+    /// Let the managers accept users with certificates on 2376/tcp, such as a pipeline
+    #[arg(long)]
+    api: bool,
+    /// Check the hosts and show the plan, without applying it
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+    /// Directory or URL of the release to install [default: this binary, or the release that it is from]
+    #[arg(long, value_name = "SOURCE")]
+    from: Option<String>,
+    /// Do not prompt for confirmation
+    #[arg(short, long)]
+    pub(crate) yes: bool,
+}
+
+/// Arguments of `node add`.
+#[derive(Debug, Args)]
+pub struct AddArguments {
+    #[command(flatten)]
+    options: Options,
+    /// The role of the new nodes
+    #[arg(long, value_parser = ["worker", "manager"], default_value = "worker")]
+    role: String,
+}
+
+/// The end of a successful command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// With `--dry-run`.
+    Planned,
+    Applied,
+}
+
+fn parse_host(text: &str) -> Result<SshHost, &'static str> {
+    let host = SshHost::parse(text.strip_prefix("ssh://").unwrap_or(text));
+    host.filter(|host| host.socket.is_empty()).ok_or("expected [USER@]HOST[:PORT]")
+}
+
+/// Runs `cluster create`. Afterwards, `context` is connected to the new cluster.
+pub async fn create(
+    context: &mut Context,
+    name: &str,
+    mut spec: SwarmSpec,
+    options: &Options,
+) -> Result<Outcome> {
+    context_store::validate_name(name)?;
+    let has_settings = spec != SwarmSpec::default();
+    let tunnel_port = add_defaults(&mut spec, name)?;
+    let store = ContextStore::of_user()?;
+    let stored = store.get(name)?;
+    let named = stored.as_ref().map_or(NamedContext::Missing, |stored| {
+        stored.cluster_id.clone().map_or(NamedContext::WithoutCluster, |id| NamedContext::Cluster { id })
+    });
+    let console = &mut context.console;
+    let logins = login::connect(console, &options.hosts, Binaries::new(options.from.clone())).await;
+    let operation = Operation::Create { name: name.to_owned(), context: named, tunnel_port };
+    let (planner, sessions) = check(operation, options, logins)?;
+    if !spec.labels.contains_key(label::PROXY_SUBNET.name) {
+        let subnet =
+            planner.proxy_subnet().context("no private subnet is free: name one with --proxy-subnet")?;
+        spec.labels.insert(label::PROXY_SUBNET.name.to_owned(), subnet);
+    }
+    if has_settings && planner.hosts().iter().any(|host| host.facts.cluster.is_some()) {
+        console.write_error_line(
+            "warning: the cluster exists and keeps its settings; `drover swarm update` changes them",
+        );
+    }
+    let mut execution = Execution { planner, sessions, spec, join: None };
+    if execution.run(console, options).await? == Outcome::Planned {
+        return Ok(Outcome::Planned);
+    }
+    let managers = execution.managers();
+    let (nodes, cluster_id) = execution.finish().await?;
+    // A new login has the group that the user has just joined.
+    context.engine = EngineClient::new(managers.first().context("no host is a manager")?.parse()?);
+    let new = StoredContext { name: name.to_owned(), cluster_id, ..StoredContext::default() };
+    store.save(&with_managers(stored.unwrap_or(new), managers))?;
+    check_network(context, &nodes).await?;
+    store.select(name)?;
+    context.console.write_line(&format!("Cluster {name} is ready, and is the current context."))?;
+    print_dns_records(&mut context.console, execution.planner.hosts())?;
+    Ok(Outcome::Applied)
+}
+
+/// Adds the name, and the settings that no flag has set. Returns the port of tunnels, unless encryption is off.
+fn add_defaults(spec: &mut SwarmSpec, name: &str) -> Result<Option<u16>> {
+    let flag = spec.labels.insert(label::CLUSTER_NAME.name.to_owned(), name.to_owned());
+    ensure!(flag.is_none_or(|flag| flag == name), "the first argument is the name: leave --name out");
+    for key in [label::DATA_PATH_ENCRYPTION.name, label::REFUSE_RISKS.name, label::CHECK_REQUESTS.name] {
+        spec.labels.entry(key.to_owned()).or_insert_with(|| true.to_string());
+    }
+    let labels = ClusterLabels::from(spec.labels.clone());
+    labels.validate()?;
+    let settings = labels.extensions();
+    Ok(settings.encrypts_data_path.then_some(settings.tunnel_port.unwrap_or(TUNNEL_PORT_DEFAULT)))
+}
+
+/// Runs `node add`.
+pub async fn add(context: &mut Context, AddArguments { options, role }: AddArguments) -> Result<()> {
+    let join = cluster::join_parameters(&context.engine).await?;
+    let cluster = cluster::read(&context.engine).await?;
+    let stored = match context.engine.host().context_name() {
+        Some(name) => ContextStore::of_user()?.get(name)?,
+        None => None,
+    };
+    let console = &mut context.console;
+    console.write_line(&format!(
+        "Cluster: {}",
+        if cluster.name.is_empty() { &cluster.id } else { &cluster.name }
+    ))?;
+    // Managers probe the new hosts, and open their firewalls to them.
+    let known = stored
+        .as_ref()
+        .map_or_else(|| vec![context.engine.host().current().to_string()], |it| it.addresses.clone());
+    let managers = known.iter().filter_map(|address| parse_host(address.strip_prefix("ssh://")?).ok());
+    let mut addresses = options.hosts.clone();
+    addresses.extend(managers.filter(|manager| !options.hosts.contains(manager)));
+    let mut logins = login::connect(console, &addresses, Binaries::new(options.from.clone())).await;
+    let is_node = |host: &Host| {
+        cluster.nodes.iter().any(|node| host.facts.membership == Membership::Node { id: node.id.clone() })
+    };
+    for login in logins.split_off(options.hosts.len()) {
+        match login {
+            Ok((session, host)) => {
+                let is_named =
+                    logins.iter().flatten().any(|(_, other)| other.facts.membership == host.facts.membership);
+                // The context may still have a host that has left, which must not join again.
+                if is_node(&host) && !is_named {
+                    logins.push(Ok((session, host)));
+                }
+            }
+            Err(error) => console.write_error_line(&format!("warning: continuing without {error:#}")),
+        }
+    }
+    if !logins.iter().flatten().any(|(_, host)| is_node(host)) {
+        console.write_error_line(
+            "warning: no node probes the new hosts; to change that, name one among the hosts",
+        );
+    }
+    let role = if role == "manager" { Role::Manager } else { Role::Worker };
+    let (planner, sessions) = check(Operation::Add { cluster, role }, &options, logins)?;
+    let mut execution = Execution { planner, sessions, spec: SwarmSpec::default(), join: Some(join) };
+    if execution.run(console, &options).await? == Outcome::Planned {
+        return Ok(());
+    }
+    if let Some(stored) = stored {
+        ContextStore::of_user()?.save(&with_managers(stored, execution.managers()))?;
+    }
+    let (nodes, _) = execution.finish().await?;
+    check_network(context, &nodes[..options.hosts.len()]).await?;
+    Ok(context.console.write_line("The nodes are ready.")?)
+}
+
+/// Checks the facts of the hosts. A refusal names all hosts that have failed, for whichever cause.
+fn check(
+    operation: Operation,
+    options: &Options,
+    logins: Vec<Result<(Session, Host)>>,
+) -> Result<(Planner, Vec<Session>)> {
+    let (mut sessions, mut hosts, mut failures) = (Vec::new(), Vec::new(), Vec::new());
+    for login in logins {
+        match login {
+            Ok((session, host)) => {
+                sessions.push(session);
+                hosts.push(host);
+            }
+            Err(error) => failures.push(format!("{error:#}")),
+        }
+    }
+    if !failures.is_empty() {
+        // The other checks compare hosts, and would be wrong without all of them.
+        for host in &hosts {
+            failures.extend(host.facts.system.errors.iter().map(|error| format!("{}: {error}", host.name)));
+        }
+        return Err(refusal(&failures, UNCHANGED));
+    }
+    let goal = Goal { operation, api: if options.api { Api::Open } else { Api::Closed } };
+    let planner = Planner::new(goal, hosts).map_err(|refusals| refusal(&refusals, UNCHANGED))?;
+    Ok((planner, sessions))
+}
+
+/// Adds SSH addresses to a context, unless it connects in another way.
+fn with_managers(mut stored: StoredContext, mut managers: Vec<String>) -> StoredContext {
+    if stored.addresses.iter().all(|address| matches!(address.parse::<DaemonHost>(), Ok(DaemonHost::Ssh(_))))
+    {
+        managers.retain(|address| !stored.addresses.contains(address));
+        stored.addresses.extend(managers);
+    }
+    stored
+}
+
+async fn check_network(context: &mut Context, nodes: &[String]) -> Result<()> {
+    context.console.write_line("Checking the network between the nodes")?;
+    let failure = |error: anyhow::Error| {
+        refusal(&[error], "The hosts have joined. Repeat the command to check them again.")
+    };
+    // A login that fails is not retried, and one that asks the user has no deadline.
+    cluster::read(&context.engine).await.map_err(failure)?;
+    network_check::run(&context.engine, nodes).await.map_err(failure)
+}
+
+fn print_dns_records(console: &mut Console, hosts: &[Host]) -> Result<()> {
+    console.write_line("\nCreate these DNS records for each host name of your routes:")?;
+    for host in hosts {
+        let addresses = host.addresses();
+        if let Some(address) =
+            addresses.min_by_key(|it| (is_private(*it), it.is_ipv6(), !host.resolved.contains(it)))
+        {
+            let kind = if address.is_ipv4() { "A" } else { "AAAA" };
+            let note = if is_private(address) { ", a private address" } else { "" };
+            console.write_line(&format!("  {kind} {address}  ({}{note})", host.facts.system.hostname))?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn protections_are_on_unless_a_flag_switches_them_off() {
+        let mut spec = SwarmSpec::default();
+
+        assert_eq!(add_defaults(&mut spec, "prod").unwrap(), Some(4790));
+        for key in [label::DATA_PATH_ENCRYPTION.name, label::REFUSE_RISKS.name, label::CHECK_REQUESTS.name] {
+            assert_eq!(spec.labels.insert(key.to_owned(), "false".to_owned()).unwrap(), "true");
+        }
+        assert_eq!(add_defaults(&mut spec, "prod").unwrap(), None);
+        assert!(add_defaults(&mut spec, "other").is_err());
+    }
+}

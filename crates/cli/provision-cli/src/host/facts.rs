@@ -1,0 +1,125 @@
+//! Reads the state of this host, and changes nothing.
+
+use std::net::{Ipv4Addr, TcpStream};
+use std::os::unix::fs::MetadataExt;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use client::{EngineClient, Route};
+use engine_json::Info;
+use provision::{Api, Cluster, Facts, Firewall, Membership, Port};
+
+use super::{DaemonSetup, SOCKET, run};
+use crate::cluster;
+
+pub const BINARY: &str = "/usr/local/bin/drover";
+const PACKAGED_BINARY: &str = "/usr/bin/drover";
+/// The time for a join or a restart that an interrupted command has begun.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub async fn read(engine: &EngineClient, setup: DaemonSetup, user: &str) -> Facts {
+    let state = cluster::wait(SETTLE_TIMEOUT, || membership(engine, &setup)).await;
+    let (membership, cluster) =
+        state.unwrap_or_else(|error| (Membership::Unknown { cause: format!("{error:#}") }, None));
+    let version =
+        installed_binary().map(|binary| run(&[binary, "--version"]).unwrap_or_else(|_| binary.to_owned()));
+    let is_accessible = is_accessible(user);
+    let mut system = setup.system;
+    if !is_accessible && !is_root(user) && matches!(setup.group.as_deref(), Some("root" | "0")) {
+        system.errors.push("its daemon.json reserves the socket for root; log in as root".to_owned());
+    }
+    Facts {
+        system,
+        firewall: firewall(),
+        has_systemd: has_systemd(),
+        outdated_version: version.filter(|text| format_of(text).is_none_or(|format| format < setup.format)),
+        is_accessible,
+        api: if setup.has_api && is_api_open() { Api::Open } else { Api::Closed },
+        membership,
+        cluster,
+    }
+}
+
+async fn membership(engine: &EngineClient, setup: &DaemonSetup) -> Result<(Membership, Option<Cluster>)> {
+    if !is_running() {
+        ensure!(!setup.has_cluster_state, "its daemon is stopped; start it");
+        return Ok((Membership::None, None));
+    }
+    let Info { swarm, .. } = engine.get(Route::new("/info")).await?;
+    match swarm.local_node_state.as_str() {
+        "inactive" => Ok((Membership::None, None)),
+        "active" => {
+            let cluster = if swarm.control_available { Some(cluster::read(engine).await?) } else { None };
+            Ok((Membership::Node { id: swarm.node_id }, cluster))
+        }
+        state => bail!("the state of the node is `{state}`; see `drover info` there"),
+    }
+}
+
+/// Parses the output of `drover --version`.
+fn format_of(version: &str) -> Option<u32> {
+    version.rsplit_once("format ")?.1.strip_suffix(')')?.parse().ok()
+}
+
+fn firewall() -> Option<Firewall> {
+    if run(&["ufw", "status"]).is_ok_and(|status| status.starts_with("Status: active")) {
+        return Some(Firewall::Ufw);
+    }
+    run(&["firewall-cmd", "--state"]).ok()?;
+    let default = run(&["firewall-cmd", "--get-default-zone"]).ok()?;
+    let active = run(&["firewall-cmd", "--get-active-zones"]).ok()?;
+    Some(Firewall::Firewalld { zones: zones_with_links(&active).chain([default]).collect() })
+}
+
+/// Returns the zones that have links. One with sources alone may be a list of blocked addresses.
+fn zones_with_links(active_zones: &str) -> impl Iterator<Item = String> {
+    let pairs = active_zones.lines().zip(active_zones.lines().skip(1));
+    let zones = pairs.filter(|(_, next)| next.trim_start().starts_with("interfaces:"));
+    zones.filter_map(|(line, _)| line.split_whitespace().next().map(str::to_owned))
+}
+
+pub fn installed_binary() -> Option<&'static str> {
+    [BINARY, PACKAGED_BINARY].into_iter().find(|path| Path::new(path).exists())
+}
+
+pub fn has_systemd() -> bool {
+    Path::new("/run/systemd/system").exists()
+}
+
+pub fn is_running() -> bool {
+    UnixStream::connect(SOCKET).is_ok()
+}
+
+pub fn is_api_open() -> bool {
+    let address = (Ipv4Addr::LOCALHOST, Port::API.number()).into();
+    TcpStream::connect_timeout(&address, Duration::from_secs(1)).is_ok()
+}
+
+pub fn is_root(user: &str) -> bool {
+    run(&["id", "-u", "--", user]).is_ok_and(|id| id == "0")
+}
+
+/// Returns `true` if the next login of a user can use the daemon.
+pub fn is_accessible(user: &str) -> bool {
+    let is_member = |group: u32| {
+        run(&["id", "-G", "--", user]).is_ok_and(|ids| ids.split(' ').any(|id| id.parse() == Ok(group)))
+    };
+    is_running() && (is_root(user) || std::fs::metadata(SOCKET).is_ok_and(|socket| is_member(socket.gid())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_of_programs_is_parsed() {
+        let zones =
+            "drop\n  sources: 192.0.2.1\npublic (default)\n  interfaces: eth0\ninternal\n  interfaces: eth1";
+
+        assert_eq!(zones_with_links(zones).collect::<Vec<_>>(), ["public", "internal"]);
+        assert_eq!(format_of("drover 0.1.0 (commit abc, format 5)"), Some(5));
+        assert_eq!(format_of("drover 0.1.0"), None);
+    }
+}

@@ -1,0 +1,18 @@
+//! `cluster create` and `node add`: [`create`] and [`add`] log in to each host once, upload the binary, and apply the
+//! plan of the crate `provision`. [`host::serve`] is the other end of that login.
+//!
+//! The crate keeps no state on the client but the context, and never replaces an installed binary.
+
+pub mod host;
+
+mod binaries;
+mod cluster;
+mod command;
+mod execution;
+mod login;
+mod network_check;
+mod prompt;
+mod protocol;
+mod session;
+
+pub use command::{AddArguments, Options, Outcome, add, create};

@@ -1,0 +1,66 @@
+//! The addresses that hosts may advertise, and the subnet of the proxies.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use crate::{Host, Planner};
+
+/// Returns `true` for the ranges of RFC 1918, RFC 6598 and RFC 4193.
+pub fn is_private(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => address.is_private() || matches!(address.octets(), [100, 64..=127, _, _]),
+        IpAddr::V6(address) => address.is_unique_local(),
+    }
+}
+
+impl Host {
+    /// Returns the addresses that other computers may reach: those of the links, then those of the name.
+    pub fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        let own = self.facts.system.addresses.iter().map(|(address, _)| *address);
+        own.chain(self.resolved.iter().copied()).filter(|address| match address {
+            IpAddr::V4(address) => !address.is_loopback() && !address.is_link_local(),
+            IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
+        })
+    }
+}
+
+impl Planner {
+    /// Returns `true` if the nodes communicate over IPv4.
+    pub fn is_ipv4(&self) -> bool {
+        match self.nodes().iter().find_map(|node| node.manager_address) {
+            Some(address) => address.is_ipv4(),
+            None => self.hosts.iter().all(|host| host.addresses().any(|address| address.is_ipv4())),
+        }
+    }
+
+    /// Returns the addresses that only this host has: private ones first, and among equals that of its name.
+    pub(crate) fn candidates(&self, index: usize) -> Vec<IpAddr> {
+        let host = &self.hosts[index];
+        let owners =
+            |address: IpAddr| self.hosts.iter().filter(|it| it.addresses().any(|own| own == address)).count();
+        let mut addresses = Vec::new();
+        for address in host.addresses() {
+            if address.is_ipv4() == self.is_ipv4() && owners(address) == 1 && !addresses.contains(&address) {
+                addresses.push(address);
+            }
+        }
+        addresses.sort_by_key(|address| (!is_private(*address), !host.resolved.contains(address)));
+        addresses
+    }
+
+    /// Returns a private subnet that overlaps with no network of a host.
+    pub fn proxy_subnet(&self) -> Option<String> {
+        let is_free = |subnet: &Ipv4Addr| {
+            self.hosts.iter().flat_map(|host| &host.facts.system.addresses).all(|(address, prefix)| {
+                match address {
+                    IpAddr::V4(address) => {
+                        (address.to_bits() ^ subnet.to_bits()).leading_zeros() < u32::from(*prefix).min(16)
+                    }
+                    IpAddr::V6(_) => true,
+                }
+            })
+        };
+        let subnets = (128..=254).rev().map(|second| Ipv4Addr::new(10, second, 0, 0));
+        // Bridges take their subnets from 172.17.0.0 upwards.
+        subnets.chain([Ipv4Addr::new(172, 16, 0, 0)]).find(is_free).map(|subnet| format!("{subnet}/16"))
+    }
+}

@@ -1,0 +1,61 @@
+//! Refusals and warnings.
+
+use std::net::IpAddr;
+
+use crate::{HOSTS_MAX, Port};
+
+/// A refusal or a warning, with its host.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{subject}: {reason}")]
+pub struct Finding {
+    /// The name of a host, a node or the context.
+    pub subject: String,
+    pub reason: Reason,
+}
+
+/// The cause of a [`Finding`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Reason {
+    #[error("{0}")]
+    System(String),
+    #[error("one command takes at most {} hosts; add the others with `drover node add`", HOSTS_MAX)]
+    TooManyHosts,
+    #[error("is the same host as {0}; name each host once")]
+    SameHost(String),
+    #[error("has the same host name as {0}; change one with `hostnamectl set-hostname`")]
+    SameHostname(String),
+    #[error(
+        "has the host name of a node that is down; change it, or remove that node with `drover node rm {0}`"
+    )]
+    HostnameOfDownNode(String),
+    #[error("is in another cluster, or in one whose other hosts are not named")]
+    OtherCluster,
+    #[error("has the state of a cluster, which cannot be read: {0}")]
+    UnknownCluster(String),
+    #[error("a context of this name means another cluster; choose another name, or run `drover context rm`")]
+    OtherContext,
+    #[error("is a node of Docker Swarm; follow \"Migrating from Docker Swarm\" in the manual")]
+    DockerSwarm,
+    #[error("has an earlier release, {0}; upgrade or remove it")]
+    Outdated(String),
+    #[error("its daemon.json has TCP addresses or TLS settings already; leave --api out")]
+    CustomApi,
+    #[error("its clock differs by {seconds} s from that of {other}; run `timedatectl set-ntp true` on both")]
+    Clock { seconds: u64, other: String },
+    #[error("has no address of its own in the IP version of the other hosts")]
+    NoAddress,
+    #[error("another program uses {0}")]
+    PortInUse(Port),
+    #[error(
+        "{port} at {address} is not reachable from {from}; open it in the firewalls of the host and of its provider"
+    )]
+    Blocked { port: Port, address: IpAddr, from: String },
+    #[error("has no systemd, so nothing starts the daemon after a reboot or a crash")]
+    NoSystemd,
+}
+
+impl Reason {
+    pub(crate) fn on(self, subject: &str) -> Finding {
+        Finding { subject: subject.to_owned(), reason: self }
+    }
+}

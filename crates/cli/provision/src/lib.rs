@@ -1,0 +1,23 @@
+//! Plans `cluster create` and `node add`.
+//!
+//! A [`Planner`] checks the [`Facts`] of all hosts against a [`Goal`], names the ports to probe, and derives a [`Plan`]
+//! from the [`ProbeResults`]. A plan depends only on the state of the hosts, so that a repetition continues an
+//! interrupted command. No [`Action`] removes anything.
+//!
+//! The crate does no I/O: `provision-cli` collects the facts and applies the steps.
+
+mod addresses;
+mod facts;
+mod finding;
+mod firewall;
+mod plan;
+mod planner;
+mod probe;
+
+pub use addresses::is_private;
+pub use facts::{Api, Cluster, Facts, Host, Membership, Node, Role, System};
+pub use finding::{Finding, Reason};
+pub use firewall::{Firewall, FirewallRules};
+pub use plan::{Action, Phase, Plan, Step};
+pub use planner::{Goal, HOSTS_MAX, NamedContext, Operation, Planner};
+pub use probe::{Port, ProbeResults, Target};

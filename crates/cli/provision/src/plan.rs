@@ -1,0 +1,154 @@
+//! The steps that lead from the state of the hosts to the goal.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use crate::{Api, Finding, FirewallRules, Planner, Port, ProbeResults, Reason, Role, Target};
+
+/// The time of a probe. A host's own firewall hides whether its provider blocks a port, so it is probed twice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    /// The plan begins with the firewalls. If it does, its later steps are provisional.
+    BeforeFirewalls,
+    AfterFirewalls,
+}
+
+/// The steps in their order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Plan {
+    pub steps: Vec<Step>,
+    pub warnings: Vec<Finding>,
+}
+
+/// An action on a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Step {
+    pub host: usize,
+    pub action: Action,
+}
+
+/// A change of a host.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    OpenPorts(FirewallRules),
+    /// Adds what is missing of the binary, the unit, the configuration and the group, and then starts the daemon.
+    Install(Api),
+    Init {
+        address: IpAddr,
+    },
+    Join {
+        address: IpAddr,
+        role: Role,
+    },
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::OpenPorts(rules) => write!(f, "{rules}"),
+            Self::Install(Api::Closed) => write!(f, "install and start Drover"),
+            Self::Install(Api::Open) => write!(f, "install and start Drover, with the API on {}", Port::API),
+            Self::Init { address } => write!(f, "create the cluster at {address}"),
+            Self::Join { address, role: Role::Manager } => write!(f, "join as a manager at {address}"),
+            Self::Join { address, role: Role::Worker } => write!(f, "join as a worker at {address}"),
+        }
+    }
+}
+
+impl Planner {
+    /// Returns the remaining steps, or all refusals.
+    pub fn plan(&self, results: &ProbeResults, phase: Phase) -> Result<Plan, Vec<Finding>> {
+        let (mut steps, mut warnings, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
+        let is_closed =
+            |index: usize| phase == Phase::BeforeFirewalls && self.hosts[index].facts.firewall.is_some();
+        for host in (0..self.hosts.len()).filter(|index| is_closed(*index)) {
+            steps.extend(
+                self.firewall_rules(host).map(|rules| Step { host, action: Action::OpenPorts(rules) }),
+            );
+        }
+        for (index, host) in self.hosts.iter().enumerate() {
+            if !host.facts.is_accessible || self.lacks_api(index) {
+                let api = if self.lacks_api(index) { Api::Open } else { Api::Closed };
+                steps.push(Step { host: index, action: Action::Install(api) });
+                let reasons = host.facts.system.warnings.iter().cloned().map(Reason::System);
+                let reasons = reasons.chain((!host.facts.has_systemd).then_some(Reason::NoSystemd));
+                warnings.extend(reasons.map(|reason| reason.on(&host.name)));
+            }
+        }
+        for (index, port) in &results.ports_in_use {
+            let findings = if Port::ROUTES.contains(port) { &mut warnings } else { &mut refusals };
+            findings.push(Reason::PortInUse(*port).on(&self.hosts[*index].name));
+        }
+        for host in self.new_hosts() {
+            let name = &self.hosts[host].name;
+            let Some((address, blocked)) = self.best_address(host, results) else {
+                refusals.push(Reason::NoAddress.on(name));
+                continue;
+            };
+            if !is_closed(host) {
+                refusals.extend(blocked.into_iter().map(|reason| reason.on(name)));
+            }
+            let is_first = self.cluster.is_none() && host == 0;
+            let action = if is_first {
+                Action::Init { address }
+            } else {
+                Action::Join { address, role: self.role(host) }
+            };
+            steps.push(Step { host, action });
+        }
+        for (node, target) in self.node_targets() {
+            if !(0..self.hosts.len()).any(|index| is_closed(index) && self.node(index) == Some(node)) {
+                // A worker may be behind NAT on purpose.
+                let findings = if node.manager_address.is_some() { &mut refusals } else { &mut warnings };
+                findings
+                    .extend(self.blocked(target, self.new_hosts(), results).map(|it| it.on(&node.hostname)));
+            }
+        }
+        if refusals.is_empty() { Ok(Plan { steps, warnings }) } else { Err(refusals) }
+    }
+
+    /// Returns the first of the addresses with the fewest blocked ports, and these ports.
+    fn best_address(&self, index: usize, results: &ProbeResults) -> Option<(IpAddr, Vec<Reason>)> {
+        let others = (0..self.hosts.len()).filter(|other| *other != index);
+        let blocked_at = |address: IpAddr| -> Vec<Reason> {
+            let targets = self.host_targets(index, address).into_iter();
+            let targets = targets.filter(|target| !results.ports_in_use.contains(&(index, target.port)));
+            targets.filter_map(|target| self.blocked(target, others.clone(), results)).collect()
+        };
+        let addresses = self.candidates(index).into_iter().map(|address| (address, blocked_at(address)));
+        addresses.min_by_key(|(_, blocked)| blocked.len())
+    }
+
+    fn blocked(
+        &self,
+        target: Target,
+        sources: impl Iterator<Item = usize>,
+        results: &ProbeResults,
+    ) -> Option<Reason> {
+        let failed = sources.filter(|from| !results.reached.contains(&(*from, target)));
+        let names: Vec<&str> = failed.map(|from| self.hosts[from].name.as_str()).collect();
+        (!names.is_empty()).then(|| Reason::Blocked {
+            port: target.port,
+            address: target.address,
+            from: names.join(", "),
+        })
+    }
+
+    fn firewall_rules(&self, index: usize) -> Option<FirewallRules> {
+        let node = self.node(index);
+        let hosts =
+            (0..self.hosts.len()).filter(|other| *other != index).flat_map(|other| self.candidates(other));
+        let nodes =
+            self.nodes().iter().filter(|other| Some(*other) != node).filter_map(|other| other.address);
+        // An operator may have closed the ports of routes on an existing node.
+        let routes = Port::ROUTES.into_iter().filter(|_| node.is_none());
+        let has_api = self.goal.api == Api::Open && self.role(index) == Role::Manager;
+        Some(FirewallRules {
+            firewall: self.hosts[index].facts.firewall.clone()?,
+            peers: hosts.chain(nodes).collect(),
+            // A worker may be promoted.
+            peer_ports: self.peer_ports(Role::Manager),
+            public_ports: routes.chain(has_api.then_some(Port::API)).collect(),
+        })
+    }
+}

@@ -1,0 +1,155 @@
+//! The checks that need no probe, and the roles of the hosts.
+
+use crate::{Api, Cluster, Finding, Host, Membership, Node, Reason, Role};
+
+/// The hosts of one command, all pairs of which are probed.
+pub const HOSTS_MAX: usize = 32;
+const MANAGERS: usize = 3;
+const CLOCK_DIFFERENCE_MAX_SECONDS: u64 = 60;
+
+/// What the user asks for.
+#[derive(Debug, Clone)]
+pub struct Goal {
+    pub operation: Operation,
+    /// [`Api::Closed`] leaves managers as they are.
+    pub api: Api,
+}
+
+/// The command.
+#[derive(Debug, Clone)]
+pub enum Operation {
+    Create { name: String, context: NamedContext, tunnel_port: Option<u16> },
+    Add { cluster: Cluster, role: Role },
+}
+
+/// The context that has the name of the new cluster.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NamedContext {
+    Missing,
+    WithoutCluster,
+    Cluster { id: String },
+}
+
+/// Hosts whose facts allow the goal. Methods identify a host by its index.
+#[derive(Debug)]
+pub struct Planner {
+    pub(crate) goal: Goal,
+    pub(crate) hosts: Vec<Host>,
+    pub(crate) cluster: Option<Cluster>,
+}
+
+impl Planner {
+    /// Checks the facts, and returns all refusals if there are any.
+    pub fn new(goal: Goal, hosts: Vec<Host>) -> Result<Self, Vec<Finding>> {
+        let planner = Self { cluster: existing_cluster(&goal.operation, &hosts).cloned(), goal, hosts };
+        let mut refusals = Vec::new();
+        if let Operation::Create { name, context, .. } = &planner.goal.operation
+            && *context != NamedContext::Missing
+            && planner.cluster.is_none()
+        {
+            refusals.push(Reason::OtherContext.on(name));
+        }
+        for (index, host) in planner.hosts.iter().enumerate() {
+            refusals.extend(planner.check(index).into_iter().map(|reason| reason.on(&host.name)));
+        }
+        if refusals.is_empty() { Ok(planner) } else { Err(refusals) }
+    }
+
+    pub fn hosts(&self) -> &[Host] {
+        &self.hosts
+    }
+
+    pub(crate) fn nodes(&self) -> &[Node] {
+        self.cluster.as_ref().map(|cluster| cluster.nodes.as_slice()).unwrap_or_default()
+    }
+
+    /// Returns the node of a host that has joined already.
+    pub(crate) fn node(&self, index: usize) -> Option<&Node> {
+        match &self.hosts[index].facts.membership {
+            Membership::Node { id } => self.nodes().iter().find(|node| node.id == *id),
+            Membership::None | Membership::Unknown { .. } => None,
+        }
+    }
+
+    /// Returns the hosts that have not joined yet.
+    pub(crate) fn new_hosts(&self) -> impl Iterator<Item = usize> {
+        (0..self.hosts.len()).filter(move |index| self.node(*index).is_none())
+    }
+
+    /// Returns the role that a host has, or gets.
+    pub fn role(&self, index: usize) -> Role {
+        let is_manager = match (self.node(index), &self.goal.operation) {
+            (Some(node), _) => node.manager_address.is_some(),
+            (None, Operation::Add { role, .. }) => *role == Role::Manager,
+            (None, Operation::Create { .. }) => {
+                let existing = self.nodes().iter().filter(|node| node.manager_address.is_some()).count();
+                // Two managers tolerate no failure, and fail twice as often as one.
+                let wanted = if existing + self.new_hosts().count() >= MANAGERS { MANAGERS } else { 1 };
+                existing + self.new_hosts().filter(|other| *other < index).count() < wanted
+            }
+        };
+        if is_manager { Role::Manager } else { Role::Worker }
+    }
+
+    /// Returns `true` if a host is to accept users, and does not yet.
+    pub(crate) fn lacks_api(&self, index: usize) -> bool {
+        self.goal.api == Api::Open
+            && self.role(index) == Role::Manager
+            && self.hosts[index].facts.api == Api::Closed
+    }
+
+    fn check(&self, index: usize) -> Vec<Reason> {
+        let (host, first) = (&self.hosts[index], &self.hosts[0]);
+        let system = &host.facts.system;
+        let mut reasons: Vec<Reason> = system.errors.iter().cloned().map(Reason::System).collect();
+        let is_namesake = |other: &&Host| other.facts.system.hostname.eq_ignore_ascii_case(&system.hostname);
+        if let Some(other) = self.hosts[..index].iter().find(is_namesake) {
+            let (name, is_same) = (other.name.clone(), other.facts.system.addresses == system.addresses);
+            return vec![if is_same { Reason::SameHost(name) } else { Reason::SameHostname(name) }];
+        }
+        match &host.facts.membership {
+            Membership::Node { .. } => {
+                reasons.extend(self.node(index).is_none().then_some(Reason::OtherCluster))
+            }
+            Membership::Unknown { cause } => reasons.push(Reason::UnknownCluster(cause.clone())),
+            Membership::None => {
+                reasons
+                    .extend((self.new_hosts().nth(HOSTS_MAX) == Some(index)).then_some(Reason::TooManyHosts));
+                reasons.extend(system.is_in_docker_swarm.then_some(Reason::DockerSwarm));
+                reasons.extend(host.facts.outdated_version.clone().map(Reason::Outdated));
+                let node =
+                    self.nodes().iter().find(|node| node.hostname.eq_ignore_ascii_case(&system.hostname));
+                reasons.extend(node.map(|node| {
+                    if node.is_ready {
+                        Reason::SameHostname(format!("the node {}", node.id))
+                    } else {
+                        Reason::HostnameOfDownNode(node.id.clone())
+                    }
+                }));
+            }
+        }
+        reasons.extend((self.lacks_api(index) && system.has_custom_api).then_some(Reason::CustomApi));
+        let seconds = host.clock_offset_seconds.abs_diff(first.clock_offset_seconds);
+        if seconds > CLOCK_DIFFERENCE_MAX_SECONDS {
+            reasons.push(Reason::Clock { seconds, other: first.name.clone() });
+        }
+        reasons
+    }
+}
+
+/// Returns the cluster that the hosts are to join. A name alone does not identify it, since many are called `prod`.
+fn existing_cluster<'a>(operation: &'a Operation, hosts: &'a [Host]) -> Option<&'a Cluster> {
+    let (name, context) = match operation {
+        Operation::Add { cluster, .. } => return Some(cluster),
+        Operation::Create { name, context, .. } => (name, context),
+    };
+    // A join that has failed leaves a node without a host name.
+    let is_named = |node: &Node| {
+        node.hostname.is_empty() || hosts.iter().any(|host| host.facts.system.hostname == node.hostname)
+    };
+    hosts.iter().filter_map(|host| host.facts.cluster.as_ref()).find(|cluster| match context {
+        NamedContext::Missing => cluster.name == *name && cluster.nodes.iter().all(is_named),
+        NamedContext::WithoutCluster => false,
+        NamedContext::Cluster { id } => cluster.id == *id,
+    })
+}

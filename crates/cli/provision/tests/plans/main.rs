@@ -1,0 +1,5 @@
+//! Plans for simulated hosts.
+
+mod interruption;
+mod table;
+mod world;

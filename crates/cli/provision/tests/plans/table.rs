@@ -1,0 +1,163 @@
+//! Single cases.
+
+use std::net::IpAddr;
+
+use provision::{Api, Firewall, Membership, NamedContext, Port, Reason, Role, is_private};
+
+use crate::world::{World, host};
+
+/// A change of three empty hosts, and the expected text.
+type Case = (fn(&mut World), &'static str);
+
+const REFUSALS: &[Case] = &[
+    (|it| it.hosts[1].facts.system.errors.push("old kernel".into()), "h2: old kernel"),
+    (|it| it.hosts[2].facts.system.hostname = "H1".into(), "h3: has the same host name as h1"),
+    (|it| it.hosts[2].facts = host(1).facts, "h3: is the same host as h1"),
+    (|it| it.hosts[1].facts.membership = Membership::Node { id: "x".into() }, "h2: is in another cluster"),
+    (|it| it.hosts[1].facts.membership = Membership::Unknown { cause: "locked".into() }, "h2: has the state"),
+    (|it| it.context = NamedContext::Cluster { id: "x".into() }, "prod: a context of this name"),
+    (|it| it.context = NamedContext::WithoutCluster, "prod: a context of this name"),
+    (|it| it.hosts[0].facts.system.is_in_docker_swarm = true, "h1: is a node of Docker Swarm"),
+    (|it| it.hosts[0].facts.outdated_version = Some("0.0.1".into()), "h1: has an earlier release"),
+    (|it| it.hosts[2].clock_offset_seconds = -61, "h3: its clock differs by 61 s"),
+    (|it| it.ports_in_use.push((1, Port::MANAGER)), "h2: another program uses 2377/tcp"),
+    (
+        |it| it.is_blocked = |target| target.host == Some(2) && target.port == Port::Udp(4790),
+        "h3: 4790/udp at 10.0.0.3 is not reachable from h1, h2",
+    ),
+    (
+        |it| {
+            it.api = Api::Open;
+            it.hosts[0].facts.system.has_custom_api = true;
+        },
+        "h1: its daemon.json",
+    ),
+    (
+        |it| {
+            it.complete();
+            it.hosts = vec![it.hosts[0].clone(), host(4)];
+        },
+        "h1: is in another cluster",
+    ),
+    (
+        |it| {
+            add(it, 4);
+            it.hosts[0].facts.system.hostname = "h2".into();
+        },
+        "h4: has the same host name as the node h2",
+    ),
+    (
+        |it| {
+            add(it, 4);
+            it.is_blocked = |target| target.address == IpAddr::from([10, 0, 0, 2]);
+        },
+        "h2: 2377/tcp at 10.0.0.2 is not reachable from h4",
+    ),
+];
+
+fn add(world: &mut World, number: u8) {
+    world.complete();
+    world.hosts = vec![host(number)];
+    world.added_role = Some(Role::Worker);
+}
+
+#[test]
+fn unsuitable_host_is_named_before_any_change() {
+    for (arrange, expected) in REFUSALS {
+        let mut world = World::new(3);
+        arrange(&mut world);
+
+        let refusals = world.run(usize::MAX).expect_err(expected);
+
+        assert!(refusals.len() == 1 && refusals[0].to_string().starts_with(expected), "{refusals:?}");
+        assert!(world.log.is_empty(), "{expected}");
+    }
+}
+
+#[test]
+fn hosts_above_the_limit_are_refused() {
+    assert!(World::new(32).planner().is_ok());
+    assert_eq!(World::new(33).planner().unwrap_err()[0].reason, Reason::TooManyHosts);
+}
+
+#[test]
+fn last_host_gets_its_role_and_the_best_address_that_answers() {
+    let cases: &[Case] = &[
+        (|_| {}, "h3: join as a manager at 10.0.0.3"),
+        (|it| it.hosts.truncate(1), "h1: create the cluster at 10.0.0.1"),
+        (|it| it.hosts.truncate(2), "h2: join as a worker at 10.0.0.2"),
+        (|it| it.hosts.push(host(4)), "h4: join as a worker at 10.0.0.4"),
+        (|it| add(it, 5), "h5: join as a worker at 10.0.0.5"),
+        (|it| it.ports_in_use.push((2, Port::Tcp(80))), "h3: join as a manager at 10.0.0.3"),
+        (|it| it.is_blocked = |target| is_private(target.address), "h3: join as a manager at 192.0.2.3"),
+        (
+            |it| it.hosts[2].facts.system.addresses[1].0 = IpAddr::from([10, 0, 0, 1]),
+            "h3: join as a manager at 192.0.2.3",
+        ),
+        (
+            |it| {
+                it.is_blocked = |target| is_private(target.address);
+                it.hosts[2].resolved = vec![IpAddr::from([203, 0, 113, 3])];
+            },
+            "h3: join as a manager at 203.0.113.3",
+        ),
+    ];
+    for (arrange, expected) in cases {
+        let mut world = World::new(3);
+        arrange(&mut world);
+
+        world.complete();
+
+        assert_eq!(world.log.last().unwrap(), expected);
+    }
+}
+
+#[test]
+fn port_that_is_blocked_behind_a_firewall_is_named_before_the_installation() {
+    let mut world = World::new(2);
+    world.hosts[0].facts.firewall = Some(Firewall::Ufw);
+    world.is_blocked = |target| target.port == Port::MANAGER;
+
+    let refusals = world.run(usize::MAX).unwrap_err();
+
+    assert!(matches!(refusals[0].reason, Reason::Blocked { port: Port::MANAGER, .. }));
+    assert_eq!(
+        world.log,
+        ["h1: open ports in ufw: 2377/tcp, 7946/tcp, 4790/udp for the nodes; 80/tcp, 443/tcp for everyone"]
+    );
+}
+
+#[test]
+fn firewall_opens_the_ports_of_the_cluster_to_its_hosts_only() {
+    let mut world = World::new(2);
+    world.hosts[0].facts.firewall = Some(Firewall::Ufw);
+    world.hosts[1].facts.system.addresses.truncate(1);
+
+    world.complete();
+
+    let commands: Vec<String> = world.rules[0].1.commands().iter().map(|words| words.join(" ")).collect();
+    let expected = [
+        "ufw allow from 192.0.2.2 to any port 2377 proto tcp",
+        "ufw allow from 192.0.2.2 to any port 7946 proto tcp",
+        "ufw allow from 192.0.2.2 to any port 4790 proto udp",
+        "ufw allow 80/tcp",
+        "ufw allow 443/tcp",
+        "ufw allow in on dwg0",
+    ];
+    assert_eq!(commands, expected);
+    assert_eq!(world.rules.len(), 1);
+}
+
+#[test]
+fn proxy_subnet_avoids_the_networks_of_all_hosts() {
+    for (address, prefix, expected) in [
+        ("10.1.0.1", 16, "10.254.0.0/16"),
+        ("10.254.3.1", 24, "10.253.0.0/16"),
+        ("10.1.0.1", 8, "172.16.0.0/16"),
+    ] {
+        let mut world = World::new(2);
+        world.hosts[1].facts.system.addresses.push((address.parse().unwrap(), prefix));
+
+        assert_eq!(world.planner().unwrap().proxy_subnet().unwrap(), expected);
+    }
+}
