@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use nix::errno::Errno;
-use nix::fcntl::{OFlag, ResolveFlag};
+use nix::fcntl::OFlag;
 use nix::unistd::{UnlinkatFlags, unlinkat};
 
 use crate::entry::{Entry, EntryKind, is_directory};
 use crate::extract::{Extractor, sanitize_path};
+use crate::platform::Confinement;
 use crate::reader::{TarReader, TrailingData};
 use crate::root::DirectoryEntry;
 use crate::unpack::{Owner, Replace};
@@ -205,7 +206,7 @@ impl Root {
 
     /// Opens a regular file for reading, following symbolic links.
     pub fn open_file(&self, path: &Path) -> Result<File, Error> {
-        self.open_regular(path, OFlag::O_RDONLY, ResolveFlag::empty())
+        self.open_regular(path, OFlag::O_RDONLY, Confinement::InRoot)
     }
 
     /// Copies the content of the directory at `path` into another root, which also gets the directory's owner, mode and

@@ -1,6 +1,8 @@
 //! The metadata of one entry of a tar archive.
 
-use nix::sys::stat::{FileStat, SFlag, major, minor};
+use nix::sys::stat::{FileStat, SFlag};
+
+use crate::platform::{self, major, minor};
 
 /// The type of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -85,7 +87,7 @@ impl Entry {
     pub(crate) fn from_stat(kind: EntryKind, path: Vec<u8>, stat: &FileStat) -> Entry {
         let device = match kind {
             EntryKind::CharDevice | EntryKind::BlockDevice => {
-                (major(stat.st_rdev) as u32, minor(stat.st_rdev) as u32)
+                (major(platform::device(stat)) as u32, minor(platform::device(stat)) as u32)
             }
             EntryKind::File
             | EntryKind::HardLink
@@ -98,7 +100,7 @@ impl Entry {
             path,
             link: Vec::new(),
             size: if kind == EntryKind::File { u64::try_from(stat.st_size).unwrap_or(0) } else { 0 },
-            mode: stat.st_mode & 0o7777,
+            mode: platform::permissions(stat),
             uid: stat.st_uid,
             gid: stat.st_gid,
             mtime: (stat.st_mtime, u32::try_from(stat.st_mtime_nsec).unwrap_or(0)),

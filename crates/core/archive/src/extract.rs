@@ -10,19 +10,15 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, ResolveFlag, openat};
-use nix::sched::{CloneFlags, unshare};
-use nix::sys::stat::{
-    FileStat, Mode, SFlag, UtimensatFlags, fchmod, fstat, fstatat, futimens, makedev, mkdirat, mknodat,
-    umask, utimensat,
-};
+use nix::fcntl::{AtFlags, OFlag, openat};
+use nix::sys::stat::{FileStat, Mode, SFlag, UtimensatFlags, fchmod, fstatat, futimens, mkdirat, utimensat};
 use nix::sys::time::TimeSpec;
-use nix::unistd::{Gid, Uid, UnlinkatFlags, fchown, fchownat, linkat, symlinkat, unlinkat};
+use nix::unistd::{Gid, Uid, UnlinkatFlags, fchown, linkat, symlinkat, unlinkat};
 
-use crate::entry::{Entry, EntryKind, file_type, is_directory, is_same_file};
+use crate::entry::{Entry, EntryKind, is_directory, is_same_file};
 use crate::unpack::{Owner, Replace};
 use crate::walk::{DEPTH_MAX, list_names};
-use crate::{Error, Root, xattrs};
+use crate::{Error, Root, platform, xattrs};
 
 const COPY_BYTES: usize = 128 << 10;
 /// Runs of zeros of this length become holes of a sparse file. This is the block size of common file systems.
@@ -98,7 +94,7 @@ impl<'r> Extractor<'r> {
     /// Sets owner, mode, attributes and times of the directory that is extracted into.
     pub(crate) fn set_top_metadata(&mut self, entry: &Entry) -> Result<(), Error> {
         let base = self.base.clone();
-        let directory = self.root.resolve(&base, OFlag::O_RDONLY | OFlag::O_DIRECTORY, ResolveFlag::empty());
+        let directory = self.root.resolve(&base, OFlag::O_RDONLY | OFlag::O_DIRECTORY);
         let directory = directory.map_err(Error::from_errno("open", &base))?;
         self.set_metadata(entry, &File::from(directory), &base)?;
         self.directory_times.push((PathBuf::new(), entry.mtime));
@@ -110,7 +106,7 @@ impl<'r> Extractor<'r> {
         for (path, mtime) in std::mem::take(&mut self.directory_times).into_iter().rev() {
             let flags = OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW;
             let full = self.base.join(&path);
-            if let Ok(directory) = self.root.resolve(&full, flags, ResolveFlag::empty()) {
+            if let Ok(directory) = self.root.resolve(&full, flags) {
                 set_times(&directory, mtime).map_err(Error::from_errno("set the times of", &full))?;
             }
         }
@@ -267,24 +263,17 @@ impl<'r> Extractor<'r> {
     /// Creates a device or named pipe with its mode. Setting the mode later would require opening the file.
     fn create_special_file(&self, entry: &Entry, location: &EntryLocation, kind: SFlag) -> Result<(), Error> {
         let (parent, name): (&OwnedFd, _) = (&location.parent, location.name.as_os_str());
-        let device = makedev(u64::from(entry.device.0), u64::from(entry.device.1));
-        let mode = Mode::from_bits_truncate(entry.mode);
-        with_empty_umask(|| mknodat(parent, name, kind, mode, device))
+        let device = platform::makedev(u64::from(entry.device.0), u64::from(entry.device.1));
+        let mode = platform::to_mode(entry.mode);
+        platform::make_node(parent, name, kind, mode, device)
             .map_err(Error::from_errno("make", &location.display_path))?;
         self.set_owner_and_times(entry, location, kind)
     }
 
     /// Sets owner and times of a file that must not be opened, such as a device.
     fn set_owner_and_times(&self, entry: &Entry, location: &EntryLocation, kind: SFlag) -> Result<(), Error> {
-        let failed = Error::from_errno("set the owner of", &location.display_path);
-        let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-        let file =
-            openat(&*location.parent, location.name.as_os_str(), flags, Mode::empty()).map_err(&failed)?;
-        if file_type(&fstat(&file).map_err(&failed)?) != kind {
-            return Err(failed(Errno::ESTALE));
-        }
-        let (uid, gid) = self.target_owner(entry);
-        fchownat(&file, "", Some(uid), Some(gid), AtFlags::AT_EMPTY_PATH).map_err(&failed)?;
+        platform::set_owner(&location.parent, &location.name, kind, self.target_owner(entry))
+            .map_err(Error::from_errno("set the owner of", &location.display_path))?;
         let time = to_timespec(entry.mtime);
         let flags = UtimensatFlags::NoFollowSymlink;
         ignore_unsupported_time(utimensat(&*location.parent, location.name.as_os_str(), &time, &time, flags))
@@ -300,7 +289,7 @@ impl<'r> Extractor<'r> {
             xattrs::remove_acls(file).map_err(Error::from_io("remove the inherited ACL of", display_path))?;
         }
         self.has_default_acl.update(|has_acl| has_acl || xattrs::has_default_acl(&entry.xattrs));
-        let mode = Mode::from_bits_truncate(entry.mode);
+        let mode = platform::to_mode(entry.mode);
         fchmod(file, mode).map_err(Error::from_errno("set the mode of", display_path))?;
         xattrs::write(file, &entry.xattrs, self.root.overlay)
             .map_err(Error::from_io("set the attributes of", display_path))
@@ -416,17 +405,6 @@ fn remove_all(parent: &OwnedFd, name: &OsStr, depth: usize) -> nix::Result<()> {
         }
     }
     unlinkat(parent, name, UnlinkatFlags::RemoveDir)
-}
-
-/// Runs a function with an empty umask, on a thread of its own. The umask is shared by all threads of the process
-/// unless one calls `unshare(CLONE_FS)`.
-fn with_empty_umask(work: impl FnOnce() -> nix::Result<()> + Send) -> nix::Result<()> {
-    let run = || {
-        unshare(CloneFlags::CLONE_FS)?;
-        umask(Mode::empty());
-        work()
-    };
-    std::thread::scope(|scope| scope.spawn(run).join().unwrap_or(Err(Errno::EIO)))
 }
 
 fn to_timespec((seconds, nanoseconds): (i64, u32)) -> TimeSpec {

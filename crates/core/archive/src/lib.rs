@@ -5,7 +5,7 @@
 //! archives may be hostile, and trees may change during the operation. [`TarReader`] reads an archive entry by entry,
 //! for callers that extract it themselves.
 //!
-//! Paths are resolved by [`path_resolution`], with `openat2(2)`: symbolic links cannot lead out of the root. Tree walks
+//! Paths are resolved by [`platform`], on Linux with `openat2(2)`: symbolic links cannot lead out of the root. Tree walks
 //! do not follow links at all. `/proc` is not needed, so that this also works on a thread inside a container's mount
 //! namespace.
 //!
@@ -18,9 +18,12 @@ mod error;
 mod extract;
 mod layer;
 mod pack;
+#[cfg(target_os = "linux")]
 pub mod path_resolution;
+pub mod platform;
 mod reader;
 mod root;
+#[cfg(target_os = "linux")]
 mod staging;
 mod stat;
 mod unpack;

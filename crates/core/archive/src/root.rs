@@ -8,10 +8,11 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, open, openat};
+use nix::fcntl::{AtFlags, OFlag, open, openat};
 use nix::sys::stat::{FileStat, Mode, fstatat};
 
 use crate::Error;
+use crate::platform::{self, Confinement};
 use crate::xattrs::OverlayAttributes;
 
 /// Limit for symbolic links in a path, as in the kernel.
@@ -34,7 +35,7 @@ pub(crate) struct DirectoryEntry {
 
 impl Root {
     pub fn open(path: &Path) -> Result<Root, Error> {
-        let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
+        let flags = platform::DIRECTORY | OFlag::O_CLOEXEC;
         let directory = open(path, flags, Mode::empty()).map_err(Error::from_errno("open", path))?;
         Ok(Root { directory, overlay: OverlayAttributes::Drop })
     }
@@ -46,7 +47,7 @@ impl Root {
 
     /// Uses an open directory as a root.
     pub fn from_directory(directory: &File) -> Result<Root, Error> {
-        let flags = OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC;
+        let flags = platform::DIRECTORY | OFlag::O_CLOEXEC;
         let opened = openat(directory, ".", flags, Mode::empty());
         Ok(Root {
             directory: opened.map_err(Error::from_errno("open", Path::new("/")))?,
@@ -61,7 +62,7 @@ impl Root {
 
     /// Reads a text file, and fails if it is longer than `bytes_max`. Does not follow symbolic links.
     pub fn read_text(&self, path: &Path, bytes_max: u64) -> Result<String, Error> {
-        let file = self.open_regular(path, OFlag::O_RDONLY, ResolveFlag::RESOLVE_NO_SYMLINKS)?;
+        let file = self.open_regular(path, OFlag::O_RDONLY, Confinement::InRootWithoutSymlinks)?;
         let mut limited = file.take(bytes_max.saturating_add(1));
         let errno = match std::io::read_to_string(&mut limited) {
             Ok(text) if limited.limit() > 0 => return Ok(text),
@@ -75,7 +76,7 @@ impl Root {
     /// change. Does not follow symbolic links.
     pub fn overwrite(&self, path: &Path, contents: &[u8]) -> Result<(), Error> {
         let mut file =
-            self.open_regular(path, OFlag::O_WRONLY | OFlag::O_TRUNC, ResolveFlag::RESOLVE_NO_SYMLINKS)?;
+            self.open_regular(path, OFlag::O_WRONLY | OFlag::O_TRUNC, Confinement::InRootWithoutSymlinks)?;
         file.write_all(contents).map_err(|error| {
             let errno = error.raw_os_error().map_or(Errno::EIO, Errno::from_raw);
             Error::from_errno("write", path)(errno)
@@ -87,25 +88,21 @@ impl Root {
         &self,
         path: &Path,
         flags: OFlag,
-        resolve: ResolveFlag,
+        confinement: Confinement,
     ) -> Result<File, Error> {
-        self.resolve(path, OFlag::O_PATH, resolve)
-            .and_then(|found| crate::path_resolution::reopen_regular(found, flags)?.ok_or(Errno::EINVAL))
+        platform::open_regular(self, path, flags, confinement)
+            .and_then(|file| file.ok_or(Errno::EINVAL))
             .map_err(Error::from_errno("open", path))
     }
 
     /// Opens the directory at a path, following symbolic links.
     pub(crate) fn open_directory(&self, path: &Path) -> Result<OwnedFd, Error> {
-        let flags = OFlag::O_PATH | OFlag::O_DIRECTORY;
-        self.resolve(path, flags, ResolveFlag::empty()).map_err(Error::from_errno("open", path))
+        self.resolve(path, platform::DIRECTORY).map_err(Error::from_errno("open", path))
     }
 
-    /// Opens a path with `openat2(2)` as if this root were `/`.
-    pub(crate) fn resolve(&self, path: &Path, flags: OFlag, resolve: ResolveFlag) -> nix::Result<OwnedFd> {
-        let inside = ResolveFlag::RESOLVE_IN_ROOT | ResolveFlag::RESOLVE_NO_MAGICLINKS;
-        let how = OpenHow::new().flags(flags | OFlag::O_CLOEXEC).resolve(resolve | inside);
-        let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
-        crate::path_resolution::openat2(&self.directory, path, how)
+    /// Opens a path as if this root were `/`.
+    pub(crate) fn resolve(&self, path: &Path, flags: OFlag) -> nix::Result<OwnedFd> {
+        platform::open(self, path, flags, Confinement::InRoot)
     }
 
     /// Opens the parent directory of a path. As usual, a symbolic link at the end is followed only if the path ends in
@@ -129,10 +126,7 @@ impl Root {
                 continue;
             }
             let current = resolved.join(&part);
-            let flags = OFlag::O_PATH | OFlag::O_NOFOLLOW;
-            let target = self.resolve(&current, flags, ResolveFlag::empty());
-            let target = target.and_then(|fd| nix::fcntl::readlinkat(&fd, ""));
-            let Ok(target) = target else {
+            let Ok(Some(target)) = platform::read_link(self, &current, Confinement::InRoot) else {
                 resolved = current;
                 continue;
             };

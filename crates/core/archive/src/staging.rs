@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, ResolveFlag};
+use nix::fcntl::{AtFlags, OFlag};
 use nix::unistd::{linkat, syncfs};
 
 use crate::extract::Extractor;
@@ -74,7 +74,7 @@ impl Root {
         if count <= SYNCED_FILES_MAX {
             return Ok(());
         }
-        let top = self.resolve(Path::new("/"), OFlag::O_RDONLY | OFlag::O_DIRECTORY, ResolveFlag::empty());
+        let top = self.resolve(Path::new("/"), OFlag::O_RDONLY | OFlag::O_DIRECTORY);
         top.and_then(syncfs).map_err(Error::from_errno("sync", Path::new("/")))
     }
 

@@ -8,6 +8,7 @@ use nix::sys::stat::{FileStat, Mode, SFlag};
 
 use crate::Error;
 use crate::entry::file_type;
+use crate::platform::permissions;
 use crate::root::{Root, split_parent};
 
 /// The metadata of a path.
@@ -79,7 +80,7 @@ fn go_mode(stat: &FileStat) -> u32 {
     };
     let special = [(Mode::S_ISUID, SET_UID), (Mode::S_ISGID, SET_GID), (Mode::S_ISVTX, STICKY)];
     let special = special.iter().filter(|(bit, _)| stat.st_mode & bit.bits() != 0).map(|(_, go)| go);
-    special.fold(kind | stat.st_mode & 0o777, |mode, bit| mode | bit)
+    special.fold(kind | permissions(stat) & 0o777, |mode, bit| mode | bit)
 }
 
 fn to_system_time(seconds: i64, nanoseconds: i64) -> SystemTime {

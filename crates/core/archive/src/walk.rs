@@ -9,13 +9,13 @@ use std::path::Path;
 
 use nix::dir::Dir;
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, openat, openat2, readlinkat};
+use nix::fcntl::{AtFlags, OFlag, openat, readlinkat};
 use nix::sys::stat::{FileStat, Mode, SFlag, fstat, fstatat};
 
-use crate::entry::{Entry, EntryKind, file_type, is_directory, is_same_file};
+use crate::entry::{Entry, EntryKind, file_type, is_directory};
 use crate::root::DirectoryEntry;
 use crate::xattrs::OverlayAttributes;
-use crate::{Error, xattrs};
+use crate::{Error, platform, xattrs};
 
 /// Limit for nested directories. The walk holds one descriptor per level.
 pub(crate) const DEPTH_MAX: usize = 256;
@@ -66,7 +66,7 @@ impl Walk<'_, '_> {
         stat: &FileStat,
         depth: usize,
     ) -> Result<(), Error> {
-        let is_mount = !self.crosses_mounts && depth > 0 && is_mount(parent, name);
+        let is_mount = !self.crosses_mounts && depth > 0 && platform::is_mount(parent, name);
         if is_directory(stat) && !is_mount {
             return self.visit_directory(parent, name, path, depth);
         }
@@ -130,7 +130,7 @@ impl Walk<'_, '_> {
         if stat.st_nlink < 2 || path.is_empty() {
             return None;
         }
-        let key = (stat.st_dev, stat.st_ino);
+        let key = platform::file_id(stat);
         let earlier = self.first_paths.get(&key).cloned();
         if earlier.is_none() {
             self.first_paths.insert(key, path.to_vec());
@@ -186,7 +186,8 @@ impl VisitedFile<'_> {
                 entry.link = target.into_vec();
             }
             EntryKind::File => {
-                let file = self.open().map_err(Error::from_errno("open", path))?;
+                let file = platform::open_listed(self.parent, self.name, self.stat)
+                    .map_err(Error::from_errno("open", path))?;
                 // The size may have changed since the file was listed.
                 let stat = fstat(&file).map_err(Error::from_errno("look at", path))?;
                 entry = Entry::from_stat(kind, self.path.to_vec(), &stat);
@@ -214,27 +215,6 @@ impl VisitedFile<'_> {
     pub(crate) fn is_opaque(&self) -> bool {
         self.directory.is_some_and(xattrs::is_opaque)
     }
-
-    /// Opens the file. Fails with `ESTALE` if it was replaced, without opening what has replaced it.
-    fn open(&self) -> nix::Result<File> {
-        let found = openat(
-            self.parent,
-            self.name,
-            OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC,
-            Mode::empty(),
-        )?;
-        if !is_same_file(&fstat(&found)?, self.stat) {
-            return Err(Errno::ESTALE);
-        }
-        crate::path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)
-    }
-}
-
-fn is_mount(parent: &OwnedFd, name: &OsStr) -> bool {
-    let how = OpenHow::new()
-        .flags(OFlag::O_PATH | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC)
-        .resolve(ResolveFlag::RESOLVE_NO_XDEV);
-    openat2(parent, name, how).is_err_and(|errno| errno == Errno::EXDEV)
 }
 
 /// Returns the sorted names in a directory, so that equal trees produce equal archives.

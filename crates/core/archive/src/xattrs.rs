@@ -10,6 +10,10 @@ use xattr::FileExt;
 /// Limit for all attributes of a file together. Readers of archives, including [`TarReader`](crate::TarReader), reject
 /// longer extension headers.
 const XATTR_BYTES_MAX: usize = 900 << 10;
+#[cfg(target_os = "linux")]
+const NO_ATTRIBUTE: i32 = libc::ENODATA;
+#[cfg(not(target_os = "linux"))]
+const NO_ATTRIBUTE: i32 = libc::ENOATTR;
 const DEFAULT_ACL: &str = "system.posix_acl_default";
 
 /// The treatment of the attributes of overlayfs.
@@ -98,7 +102,7 @@ pub(crate) fn remove_acls(file: &File) -> io::Result<()> {
 fn is_unsupported(error: &io::Error) -> bool {
     matches!(
         error.raw_os_error(),
-        Some(libc::ENOTSUP | libc::EPERM | libc::EINVAL | libc::ENODATA | libc::ERANGE)
+        Some(libc::ENOTSUP | libc::EPERM | libc::EINVAL | NO_ATTRIBUTE | libc::ERANGE)
     )
 }
 

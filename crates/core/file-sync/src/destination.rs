@@ -6,11 +6,11 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 
+use archive::platform;
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat};
 use nix::sys::stat::{
-    FchmodatFlags, Mode, SFlag, UtimensatFlags, fchmod, fchmodat, fstat, futimens, mkdirat, mknodat,
-    utimensat,
+    FchmodatFlags, Mode, SFlag, UtimensatFlags, fchmod, fchmodat, fstat, futimens, mkdirat, utimensat,
 };
 use nix::sys::time::TimeSpec;
 use nix::unistd::{UnlinkatFlags, linkat, symlinkat, unlinkat};
@@ -35,7 +35,7 @@ impl Destination {
     /// Returns the open directory of a path, and its last name.
     fn locate<'p>(&self, path: &'p Path) -> nix::Result<(OwnedFd, &'p OsStr)> {
         let (parent, name) = path.parent().zip(path.file_name()).ok_or(Errno::EINVAL)?;
-        Ok((open_beneath(&self.root, parent, OFlag::O_PATH | OFlag::O_DIRECTORY)?, name))
+        Ok((open_beneath(&self.root, parent, platform::DIRECTORY)?, name))
     }
 
     pub(crate) fn remove(&self, record: &Record<'_>) -> Result<(), Error> {
@@ -53,7 +53,8 @@ impl Destination {
         let created = self.locate(path).and_then(|(parent, name)| match create(&parent, name) {
             Err(Errno::EEXIST) => {
                 match unlinkat(&parent, name, UnlinkatFlags::NoRemoveDir) {
-                    Err(Errno::EISDIR) => unlinkat(&parent, name, UnlinkatFlags::RemoveDir)?,
+                    // macOS reports a directory with `EPERM`.
+                    Err(Errno::EISDIR | Errno::EPERM) => unlinkat(&parent, name, UnlinkatFlags::RemoveDir)?,
                     result => result?,
                 }
                 create(&parent, name)
@@ -80,13 +81,8 @@ impl Destination {
         };
         let node = |kind, device| {
             self.replace(&entry.path, |parent, name| {
-                mknodat(parent, name, kind, Mode::empty(), device)?;
-                fchmodat(
-                    parent,
-                    name,
-                    Mode::from_bits_truncate(entry.permissions),
-                    FchmodatFlags::NoFollowSymlink,
-                )?;
+                platform::make_node(parent, name, kind, Mode::empty(), device)?;
+                fchmodat(parent, name, platform::to_mode(entry.permissions), FchmodatFlags::NoFollowSymlink)?;
                 set_time(parent, name)
             })
         };
@@ -116,7 +112,7 @@ impl Destination {
 
 /// Creates a directory, or makes an existing one writable.
 fn create_directory(parent: &OwnedFd, name: &OsStr) -> nix::Result<()> {
-    let Ok(existing) = open_beneath(parent, Path::new(name), OFlag::O_PATH | OFlag::O_DIRECTORY) else {
+    let Ok(existing) = open_beneath(parent, Path::new(name), platform::DIRECTORY) else {
         return mkdirat(parent, name, Mode::S_IRWXU);
     };
     let mode = Mode::from_bits_truncate(fstat(existing)?.st_mode);
@@ -143,7 +139,7 @@ pub(crate) fn set_metadata(file: &File, entry: &Entry) -> Result<(), Error> {
 }
 
 fn set_mode_and_time(file: &File, entry: &Entry) -> nix::Result<()> {
-    fchmod(file, Mode::from_bits_truncate(entry.permissions))?;
+    fchmod(file, platform::to_mode(entry.permissions))?;
     futimens(file, &time(entry), &time(entry))
 }
 

@@ -4,8 +4,8 @@ use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
 use std::path::PathBuf;
 
+use archive::platform::{major, makedev, minor};
 use buildkit_wire::Stat;
-use nix::sys::stat::{major, makedev, minor};
 
 pub(crate) const NANOSECONDS_PER_SECOND: i64 = 1_000_000_000;
 /// An extension of Drover: an attribute that changes with every write, also if size and modification time do not.

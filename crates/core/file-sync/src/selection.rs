@@ -5,11 +5,11 @@ use std::ffi::{OsStr, OsString};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+use archive::platform::{self, Confinement};
 use dockerfile::IgnorePatterns;
-use nix::fcntl::{OFlag, readlinkat};
 
 use crate::SYMLINKS_MAX;
-use crate::source::{open_beneath, read_directory};
+use crate::source::read_directory;
 
 /// The paths that match some patterns, and all that is needed to resolve them.
 #[derive(Default)]
@@ -38,13 +38,12 @@ impl Selection {
                 continue;
             };
             for path in candidates(root, &directory, first) {
-                let target = open_beneath(root, &path, OFlag::O_PATH | OFlag::O_NOFOLLOW)
-                    .map(|found| readlinkat(found, ""));
+                let target = platform::read_link(root, &path, Confinement::Beneath);
                 pending.push(match target {
-                    Ok(Ok(target)) => {
+                    Ok(Some(target)) => {
                         (directory.clone(), Path::new(&target).join(names.as_path()), links + 1)
                     }
-                    Ok(Err(_)) | Err(_) => (path.clone(), names.as_path().to_owned(), links),
+                    Ok(None) | Err(_) => (path.clone(), names.as_path().to_owned(), links),
                 });
                 selection.traversed.insert(path);
             }

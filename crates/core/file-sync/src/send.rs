@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use archive::Root;
+use archive::platform::{self, Confinement};
 use bytes::Bytes;
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
@@ -86,8 +87,8 @@ fn serve<R: Read>(
 }
 
 fn open(root: &OwnedFd, path: &Path, options: &SendOptions) -> io::Result<Take<File>> {
-    let found = source::open_beneath(root, path, OFlag::O_PATH)?;
-    let file = archive::path_resolution::reopen_regular(found, OFlag::O_RDONLY)?.ok_or(Errno::ESTALE)?;
+    let file =
+        platform::open_regular(root, path, OFlag::O_RDONLY, Confinement::Beneath)?.ok_or(Errno::ESTALE)?;
     let metadata = file.metadata()?;
     if options.has_versions {
         std::thread::sleep(time_until_next_tick(&metadata));

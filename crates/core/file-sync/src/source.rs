@@ -6,10 +6,11 @@ use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use archive::platform::{self, Confinement};
 use dockerfile::IgnorePatterns;
 use nix::dir::Dir;
 use nix::errno::Errno;
-use nix::fcntl::{AtFlags, OFlag, OpenHow, ResolveFlag, readlinkat};
+use nix::fcntl::{AtFlags, OFlag, readlinkat};
 use nix::sys::stat::{FileStat, SFlag, fstatat};
 
 use crate::entry::{Entry, Kind, NANOSECONDS_PER_SECOND, VERSION_ATTRIBUTE};
@@ -18,13 +19,7 @@ use crate::{DEPTH_MAX, Error, Limits, SendOptions};
 
 /// Opens a path that contains no symbolic link; the directory itself if the path is empty.
 pub(crate) fn open_beneath(root: impl AsFd, path: &Path, flags: OFlag) -> nix::Result<OwnedFd> {
-    let resolve = ResolveFlag::RESOLVE_BENEATH | ResolveFlag::RESOLVE_NO_SYMLINKS;
-    let path = if path.as_os_str().is_empty() { Path::new(".") } else { path };
-    archive::path_resolution::openat2(
-        root,
-        path,
-        OpenHow::new().flags(flags | OFlag::O_CLOEXEC).resolve(resolve),
-    )
+    platform::open(root, path, flags, Confinement::Beneath)
 }
 
 /// Opens a directory, and returns its sorted names.
@@ -107,8 +102,8 @@ impl Walk<'_> {
             SFlag::S_IFREG => self.file_kind(path, &stat),
             SFlag::S_IFLNK => Kind::Symlink(readlinkat(directory, name).map_err(Error::file("read", path))?),
             SFlag::S_IFIFO => Kind::Fifo,
-            SFlag::S_IFCHR => Kind::CharDevice(stat.st_rdev),
-            SFlag::S_IFBLK => Kind::BlockDevice(stat.st_rdev),
+            SFlag::S_IFCHR => Kind::CharDevice(platform::device(&stat)),
+            SFlag::S_IFBLK => Kind::BlockDevice(platform::device(&stat)),
             _ => return Ok(()),
         };
         self.push(path, kind, &stat)
@@ -116,7 +111,7 @@ impl Walk<'_> {
 
     fn file_kind(&mut self, path: &Path, stat: &FileStat) -> Kind {
         if stat.st_nlink > 1 {
-            let first = self.first_paths.entry((stat.st_dev, stat.st_ino)).or_insert_with(|| path.to_owned());
+            let first = self.first_paths.entry(platform::file_id(stat)).or_insert_with(|| path.to_owned());
             if first != path {
                 return Kind::HardLink(first.clone());
             }
@@ -140,7 +135,7 @@ impl Walk<'_> {
         self.entries.push(Entry {
             path: path.to_owned(),
             kind,
-            permissions: stat.st_mode & 0o7777,
+            permissions: platform::permissions(stat),
             modified_ns: seconds.saturating_mul(NANOSECONDS_PER_SECOND).saturating_add(nanoseconds),
             xattrs: version.into_iter().collect(),
         });
