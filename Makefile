@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
+.PHONY: help build package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -16,6 +16,9 @@ build: ## Build the static release binary and print its path
 
 package: packages-package ## Build the Debian package and the container image, and print their paths
 	@$(CARGO) xtask package
+
+release: packages-arm64 ## Build the binaries and packages of all platforms with an install script, and print their directory
+	@$(CARGO) xtask release
 
 demo: root packages-demo ## Show a cluster of five hosts on this machine, and leave it up; with EGRESS=1 it can pull public images
 	@$(CARGO) xtask demo --name $(NAME) $(if $(filter-out 0,$(EGRESS)),--egress)
@@ -44,7 +47,7 @@ test-vm: root packages-vm ## Test the package in an emulated machine with system
 	@$(CARGO) xtask vm --release
 
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
-	@CARGO="$(CARGO)" ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
+	@CARGO="$(CARGO)" ./deploy/with-toolchain.sh aarch64-unknown-linux-gnu ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
 
 test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)

@@ -73,7 +73,7 @@ prepare_macos() {
         rm -rf "$TOOLCHAIN"
         micromamba create --quiet --yes --prefix "$prefix" --override-channels --channel conda-forge \
             "rust=$RUST" "rust-std-$TARGET=$RUST" python=3.12 pip
-        "$prefix/bin/python3" -m pip install --quiet "cargo-zigbuild==$CARGO_ZIGBUILD" "ziglang==$ZIG"
+        "$prefix/bin/python3" -m pip install --quiet --root-user-action=ignore "cargo-zigbuild==$CARGO_ZIGBUILD" "ziglang==$ZIG"
         touch "$prefix/complete"
     fi
     export PATH=$prefix/bin:$PATH RUSTC=$prefix/bin/rustc CARGO=$prefix/bin/cargo

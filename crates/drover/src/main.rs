@@ -81,8 +81,7 @@ fn parse_frequent_command(args: &[OsString]) -> Option<clap::ArgMatches> {
 }
 
 fn version() -> String {
-    let format = format_version::FormatVersion::CURRENT.number();
-    format!("{} (commit {}, format {format})", env!("CARGO_PKG_VERSION"), env!("DROVER_COMMIT"))
+    cli::version(env!("DROVER_COMMIT"))
 }
 
 fn main() -> ExitCode {
@@ -118,11 +117,11 @@ fn main() -> ExitCode {
     };
     match program.command {
         Command::Client(command) => {
-            run_client(async || cli::run(command, program.connection, Program::command).await)
+            cli::block_on(async || cli::run(command, program.connection, Program::command).await)
         }
         Command::Complete { words } => {
             let request = cli::shell_completion::Request::parse(Program::command(), &words);
-            run_client(async || cli::complete(request).await)
+            cli::block_on(async || cli::complete(request).await)
         }
         Command::Daemon { validate: true, args } => with_config(args, validate),
         Command::Daemon { validate: false, args } => {
@@ -132,13 +131,6 @@ fn main() -> ExitCode {
         Command::Manual(args) => exit_code(manual::run(args, definition())),
         Command::Lab(command) => exit_code(lab_command::run(command)),
         Command::Whoami(args) => exit_code(whoami::run(args)),
-    }
-}
-
-fn run_client(run: impl AsyncFnOnce() -> ExitCode) -> ExitCode {
-    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime.block_on(run()),
-        Err(error) => exit_code(Err(error.into())),
     }
 }
 

@@ -25,6 +25,7 @@ mod route;
 mod route_certificate;
 mod secret;
 pub mod shell_completion;
+pub mod standalone;
 mod swarm;
 mod system;
 mod target;
@@ -56,6 +57,23 @@ pub async fn run(command: Command, flags: ConnectionFlags, program: fn() -> clap
     let mut context = Context { engine: EngineClient::new(host), console };
     let result = command.run(&mut context, program).await;
     ExitCode::from(client::finish(result, &mut context.console))
+}
+
+/// Runs a command on a new runtime in this thread.
+pub fn block_on(command: impl AsyncFnOnce() -> ExitCode) -> ExitCode {
+    match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(command()),
+        Err(error) => {
+            eprintln!("drover: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Returns the text of `--version`.
+pub fn version(commit: &str) -> String {
+    let format = format_version::FormatVersion::CURRENT.number();
+    format!("{} (commit {commit}, format {format})", env!("CARGO_PKG_VERSION"))
 }
 
 #[cfg(test)]

@@ -115,7 +115,7 @@ async fn fetch(
     let CopyPlan { directory, rename } = copy_target::plan_copy(&source, &target)?;
     let (reader, count) = count_bytes(archive.into_reader());
     // Files on this host belong to the user who runs the command.
-    let (uid, gid) = local::owner()?;
+    let (uid, gid) = local::owner();
     let unpacked = tokio::task::spawn_blocking(move || -> Result<()> {
         let mut reader = SyncIoBridge::new(reader);
         let root = Root::open(Path::new(&directory))?;

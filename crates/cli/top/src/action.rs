@@ -54,7 +54,9 @@ impl Action {
 /// Returns a command that runs this program with the same daemon.
 pub fn drover_command(engine: &EngineClient) -> Command {
     // Unlike the path of the file, the link stays valid after an upgrade.
-    let mut command = Command::new("/proc/self/exe");
+    let link = cfg!(target_os = "linux").then(|| "/proc/self/exe".into());
+    let path: Option<std::path::PathBuf> = link.or_else(|| std::env::current_exe().ok());
+    let mut command = Command::new(path.unwrap_or_else(|| "drover".into()));
     let host = client::local_relay(engine.host()).unwrap_or_else(|_| engine.host().clone());
     command.arg0("drover").args(["--host", &host.to_string()]);
     command

@@ -2,7 +2,7 @@
 //! in `.cargo/config.toml`.
 
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -50,11 +50,7 @@ pub struct Arguments {
 
 /// Builds the binary, prints its path and size, and returns the path.
 pub fn run(arguments: Arguments) -> Result<PathBuf> {
-    let path = if arguments.quick {
-        build(Profile::Test, QUICK_TARGETS)?
-    } else {
-        build(Profile::Release, &["--package", "drover", "--bin", "drover"])?
-    };
+    let path = build_drover(&arguments)?;
     let size =
         std::fs::metadata(&path).with_context(|| format!("read the size of {}", path.display()))?.len();
     eprintln!("static binary, {:.1} MiB:", size as f64 / f64::from(1 << 20));
@@ -62,11 +58,25 @@ pub fn run(arguments: Arguments) -> Result<PathBuf> {
     Ok(path)
 }
 
+/// Builds the binary, and returns its path.
+pub fn build_drover(arguments: &Arguments) -> Result<PathBuf> {
+    if arguments.quick {
+        build(Profile::Test, QUICK_TARGETS)
+    } else {
+        build(Profile::Release, &["--package", "drover", "--bin", "drover"])
+    }
+}
+
 /// Builds a program, and returns its path.
 pub fn build(profile: Profile, target_args: &[&str]) -> Result<PathBuf> {
     let mut build = workspace::cargo();
-    build.args(["build", "--locked", "--message-format=json-render-diagnostics"]);
-    build.args(profile.flags()).args(target_args);
+    build.arg("build").args(profile.flags()).args(target_args);
+    run_build(build)
+}
+
+/// Runs a build command of cargo, and returns the path of its program.
+pub fn run_build(mut build: Command) -> Result<PathBuf> {
+    build.args(["--locked", "--message-format=json-render-diagnostics"]);
     workspace::disable_incremental(&mut build);
     // RUSTFLAGS would replace the flags of `.cargo/config.toml`.
     build.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");

@@ -12,6 +12,7 @@ pub mod image;
 pub mod open_loop;
 pub mod package;
 pub mod program;
+pub mod release;
 pub mod sim;
 pub mod test;
 pub mod tidy;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
-use xtask::{bench, demo, dist, image, package, sim, test, tidy, vm, workspace};
+use xtask::{bench, demo, dist, image, package, release, sim, test, tidy, vm, workspace};
 
 #[derive(Debug, Parser)]
 #[command(name = "cargo xtask", about = "Checks, builds, tests and demonstrates this repository")]
@@ -20,6 +20,8 @@ enum Command {
     Dist(dist::Arguments),
     /// Build the Debian package and the container image, and print their paths
     Package,
+    /// Build the binaries and packages of all platforms, and print their directory
+    Release(release::Arguments),
     /// Test the packages in a virtual machine with systemd and cgroup v2; needs root
     Vm(vm::Arguments),
     /// Demonstrate a cluster of five hosts on this machine, and its recovery from failures
@@ -39,6 +41,7 @@ fn main() -> ExitCode {
         Command::Tidy => tidy::run(&workspace::root()),
         Command::Dist(arguments) => dist::run(arguments).map(drop),
         Command::Package => package::run(),
+        Command::Release(arguments) => release::run(&arguments),
         Command::Vm(arguments) => vm::run(arguments),
         Command::Demo(arguments) => demo::run(arguments),
         Command::Image(arguments) => image::run(arguments),

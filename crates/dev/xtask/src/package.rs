@@ -43,13 +43,24 @@ fn build(binary: &Path, dir: &str, compression: &str) -> Result<Packages> {
     fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
     let architecture = archive::architecture();
     let packages = Packages {
-        debian: dir.join(format!("drover_{VERSION}_{architecture}.deb")),
+        debian: dir.join(debian_name(architecture)),
         image: dir.join(format!("drover-image_{VERSION}_{architecture}.tar")),
     };
-    let mut build = Command::new(workspace::root().join("deploy/debian/build.sh"));
-    program::run(build.arg(binary).arg(&packages.debian).args([VERSION, compression]))?;
+    program::run(debian_command(binary, &packages.debian, compression).arg(architecture))?;
     build_image(binary, &dir.join("staging"), &packages.image)?;
     Ok(packages)
+}
+
+/// Returns the file name of a Debian package.
+pub fn debian_name(architecture: &str) -> String {
+    format!("drover_{VERSION}_{architecture}.deb")
+}
+
+/// Returns the command that builds a Debian package. The caller adds the architecture, and optionally a file of notices.
+pub fn debian_command(binary: &Path, package: &Path, compression: &str) -> Command {
+    let mut build = Command::new(workspace::root().join("deploy/debian/build.sh"));
+    build.arg(binary).arg(package).args([VERSION, compression]);
+    build
 }
 
 fn build_image(binary: &Path, staging_dir: &Path, path: &Path) -> Result<()> {

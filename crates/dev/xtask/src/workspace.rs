@@ -1,5 +1,6 @@
 //! Paths of the repository, and the command line of cargo.
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -33,7 +34,12 @@ pub fn target_dir() -> Result<PathBuf> {
 
 /// Returns a command of the cargo that runs this program, with the repository as working directory.
 pub fn cargo() -> Command {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+}
+
+/// Like [`cargo`], for a program that runs cargo.
+pub fn command(program: impl AsRef<OsStr>) -> Command {
+    let mut cargo = Command::new(program);
     cargo.current_dir(root());
     // Variables about this package are removed: build scripts that depend on them would run again, with everything
     // that depends on those, whenever the repository is at another path.

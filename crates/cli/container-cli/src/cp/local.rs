@@ -1,6 +1,5 @@
 //! The local side of a copy.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
@@ -63,7 +62,6 @@ pub(super) fn source(path: &str, follows: bool) -> Result<(PathBuf, Source)> {
 }
 
 /// Returns the user and the group of this process.
-pub(super) fn owner() -> Result<(u32, u32)> {
-    let process = std::fs::metadata("/proc/self").context("look at this process")?;
-    Ok((process.uid(), process.gid()))
+pub(super) fn owner() -> (u32, u32) {
+    (rustix::process::geteuid().as_raw(), rustix::process::getegid().as_raw())
 }
