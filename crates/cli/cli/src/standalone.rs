@@ -42,7 +42,8 @@ pub fn run(version: String, args: impl Iterator<Item = OsString>) -> ExitCode {
     };
     match command {
         ProgramCommand::Client(command) => {
-            block_on(async || crate::run(*command, connection, Program::command).await)
+            let command = *command;
+            block_on(async || crate::run(command, connection, Program::command).await)
         }
         ProgramCommand::Complete { words } => {
             let request = shell_completion::Request::parse(Program::command(), &words);
