@@ -32,6 +32,7 @@ test: root packages-test ## Run every check and test; needs root
 	@$(CARGO) xtask test
 
 test-clients: root packages-test packages-clients ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
+	./tests/with-programs.sh workflows actionlint examples/ci/github/*.yml
 	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/with-cadvisor.sh ./tests/current-dockerd.sh $(CARGO) xtask test --clients
 
 test-release: root test-arm64 packages-test ## Run the long tests, and those with the previous release and on arm64; needs root

@@ -1,13 +1,14 @@
 #!/bin/sh
-# Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh clients|deny COMMAND…
+# Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh clients|deny|workflows COMMAND…
 # Unless all are on the PATH and recent enough, they are installed from conda-forge into the target directory.
 set -eu
 
-docker=29.5 traefik=3.7 deny=0.19
+docker=29.5 traefik=3.7 deny=0.19 actionlint=1.7.7
 case $1 in
 clients) programs='docker docker-buildx docker-compose traefik ntfy' packages="docker-cli>=$docker docker-buildx>=0.34 docker-compose>=5.5 traefik=$traefik ntfy>=2.17" ;;
 deny) programs=cargo-deny packages="cargo-deny=$deny" ;;
-*) echo "error: $1 is neither clients nor deny" >&2 && exit 2 ;;
+workflows) programs='actionlint shellcheck' packages="actionlint>=$actionlint shellcheck" ;;
+*) echo "error: $1 is not a set of programs" >&2 && exit 2 ;;
 esac
 prefix="$(realpath -m "${CARGO_TARGET_DIR:-target}/$1")"
 shift
@@ -29,6 +30,7 @@ has_recent() {
         docker) is_at_least $docker docker --version ;;
         traefik) is_at_least $traefik traefik version ;;
         cargo-deny) is_at_least $deny cargo-deny --version ;;
+        actionlint) is_at_least $actionlint actionlint -version ;;
         esac || return
     done
 }

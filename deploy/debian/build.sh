@@ -41,7 +41,7 @@ printf 'Copyright: the Drover maintainers\nLicense: Apache-2.0, see /usr/share/c
 [ -z "$notices" ] || write $doc/THIRD-PARTY-NOTICES <"$notices"
 mkdir "$root/$doc/examples"
 cp -R --no-preserve=mode "$source/docs" "$root/$doc/"
-cp -R --no-preserve=mode "$source/deploy/grafana" "$source/deploy/prometheus" "$source/examples/notes" "$root/$doc/examples/"
+cp -R --no-preserve=mode "$source/deploy/grafana" "$source/deploy/prometheus" "$source/examples/notes" "$source/examples/ci" "$root/$doc/examples/"
 
 (cd "$root" && find usr lib -type f -exec md5sum {} + | sort -k 2) | write DEBIAN/md5sums
 for script in postinst prerm postrm; do write DEBIAN/$script 755 <"$source/deploy/debian/$script"; done

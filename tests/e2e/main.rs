@@ -74,6 +74,7 @@ mod one_off_tasks;
 mod overlay_networks;
 mod partition;
 mod pending_tasks;
+mod pipelines;
 mod planned_restart;
 mod port_conflicts;
 mod postgres_faults;

@@ -1,0 +1,21 @@
+# What a preview changes in compose.yaml.
+services:
+  web:
+    routes: !override
+      - {url: "https://${STACK:?}.${PREVIEW_DOMAIN:?}", port: 8000}
+    deploy:
+      replicas: 1
+
+  db:
+    volumes: !override [/var/lib/postgresql/data]
+    deploy:
+      anonymous_volumes: disposable       # a named volume would outlast the stack
+      placement: !reset null
+
+  dump: !reset null
+
+volumes: !reset null
+
+secrets:
+  db-password:
+    name: preview-db-password
