@@ -35,6 +35,7 @@ fn clients_reach_a_daemon_over_ssh() {
         .sh("drover service rm older 2>&1")
         .prints(&[&format!("manager at ssh://root@{}", lab.address("m2"))]);
     servers.sh("drover volume create local").fails_with(&["Cannot connect"]);
+    servers.sh("drover node update --label-add a=b self").fails_with(&["name the node"]);
 
     replace_remote_program(&servers, "echo Welcome");
     servers.sh(r#"sed -i 's/"DroverClusterID":"/&x/' $DOCKER_CONFIG/contexts/meta/*/meta.json"#).success();

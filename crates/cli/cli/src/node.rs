@@ -63,5 +63,9 @@ async fn resolve(context: &Context, name: &str) -> Result<String> {
     if info.swarm.node_id.is_empty() {
         bail!("node ID not found in /info: this node is not part of a swarm");
     }
+    let host = context.engine.host();
+    if host.managers().first().is_some_and(|first| first.current() != host.current()) {
+        bail!("`self` means the first manager, which is not available: name the node");
+    }
     Ok(info.swarm.node_id)
 }

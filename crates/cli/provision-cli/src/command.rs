@@ -68,6 +68,9 @@ pub async fn create(
     let has_settings = spec != SwarmSpec::default();
     let tunnel_port = add_defaults(&mut spec, name)?;
     let store = ContextStore::of_user()?;
+    // A selection would redirect the user's scripts on this node, such as those of cron.
+    let keeps_local_daemon = std::path::Path::new(DaemonHost::DEFAULT_SOCKET).exists()
+        && store.selection()?.is_none_or(|selected| selected == context_store::DEFAULT);
     let stored = store.get(name)?;
     let named = stored.as_ref().map_or(NamedContext::Missing, |stored| {
         stored.cluster_id.clone().map_or(NamedContext::WithoutCluster, |id| NamedContext::Cluster { id })
@@ -97,8 +100,14 @@ pub async fn create(
     let new = StoredContext { name: name.to_owned(), cluster_id, ..StoredContext::default() };
     store.save(&with_managers(stored.unwrap_or(new), managers))?;
     check_network(context, &nodes).await?;
-    store.select(name)?;
-    context.console.write_line(&format!("Cluster {name} is ready, and is the current context."))?;
+    if keeps_local_daemon {
+        context.console.write_line(&format!(
+            "Cluster {name} is ready. Commands still reach the daemon of this computer: use --context {name}."
+        ))?;
+    } else {
+        store.select(name)?;
+        context.console.write_line(&format!("Cluster {name} is ready, and is the current context."))?;
+    }
     print_dns_records(&mut context.console, execution.planner.hosts())?;
     Ok(Outcome::Applied)
 }

@@ -114,6 +114,8 @@ impl HostSpawner {
         env: &[(OsString, OsString)],
     ) -> Result<Child> {
         command.env("DROVER_HOST", host.endpoint()).env("DOCKER_HOST", host.endpoint());
+        // They take precedence, and lead to a cluster outside of the lab.
+        command.env_remove("DROVER_CREDENTIALS").env_remove("DOCKER_CONTEXT");
         command.envs(env.iter().map(|(key, value)| (key, value)));
         self.spawn(host, command, Session::Inherited)
     }

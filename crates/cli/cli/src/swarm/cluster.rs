@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use client::Context;
+use client::context_store::ContextStore;
 use engine_json::SwarmSpec;
 use provision_cli::{Options, Outcome};
 
@@ -44,7 +45,8 @@ impl Command {
             return Ok(());
         }
         let next = ConnectionFlags::default().endpoint();
-        if !next.is_ok_and(|endpoint| endpoint.host.context_name() == Some(cluster.as_str())) {
+        let is_selected = ContextStore::of_user()?.selection()?.as_ref() == Some(&cluster);
+        if is_selected && !next.is_ok_and(|endpoint| endpoint.host.context_name() == Some(cluster.as_str())) {
             context.console.write_error_line(&format!(
                 "warning: a variable such as DOCKER_HOST selects another daemon; unset it, or use --context {cluster}"
             ));
