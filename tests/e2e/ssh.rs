@@ -7,7 +7,7 @@ use crate::support::{Lab, SshServers, Terminal, box_archive, drover, eventually}
 
 #[test]
 fn clients_reach_a_daemon_over_ssh() {
-    let lab = Lab::start("ssh", 2, 0);
+    let lab = Lab::start("ssh", 2, 1);
     let servers = SshServers::start(&lab, &["m1", "m2"]);
     let host = format!("ssh://root@{}", lab.address("m1"));
     lab.load_on_all_hosts(&box_archive(servers.dir()));
@@ -25,6 +25,10 @@ fn clients_reach_a_daemon_over_ssh() {
     servers.sh(&format!("docker context create other --docker host={host}")).success();
     servers.sh("drover --context other service ls").prints(&["web"]);
     servers.sh("docker context use other && drover context ls").prints(&["prod *", "other"]);
+
+    servers
+        .sh("drover node promote w1 && drover context ls")
+        .prints(&[&format!("ssh://root@{}", lab.address("w1"))]);
 
     // A server that does not recognize the offer to multiplex passes it to the daemon, as older ones do.
     replace_remote_program(&servers, r"{ printf '\r\n'; exec cat; } <&3 >$0.$$ 2>&- & exec <$0.$$");

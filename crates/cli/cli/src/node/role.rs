@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use clap::Args;
-use client::{Context, for_each_name};
+use client::context_store::ContextStore;
+use client::{Context, EngineClient, Route, for_each_name, percent_encode};
+use engine_json::Node;
 
 use super::{resolve, update};
 
@@ -24,6 +26,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
             Ok(())
         })
         .await?;
+        if role == "manager"
+            && !has_role
+            && let Err(error) = add_to_context(&context.engine, &node).await
+        {
+            context
+                .console
+                .write_error_line(&format!("warning: {name} was not added to the context: {error:#}"));
+        }
         let message = match (role, has_role) {
             ("manager", true) => format!("Node {name} is already a manager."),
             ("manager", false) => format!("Node {name} promoted to a manager in the swarm."),
@@ -33,4 +43,18 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
         Ok(context.console.write_line(&message)?)
     })
     .await
+}
+
+/// Adds a manager to the context in use, if that can recognize its cluster.
+async fn add_to_context(engine: &EngineClient, node: &str) -> Result<()> {
+    let Some(name) = engine.host().context_name() else { return Ok(()) };
+    let node: Node = engine.get(Route::new(format!("/nodes/{}", percent_encode(node)))).await?;
+    let Some(host) = engine.host().current().at(node.status.addr.parse()?) else { return Ok(()) };
+    let store = ContextStore::of_user()?;
+    let (mut stored, address) = (store.require(name)?, host.to_string());
+    if stored.cluster_id.is_some() && !stored.addresses.contains(&address) {
+        stored.addresses.push(address);
+        store.save(&stored)?;
+    }
+    Ok(())
 }
