@@ -58,6 +58,7 @@ fn roles_limit_what_users_may_do() {
     let drover =
         format!("DROVER_HOST=tcp://{address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={} drover", path("viewer"));
     lab.sh("w1", &format!("{drover} service ls")).prints(&["shop_test_web"]);
+    lab.drover("w1", &format!("-H tcp://{address} service ls")).fails_with(&["needs TLS", "--tlsverify"]);
     lab.sh("w1", &format!("{drover} service rm shop_test_web")).fails_with(&["needs the role deploy"]);
     docker("viewer", "inspect shop_test_web.1").prints(&["PASSWORD=***"]);
     docker("viewer", "service rm shop_test_web").fails_with(&["needs the role deploy"]);

@@ -33,11 +33,6 @@ impl SshServers {
         })
     }
 
-    /// Starts servers whose sessions have other variables, as `NAME=VALUE` with spaces between them.
-    pub fn start_with(lab: &Lab, hosts: &[&str], variables: impl Fn(&str) -> String) -> Self {
-        Self::start_in(tempfile::tempdir().unwrap(), lab, hosts, variables)
-    }
-
     fn start_in(dir: TempDir, lab: &Lab, hosts: &[&str], variables: impl Fn(&str) -> String) -> Self {
         let path = dir.path().display().to_string();
         create_workstation(&path);
