@@ -128,8 +128,11 @@ enum Workload {
 }
 
 impl Workload {
+    /// The number of seeds after which the default workloads repeat.
+    const CYCLE: u64 = 6;
+
     fn of_seed(seed: u64) -> Self {
-        match seed % 6 {
+        match seed % Self::CYCLE {
             2 | 5 => Self::Volumes,
             4 => Self::Controllers,
             _ => Self::Services,
@@ -213,10 +216,13 @@ fn run(arguments: Arguments) -> Result<()> {
     }
     if model != Some(Model::Raft) {
         std::panic::set_hook(Box::new(exit_with_violation));
+        // The seeds of one default workload are not consecutive, and would skip procedures.
+        let turn = if workload.is_some() { seed } else { seed.div_ceil(Workload::CYCLE) };
+        let procedure = controllers::Procedure::of_turn(turn);
         let workload = workload.unwrap_or(Workload::of_seed(seed));
         println!(
             "cluster: {}",
-            in_new_thread(seed, mutant, move || scenario::run(seed, workload, operations))
+            in_new_thread(seed, mutant, move || scenario::run(seed, workload, procedure, operations))
         );
     }
     Ok(())

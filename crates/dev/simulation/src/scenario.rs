@@ -43,11 +43,10 @@ impl fmt::Display for Summary {
 }
 
 /// Runs the scenario of a seed with this number of operations during the faults, and panics at a violation.
-pub fn run(seed: u64, workload: Workload, operation_count: u32) -> Summary {
+pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count: u32) -> Summary {
     let mut cluster = Cluster::new(seed, workload);
     let latency_max = cluster.millis(1..20);
     network::with(|network| network.latency_max = latency_max);
-    let procedure = Procedure::of_seed(seed);
     cluster.starts_with_hold =
         workload == Workload::Controllers && matches!(procedure, Procedure::Upgrade(_));
     if workload == Workload::ImageLossFormat4 {

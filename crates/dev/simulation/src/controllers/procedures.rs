@@ -45,8 +45,8 @@ const PROCEDURES: [Procedure; 8] = [
 
 impl Procedure {
     /// Returns the procedures in turn, so that the first seeds cover all of them.
-    pub fn of_seed(seed: u64) -> Self {
-        PROCEDURES[(seed % PROCEDURES.len() as u64) as usize]
+    pub fn of_turn(turn: u64) -> Self {
+        PROCEDURES[(turn % PROCEDURES.len() as u64) as usize]
     }
 }
 
