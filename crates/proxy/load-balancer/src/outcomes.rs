@@ -62,9 +62,7 @@ impl PoolMember {
             }
             // Answers to the unknown methods and versions that scanners send.
             ResponseClass::Error if matches!(status, 501 | 505) => self.service.outcomes.record_error(None),
-            ResponseClass::Error if !repeated.record_error(source) => {
-                self.service.outcomes.record_error(None)
-            }
+            ResponseClass::Error if !repeated.record_error(source) => {}
             ResponseClass::Error => {
                 failures.fetch_add(1, Relaxed);
                 lock(&self.service.outcomes.failed_versions).insert(self.backend.version);

@@ -1,19 +1,20 @@
-//! Ignores one client that repeats a failing request while others are served.
+//! Limits the weight of one client that repeats a failing request while others are served.
 //!
-//! A source is a client address with a method and a path. Its errors count until another source has a success.
-//! Races only miscount a request.
+//! A source is a client address with a method and a path. One of its errors counts in each reading, since the client may
+//! be a proxy for many users. Races only miscount a request.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU8, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 
 /// The number of readings for which the success of another source shows that the service answers.
-const SUCCESS_READINGS: u8 = 30;
+const SUCCESS_READINGS: u8 = 3;
 
 #[derive(Debug, Default)]
 pub(crate) struct RepeatedErrors {
     /// The [`key`] of the source with the last error, or 0 once it has had a success.
     failing: AtomicU64,
     success_readings_left: AtomicU8,
+    is_counted: AtomicBool,
 }
 
 impl RepeatedErrors {
@@ -31,10 +32,11 @@ impl RepeatedErrors {
         if self.failing.swap(key(source), Relaxed) != key(source) {
             self.success_readings_left.store(0, Relaxed);
         }
-        self.success_readings_left.load(Relaxed) == 0
+        !self.is_counted.swap(true, Relaxed) || self.success_readings_left.load(Relaxed) == 0
     }
 
     pub(crate) fn end_reading(&self) {
+        self.is_counted.store(false, Relaxed);
         self.success_readings_left.store(self.success_readings_left.load(Relaxed).saturating_sub(1), Relaxed);
     }
 }
@@ -48,18 +50,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repeated_errors_of_one_client_do_not_count_while_others_succeed() {
+    fn errors_of_one_client_count_once_per_reading_while_others_succeed() {
         // A capital letter is an error of that source, a small one a success, and a space ends a reading.
-        let expired = format!("Ab{}AAA", " ".repeat(SUCCESS_READINGS.into()));
-        for (events, expected) in [
-            ("AbAAA AAA", 1),
-            ("AAAA", 4),
-            ("AaAaA", 3),
-            ("AcBcAcB", 4),
-            ("Ab   AAA", 1),
-            ("AbABA", 3),
-            (expired.as_str(), 4),
-        ] {
+        for (events, expected) in
+            [("AbAAA AAA", 2), ("AAAA", 4), ("AaAaA", 3), ("AcBcAcB", 4), ("Ab   AAA", 4)]
+        {
             let (errors, mut counted) = (RepeatedErrors::default(), 0);
 
             for event in events.chars() {

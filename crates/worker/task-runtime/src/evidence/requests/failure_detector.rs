@@ -121,8 +121,6 @@ impl FailureDetector {
         self.untried_since = is_untried.then_some(self.untried_since.unwrap_or(time));
         let may_be_polling = self.may_be_polling();
         let long_share = self.update_long_share(&outcomes);
-        // Until a first request has ended, all may be long polls.
-        let long_share = if may_be_polling && self.tried_versions.is_empty() { 1.0 } else { long_share };
         self.streak = FailureStreak::after(self.streak.take(), &outcomes, time, now);
         let period = self.period.get_or_insert_with(|| {
             let first_versions = outcomes.versions.clone();

@@ -298,17 +298,13 @@ fn full_queue_between_successes_is_named_within_22_seconds() {
 }
 
 #[test]
-fn first_long_polls_of_a_service_are_no_failure() {
-    // The first reading with an answer, whether clients leave, and the seconds until it fails.
-    for (answered_at, has_abandoned, expected) in
-        [(20, false, None), (HOUR, false, Some(302)), (HOUR, true, Some(16))]
-    {
-        let reading = |index: usize| {
-            let long_requests = u64::from(index >= answered_at);
-            Some(RequestOutcomes { has_abandoned, long_requests, ..answers(1, long_requests, 0)? })
-        };
+fn service_that_has_never_answered_fails_within_16_seconds() {
+    for has_abandoned in [false, true] {
+        let mut detector = FailureDetector::default();
+        let reading = |_: usize| answers(1, 0, 0).map(|it| RequestOutcomes { has_abandoned, ..it });
 
-        assert_eq!(change(&mut FailureDetector::default(), reading), expected);
+        assert_eq!(change(&mut detector, reading), Some(16));
+        assert_eq!(detector.failing().unwrap().is_outage, has_abandoned);
     }
 }
 
