@@ -37,6 +37,7 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
 
     ci("stack deploy --build --detach=false -c compose.yaml shop").success();
 
+    ci("stack deploy --detach=false -c compose.yaml shop").success();
     let deployed = ci("build -q --stack shop -t localhost:5000/stacks/shop/job:1 .").success();
     admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared@{deployed}")]);
     assert!(!ci("build --stack blog .").success().contains("Using cache"));

@@ -13,6 +13,9 @@ use crate::risk::RiskReport;
 use crate::service::image::{PinnedImage, UnresolvedImage, familiar, has_name, image_of, query_registry};
 use crate::service::mounted_image;
 
+/// Separates the name in a file from an image without that tag, in the value of [`IMAGE_LABEL`].
+const BUILT_AS: &str = " built as ";
+
 /// The deployments that resolve image tags to digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum ResolveImage {
@@ -27,6 +30,8 @@ pub(super) enum ResolveImage {
 pub(super) struct ImageResolver {
     mode: ResolveImage,
     built: BTreeMap<String, BuiltImage>,
+    /// The images that earlier deployments have built without tags, by their names in the files.
+    untagged: BTreeMap<String, PinnedImage>,
     queried: BTreeMap<String, Result<PinnedImage, UnresolvedImage>>,
     /// The risks of the service that is being pinned.
     outdated: Vec<RiskFinding>,
@@ -42,6 +47,7 @@ impl ImageResolver {
         Self {
             mode,
             built,
+            untagged: BTreeMap::new(),
             queried: BTreeMap::new(),
             outdated: Vec::new(),
             resolved: Vec::new(),
@@ -69,6 +75,29 @@ impl ImageResolver {
         Self::new(mode, built)
     }
 
+    /// Keeps the images that were built without tags for these specs, since a tag means another user's image. The last
+    /// spec takes precedence.
+    pub(super) fn keep_builds<'a>(&mut self, specs: impl Iterator<Item = &'a ServiceSpec>) {
+        for spec in specs {
+            let labels = spec.labels.iter().filter(|(label, _)| label.starts_with(IMAGE_LABEL));
+            for (name, image) in labels.filter_map(|(_, value)| value.split_once(BUILT_AS)) {
+                let platforms = spec.task_template.placement.clone().unwrap_or_default().platforms;
+                self.untagged.insert(familiar(name), PinnedImage { image: image.to_owned(), platforms });
+            }
+        }
+    }
+
+    /// Returns the value of the label for a name whose image was built without a tag.
+    fn untagged_label(&self, name: &str) -> Option<String> {
+        let tag = familiar(name);
+        let image = match self.built.get(&tag) {
+            Some(built) if built.reference.starts_with(&format!("{tag}@")) => return None,
+            Some(built) => &built.reference,
+            None => &self.untagged.get(&tag)?.image,
+        };
+        Some(format!("{name}{BUILT_AS}{image}"))
+    }
+
     /// Pins the images of a service's containers and mounts.
     pub(super) async fn pin(
         &mut self,
@@ -83,6 +112,7 @@ impl ImageResolver {
         // An exported file names the pinned image, which is no change of the image.
         let unchanged = current.filter(|it| image_of(it) == image_of(spec) && image_of(spec).contains('@'));
         let name = unchanged.and_then(|it| it.labels.get(IMAGE_LABEL)).cloned();
+        let name = name.or_else(|| self.untagged_label(image_of(spec)));
         spec.labels.extend(name.map(|name| (IMAGE_LABEL.to_owned(), name)));
         let has_same_label =
             current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
@@ -111,7 +141,7 @@ impl ImageResolver {
                 };
             mount.source = pinned.map_or(name.clone(), |pinned| pinned.image);
             // The next deployment could not tell otherwise whether the digest came from the file.
-            spec.labels.insert(label, name);
+            spec.labels.insert(label, self.untagged_label(&name).unwrap_or(name));
         }
         for finding in self.outdated.drain(..) {
             self.risks.add(spec, &finding);
@@ -139,6 +169,14 @@ impl ImageResolver {
                 image: built.reference.clone(),
                 platforms: vec![built.platform.clone()],
             }));
+        }
+        if let Some(kept) =
+            self.untagged.get(&familiar(name)).filter(|_| !self.unbuilt.contains(&familiar(name)))
+        {
+            let note =
+                format!("{name} stays the image of the last build: add --build, or name another image");
+            context.console.write_error_line(&note);
+            return Ok(Some(kept.clone()));
         }
         if self.mode == ResolveImage::Never || self.unbuilt.contains(&familiar(name)) {
             return Ok(None);

@@ -213,6 +213,7 @@ impl DeployOptions {
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
             let mut spec = complete_spec(desired, current, &versions)?;
+            images.keep_builds(current_state.services.iter().chain(current).map(|service| &service.spec));
             images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
             if let Some(current) = current {
                 keep_pause(context, &mut spec, &current.spec);
