@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 
 use agent::TaskAssignment;
 use container::{Device, InMemoryFile, Resources, Seccomp};
-use container_config::mounts::Mount;
+use container_config::mounts::{Mount, MountSource};
 use container_config::spec::{ExtraHost, HostSettings, RequestedDevices, ulimit};
 use container_config::{DaemonDefaults, check};
 use engine_json::container::Config;
@@ -258,7 +258,18 @@ pub fn volume_ids(assignment: &TaskAssignment) -> BTreeMap<String, VolumeId> {
 }
 
 fn mounts(assignment: &TaskAssignment) -> Result<Vec<Mount>, container_config::Error> {
-    assignment.spec.task.container.mounts.iter().map(Mount::try_from).collect()
+    let mut mounts =
+        assignment.spec.task.container.mounts.iter().map(Mount::try_from).collect::<Result<Vec<_>, _>>()?;
+    // Without the label, `shop_x_data` of the stack `shop_x` would pass for a volume of `shop` once its service is removed.
+    let stack = assignment.spec.service_labels.get(model::STACK_LABEL).filter(|stack| stack.contains('_'));
+    for mount in &mut mounts {
+        if let (Some(stack), MountSource::Volume { name, create_options, .. }) = (stack, &mut mount.source)
+            && name.starts_with(&format!("{stack}_"))
+        {
+            create_options.labels.entry(model::STACK_LABEL.to_owned()).or_insert_with(|| stack.clone());
+        }
+    }
+    Ok(mounts)
 }
 
 #[cfg(test)]

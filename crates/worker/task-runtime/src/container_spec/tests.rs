@@ -138,3 +138,21 @@ fn tasks_get_the_defaults_of_the_daemon_that_inspect_shows() {
         assert_eq!(HostSettings::parse(&shown).unwrap(), expected, "{task}");
     }
 }
+
+#[test]
+fn volume_whose_name_fits_two_stacks_gets_the_label_of_its_own() {
+    for (stack, source, is_labelled) in
+        [("a_b", "a_b_c", true), ("a_b", "shared", false), ("a", "a_c", false)]
+    {
+        let mount = format!(r#"{{"Type": "volume", "Source": "{source}", "Target": "/v"}}"#);
+        let mut assignment =
+            parse_assignment(&format!(r#"{{"ContainerSpec": {{"Image": "a", "Mounts": [{mount}]}}}}"#));
+        let labels = model::Labels::from([(model::STACK_LABEL.to_owned(), stack.to_owned())]);
+        Arc::make_mut(&mut assignment.spec).service_labels = labels.into();
+
+        let mount = super::mounts(&assignment).unwrap().remove(0);
+
+        let MountSource::Volume { create_options, .. } = mount.source else { panic!("no volume") };
+        assert_eq!(create_options.labels.contains_key(model::STACK_LABEL), is_labelled, "{source}");
+    }
+}
