@@ -29,11 +29,27 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let proxy = proxy.with_context(|| format!("listen on {address}"))?;
     context.console.write_line(&proxy.link())?;
     context.console.write_error_line("Open this link in a web browser. Ctrl+C ends the connection.");
-    if !address.ip().is_loopback() {
-        context.console.write_error_line(
-            "WARNING: the link uses plain HTTP, so whoever sees it or its traffic has your access to the cluster; \
-             prefer a port that SSH forwards",
-        );
+    if let Some(warning) = warning(address.ip()) {
+        context.console.write_error_line(warning);
     }
     match proxy.serve().await {}
+}
+
+fn warning(address: IpAddr) -> Option<&'static str> {
+    (!address.is_loopback()).then_some(
+        "WARNING: the link uses plain HTTP, so whoever sees it or its traffic has your access to the cluster; \
+         prefer a port that SSH forwards",
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn address_that_other_computers_reach_has_a_warning() {
+        for (address, warns) in
+            [("127.0.0.1", false), ("::1", false), ("0.0.0.0", true), ("::", true), ("192.0.2.1", true)]
+        {
+            assert_eq!(super::warning(address.parse().unwrap()).is_some(), warns, "{address}");
+        }
+    }
 }

@@ -6,8 +6,12 @@ use super::*;
 
 /// Sends a request, and returns the response as text.
 async fn send(address: SocketAddr, path: &str) -> String {
+    send_head(address, &format!("GET {path} HTTP/1.1")).await
+}
+
+async fn send_head(address: SocketAddr, head: &str) -> String {
     let mut stream = TcpStream::connect(address).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
+    let request = format!("{head}\r\nHost: {address}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes()).await.unwrap();
     let mut response = String::new();
     stream.read_to_string(&mut response).await.unwrap();
@@ -35,6 +39,12 @@ async fn browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
             let services = send(address, &format!("{secret}/v1.50/services")).await;
             let refused = send(address, "/v1.50/services").await;
             let earlier_script = send(address, &format!("{secret}/v1.50/ui/api.js")).await;
+
+            for (site, is_refused) in [("cross-site", true), ("same-site", true), ("same-origin", false)] {
+                let head = format!("POST {secret}/client/stack HTTP/1.1\r\nSec-Fetch-Site: {site}");
+                let response = send_head(address, &head).await;
+                assert_eq!(response.starts_with("HTTP/1.1 403"), is_refused, "{response}");
+            }
 
             serving.abort();
             assert!(refused.starts_with("HTTP/1.1 403"), "{refused}");
