@@ -219,9 +219,18 @@ fn check_bundle(lab: &Lab) {
     run(&first, create).fails_with(&["--grant-add secret=granted"]);
 
     lab.drover("m1", "user update job --grant-add secret=granted").success();
-    let second = issue("user renew job --bundle");
+    issue("user renew job --bundle");
+    run(&first, "service ls").success();
+    let second = issue("user renew job --bundle --revoke");
 
     run(&first, "service ls").fails_with(&["does not know the user"]);
     run(&second, create).success();
+    issue("service create -d --name other --replicas 0 --no-resolve-image busybox echo marker");
+    run(&second, "service inspect other").prints(&["marker"]);
+    issue("user update job --restrict-reads");
+    assert!(!run(&second, "service inspect other").success().contains("marker"));
+    run(&second, "service logs other").fails_with(&["only in the stacks job"]);
+    run(&second, "service logs job_a").success();
+    issue("service rm other");
     run(&second, "service rm job_a").success();
 }

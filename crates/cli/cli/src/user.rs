@@ -19,11 +19,14 @@ pub enum Command {
     /// List users
     #[command(visible_alias = "list")]
     Ls(Ls),
-    /// Replace the certificate of a user; the previous one is refused from then on
+    /// Replace the certificate of a user; the previous one stays valid for a day
     Renew {
         /// The name
         #[arg(value_name = "USER")]
         name: String,
+        /// Refuse all previous certificates at once, which fails their running releases
+        #[arg(long)]
+        revoke: bool,
         #[command(flatten)]
         credentials: CredentialFlags,
     },
@@ -52,6 +55,9 @@ pub struct Create {
     /// Allow the role `deploy` a path, host, secret, config, network, alias or auth, such as `secret=db`; repeatable
     #[arg(long = "grant", value_name = "KIND=VALUE")]
     grants: Vec<String>,
+    /// Withhold the logs and commands of other stacks
+    #[arg(long, requires = "stacks")]
+    restrict_reads: bool,
     #[command(flatten)]
     credentials: CredentialFlags,
 }
@@ -74,6 +80,9 @@ pub struct Update {
     /// Remove a stack; repeatable
     #[arg(long = "stack-rm", value_name = "PATTERN")]
     remove_stacks: Vec<String>,
+    /// Withhold the logs and commands of other stacks
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    restrict_reads: Option<bool>,
 }
 
 /// Arguments of `user ls`.
@@ -107,7 +116,10 @@ impl Command {
         match self {
             Self::Create(arguments) => create(context, arguments).await,
             Self::Ls(arguments) => list(context, arguments).await,
-            Self::Renew { name, credentials } => renew(context, &name, &credentials).await,
+            Self::Renew { name, revoke, credentials } => {
+                let body = UserRenew { revoke, validity_seconds: credentials.validity_seconds() };
+                renew(context, &name, &credentials, body).await
+            }
             Self::Update(arguments) => update(context, arguments).await,
             Self::Rm { users } => {
                 for_each_name(context, &users, async |context, name| {
@@ -121,7 +133,7 @@ impl Command {
 }
 
 async fn create(context: &mut Context, arguments: Create) -> Result<()> {
-    let Create { name, role, stacks, grants, credentials } = arguments;
+    let Create { name, role, stacks, grants, restrict_reads, credentials } = arguments;
     let destination = credentials.destination(context, &name).await?;
     let role = match role {
         Role::View => "view",
@@ -132,27 +144,41 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
         UserCreate { name, role: role.to_owned(), stacks, validity_seconds: credentials.validity_seconds() };
     let user: UserCreated = context.engine.post(Route::new("/drover/users/create"), &body).await?;
     // An older daemon refuses this request, whereas it would ignore a field of the first.
-    let body = UserUpdate { add_grants: grants, ..UserUpdate::default() };
-    if !body.add_grants.is_empty()
+    let body = UserUpdate {
+        add_grants: grants,
+        restrict_reads: restrict_reads.then_some(true),
+        ..UserUpdate::default()
+    };
+    if body != UserUpdate::default()
         && let Err(error) = context.engine.post_raw(route(&user.name, "/update"), &body).await
     {
         let removal = context.engine.delete(route(&user.name, "")).await;
         removal.with_context(|| format!("remove the user {}, who got no grants ({error})", user.name))?;
-        return Err(error).context("no user was created, since the grants were refused");
+        return Err(error).context("no user was created, since its grants or restrictions were refused");
     }
     destination.write(context, user, "Created")
 }
 
-async fn renew(context: &mut Context, name: &str, credentials: &CredentialFlags) -> Result<()> {
+async fn renew(
+    context: &mut Context,
+    name: &str,
+    credentials: &CredentialFlags,
+    body: UserRenew,
+) -> Result<()> {
     let destination = credentials.destination(context, name).await?;
-    let body = UserRenew { validity_seconds: credentials.validity_seconds() };
     let user: UserCreated = context.engine.post(route(name, "/renew"), &body).await?;
-    destination.write(context, user, "Renewed")
+    destination.write(context, user, "Renewed")?;
+    if !body.revoke {
+        context.console.write_error_line(
+            "The previous certificate stays valid for up to 24 hours. If it has leaked, renew with --revoke.",
+        );
+    }
+    Ok(())
 }
 
 async fn update(context: &mut Context, arguments: Update) -> Result<()> {
-    let Update { name, add_grants, remove_grants, add_stacks, remove_stacks } = arguments;
-    let body = UserUpdate { add_stacks, remove_stacks, add_grants, remove_grants };
+    let Update { name, add_grants, remove_grants, add_stacks, remove_stacks, restrict_reads } = arguments;
+    let body = UserUpdate { add_stacks, remove_stacks, add_grants, remove_grants, restrict_reads };
     context.engine.post_raw(route(&name, "/update"), &body).await?;
     Ok(context.console.write_line(&name)?)
 }
@@ -169,10 +195,11 @@ async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
     }
     let mut users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
     users.retain(|user| filters.is_prefix("name", &user.name) && filters.is_exactly("role", &user.role));
-    let rows = users.iter().map(|User { name, role, stacks, grants, created_at, expires_at }| {
-        json!({"Name": name, "Role": role, "Stacks": stacks.join(","), "Grants": grants.join(","),
-            "CreatedAt": created_at, "ExpiresAt": expires_at})
-    });
+    let rows =
+        users.iter().map(|User { name, role, stacks, grants, restrict_reads, created_at, expires_at }| {
+            json!({"Name": name, "Role": role, "Stacks": stacks.join(","), "Grants": grants.join(","),
+            "RestrictReads": restrict_reads.to_string(), "CreatedAt": created_at, "ExpiresAt": expires_at})
+        });
     let listing = Listing {
         columns: &[
             ("Name", "NAME"),
@@ -181,7 +208,7 @@ async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
             ("ExpiresAt", "EXPIRES"),
             ("Grants", "GRANTS"),
         ],
-        extra: &[("CreatedAt", "CREATED")],
+        extra: &[("CreatedAt", "CREATED"), ("RestrictReads", "RESTRICT READS")],
         rows: rows.collect(),
     };
     let format = if arguments.quiet { Some("{{.Name}}") } else { arguments.format.as_deref() };

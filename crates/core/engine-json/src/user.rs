@@ -21,6 +21,8 @@ pub struct UserCreate {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct UserRenew {
+    /// Refuses all previous certificates at once, instead of after a day.
+    pub revoke: bool,
     /// The validity of the certificate in seconds; 0 selects the default.
     pub validity_seconds: u64,
 }
@@ -33,13 +35,15 @@ pub struct UserUpdate {
     pub remove_stacks: Vec<String>,
     pub add_grants: Vec<String>,
     pub remove_grants: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restrict_reads: Option<bool>,
 }
 
 impl TryFrom<UserUpdate> for model::UserEdit {
     type Error = model::Invalid;
 
     fn try_from(update: UserUpdate) -> Result<Self, model::Invalid> {
-        let UserUpdate { add_stacks, remove_stacks, add_grants, remove_grants } = update;
+        let UserUpdate { add_stacks, remove_stacks, add_grants, remove_grants, restrict_reads } = update;
         let parse = |texts: Vec<String>| {
             texts.iter().map(|text| text.parse::<model::Grant>()).collect::<Result<Vec<_>, _>>()
         };
@@ -48,6 +52,7 @@ impl TryFrom<UserUpdate> for model::UserEdit {
             remove_stacks,
             add_grants: parse(add_grants)?,
             remove_grants: parse(remove_grants)?,
+            restrict_reads,
         })
     }
 }
@@ -72,18 +77,30 @@ pub struct User {
     pub stacks: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub grants: Vec<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restrict_reads: bool,
     pub created_at: Time,
     pub expires_at: Time,
 }
 
 impl From<(&String, &model::User)> for User {
     fn from((name, user): (&String, &model::User)) -> Self {
-        let model::User { role, stacks, grants, certificate_digest: _, created_at, expires_at } = user;
+        let model::User {
+            role,
+            stacks,
+            grants,
+            has_restricted_reads,
+            certificate_digest: _,
+            previous_certificates: _,
+            created_at,
+            expires_at,
+        } = user;
         Self {
             name: name.clone(),
             role: role.as_str().to_owned(),
             stacks: stacks.clone(),
             grants: grants.iter().map(ToString::to_string).collect(),
+            restrict_reads: *has_restricted_reads,
             created_at: (*created_at).into(),
             expires_at: (*expires_at).into(),
         }

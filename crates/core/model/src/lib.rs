@@ -166,7 +166,7 @@ pub use task_state::TaskState;
 pub use task_template::{RegistryAuth, SpecVersion, TaskTemplate, TaskTemplateId};
 pub use tuning::Tuning;
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
-pub use user::{User, UserEdit, UserRole};
+pub use user::{PreviousCertificate, User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};

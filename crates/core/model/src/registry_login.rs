@@ -164,7 +164,9 @@ mod tests {
                 role: crate::UserRole::Deploy,
                 stacks: stacks.split_whitespace().map(Into::into).collect(),
                 grants: Vec::new(),
+                has_restricted_reads: false,
                 certificate_digest: Vec::new(),
+                previous_certificates: Vec::new(),
                 created_at: Timestamp(0),
                 expires_at: Timestamp(0),
             };

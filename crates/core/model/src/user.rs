@@ -1,8 +1,13 @@
 //! Users of the Engine API, who authenticate with client certificates.
 
+use std::time::Duration;
+
 use crate::{Grant, GrantKind, Invalid, Timestamp, check_name};
 
 const GRANTS_MAX: usize = 100;
+/// The time for which a renewal leaves the previous certificate valid.
+const RENEWAL_OVERLAP: Duration = Duration::from_secs(24 * 3600);
+const PREVIOUS_CERTIFICATES_MAX: usize = 5;
 
 /// A user of the Engine API.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,12 +17,23 @@ pub struct User {
     pub stacks: Vec<String>,
     /// Only for the role `deploy`.
     pub grants: Vec<Grant>,
+    /// Whether the logs and commands of other stacks are withheld.
+    pub has_restricted_reads: bool,
     /// The SHA-256 digest of the client certificate.
     pub certificate_digest: Vec<u8>,
+    pub previous_certificates: Vec<PreviousCertificate>,
     /// The time at which the certificate was issued.
     pub created_at: Timestamp,
     /// The end of the certificate's validity.
     pub expires_at: Timestamp,
+}
+
+/// A certificate that a renewal has replaced without revoking it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PreviousCertificate {
+    pub digest: Vec<u8>,
+    /// The time from which new requests are refused. Releases continue, as they do after an expiry.
+    pub accepted_until: Timestamp,
 }
 
 /// A change of what a user with the role `deploy` may do.
@@ -27,6 +43,7 @@ pub struct UserEdit {
     pub remove_stacks: Vec<String>,
     pub add_grants: Vec<Grant>,
     pub remove_grants: Vec<Grant>,
+    pub restrict_reads: Option<bool>,
 }
 
 /// The role of a user. Each includes those before it.
@@ -81,7 +98,36 @@ impl User {
         if grants.len() > GRANTS_MAX {
             return Err(Invalid::because(format!("a user has at most {GRANTS_MAX} grants")));
         }
-        Ok(Self { stacks, grants, ..self.clone() })
+        let has_restricted_reads = edit.restrict_reads.unwrap_or(self.has_restricted_reads);
+        if has_restricted_reads && stacks.is_empty() {
+            return Err(Invalid::because("only the reads of a user with --stack can be restricted"));
+        }
+        Ok(Self { stacks, grants, has_restricted_reads, ..self.clone() })
+    }
+
+    /// Adds the current certificate to the previous ones, before it is replaced.
+    pub fn keep_certificate(&mut self, now: Timestamp) -> Result<(), Invalid> {
+        self.previous_certificates.retain(|it| now < it.accepted_until);
+        if self.previous_certificates.len() >= PREVIOUS_CERTIFICATES_MAX {
+            return Err(Invalid::because(format!(
+                "the user has {PREVIOUS_CERTIFICATES_MAX} previous certificates: add --revoke"
+            )));
+        }
+        let digest = self.certificate_digest.clone();
+        self.previous_certificates
+            .push(PreviousCertificate { digest, accepted_until: now.plus(RENEWAL_OVERLAP) });
+        Ok(())
+    }
+
+    /// Returns `true` if a certificate is the user's, and not revoked.
+    pub fn has_certificate(&self, digest: &[u8]) -> bool {
+        self.certificate_digest == digest || self.previous_certificates.iter().any(|it| it.digest == digest)
+    }
+
+    /// Returns `true` if a new request may use a certificate. TLS checks its expiry.
+    pub fn accepts_certificate(&self, digest: &[u8], now: Timestamp) -> bool {
+        self.certificate_digest == digest
+            || self.previous_certificates.iter().any(|it| it.digest == digest && now < it.accepted_until)
     }
 
     /// Returns the values of the grants of a kind.
@@ -141,7 +187,9 @@ mod tests {
             role: UserRole::Deploy,
             stacks: stacks.iter().map(|stack| (*stack).to_owned()).collect(),
             grants: Vec::new(),
+            has_restricted_reads: false,
             certificate_digest: Vec::new(),
+            previous_certificates: Vec::new(),
             created_at: Timestamp(0),
             expires_at: Timestamp(0),
         };

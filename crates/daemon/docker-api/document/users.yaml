@@ -76,6 +76,7 @@ components:
       type: object
       description: A request to replace the certificate of a user.
       properties:
+        Revoke: {type: boolean, description: Refuses all previous certificates at once instead of after a day.}
         ValiditySeconds:
           type: integer
           description: The validity of the certificate in seconds; 0 selects the default.
@@ -87,6 +88,7 @@ components:
         AddStacks: {type: array, items: {type: string}}
         RemoveStacks: {type: array, items: {type: string}}
         AddGrants: {type: array, items: {type: string}}
+        RestrictReads: {type: boolean, description: Withholds the logs and commands of other stacks.}
         RemoveGrants: {type: array, items: {type: string}}
 
     UserCreated:
@@ -107,6 +109,7 @@ components:
         Name: {type: string}
         Role: {type: string}
         Stacks: {type: array, items: {type: string}}
+        RestrictReads: {type: boolean, description: Withholds the logs and commands of other stacks.}
         Grants: {type: array, items: {type: string}}
         CreatedAt: {type: string, format: date-time}
         ExpiresAt: {type: string, format: date-time}

@@ -36,10 +36,32 @@ pub(crate) async fn mask_response(
     deployer: Option<(User, View)>,
 ) -> Result<Response, ApiError> {
     let Some(Permission::Read(content)) = route.map(|route| route.permission) else { return Ok(response) };
+    if let Some((user, _)) = &deployer
+        && user.has_restricted_reads
+        && response.status().is_success()
+    {
+        let user = user.clone();
+        match route.map_or("", |route| route.pattern) {
+            "/drover/problems" | "/drover/problems/silences" | "/drover/services/{id}/why" => {
+                return map_objects(response, move |object| {
+                    mask(object);
+                    remove_output(&user, object);
+                })
+                .await;
+            }
+            "/drover/watch" => {
+                let change = move |chunk| remove_output_of_lines(&user, chunk);
+                return Ok(response.map(|body| Body::from_stream(body.into_data_stream().map(change))));
+            }
+            _ => {}
+        }
+    }
+    let hides_commands = deployer.as_ref().is_some_and(|(user, _)| user.has_restricted_reads);
+    let mask_object: fn(&mut Value) = if hides_commands { mask_with_commands } else { mask };
     match content {
         _ if !response.status().is_success() => Ok(response),
         Content::Public | Content::Processes => Ok(response),
-        Content::Shared => map_objects(response, mask).await,
+        Content::Shared => map_objects(response, mask_object).await,
         Content::Stack | Content::Tasks => {
             let is_own = move |object: &Value| {
                 let Some((user, view)) = &deployer else { return false };
@@ -52,15 +74,15 @@ pub(crate) async fn mask_response(
             };
             map_objects(response, move |object| {
                 if !is_own(object) {
-                    mask(object)
+                    mask_object(object)
                 }
             })
             .await
         }
         Content::History => map_objects(response, mask_history_entry).await,
-        Content::Events => {
-            Ok(response.map(|body| Body::from_stream(body.into_data_stream().map(mask_event))))
-        }
+        Content::Events => Ok(response.map(|body| {
+            Body::from_stream(body.into_data_stream().map(move |chunk| mask_event(chunk, mask_object)))
+        })),
     }
 }
 
@@ -93,9 +115,9 @@ fn mask_history_entry(entry: &mut Value) {
 }
 
 /// Masks a chunk of a stream, which has one event.
-fn mask_event(chunk: Result<Bytes, axum::Error>) -> Result<String, axum::Error> {
+fn mask_event(chunk: Result<Bytes, axum::Error>, mask_object: fn(&mut Value)) -> Result<String, axum::Error> {
     let mut event = serde_json::from_slice(&chunk?).map_err(axum::Error::new)?;
-    mask(&mut event);
+    mask_object(&mut event);
     Ok(format!("{event}\n"))
 }
 
@@ -143,6 +165,61 @@ fn mask(value: &mut Value) {
             }
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Removes the log lines that the problems of other stacks quote.
+fn remove_output(user: &User, value: &mut Value) {
+    match value {
+        Value::Array(values) => values.iter_mut().for_each(|value| remove_output(user, value)),
+        Value::Object(fields) => {
+            let stack = fields.get("Object").and_then(|object| object["Stack"].as_str());
+            let is_own = user.may_change(stack.filter(|stack| !stack.is_empty()));
+            if !is_own && let Some(Value::Array(lines)) = fields.get_mut("Output") {
+                lines.clear();
+            }
+            fields.values_mut().for_each(|value| remove_output(user, value));
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+fn remove_output_of_lines(user: &User, chunk: Result<Bytes, axum::Error>) -> Result<String, axum::Error> {
+    let (chunk, mut lines) = (chunk?, String::new());
+    for event in serde_json::Deserializer::from_slice(&chunk).into_iter::<Value>() {
+        let mut event = event.map_err(axum::Error::new)?;
+        remove_output(user, &mut event);
+        lines.push_str(&event.to_string());
+        lines.push('\n');
+    }
+    Ok(lines)
+}
+
+fn mask_with_commands(value: &mut Value) {
+    mask(value);
+    mask_commands(value);
+}
+
+/// Masks commands, also those of health checks and in the events of `exec`, and the output of health checks.
+fn mask_commands(value: &mut Value) {
+    match value {
+        Value::Array(values) => values.iter_mut().for_each(mask_commands),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                match name.as_str() {
+                    "Command" | "Args" | "Cmd" | "Entrypoint" | "Test" | "Output" => mask_strings(value),
+                    _ => mask_commands(value),
+                }
+            }
+        }
+        Value::String(text) => {
+            if let Some(action) =
+                ["exec_create: ", "exec_start: "].into_iter().find(|it| text.starts_with(*it))
+            {
+                *text = format!("{action}{MASK}");
+            }
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }
 
@@ -207,12 +284,31 @@ mod tests {
         assert_eq!(value["Labels"], json!({"drover.route.forward_auth": "http://a/b?***", "other": "a?b"}));
     }
 
+    #[tokio::test]
+    async fn problems_quote_only_own_logs_if_reads_are_restricted() {
+        let problem =
+            |stack: &str| json!({ "Object": { "Stack": stack }, "Output": [format!("log of {stack}")] });
+        let list = json!({ "Problems": [problem("own"), problem("other")] });
+        for pattern in ["/drover/problems", "/drover/watch"] {
+            let route = MatchedRoute { pattern, ..route(Content::Public) };
+            let user = User { has_restricted_reads: true, ..deployer() };
+
+            let masked = mask_response(Some(&route), respond::ok(&list), Some((user, View::default()))).await;
+
+            let body = masked.unwrap().into_body().collect().await.unwrap().to_bytes();
+            let text = String::from_utf8_lossy(&body);
+            assert!(text.contains("log of own") && !text.contains("log of other"), "{text}");
+        }
+    }
+
     fn deployer() -> User {
         User {
             role: model::UserRole::Deploy,
             stacks: vec!["own".into()],
             grants: Vec::new(),
+            has_restricted_reads: false,
             certificate_digest: Vec::new(),
+            previous_certificates: Vec::new(),
             created_at: model::Timestamp(0),
             expires_at: model::Timestamp(0),
         }

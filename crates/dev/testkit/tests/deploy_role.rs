@@ -42,7 +42,9 @@ impl Deployment {
             role: UserRole::Deploy,
             stacks: vec!["shop".into()],
             grants,
+            has_restricted_reads: false,
             certificate_digest: Vec::new(),
+            previous_certificates: Vec::new(),
             created_at: Timestamp(0),
             expires_at: Timestamp(0),
         };

@@ -43,7 +43,7 @@ impl Principal {
     /// Returns the user who has this name and this certificate.
     pub fn find<'a>(&self, view: &'a View) -> Result<&'a User, Denied> {
         let user = view.cluster().and_then(|cluster| cluster.users.get(&self.name));
-        user.filter(|user| user.certificate_digest == self.certificate_digest).ok_or(Denied::UnknownUser)
+        user.filter(|user| user.has_certificate(&self.certificate_digest)).ok_or(Denied::UnknownUser)
     }
 }
 

@@ -9,7 +9,9 @@ fn user(role: UserRole, stacks: &[&str]) -> User {
         role,
         stacks,
         grants: Vec::new(),
+        has_restricted_reads: false,
         certificate_digest: Vec::new(),
+        previous_certificates: Vec::new(),
         created_at: Timestamp(0),
         expires_at: Timestamp(0),
     }

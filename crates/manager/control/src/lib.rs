@@ -120,7 +120,7 @@ pub use routes::label_format;
 pub use service::spec_warnings;
 pub use stack_record::{abandon_paths, record_paths, stack_record};
 pub use stack_writes::{StackWrites, WriteProgress};
-pub use user::NewUserCredentials;
+pub use user::{NewUserCredentials, UserRenewal};
 pub use volume_binding::BindRequest;
 pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
 pub use volume_move::MoveRequest;

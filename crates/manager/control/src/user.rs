@@ -19,6 +19,15 @@ pub struct NewUserCredentials {
     pub roots_pem: String,
 }
 
+/// What happens to the previous certificates of a user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UserRenewal {
+    /// Their clients have a day to switch, and their releases continue.
+    Overlap,
+    /// Their connections end, and their releases fail.
+    Revoke,
+}
+
 impl Control {
     /// Creates a user, and issues a certificate that is valid for some time.
     pub async fn create_user(
@@ -38,7 +47,9 @@ impl Control {
             role,
             stacks,
             grants: Vec::new(),
+            has_restricted_reads: false,
             certificate_digest: credentials.digest.to_vec(),
+            previous_certificates: Vec::new(),
             created_at: now,
             expires_at: now.plus(validity),
         };
@@ -55,10 +66,17 @@ impl Control {
         Ok(NewUserCredentials { certificate_pem, key_pem, roots_pem })
     }
 
-    /// Replaces the certificate of a user. The previous one is refused from then on.
-    pub async fn renew_user(&self, name: &str, validity: Duration) -> Result<NewUserCredentials, Error> {
-        if self.proposer.principal.as_ref().is_some_and(|principal| principal.name == name) {
-            let text = "a renewal ends the connections of the user, including this one: use SSH or another administrator";
+    /// Replaces the certificate of a user.
+    pub async fn renew_user(
+        &self,
+        name: &str,
+        validity: Duration,
+        renewal: UserRenewal,
+    ) -> Result<NewUserCredentials, Error> {
+        if renewal == UserRenewal::Revoke
+            && self.proposer.principal.as_ref().is_some_and(|principal| principal.name == name)
+        {
+            let text = "--revoke ends the connections of the user, including this one: use SSH or another administrator";
             return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
         }
         let view = self.linearizable_view().await?;
@@ -67,6 +85,14 @@ impl Control {
         let renewed = self.proposer.update(|view| {
             let mut cluster = find_cluster(view)?.clone();
             let user = cluster.users.get_mut(name).ok_or_else(|| Error::not_found("user", name))?;
+            match renewal {
+                UserRenewal::Revoke => user.previous_certificates.clear(),
+                UserRenewal::Overlap if view.format() < FormatVersion::V5 => {
+                    let text = "a user has one certificate before the active format is 5: add --revoke";
+                    return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
+                }
+                UserRenewal::Overlap => user.keep_certificate(now)?,
+            }
             user.certificate_digest = digest.to_vec();
             (user.created_at, user.expires_at) = (now, now.plus(validity));
             Ok::<_, Error>(vec![Change::Put(cluster.into())])
@@ -78,8 +104,10 @@ impl Control {
     /// Changes the stacks and grants of a user, who keeps the certificate.
     pub async fn update_user(&self, name: &str, edit: &UserEdit) -> Result<(), Error> {
         let updated = self.proposer.update(|view| {
-            if !edit.add_grants.is_empty() && view.format() < FormatVersion::V5 {
-                let text = "users cannot have grants before the active format is 5: upgrade all nodes";
+            if (!edit.add_grants.is_empty() || edit.restrict_reads == Some(true))
+                && view.format() < FormatVersion::V5
+            {
+                let text = "grants and restricted reads need the active format 5: upgrade all nodes";
                 return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
             }
             let mut cluster = find_cluster(view)?.clone();

@@ -29,7 +29,7 @@ fn certificate(name: &str, user: &User, now: Timestamp) -> Option<Detected> {
         format!(
             "renew it with `drover user renew {name}`, with --bundle for a CI variable, or remove the user"
         ),
-        "its clients are refused until they have the new certificate",
+        "its clients need the new certificate within a day",
     );
     let detected =
         Detected::new(Kind::UserCertificateExpiring, Severity::Warning, Object::cluster(), cause, remedy);

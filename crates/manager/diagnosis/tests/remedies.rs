@@ -286,7 +286,9 @@ fn settings_and_age_of_the_cluster_decide_its_problems() {
         role: UserRole::Deploy,
         stacks: Vec::new(),
         grants: Vec::new(),
+        has_restricted_reads: false,
         certificate_digest: Vec::new(),
+        previous_certificates: Vec::new(),
         created_at: NOW,
         expires_at: NOW.plus(90 * DAY),
     };

@@ -183,13 +183,30 @@ fn removed_node(removed: pb::RemovedNode) -> Result<(NodeId, Timestamp), Error> 
 
 impl From<(&String, &User)> for pb::User {
     fn from((name, user): (&String, &User)) -> Self {
-        let User { role, stacks, grants, certificate_digest, created_at, expires_at } = user;
+        let User {
+            role,
+            stacks,
+            grants,
+            has_restricted_reads,
+            certificate_digest,
+            previous_certificates,
+            created_at,
+            expires_at,
+        } = user;
         Self {
             name: name.clone(),
             role: pb::UserRole::from(*role).into(),
             stacks: stacks.clone(),
             grants: grants.iter().map(ToString::to_string).collect(),
             certificate_digest: certificate_digest.clone().into(),
+            has_restricted_reads: *has_restricted_reads,
+            previous_certificates: previous_certificates
+                .iter()
+                .map(|it| pb::PreviousCertificate {
+                    digest: it.digest.clone().into(),
+                    accepted_until: it.accepted_until.0,
+                })
+                .collect(),
             created_at: created_at.0,
             expires_at: expires_at.0,
         }
@@ -197,13 +214,31 @@ impl From<(&String, &User)> for pb::User {
 }
 
 fn user(user: pb::User) -> Result<(String, User), Error> {
-    let pb::User { name, role, stacks, grants, certificate_digest, created_at, expires_at } = user;
+    let pb::User {
+        name,
+        role,
+        stacks,
+        grants,
+        has_restricted_reads,
+        certificate_digest,
+        previous_certificates,
+        created_at,
+        expires_at,
+    } = user;
     let grants: Result<Vec<model::Grant>, model::Invalid> = grants.iter().map(|text| text.parse()).collect();
     let user = User {
         role: convert_enum(role, "role").map_err(|error| error.within("users"))?,
         stacks,
         grants: grants.map_err(|error| Error::field("users.grants", error.0))?,
         certificate_digest: certificate_digest.into(),
+        has_restricted_reads,
+        previous_certificates: previous_certificates
+            .into_iter()
+            .map(|it| model::PreviousCertificate {
+                digest: it.digest.into(),
+                accepted_until: Timestamp(it.accepted_until),
+            })
+            .collect(),
         created_at: Timestamp(created_at),
         expires_at: Timestamp(expires_at),
     };

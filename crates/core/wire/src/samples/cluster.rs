@@ -74,6 +74,12 @@ fn user() -> impl Strategy<Value = User> {
                 .take(2)
                 .map(|byte| model::Grant { kind: model::GrantKind::Secret, value: byte.to_string() })
                 .collect(),
+            has_restricted_reads: created_at < expires_at,
+            previous_certificates: certificate_digest
+                .iter()
+                .take(2)
+                .map(|byte| model::PreviousCertificate { digest: vec![*byte], accepted_until: expires_at })
+                .collect(),
             certificate_digest,
             created_at,
             expires_at,

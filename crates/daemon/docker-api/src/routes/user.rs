@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use control::NewUserCredentials;
+use control::{NewUserCredentials, UserRenewal};
 use engine_json::{User, UserCreate, UserCreated, UserRenew, UserUpdate};
 use http::StatusCode;
 use model::{UserEdit, UserRole};
@@ -45,7 +45,8 @@ async fn create(app: App, Json(body): Json<UserCreate>) -> RouteResult {
 
 async fn renew(app: App, Name(name): Name, Json(body): Json<UserRenew>) -> RouteResult {
     let validity = validity(body.validity_seconds)?;
-    let credentials = app.control()?.renew_user(&name, validity).await?;
+    let renewal = if body.revoke { UserRenewal::Revoke } else { UserRenewal::Overlap };
+    let credentials = app.control()?.renew_user(&name, validity, renewal).await?;
     Ok(respond::ok(&to_json(name, credentials)))
 }
 

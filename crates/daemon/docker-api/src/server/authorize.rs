@@ -13,7 +13,7 @@ use model::{User, UserRole};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use store::View;
 
-use super::Api;
+use super::{Api, restricted_reads};
 use crate::forward::{find_task, set_path};
 use crate::permission::{Content, Permission};
 use crate::request::{Query, read_json_body};
@@ -63,6 +63,9 @@ impl Api {
             ApiError::new(Status::Unavailable, message)
         })?;
         let user = principal.find(&view)?.clone();
+        if !user.accepts_certificate(&principal.certificate_digest, control.proposer().now()) {
+            return Err(forbidden("this certificate was replaced: use the one from `drover user renew`"));
+        }
         Ok((view, user))
     }
 
@@ -100,7 +103,10 @@ impl Api {
         }
         let Some(route) = route.filter(|_| user.role != UserRole::Admin) else { return Ok(request) };
         match route.permission {
-            Permission::Read(content) => check_read(&request, content).map(|()| request),
+            Permission::Read(content) => {
+                check_read(&request, content)?;
+                restricted_reads::authorize(view, user, route, request)
+            }
             Permission::Validate
             | Permission::Write
             | Permission::Renew

@@ -55,7 +55,9 @@ async fn set_deployers(cluster: &Cluster, stacks: &[&str]) {
         role: UserRole::Deploy,
         stacks: vec![stack.into()],
         grants: Vec::new(),
+        has_restricted_reads: false,
         certificate_digest: Vec::new(),
+        previous_certificates: Vec::new(),
         created_at: Timestamp(0),
         expires_at: Timestamp(0),
     };

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use authorization::Principal;
-use control::{Control, ErrorKind};
+use control::{Control, ErrorKind, UserRenewal};
 use model::{RegistryAuth, STACK_LABEL, SecretData, SecretKind, SecretSpec, UserEdit, UserRole};
 
 use crate::support::{Cluster, spec};
@@ -109,10 +109,10 @@ async fn renewal_replaces_only_the_certificate() {
     let edit = UserEdit { add_grants: vec!["secret=db".parse().unwrap()], ..UserEdit::default() };
     let validity = Duration::from_secs(10 * 86_400);
     assert!(user.update_user("ci", &edit).await.is_err());
-    assert!(user.renew_user("ci", validity).await.is_err());
+    assert!(user.renew_user("ci", validity, UserRenewal::Overlap).await.is_err());
     cluster.control.update_user("ci", &edit).await.unwrap();
 
-    cluster.control.renew_user("ci", validity).await.unwrap();
+    cluster.control.renew_user("ci", validity, UserRenewal::Revoke).await.unwrap();
 
     let stored = cluster.view().cluster().unwrap().users["ci"].clone();
     assert_eq!((stored.grants, stored.expires_at), (edit.add_grants, stored.created_at.plus(validity)));
@@ -137,4 +137,24 @@ async fn user_keeps_a_stack_and_has_at_most_100_grants() {
     ] {
         assert_eq!(cluster.control.update_user("ci", &edit).await.is_ok(), is_accepted, "{edit:?}");
     }
+}
+
+#[tokio::test]
+async fn previous_certificates_last_a_day_unless_revoked() {
+    let cluster = Cluster::new().await;
+    let user = deployer(&cluster).await;
+    let stored = || cluster.view().cluster().unwrap().users["ci"].clone();
+    let (first, day) = (stored().certificate_digest, Duration::from_secs(86_400));
+
+    for count in 1..=6 {
+        assert_eq!(cluster.control.renew_user("ci", day, UserRenewal::Overlap).await.is_ok(), count <= 5);
+    }
+
+    let renewed = stored();
+    assert!(renewed.accepts_certificate(&first, renewed.created_at.plus(day / 2)));
+    assert!(!renewed.accepts_certificate(&first, renewed.created_at.plus(day)));
+    // The steps of a release are authorized in the same way.
+    user.create_service(spec("web stack=shop")).await.unwrap();
+    cluster.control.renew_user("ci", day, UserRenewal::Revoke).await.unwrap();
+    assert!(user.create_service(spec("api stack=shop")).await.is_err());
 }
