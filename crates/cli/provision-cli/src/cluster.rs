@@ -26,12 +26,14 @@ pub async fn read(engine: &EngineClient) -> Result<Cluster> {
         id: node.id,
         hostname: node.description.hostname,
         address: node.status.addr.parse().ok(),
+        is_reachable: node.manager_status.as_ref().is_some_and(|status| status.reachability == "reachable"),
         manager_address: node.manager_status.and_then(|status| status.addr.parse().ok()),
         is_ready: node.status.state == "ready",
         is_active: node.spec.availability == "active",
     });
     Ok(Cluster {
         id: swarm.id,
+        has_autolock: swarm.spec.has_autolock(),
         name: ClusterLabels::from(swarm.spec.labels).extensions().name.clone().unwrap_or_default(),
         data_path_port: swarm.data_path_port.try_into()?,
         tunnel_port: swarm.data_path_encryption.map(|encryption| encryption.port),

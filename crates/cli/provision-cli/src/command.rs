@@ -1,10 +1,12 @@
 //! The two commands.
 
+use std::net::IpAddr;
+
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use client::context_store::{self, ContextStore, StoredContext};
 use client::{Console, Context, DaemonHost, EngineClient, SshHost};
-use engine_json::{ClusterLabels, SwarmSpec};
+use engine_json::{ClusterLabels, InitRequest, SwarmSpec};
 use provision::{Api, Goal, Host, Membership, NamedContext, Operation, Planner, Role, is_private};
 
 use crate::binaries::Binaries;
@@ -20,6 +22,12 @@ pub struct Options {
     /// The hosts, as `[USER@]HOST[:PORT]` for ssh; the user is root or may use sudo
     #[arg(value_name = "HOST", required = true, value_parser = parse_host)]
     hosts: Vec<SshHost>,
+    /// Addresses that new hosts advertise, between commas [default: one that the others reach, preferably private]
+    #[arg(long, value_name = "IP", value_delimiter = ',')]
+    advertise_addr: Vec<IpAddr>,
+    /// Continue if new hosts do not reach an existing worker, such as one behind NAT
+    #[arg(long)]
+    allow_unreachable_workers: bool,
     /// Let the managers accept users with certificates on 2376/tcp, such as a pipeline
     #[arg(long)]
     api: bool,
@@ -62,10 +70,13 @@ pub async fn create(
     context: &mut Context,
     name: &str,
     mut spec: SwarmSpec,
+    pools: Vec<String>,
     options: &Options,
 ) -> Result<Outcome> {
     context_store::validate_name(name)?;
-    let has_settings = spec != SwarmSpec::default();
+    let has_settings = spec != SwarmSpec::default() || !pools.is_empty();
+    let mut init = InitRequest { default_addr_pool: pools, ..InitRequest::default() };
+    init.address_pools().context("--default-addr-pool")?;
     let tunnel_port = add_defaults(&mut spec, name)?;
     let store = ContextStore::of_user()?;
     // A selection would redirect the user's scripts on this node, such as those of cron.
@@ -84,12 +95,16 @@ pub async fn create(
             planner.proxy_subnet().context("no private subnet is free: name one with --proxy-subnet")?;
         spec.labels.insert(label::PROXY_SUBNET.name.to_owned(), subnet);
     }
+    if init.default_addr_pool.is_empty() {
+        init.default_addr_pool.extend(planner.address_pool());
+    }
+    init.spec = spec;
     if has_settings && planner.hosts().iter().any(|host| host.facts.cluster.is_some()) {
         console.write_error_line(
             "warning: the cluster exists and keeps its settings; `drover swarm update` changes them",
         );
     }
-    let mut execution = Execution { planner, sessions, spec, join: None };
+    let mut execution = Execution { planner, sessions, init, join: None };
     if execution.run(console, options).await? == Outcome::Planned {
         return Ok(Outcome::Planned);
     }
@@ -169,7 +184,7 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
     }
     let role = if role == "manager" { Role::Manager } else { Role::Worker };
     let (planner, sessions) = check(Operation::Add { cluster, role }, &options, logins)?;
-    let mut execution = Execution { planner, sessions, spec: SwarmSpec::default(), join: Some(join) };
+    let mut execution = Execution { planner, sessions, init: InitRequest::default(), join: Some(join) };
     if execution.run(console, &options).await? == Outcome::Planned {
         return Ok(());
     }
@@ -204,7 +219,12 @@ fn check(
         }
         return Err(refusal(&failures, UNCHANGED));
     }
-    let goal = Goal { operation, api: if options.api { Api::Open } else { Api::Closed } };
+    let goal = Goal {
+        operation,
+        api: if options.api { Api::Open } else { Api::Closed },
+        advertised: options.advertise_addr.clone(),
+        allows_unreachable_workers: options.allow_unreachable_workers,
+    };
     let planner = Planner::new(goal, hosts).map_err(|refusals| refusal(&refusals, UNCHANGED))?;
     Ok((planner, sessions))
 }

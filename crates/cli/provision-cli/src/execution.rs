@@ -5,14 +5,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use client::Console;
-use engine_json::{InitRequest, JoinRequest, SwarmSpec};
+use engine_json::{InitRequest, JoinRequest};
 use futures_util::future::try_join_all;
 use provision::{Action, Facts, Membership, Phase, Plan, Planner, Port, ProbeResults, Role, Step, Target};
 
 use crate::cluster::JoinParameters;
 use crate::protocol::Request;
 use crate::session::{Privilege, Session};
-use crate::{Options, Outcome, prompt};
+use crate::{Options, Outcome, control_master, prompt};
 
 pub const UNCHANGED: &str = "Nothing was changed.";
 const REPEAT: &str = "Repeat the command to continue.";
@@ -30,7 +30,7 @@ pub struct Execution {
     /// A session for each host of the planner.
     pub sessions: Vec<Session>,
     /// The settings of a cluster that is created.
-    pub spec: SwarmSpec,
+    pub init: InitRequest,
     /// `None` until a manager among the hosts is asked.
     pub join: Option<JoinParameters>,
 }
@@ -103,10 +103,10 @@ impl Execution {
         } else {
             "Plan:"
         })?;
-        for Step { host, action } in &plan.steps {
+        for step @ Step { host, action } in &plan.steps {
             let session = &self.sessions[*host];
             console.write_line(&format!("  {}: {action}", session.name()))?;
-            if matches!(action, Action::Install(_)) && session.privilege != Privilege::Root {
+            if self.grants_access(step) {
                 let user = &session.user;
                 console.write_line(&format!(
                     "    {user} gets access to the daemon, which equals root without a password"
@@ -119,6 +119,13 @@ impl Execution {
         Ok(())
     }
 
+    /// Returns `true` if the SSH user joins the group of the socket in this step.
+    fn grants_access(&self, step: &Step) -> bool {
+        matches!(step.action, Action::Install(_) | Action::Restart(_))
+            && self.sessions[step.host].privilege != Privilege::Root
+            && !self.planner.hosts()[step.host].facts.is_accessible
+    }
+
     async fn apply_all(
         &mut self,
         console: &mut Console,
@@ -127,6 +134,10 @@ impl Execution {
     ) -> Result<()> {
         for (step, counter) in steps.into_iter().zip(counters) {
             console.write_line(&format!("{counter} {}: {}", self.sessions[step.host].name(), step.action))?;
+            // Before the step, since a repetition after an interruption may not have it.
+            if self.grants_access(&step) && control_master::stop(&self.sessions[step.host].address).await {
+                console.write_line("    ssh's ControlMaster lacks the new group: its sessions continue, and new ones log in again")?;
+            }
             self.apply(step).await.map_err(|error| refusal(&[error], REPEAT))?;
         }
         Ok(())
@@ -135,12 +146,13 @@ impl Execution {
     async fn apply(&mut self, Step { host, action }: Step) -> Result<()> {
         let request = match action {
             Action::OpenPorts(rules) => Request::OpenPorts(rules),
-            Action::Install(api) => Request::Install { user: self.sessions[host].user.clone(), api },
+            Action::Install(api) | Action::Restart(api) => {
+                Request::Install { user: self.sessions[host].user.clone(), api }
+            }
             Action::Init { address } => Request::Init(Box::new(InitRequest {
                 listen_addr: LISTEN_ADDRESS.to_owned(),
                 advertise_addr: address.to_string(),
-                spec: self.spec.clone(),
-                ..InitRequest::default()
+                ..self.init.clone()
             })),
             Action::Join { address, role } => {
                 let JoinParameters { tokens, managers } = self.join_parameters().await?;

@@ -8,6 +8,7 @@ pub mod host;
 mod binaries;
 mod cluster;
 mod command;
+mod control_master;
 mod execution;
 mod login;
 mod network_check;

@@ -34,7 +34,7 @@ pub async fn connect(
             anyhow::Ok((session, host))
         });
     }
-    console.write_error_line("Uploading the binary, and checking the hosts");
+    console.write_error_line("Uploading the binary where needed, and checking the hosts");
     join_all(uploads).await
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use client::SshHost;
 use serde::de::DeserializeOwned;
+use sha2::{Digest, Sha256};
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{Child, ChildStdin, ChildStdout};
 use tokio::time::timeout;
@@ -87,6 +88,7 @@ impl Session {
     }
 
     /// Uploads the binary to a file that is removed when the session ends, and runs it.
+    /// An identical installed binary is copied instead.
     pub async fn start(&mut self, binary: &[u8]) -> Result<()> {
         let size = binary.len();
         // Temporary directories are often mounted with `noexec`.
@@ -94,7 +96,10 @@ impl Session {
             "set -e; while read -r line && [ \"$line\" != upload ]; do :; done; \
              cd /; umask 022; PATH=$PATH:/usr/sbin:/sbin; mkdir -p /usr/local/bin; \
              file=$(mktemp /usr/local/bin/.drover.XXXXXX); trap \"rm -f $file\" EXIT; trap exit HUP PIPE TERM; \
-             echo \"{MARKER}ready\"; head -c {size} >$file; [ $(wc -c <$file) = {size} ]; \
+             for installed in /usr/local/bin/drover /usr/bin/drover; do \
+             if [ -f $installed ] && [ $(wc -c <$installed) = {size} ]; then cat $installed >$file; break; fi; done; \
+             echo \"{MARKER}$([ -s $file ] && sha256sum <$file)\"; \
+             read -r line; [ \"$line\" = keep ] || head -c {size} >$file; [ $(wc -c <$file) = {size} ]; \
              chmod 700 $file; $file {SUBCOMMAND}"
         );
         let (sudo, password) = match &self.privilege {
@@ -103,8 +108,11 @@ impl Session {
             Privilege::SudoWithPassword(password) => ("sudo -k -S -p ''", password.as_str()),
         };
         let lines = format!("exec {sudo} sh -c '{script}'\n{password}\nupload\n");
-        self.exchange(lines.as_bytes()).await.context("write to /usr/local/bin as root")?;
-        let greeting = self.exchange(binary).await.context("upload and run the binary")?;
+        let checksum = self.exchange(lines.as_bytes()).await.context("write to /usr/local/bin as root")?;
+        let (line, upload) =
+            if has_checksum(binary, &checksum) { (b"keep\n", &binary[..0]) } else { (b"read\n", binary) };
+        self.input.write_all(line).await.context("upload the binary")?;
+        let greeting = self.exchange(upload).await.context("upload and run the binary")?;
         ensure!(greeting == GREETING, "the uploaded binary has {greeting}, but this client has {GREETING}");
         Ok(())
     }
@@ -133,6 +141,11 @@ impl Session {
     }
 }
 
+/// Compares a binary with the output of `sha256sum`, which is empty if the host has none of that size.
+fn has_checksum(binary: &[u8], output: &str) -> bool {
+    output.split_whitespace().next().is_some_and(|digest| digest == hex::encode(Sha256::digest(binary)))
+}
+
 async fn read_answer(output: impl AsyncBufRead + Unpin) -> Result<String> {
     let mut lines = output.take(ANSWER_MAX_BYTES).split(b'\n');
     while let Some(line) = lines.next_segment().await? {
@@ -146,6 +159,15 @@ async fn read_answer(output: impl AsyncBufRead + Unpin) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_identical_binary_replaces_the_upload() {
+        let output = format!("{}  -", hex::encode(Sha256::digest("a")));
+
+        assert!(has_checksum(b"a", &output));
+        assert!(!has_checksum(b"b", &output));
+        assert!(!has_checksum(b"a", ""));
+    }
 
     #[tokio::test]
     async fn output_of_login_scripts_is_skipped() {

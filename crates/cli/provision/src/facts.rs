@@ -24,6 +24,8 @@ pub struct Facts {
     pub system: System,
     pub firewall: Option<Firewall>,
     pub has_systemd: bool,
+    pub has_dockerd: bool,
+    pub daemon: Daemon,
     /// The version of an installed binary with an earlier format version than the uploaded one.
     pub outdated_version: Option<String>,
     /// `true` if the daemon runs, and the SSH user may use its socket.
@@ -33,6 +35,16 @@ pub struct Facts {
     pub membership: Membership,
     /// The cluster of a manager.
     pub cluster: Option<Cluster>,
+}
+
+/// The process of the daemon.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Daemon {
+    #[default]
+    Stopped,
+    Running,
+    /// Its socket does not have the group that the SSH user would join.
+    RunningWithoutGroup,
 }
 
 /// The kernel, the links and the daemon's configuration.
@@ -79,6 +91,7 @@ pub struct Cluster {
     pub data_path_port: u16,
     /// `None` without encryption.
     pub tunnel_port: Option<u16>,
+    pub has_autolock: bool,
     pub nodes: Vec<Node>,
 }
 
@@ -92,6 +105,8 @@ pub struct Node {
     /// `None` for a worker.
     pub manager_address: Option<SocketAddr>,
     pub is_ready: bool,
+    /// `true` for a manager that the leader reaches.
+    pub is_reachable: bool,
     /// `true` if it accepts new tasks.
     pub is_active: bool,
 }

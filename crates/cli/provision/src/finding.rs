@@ -52,6 +52,32 @@ pub enum Reason {
     Blocked { port: Port, address: IpAddr, from: String },
     #[error("has no systemd, so nothing starts the daemon after a reboot or a crash")]
     NoSystemd,
+    #[error(
+        "has no systemd, so the command stops after changing daemon.json; restart the daemon then, and repeat the command"
+    )]
+    ManualRestart,
+    #[error(
+        "needs a restart, which would lock it; run `drover swarm update --autolock=false` first, and enable autolock again afterwards"
+    )]
+    RestartLocks,
+    #[error("needs a restart, which would lose the quorum; start or remove the manager {0} first")]
+    RestartLosesQuorum(String),
+    #[error("the cluster accepts no changes while this manager restarts")]
+    RestartPausesCluster,
+    #[error(
+        "{0}. For ufw or firewalld, name this worker among the hosts; if it is behind NAT, use --allow-unreachable-workers"
+    )]
+    UnreachableWorker(Box<Reason>),
+    #[error(
+        "has several addresses, and no other host has probed {0}; if other nodes cannot reach it, choose one with --advertise-addr"
+    )]
+    UnprobedAddress(IpAddr),
+    #[error("--advertise-addr needs an address that exactly one host has, in the IP version of the cluster")]
+    UnknownAddress,
+    #[error(
+        "has Docker, which the docker client reaches over SSH; use drover, or append /run/drover.sock to the ssh:// address for docker"
+    )]
+    Dockerd,
 }
 
 impl Reason {

@@ -13,9 +13,10 @@ mod firewall;
 mod plan;
 mod planner;
 mod probe;
+mod restart;
 
 pub use addresses::is_private;
-pub use facts::{Api, Cluster, Facts, Host, Membership, Node, Role, System};
+pub use facts::{Api, Cluster, Daemon, Facts, Host, Membership, Node, Role, System};
 pub use finding::{Finding, Reason};
 pub use firewall::{Firewall, FirewallRules};
 pub use plan::{Action, Phase, Plan, Step};

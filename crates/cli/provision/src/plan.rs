@@ -33,6 +33,8 @@ pub enum Action {
     OpenPorts(FirewallRules),
     /// Adds what is missing of the binary, the unit, the configuration and the group, and then starts the daemon.
     Install(Api),
+    /// Like `Install`, for a running daemon. It ends when the node has recovered.
+    Restart(Api),
     Init {
         address: IpAddr,
     },
@@ -48,6 +50,8 @@ impl fmt::Display for Action {
             Self::OpenPorts(rules) => write!(f, "{rules}"),
             Self::Install(Api::Closed) => write!(f, "install and start Drover"),
             Self::Install(Api::Open) => write!(f, "install and start Drover, with the API on {}", Port::API),
+            Self::Restart(Api::Closed) => write!(f, "restart Drover, with a group for its socket"),
+            Self::Restart(Api::Open) => write!(f, "restart Drover, with the API on {}", Port::API),
             Self::Init { address } => write!(f, "create the cluster at {address}"),
             Self::Join { address, role: Role::Manager } => write!(f, "join as a manager at {address}"),
             Self::Join { address, role: Role::Worker } => write!(f, "join as a worker at {address}"),
@@ -68,11 +72,13 @@ impl Planner {
         }
         for (index, host) in self.hosts.iter().enumerate() {
             if !host.facts.is_accessible || self.lacks_api(index) {
-                let api = if self.lacks_api(index) { Api::Open } else { Api::Closed };
-                steps.push(Step { host: index, action: Action::Install(api) });
-                let reasons = host.facts.system.warnings.iter().cloned().map(Reason::System);
-                let reasons = reasons.chain((!host.facts.has_systemd).then_some(Reason::NoSystemd));
-                warnings.extend(reasons.map(|reason| reason.on(&host.name)));
+                match self.installation(index) {
+                    Ok((action, reasons)) => {
+                        steps.push(Step { host: index, action });
+                        warnings.extend(reasons.into_iter().map(|reason| reason.on(&host.name)));
+                    }
+                    Err(reason) => refusals.push(reason.on(&host.name)),
+                }
             }
         }
         for (index, port) in &results.ports_in_use {
@@ -88,6 +94,12 @@ impl Planner {
             if !is_closed(host) {
                 refusals.extend(blocked.into_iter().map(|reason| reason.on(name)));
             }
+            if self.hosts.len() == 1 && self.choices(host).len() > 1 {
+                warnings.push(Reason::UnprobedAddress(address).on(name));
+            }
+            if self.hosts[host].facts.has_dockerd && self.role(host) == Role::Manager {
+                warnings.push(Reason::Dockerd.on(name));
+            }
             let is_first = self.cluster.is_none() && host == 0;
             let action = if is_first {
                 Action::Init { address }
@@ -98,13 +110,31 @@ impl Planner {
         }
         for (node, target) in self.node_targets() {
             if !(0..self.hosts.len()).any(|index| is_closed(index) && self.node(index) == Some(node)) {
-                // A worker may be behind NAT on purpose.
-                let findings = if node.manager_address.is_some() { &mut refusals } else { &mut warnings };
-                findings
-                    .extend(self.blocked(target, self.new_hosts(), results).map(|it| it.on(&node.hostname)));
+                let Some(reason) = self.blocked(target, self.new_hosts(), results) else { continue };
+                if node.manager_address.is_some() {
+                    refusals.push(reason.on(&node.hostname));
+                } else if self.goal.allows_unreachable_workers {
+                    warnings.push(reason.on(&node.hostname));
+                } else {
+                    refusals.push(Reason::UnreachableWorker(Box::new(reason)).on(&node.hostname));
+                }
             }
         }
         if refusals.is_empty() { Ok(Plan { steps, warnings }) } else { Err(refusals) }
+    }
+
+    /// Returns the action that completes the installation on a host, with its warnings.
+    fn installation(&self, index: usize) -> Result<(Action, Vec<Reason>), Reason> {
+        let facts = &self.hosts[index].facts;
+        let api = if self.lacks_api(index) { Api::Open } else { Api::Closed };
+        let mut warnings: Vec<Reason> = facts.system.warnings.iter().cloned().map(Reason::System).collect();
+        if self.needs_restart(index) {
+            warnings.extend(self.check_restart(index)?);
+            warnings.extend((!facts.has_systemd).then_some(Reason::ManualRestart));
+            return Ok((Action::Restart(api), warnings));
+        }
+        warnings.extend((!facts.has_systemd).then_some(Reason::NoSystemd));
+        Ok((Action::Install(api), warnings))
     }
 
     /// Returns the first of the addresses with the fewest blocked ports, and these ports.
@@ -115,7 +145,7 @@ impl Planner {
             let targets = targets.filter(|target| !results.ports_in_use.contains(&(index, target.port)));
             targets.filter_map(|target| self.blocked(target, others.clone(), results)).collect()
         };
-        let addresses = self.candidates(index).into_iter().map(|address| (address, blocked_at(address)));
+        let addresses = self.choices(index).into_iter().map(|address| (address, blocked_at(address)));
         addresses.min_by_key(|(_, blocked)| blocked.len())
     }
 

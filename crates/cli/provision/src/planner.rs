@@ -1,5 +1,7 @@
 //! The checks that need no probe, and the roles of the hosts.
 
+use std::net::IpAddr;
+
 use crate::{Api, Cluster, Finding, Host, Membership, Node, Reason, Role};
 
 /// The hosts of one command, all pairs of which are probed.
@@ -13,6 +15,10 @@ pub struct Goal {
     pub operation: Operation,
     /// [`Api::Closed`] leaves managers as they are.
     pub api: Api,
+    /// A new host that has one of these addresses advertises it.
+    pub advertised: Vec<IpAddr>,
+    /// `true` if new hosts need not reach the existing workers.
+    pub allows_unreachable_workers: bool,
 }
 
 /// The command.
@@ -51,6 +57,11 @@ impl Planner {
         }
         for (index, host) in planner.hosts.iter().enumerate() {
             refusals.extend(planner.check(index).into_iter().map(|reason| reason.on(&host.name)));
+        }
+        for address in &planner.goal.advertised {
+            if !(0..planner.hosts.len()).any(|index| planner.candidates(index).contains(address)) {
+                refusals.push(Reason::UnknownAddress.on(&address.to_string()));
+            }
         }
         if refusals.is_empty() { Ok(planner) } else { Err(refusals) }
     }

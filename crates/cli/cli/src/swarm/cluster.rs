@@ -11,6 +11,8 @@ use super::settings::Settings;
 use super::trusted_proxies;
 use crate::ConnectionFlags;
 
+const PROXY_SUBNET_HELP: &str = "Private subnet from which replicas see the proxy connect [default: 10.254.0.0/16, unless a host uses it]";
+
 /// Commands that set up clusters.
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -20,12 +22,17 @@ pub enum Command {
 
 /// Arguments of `cluster create`.
 #[derive(Debug, Args)]
+#[command(mut_arg("autolock", |flag| flag.hide(true)), mut_arg("name", |flag| flag.hide(true)))]
+#[command(mut_arg("proxy_subnet", |flag| flag.help(PROXY_SUBNET_HELP)))]
 pub struct Arguments {
     /// The name of the cluster, and of its context
     #[arg(value_name = "NAME")]
     cluster: String,
     #[command(flatten)]
     options: Options,
+    /// Address pool for overlay networks [default: 10.0.0.0/8, or a part of it that no host uses]
+    #[arg(long, value_name = "SUBNET", value_delimiter = ',')]
+    default_addr_pool: Vec<String>,
     #[command(flatten, next_help_heading = "Settings of the cluster")]
     settings: Settings,
 }
@@ -33,7 +40,7 @@ pub struct Arguments {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         let Self::Create(arguments) = self;
-        let Arguments { cluster, options, settings } = *arguments;
+        let Arguments { cluster, options, default_addr_pool, settings } = *arguments;
         // An interruption would leave managers whose unlock key nobody has seen.
         ensure!(
             settings.autolock != Some(true),
@@ -41,7 +48,9 @@ impl Command {
         );
         let mut spec = SwarmSpec::default();
         settings.apply(&mut spec);
-        if provision_cli::create(context, &cluster, spec.clone(), &options).await? == Outcome::Planned {
+        if provision_cli::create(context, &cluster, spec.clone(), default_addr_pool, &options).await?
+            == Outcome::Planned
+        {
             return Ok(());
         }
         let next = ConnectionFlags::default().endpoint();
@@ -54,5 +63,20 @@ impl Command {
         trusted_proxies::warn(context, settings.trusted_proxies.as_deref()).await;
         settings.webhook.send_trial(context, &spec).await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn help_omits_the_settings_that_are_refused() {
+        let help = Arguments::augment_args(clap::Command::new("create")).render_help().to_string();
+
+        assert!(
+            help.contains("--proxy-subnet") && !help.contains("--autolock") && !help.contains("--name "),
+            "{help}"
+        );
     }
 }

@@ -9,12 +9,13 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use client::{EngineClient, Route};
 use engine_json::Info;
-use provision::{Api, Cluster, Facts, Firewall, Membership, Port};
+use provision::{Api, Cluster, Daemon, Facts, Firewall, Membership, Port};
 
 use super::{DaemonSetup, SOCKET, run};
 use crate::cluster;
 
 pub const BINARY: &str = "/usr/local/bin/drover";
+pub const GROUP_DEFAULT: &str = "docker";
 const PACKAGED_BINARY: &str = "/usr/bin/drover";
 /// The time for a join or a restart that an interrupted command has begun.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -34,6 +35,8 @@ pub async fn read(engine: &EngineClient, setup: DaemonSetup, user: &str) -> Fact
         system,
         firewall: firewall(),
         has_systemd: has_systemd(),
+        has_dockerd: setup.has_dockerd,
+        daemon: daemon(setup.group.as_deref().unwrap_or(GROUP_DEFAULT)),
         outdated_version: version.filter(|text| format_of(text).is_none_or(|format| format < setup.format)),
         is_accessible,
         api: if setup.has_api && is_api_open() { Api::Open } else { Api::Closed },
@@ -42,7 +45,16 @@ pub async fn read(engine: &EngineClient, setup: DaemonSetup, user: &str) -> Fact
     }
 }
 
-async fn membership(engine: &EngineClient, setup: &DaemonSetup) -> Result<(Membership, Option<Cluster>)> {
+fn daemon(group: &str) -> Daemon {
+    if !is_running() {
+        return Daemon::Stopped;
+    }
+    let has_group =
+        run(&["stat", "-L", "-c", "%g:%G", SOCKET]).is_ok_and(|text| text.split(':').any(|it| it == group));
+    if has_group { Daemon::Running } else { Daemon::RunningWithoutGroup }
+}
+
+pub async fn membership(engine: &EngineClient, setup: &DaemonSetup) -> Result<(Membership, Option<Cluster>)> {
     if !is_running() {
         ensure!(!setup.has_cluster_state, "its daemon is stopped; start it");
         return Ok((Membership::None, None));

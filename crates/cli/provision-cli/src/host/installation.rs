@@ -9,10 +9,10 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use client::{EngineClient, Route};
-use provision::Api;
+use provision::{Api, Membership};
 use serde_json::Map;
 
-use super::facts::{self, BINARY};
+use super::facts::{self, BINARY, GROUP_DEFAULT};
 use super::{DaemonSetup, config_file, run};
 use crate::cluster::{TIMEOUT, wait};
 
@@ -20,7 +20,6 @@ const UNIT: &str = include_str!("../../../../../deploy/drover.service");
 const SYSCTL: &str = include_str!("../../../../../deploy/sysctl.conf");
 const MODULES: &str = include_str!("../../../../../deploy/modules.conf");
 const SYSCTL_PATTERN: &str = "neigh.default.gc_thresh|inotify.max_user_instances";
-const GROUP_DEFAULT: &str = "docker";
 /// The docker client runs `docker system dial-stdio` on the host of an SSH context.
 const DOCKER_LINK: &str = "/usr/local/bin/docker";
 /// The log of the daemon on hosts without systemd.
@@ -56,14 +55,17 @@ pub async fn install(engine: &EngineClient, setup: &DaemonSetup, user: &str, api
         start_process(binary)?;
         LOG
     };
-    wait(TIMEOUT, || check_daemon(engine, user))
+    wait(TIMEOUT, || check_daemon(engine, setup, user))
         .await
         .with_context(|| format!("start the daemon, whose log is in {log}"))
 }
 
-async fn check_daemon(engine: &EngineClient, user: &str) -> Result<()> {
+async fn check_daemon(engine: &EngineClient, setup: &DaemonSetup, user: &str) -> Result<()> {
     engine.get_raw(Route::new("/info")).await?;
     ensure!(facts::is_accessible(user), "{user} is not in the group of its socket");
+    if let (Membership::Node { id }, Some(cluster)) = facts::membership(engine, setup).await? {
+        ensure!(cluster.has_recovered(&id), "the manager is not ready and reachable");
+    }
     Ok(())
 }
 

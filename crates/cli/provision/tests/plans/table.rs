@@ -2,7 +2,9 @@
 
 use std::net::IpAddr;
 
-use provision::{Api, Firewall, Membership, NamedContext, Port, Reason, Role, is_private};
+use provision::{
+    Api, Cluster, Daemon, Firewall, Membership, NamedContext, Phase, Port, Reason, Role, is_private,
+};
 
 use crate::world::{World, host};
 
@@ -53,7 +55,35 @@ const REFUSALS: &[Case] = &[
         },
         "h2: 2377/tcp at 10.0.0.2 is not reachable from h4",
     ),
+    (|it| add_api(it).has_autolock = true, "h1: needs a restart, which would lock it"),
+    (|it| add_api(it).nodes[2].is_reachable = false, "h1: needs a restart, which would lose the quorum"),
+    (
+        |it| {
+            add_api(it).has_autolock = true;
+            it.api = Api::Closed;
+            it.hosts[0].facts.is_accessible = false;
+            it.hosts[0].facts.daemon = Daemon::RunningWithoutGroup;
+        },
+        "h1: needs a restart, which would lock it",
+    ),
+    (add_beside_blocked_worker, "h4: 7946/tcp at 10.0.0.4 is not reachable from h5"),
+    (|it| it.advertised.push(IpAddr::from([10, 0, 0, 9])), "10.0.0.9: --advertise-addr"),
 ];
+
+/// Creates the cluster, and then asks for the API on its first manager.
+fn add_api(world: &mut World) -> &mut Cluster {
+    world.complete();
+    world.hosts.truncate(1);
+    world.context = NamedContext::Cluster { id: "c1".into() };
+    world.api = Api::Open;
+    world.cluster.as_mut().expect("it has been created")
+}
+
+fn add_beside_blocked_worker(world: &mut World) {
+    world.hosts.push(host(4));
+    add(world, 5);
+    world.is_blocked = |target| target.address == IpAddr::from([10, 0, 0, 4]);
+}
 
 fn add(world: &mut World, number: u8) {
     world.complete();
@@ -84,6 +114,7 @@ fn hosts_above_the_limit_are_refused() {
 fn last_host_gets_its_role_and_the_best_address_that_answers() {
     let cases: &[Case] = &[
         (|_| {}, "h3: join as a manager at 10.0.0.3"),
+        (|it| it.advertised.push(IpAddr::from([192, 0, 2, 3])), "h3: join as a manager at 192.0.2.3"),
         (|it| it.hosts.truncate(1), "h1: create the cluster at 10.0.0.1"),
         (|it| it.hosts.truncate(2), "h2: join as a worker at 10.0.0.2"),
         (|it| it.hosts.push(host(4)), "h4: join as a worker at 10.0.0.4"),
@@ -159,5 +190,67 @@ fn proxy_subnet_avoids_the_networks_of_all_hosts() {
         world.hosts[1].facts.system.addresses.push((address.parse().unwrap(), prefix));
 
         assert_eq!(world.planner().unwrap().proxy_subnet().unwrap(), expected);
+    }
+}
+
+#[test]
+fn restart_is_named_and_ends_when_the_manager_is_reachable() {
+    let mut world = World::new(3);
+    let mut cluster = add_api(&mut world).clone();
+
+    world.complete();
+
+    assert_eq!(world.log, ["h1: restart Drover, with the API on 2376/tcp"]);
+    assert!(cluster.has_recovered("h1"));
+    cluster.nodes[0].is_reachable = false;
+    assert!(!cluster.has_recovered("h1"));
+}
+
+#[test]
+fn plan_warns_of_what_it_cannot_ensure() {
+    let cases: &[Case] = &[
+        (|it| it.hosts.truncate(1), "h1: has several addresses"),
+        (|it| it.hosts[1].facts.has_dockerd = true, "h2: has Docker"),
+        (|it| add_api(it).nodes.truncate(1), "h1: the cluster accepts no changes"),
+        (
+            |it| {
+                add_api(it);
+                it.hosts[0].facts.has_systemd = false;
+            },
+            "h1: has no systemd, so the command stops",
+        ),
+        (
+            |it| {
+                add_beside_blocked_worker(it);
+                it.advertised.push(IpAddr::from([10, 0, 0, 5]));
+                it.allows_unreachable_workers = true;
+            },
+            "h4: 7946/tcp",
+        ),
+    ];
+    for (arrange, expected) in cases {
+        let mut world = World::new(3);
+        arrange(&mut world);
+        let planner = world.planner().unwrap();
+
+        let warnings = planner.plan(&world.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
+
+        assert!(warnings.len() == 1 && warnings[0].to_string().starts_with(expected), "{warnings:?}");
+    }
+}
+
+#[test]
+fn pool_of_ingress_avoids_the_networks_of_all_hosts() {
+    for (addresses, expected) in [
+        (["10.99.0.1", "192.168.0.1"], None),
+        (["10.0.1.1", "10.0.0.1"], Some("10.128.0.0/9")),
+        (["10.200.0.1", "10.0.0.1"], Some("10.64.0.0/10")),
+    ] {
+        let mut world = World::new(2);
+        for (host, address) in world.hosts.iter_mut().zip(addresses) {
+            host.facts.system.addresses = vec![(address.parse().unwrap(), 24)];
+        }
+
+        assert_eq!(world.planner().unwrap().address_pool().as_deref(), expected);
     }
 }

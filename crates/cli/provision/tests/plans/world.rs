@@ -3,8 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use provision::{
-    Action, Api, Cluster, Finding, FirewallRules, Goal, Host, Membership, NamedContext, Node, Operation,
-    Phase, Planner, Port, ProbeResults, Role, Step, Target,
+    Action, Api, Cluster, Daemon, Finding, FirewallRules, Goal, Host, Membership, NamedContext, Node,
+    Operation, Phase, Planner, Port, ProbeResults, Role, Step, Target,
 };
 
 #[derive(Clone)]
@@ -13,6 +13,8 @@ pub struct World {
     pub cluster: Option<Cluster>,
     pub context: NamedContext,
     pub api: Api,
+    pub advertised: Vec<IpAddr>,
+    pub allows_unreachable_workers: bool,
     /// The role for `node add`; `None` for `cluster create`.
     pub added_role: Option<Role>,
     pub is_blocked: fn(&Target) -> bool,
@@ -38,6 +40,8 @@ impl World {
             cluster: None,
             context: NamedContext::Missing,
             api: Api::Closed,
+            advertised: Vec::new(),
+            allows_unreachable_workers: false,
             added_role: None,
             is_blocked: |_| false,
             ports_in_use: Vec::new(),
@@ -60,7 +64,15 @@ impl World {
             let is_manager = |node: &Node| node.id == host.name && node.manager_address.is_some();
             host.facts.cluster = self.cluster.clone().filter(|cluster| cluster.nodes.iter().any(is_manager));
         }
-        Planner::new(Goal { operation, api: self.api }, hosts)
+        Planner::new(
+            Goal {
+                operation,
+                api: self.api,
+                advertised: self.advertised.clone(),
+                allows_unreachable_workers: self.allows_unreachable_workers,
+            },
+            hosts,
+        )
     }
 
     /// Runs the command, and interrupts it after this many steps.
@@ -84,7 +96,7 @@ impl World {
         assert_eq!(self.run(usize::MAX), Ok(()));
     }
 
-    fn probe(&self, planner: &Planner) -> ProbeResults {
+    pub fn probe(&self, planner: &Planner) -> ProbeResults {
         let mut results = ProbeResults::default();
         results.ports_in_use.extend(self.ports_in_use.iter().copied());
         for (from, source) in self.hosts.iter().enumerate() {
@@ -114,15 +126,22 @@ impl World {
         self.log.push(format!("{}: {action}", host.name));
         match action {
             Action::OpenPorts(rules) => self.rules.push((host.name.clone(), rules)),
-            Action::Install(api) => {
+            Action::Install(api) | Action::Restart(api) => {
                 assert!(!host.facts.is_accessible || host.facts.api != api, "a needless restart");
                 host.facts.is_accessible = true;
                 host.facts.api = api;
+                host.facts.daemon = Daemon::Running;
             }
             Action::Init { address } => {
                 let (id, name) = ("c1".into(), "prod".into());
-                let cluster =
-                    Cluster { id, name, data_path_port: 4789, tunnel_port: Some(4790), nodes: Vec::new() };
+                let cluster = Cluster {
+                    id,
+                    name,
+                    data_path_port: 4789,
+                    tunnel_port: Some(4790),
+                    has_autolock: false,
+                    nodes: Vec::new(),
+                };
                 assert_eq!(self.cluster.replace(cluster), None);
                 self.join(index, address, Role::Manager);
             }
@@ -140,6 +159,7 @@ impl World {
             address: Some(address),
             manager_address: (role == Role::Manager).then_some(SocketAddr::new(address, 2377)),
             is_ready: true,
+            is_reachable: role == Role::Manager,
             is_active: true,
         });
     }
