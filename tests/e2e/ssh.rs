@@ -38,8 +38,11 @@ fn clients_reach_a_daemon_over_ssh() {
     servers
         .sh("drover service rm older 2>&1")
         .prints(&[&format!("manager at ssh://root@{}", lab.address("m2"))]);
-    servers.sh("drover volume create local").fails_with(&["Cannot connect"]);
+    servers.sh("drover swarm join-token worker && drover network create -d overlay shared").success();
+    servers.sh("drover volume create local").fails_with(&["Cannot connect", "--host"]);
     servers.sh("drover node update --label-add a=b self").fails_with(&["name the node"]);
+
+    context_follows_the_managers(&lab, &servers);
 
     replace_remote_program(&servers, "echo Welcome");
     servers.sh(r#"sed -i 's/"DroverClusterID":"/&x/' $DOCKER_CONFIG/contexts/meta/*/meta.json"#).success();
@@ -48,8 +51,20 @@ fn clients_reach_a_daemon_over_ssh() {
     ssh_prompts_and_survives_an_interrupt(&lab, &servers);
 }
 
+/// Expects that logins to m1 fail.
+fn context_follows_the_managers(lab: &Lab, servers: &SshServers) {
+    let [m1, m2, w1] = ["m1", "m2", "w1"].map(|host| format!("ssh://root@{}", lab.address(host)));
+
+    servers
+        .sh(&format!("drover context update prod {m2} 2>&1"))
+        .prints(&[&format!("cannot fail over to {m1}")]);
+    servers.sh(&format!("drover context update prod {m2} {w1} {m1} && drover node demote w1")).success();
+
+    servers.sh("drover context ls").prints(&[&format!("{m2}, {m1}")]);
+}
+
 fn commands_log_in_once(servers: &SshServers, service: &str) {
-    let before = servers.logins("m1");
+    let before = (servers.logins("m1"), servers.logins("m2"));
 
     servers
         .sh(&format!("drover service create --replicas 2 --update-monitor 1s --name {service} drover/whoami"))
@@ -57,7 +72,7 @@ fn commands_log_in_once(servers: &SshServers, service: &str) {
     servers.sh("drover service ls").prints(&[service, "2/2"]);
     servers.sh("echo typed | drover run --rm -i test/box:1 cat").prints(&["typed"]);
 
-    assert_eq!((servers.logins("m1"), servers.logins("m2")), (before + 3, 0));
+    assert_eq!((servers.logins("m1"), servers.logins("m2")), (before.0 + 3, before.1));
 }
 
 /// Has the sessions run a line of the shell before `drover`. It has a FIFO at `$0.$$`, and its input also as descriptor 3.

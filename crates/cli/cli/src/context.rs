@@ -48,6 +48,8 @@ pub enum Command {
     },
     /// Print the name of the current context
     Show,
+    /// Replace the managers, the credentials or the description of a context
+    Update(create::UpdateArguments),
     /// Select the context of further commands; docker keeps its own selection
     Use {
         /// The context, or `default` for the local daemon
@@ -91,6 +93,7 @@ impl Command {
                 Ok(())
             }
             Self::Show => Ok(context.console.write_line(&current)?),
+            Self::Update(arguments) => create::update(context, &store, arguments).await,
             Self::Use { name } => {
                 select(context, &store, &name)?;
                 Ok(context.console.write_line(&name)?)

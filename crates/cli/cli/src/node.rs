@@ -1,5 +1,6 @@
 //! `node`: the cluster's nodes.
 
+mod context_addresses;
 mod drain;
 mod inspect;
 mod ls;

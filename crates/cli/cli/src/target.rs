@@ -6,7 +6,7 @@ use client::{Console, DaemonHost, context_store};
 use container_cli::TopLevelCommand;
 use service_cli::stack;
 
-use crate::{Command, ConnectionFlags, context, system};
+use crate::{Command, ConnectionFlags, context, network, swarm, system};
 
 /// Returns the daemon of a command, and names it if the user may expect another.
 pub(crate) fn choose(
@@ -32,6 +32,11 @@ pub(crate) fn choose(
     if let Some(line) = notice.or(named) {
         console.write_error_line(&line);
     }
+    if let Command::Swarm(command) = command
+        && joins_cluster(command)
+    {
+        return Ok(host.for_joining());
+    }
     Ok(if may_fail_over(command) { host } else { host.managers().into_iter().next().unwrap_or(host) })
 }
 
@@ -39,6 +44,22 @@ pub(crate) fn choose(
 fn needs_no_daemon(command: &Command) -> bool {
     matches!(command, Command::Cluster(_) | Command::Completion(_))
         || matches!(command, Command::Context(command) if !matches!(command, context::Command::Show))
+}
+
+fn joins_cluster(command: &swarm::Command) -> bool {
+    matches!(command, swarm::Command::Init(_) | swarm::Command::Join(_))
+}
+
+fn is_cluster_wide(command: &swarm::Command) -> bool {
+    use swarm::Command::{Ca, Inspect, JoinToken, Settings, TestWebhook, UnlockKey, Update};
+    matches!(
+        command,
+        Ca(_) | Inspect(_) | JoinToken(_) | Settings(_) | TestWebhook | UnlockKey(_) | Update(_)
+    )
+}
+
+fn creates_overlay(command: &network::Command) -> bool {
+    matches!(command, network::Command::Create(arguments) if arguments.is_overlay())
 }
 
 fn changes_stack(command: &Command) -> bool {
@@ -50,6 +71,12 @@ fn changes_stack(command: &Command) -> bool {
 fn may_fail_over(command: &Command) -> bool {
     if let Command::TopLevelContainer(command) = command {
         return command.is_cluster_top() || matches!(**command, TopLevelCommand::Logs(_));
+    }
+    if let Command::Swarm(command) = command {
+        return is_cluster_wide(command);
+    }
+    if let Command::Network(command) = command {
+        return creates_overlay(command);
     }
     matches!(
         command,

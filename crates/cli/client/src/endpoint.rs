@@ -43,6 +43,8 @@ pub enum Error {
     Store(#[from] context_store::Error),
     #[error("the context or the credentials have no address: use --host")]
     NoAddress,
+    #[error("DROVER_CONTEXT is empty: name a context, or unset it to use the selected one")]
+    EmptyContext,
 }
 
 /// Chooses the daemon. `find` returns the context with a name.
@@ -81,7 +83,11 @@ pub fn choose(
     if let Some(address) = docker_host {
         return Ok(silent(at(address)?));
     }
-    Ok(Endpoint { host: named(inputs.selection.as_deref().unwrap_or(DEFAULT))?, notice: inputs.notice() })
+    let selection = inputs.selection.as_deref().unwrap_or(DEFAULT);
+    if selection != DEFAULT && inputs.variables.contains_key("DROVER_CONTEXT") {
+        return Err(Error::EmptyContext);
+    }
+    Ok(Endpoint { host: named(selection)?, notice: inputs.notice() })
 }
 
 fn parse_all(
@@ -113,6 +119,11 @@ impl Inputs {
     /// Returns the notice for a command that does not name its daemon.
     fn notice(&self) -> Option<String> {
         let own = self.selection.as_deref().unwrap_or(DEFAULT);
+        let hosts =
+            [self.host_flag.as_ref(), self.variables.get("DROVER_HOST"), self.variables.get("DOCKER_HOST")];
+        if own != DEFAULT && hosts.into_iter().flatten().any(String::is_empty) {
+            return Some(format!("Using context {own:?}, since the address of the daemon is empty"));
+        }
         let docker = self.variable("DOCKER_CONTEXT").or(self.docker_selection.as_deref());
         // Docker Desktop selects its own context, which is no cluster.
         match docker.filter(|name| ![DEFAULT, own, "desktop-linux"].contains(name)) {

@@ -247,8 +247,10 @@ impl EngineClient {
                 result = self.send(request(method, self.version, route, RequestBody::Empty)?).await;
             }
             let response = result?;
-            if response.status() == StatusCode::SERVICE_UNAVAILABLE {
-                self.report_failure();
+            if response.status() == StatusCode::SERVICE_UNAVAILABLE
+                && let Some(managers) = self.host.cluster()
+            {
+                managers.choose_again();
             }
             let status = response.status();
             // 304 Not Modified: the object is already in the requested state.

@@ -91,6 +91,23 @@ impl DaemonHost {
         managers.hosts().iter().filter_map(|host| managers.only(host.clone())).collect()
     }
 
+    /// Returns the address for `swarm init` and `swarm join`: the first daemon, also if it has left the cluster.
+    #[must_use]
+    pub fn for_joining(&self) -> Self {
+        self.cluster().map_or_else(|| self.clone(), Managers::for_joining)
+    }
+
+    /// Returns the host name or the IP address; `None` for a Unix socket.
+    pub fn name(&self) -> Option<&str> {
+        let name = match self {
+            Self::Unix(_) => return None,
+            Self::Cluster(managers) => managers.current().name()?,
+            Self::Tcp(address) | Self::Tls { address, .. } => address.rsplit_once(':')?.0,
+            Self::Ssh(host) => host.destination.rsplit('@').next()?,
+        };
+        Some(name.trim_matches(['[', ']']))
+    }
+
     pub(crate) fn cluster(&self) -> Option<&Managers> {
         match self {
             Self::Cluster(managers) => Some(managers.as_ref()),
@@ -142,12 +159,15 @@ impl SshHost {
         })
     }
 
-    /// Returns the arguments of ssh up to the remote command. It gives up on a server that is silent for about 30 s.
+    /// Returns the arguments of ssh up to the remote command. The timeout also applies to a server that becomes silent.
     pub(crate) fn arguments(&self, connect_timeout: Duration) -> Vec<String> {
         let port = self.port.into_iter().flat_map(|port| ["-p".to_owned(), port.to_string()]);
         let timeout = format!("ConnectTimeout={}", connect_timeout.as_secs());
-        let options = ["-o", timeout.as_str(), "-o", "ServerAliveInterval=10", "-T"].map(str::to_owned);
-        options.into_iter().chain(port).chain(["--".to_owned(), self.destination.clone()]).collect()
+        // ssh ends one interval after the last unanswered message.
+        let interval = format!("ServerAliveInterval={}", connect_timeout.as_secs().div_ceil(5));
+        let options = [timeout.as_str(), interval.as_str(), "ServerAliveCountMax=4", "RemoteCommand=none"];
+        let options = options.into_iter().flat_map(|option| ["-o", option]).chain(["-T"]).map(str::to_owned);
+        options.chain(port).chain(["--".to_owned(), self.destination.clone()]).collect()
     }
 
     /// Returns the remote command that connects to the daemon.
@@ -232,8 +252,9 @@ mod tests {
             panic!("an SSH host")
         };
 
-        let expected = "-o ConnectTimeout=30 -o ServerAliveInterval=10 -T -p 2222 -- me@m1";
-        assert_eq!(host.arguments(Duration::from_secs(30)).join(" "), expected);
+        let expected = "-o ConnectTimeout=10 -o ServerAliveInterval=2 -o ServerAliveCountMax=4 \
+                        -o RemoteCommand=none -T -p 2222 -- me@m1";
+        assert_eq!(host.arguments(Duration::from_secs(10)).join(" "), expected);
         assert_eq!(host.dial_command(), "drover --host unix:///run/x.sock system dial-stdio");
     }
 }

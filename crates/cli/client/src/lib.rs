@@ -46,7 +46,7 @@ pub use engine::{
 };
 pub use exit::{CommandError, ExitError, Failures, combine_failures, finish, for_each_name};
 pub use host::{DaemonHost, InvalidDaemonHost, SshHost};
-pub use managers::Managers;
+pub use managers::{Managers, identify};
 pub use query::{InvalidFilter, LookupError, or_no_such, parse_filters, parse_timestamp};
 pub use relay::local_relay;
 pub use ssh::disable_ssh_prompts;

@@ -20,10 +20,20 @@ pub struct Managers {
     cluster_id: Option<String>,
     /// Not empty.
     hosts: Vec<DaemonHost>,
+    membership: Membership,
     current: AtomicUsize,
     is_verified: AtomicBool,
+    /// A connection to the current manager has failed since it was chosen.
+    has_failed: AtomicBool,
     /// Held while a manager is chosen.
     choice: tokio::sync::Mutex<()>,
+}
+
+/// Whether a host that is in no cluster is refused, if the id of the cluster is known.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Membership {
+    Required,
+    Optional,
 }
 
 impl PartialEq for Managers {
@@ -52,17 +62,27 @@ enum Refusal {
     OtherCluster(String),
     #[error("it is not a manager")]
     Worker,
+    #[error("it has left the cluster")]
+    Left,
 }
 
-fn assess(expected_id: Option<&str>, swarm: &SwarmInfo) -> Result<Health, Refusal> {
+fn assess(expected_id: Option<&str>, membership: Membership, swarm: &SwarmInfo) -> Result<Health, Refusal> {
+    let needs_member = expected_id.is_some() && membership == Membership::Required;
     match &swarm.cluster {
         Some(cluster) if expected_id.is_some_and(|id| id != cluster.id) => {
             Err(Refusal::OtherCluster(cluster.id.clone()))
         }
         Some(_) if swarm.error.is_empty() => Ok(Health::Available),
         None if swarm.local_node_state == "active" && !swarm.control_available => Err(Refusal::Worker),
+        None if swarm.local_node_state == "inactive" && needs_member => Err(Refusal::Left),
         Some(_) | None => Ok(Health::Degraded),
     }
+}
+
+/// Asks a daemon for its node and its cluster, within the time limits of a failover.
+pub async fn identify(host: &DaemonHost) -> io::Result<SwarmInfo> {
+    let connection = connect_within(host, FAILOVER_TIMEOUT).await?;
+    tokio::time::timeout(FAILOVER_TIMEOUT, engine::swarm_info(connection)).await?.map_err(io::Error::other)
 }
 
 impl Managers {
@@ -75,9 +95,32 @@ impl Managers {
         if hosts.is_empty() {
             return None;
         }
-        let (current, is_verified) = (AtomicUsize::new(0), AtomicBool::new(false));
-        let choice = tokio::sync::Mutex::new(());
-        Some(DaemonHost::Cluster(Arc::new(Self { context, cluster_id, hosts, current, is_verified, choice })))
+        Some(DaemonHost::Cluster(Arc::new(Self::new(context, cluster_id, hosts, Membership::Required))))
+    }
+
+    fn new(
+        context: Option<String>,
+        cluster_id: Option<String>,
+        hosts: Vec<DaemonHost>,
+        membership: Membership,
+    ) -> Self {
+        Self {
+            context,
+            cluster_id,
+            hosts,
+            membership,
+            current: AtomicUsize::new(0),
+            is_verified: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
+            choice: tokio::sync::Mutex::new(()),
+        }
+    }
+
+    /// Returns the address of the first host, which has to be in this cluster or in none.
+    pub(crate) fn for_joining(&self) -> DaemonHost {
+        let hosts = self.hosts[..1].to_vec();
+        let first = Self::new(self.context.clone(), self.cluster_id.clone(), hosts, Membership::Optional);
+        DaemonHost::Cluster(Arc::new(first))
     }
 
     /// Returns the address of one host, which has to be in this cluster.
@@ -98,8 +141,14 @@ impl Managers {
     }
 
     /// Has the next connection choose a manager again.
-    pub(crate) fn report_failure(&self) {
+    pub(crate) fn choose_again(&self) {
         self.is_verified.store(false, Ordering::Relaxed);
+    }
+
+    /// Has the next connection try the current manager last.
+    pub(crate) fn report_failure(&self) {
+        self.has_failed.store(true, Ordering::Relaxed);
+        self.choose_again();
     }
 
     pub(crate) async fn connect(&self) -> io::Result<Connection> {
@@ -116,6 +165,7 @@ impl Managers {
         if !self.is_verified.load(Ordering::Relaxed) {
             let index = self.choose().await.map_err(io::Error::other)?;
             self.current.store(index, Ordering::Relaxed);
+            self.has_failed.store(false, Ordering::Relaxed);
             self.is_verified.store(true, Ordering::Relaxed);
         }
         drop(choice);
@@ -131,7 +181,8 @@ impl Managers {
     async fn choose(&self) -> Result<usize, NoManager> {
         let start = self.current.load(Ordering::Relaxed);
         let (mut chosen, mut failures) = (None, Vec::new());
-        for index in (start..self.hosts.len()).chain(0..start) {
+        let first = start + usize::from(self.has_failed.load(Ordering::Relaxed));
+        for index in (first..self.hosts.len()).chain(0..first) {
             match self.check(&self.hosts[index]).await {
                 Ok(Health::Available) => {
                     chosen = Some(index);
@@ -141,7 +192,14 @@ impl Managers {
                 Err(error) => failures.push(format!("{}: {error}", self.hosts[index])),
             }
         }
-        let Some(index) = chosen else { return Err(NoManager(failures)) };
+        let Some(index) = chosen else {
+            if let Some(name) = &self.context {
+                failures.push(format!(
+                    "Name another manager with --host, or with `drover context update {name} ADDRESS`."
+                ));
+            }
+            return Err(NoManager(failures));
+        };
         if index != start {
             failures.push(format!("Using the manager at {}", self.hosts[index]));
             Console::stdio().write_error_line(&failures.join("\n"));
@@ -156,7 +214,8 @@ impl Managers {
         if matches!((host, &swarm), (DaemonHost::Tls { .. }, Err(engine::Error::ErrorResponse { .. }))) {
             return Ok(Health::Degraded);
         }
-        assess(self.cluster_id.as_deref(), &swarm.map_err(io::Error::other)?).map_err(io::Error::other)
+        assess(self.cluster_id.as_deref(), self.membership, &swarm.map_err(io::Error::other)?)
+            .map_err(io::Error::other)
     }
 }
 
@@ -177,10 +236,34 @@ mod tests {
             (json!({"Cluster": {"ID": "a"}, "Error": "no leader"}), Ok(Health::Degraded)),
             (json!({"Cluster": {"ID": "b"}, "Error": "no leader"}), Err(Refusal::OtherCluster("b".into()))),
             (json!({"LocalNodeState": "active"}), Err(Refusal::Worker)),
+            (json!({"LocalNodeState": "inactive"}), Err(Refusal::Left)),
             (json!({"LocalNodeState": "locked"}), Ok(Health::Degraded)),
         ] {
-            assert_eq!(assess(Some("a"), &serde_json::from_value(swarm).unwrap()), expected);
+            assert_eq!(
+                assess(Some("a"), Membership::Required, &serde_json::from_value(swarm).unwrap()),
+                expected
+            );
         }
+    }
+
+    #[test]
+    fn host_in_no_cluster_is_accepted_for_joining_or_without_an_id() {
+        let swarm: SwarmInfo = serde_json::from_value(json!({"LocalNodeState": "inactive"})).unwrap();
+
+        assert_eq!(assess(Some("a"), Membership::Optional, &swarm), Ok(Health::Degraded));
+        assert_eq!(assess(None, Membership::Required, &swarm), Ok(Health::Degraded));
+    }
+
+    #[tokio::test]
+    async fn manager_whose_connection_has_failed_is_tried_last() {
+        let dir = tempfile::tempdir().unwrap();
+        let hosts = ["m1", "m2"].map(|name| start_manager(&dir.path().join(name), 9).unwrap());
+        let managers = Managers::new(None, None, hosts.to_vec(), Membership::Required);
+
+        managers.choose_again();
+        assert_eq!(managers.choose().await.unwrap(), 0);
+        managers.report_failure();
+        assert_eq!(managers.choose().await.unwrap(), 1);
     }
 
     /// Starts a manager that answers some requests, and ends after it has read the next one.

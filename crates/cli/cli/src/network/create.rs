@@ -68,6 +68,12 @@ pub struct Arguments {
     subnet: Vec<String>,
 }
 
+impl Arguments {
+    pub(crate) fn is_overlay(&self) -> bool {
+        self.driver == "overlay" && !self.config_only
+    }
+}
+
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let body = body(arguments)?;
     let created: NetworkCreated = context.engine.post(Route::new("/networks/create"), &body).await?;

@@ -4,6 +4,8 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, for_each_name, percent_encode_path};
 
+use super::context_addresses;
+
 /// Arguments of `node rm`.
 #[derive(Debug, Args)]
 pub struct Arguments {
@@ -19,7 +21,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     for_each_name(context, &arguments.nodes, async |context, node| {
         let route = Route::new(format!("/nodes/{}", percent_encode_path(node)));
         let route = if arguments.force { route.with("force", "1") } else { route };
+        let address = context_addresses::find(context, node).await;
         let response = context.engine.delete(route).await?;
+        context_addresses::remove(context, address);
         container_cli::volume_binding::print_warnings(context, &response);
         Ok(context.console.write_line(node)?)
     })

@@ -6,7 +6,7 @@ use client::context_store::ContextStore;
 use client::{Context, EngineClient, Route, for_each_name, percent_encode};
 use engine_json::Node;
 
-use super::{resolve, update};
+use super::{context_addresses, resolve, update};
 
 /// Arguments of `node promote` and `node demote`.
 #[derive(Debug, Args)]
@@ -19,6 +19,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'static str) -> Result<()> {
     for_each_name(context, &arguments.nodes, async |context, name| {
         let node = resolve(context, name).await?;
+        let address = if role == "worker" { context_addresses::find(context, &node).await } else { None };
         let mut has_role = false;
         update::change(context, &node, |spec| {
             has_role = spec.role == role;
@@ -26,6 +27,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
             Ok(())
         })
         .await?;
+        context_addresses::remove(context, address);
         if role == "manager"
             && !has_role
             && let Err(error) = add_to_context(&context.engine, &node).await

@@ -1,13 +1,15 @@
 //! `system dial-stdio`
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use client::{Context, multiplex};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Connects standard input and output with the daemon, for clients that come over SSH.
 pub(super) async fn run(context: &mut Context) -> Result<()> {
     let host = context.engine.host();
-    let stream = client::connect(host).await.with_context(|| format!("connect to the daemon at {host}"))?;
+    let stream = client::connect(host)
+        .await
+        .map_err(|cause| client::Error::Unreachable { host: host.clone(), cause })?;
     let mut input = context.console.reader();
     let mut output = tokio::io::stdout();
     let mut start: Vec<u8> = Vec::new();

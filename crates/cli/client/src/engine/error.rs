@@ -45,6 +45,10 @@ fn unreachable_text(host: &DaemonHost, cause: &std::io::Error) -> String {
     if cause.get_ref().is_some_and(|cause| cause.is::<NoManager>()) {
         return cause.to_string();
     }
+    if matches!(host.current(), DaemonHost::Ssh(_)) {
+        // ssh or the remote client has printed the reason.
+        return format!("Cannot connect to the Drover daemon at {host}: {cause}");
+    }
     match cause.kind() {
         std::io::ErrorKind::PermissionDenied => format!(
             "permission denied while trying to connect to the Drover daemon at {host}: run the command as root or as a member of the socket's group"
@@ -59,5 +63,17 @@ fn unreachable_text(host: &DaemonHost, cause: &std::io::Error) -> String {
 impl From<hyper::Error> for Error {
     fn from(error: hyper::Error) -> Self {
         Self::Connection(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failure_of_ssh_does_not_suggest_a_stopped_daemon() {
+        let text = unreachable_text(&"ssh://m1".parse().unwrap(), &std::io::Error::other("refused"));
+
+        assert_eq!(text, "Cannot connect to the Drover daemon at ssh://m1: refused");
     }
 }

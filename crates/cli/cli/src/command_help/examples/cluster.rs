@@ -121,6 +121,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Show which context commands use", "drover context show")],
     },
     Examples {
+        commands: &["context update"],
+        lines: &[("Use a renewed bundle", "drover context update prod --credentials ann.txt")],
+    },
+    Examples {
         commands: &["context use"],
         lines: &[("Send further commands to a cluster", "drover context use prod")],
     },
