@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Client, Lab};
+use crate::support::{Client, CommandOutput, Lab};
 
 const COMPOSE_FILE: &str = r#"
 services:
@@ -52,6 +52,7 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
     assert!(["64", "3"].contains(&weight.trim()), "{weight}");
 
     for (flags, step, expected) in [
+        ("--stack shop/x", "", "invalid stack name"),
         ("--stack bank", "", "concerns the stack bank"),
         ("--stack shop -t localhost:5000/shared:1", "", "assigns the tag"),
         ("--stack shop --allow network.host", "RUN --network=host true", "in the network host"),
@@ -67,4 +68,41 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
     admin("save -o images.tar busybox localhost:5000/stacks/shop/base:1").success();
     ci("load -i images.tar")
         .prints(&["busybox:latest is not assigned", "image: localhost:5000/stacks/shop/base:1"]);
+    check_later_tags(admin, ci, write);
+}
+
+/// Builds and deployments follow a tag that moves, and the role changes only its own.
+fn check_later_tags(
+    admin: impl Fn(&str) -> CommandOutput,
+    ci: impl Fn(&str) -> CommandOutput,
+    write: impl Fn(&str, &str),
+) {
+    let own = "localhost:5000/stacks/blog/job:1";
+    ci(&format!("tag busybox {own}")).success();
+    for command in ["tag busybox localhost:5000/stacks/bank/a", "rmi busybox", &format!("rmi -f {own}")] {
+        ci(command).fails_with(&["which others may use"]);
+    }
+    ci(&format!("rmi {own}")).success();
+
+    // The builder has an earlier image of this tag.
+    write("Dockerfile", "FROM busybox\nRUN touch /later\n");
+    let later = admin("build -q -t localhost:5000/shared:1 .").success();
+    write("Dockerfile", "FROM localhost:5000/shared:1\nRUN rm /later\n");
+    ci("build --stack blog . 2>&1").prints(&["Building on w1"]);
+
+    write(
+        "compose.yaml",
+        &COMPOSE_FILE.replace("    build: .\n", "").replace("grep -x 1000 /score", "ls /later"),
+    );
+    ci("stack deploy --detach=false -c compose.yaml shop").success();
+    admin("service inspect shop_job").prints(&[&format!("shared:1@{later}")]);
+
+    write(
+        "compose.yaml",
+        &format!("services: {{job: {{image: '{own}', build: ., deploy: {{replicas: 0}}}}}}"),
+    );
+    ci("stack deploy --build -c compose.yaml blog").success();
+    let rebuilt = ci(&format!("build -q --stack blog --label a=b -t {own} .")).success();
+    ci("stack deploy -c compose.yaml blog").success();
+    admin("service inspect blog_job").prints(&[&format!("{own}@{rebuilt}")]);
 }

@@ -223,7 +223,7 @@ fn check_bundle(lab: &Lab) {
     run(&first, "service ls").success();
     let second = issue("user renew job --bundle --revoke");
 
-    run(&first, "service ls").fails_with(&["does not know the user"]);
+    run(&first, "service ls").fails_with(&["certificate was replaced"]);
     run(&second, create).success();
     issue("service create -d --name other --replicas 0 --no-resolve-image busybox echo marker");
     run(&second, "service inspect other").prints(&["marker"]);
@@ -232,5 +232,12 @@ fn check_bundle(lab: &Lab) {
     run(&second, "service logs other").fails_with(&["only in the stacks job"]);
     run(&second, "service logs job_a").success();
     issue("service rm other");
+    lab.drover("m1", "user ls -f name=job").prints(&["RESTRICT READS", "true"]);
+    lab.drover("m1", "user renew job --bundle --days 0").fails_with(&["--days"]);
+    run(&second, "service update -d --constraint-add node.hostname==none --replicas 1 job_a").success();
+    issue("user update job --grant-rm secret=granted");
+    run(&second, "service update -d --replicas 0 --env-add A=1 job_a").fails_with(&["secret=granted"]);
+    run(&second, "service scale -d job_a=0").success();
+    run(&second, "service scale -d job_a=1").fails_with(&["secret=granted"]);
     run(&second, "service rm job_a").success();
 }

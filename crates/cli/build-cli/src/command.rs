@@ -141,6 +141,10 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
         _ if has_archive_on_stdout => Style::Stderr,
         _ => Style::Stdout,
     };
+    if let (Some(node), Style::Stdout | Style::Stderr) = (request.placement.node_name(), style) {
+        let note = format!("Building on {node}: commands on images find the result on that node");
+        context.console.write_error_line(&note);
+    }
     let files =
         BuildContext::from_arguments(&mut context.console, &arguments.path, arguments.file.clone()).await?;
     let id = build::run(context, &request, files, style).await?;

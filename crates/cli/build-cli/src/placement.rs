@@ -16,11 +16,9 @@ impl Placement {
     pub async fn resolve(context: &Context, stack: Option<&str>, node: Option<&str>) -> Result<Self> {
         let target = BuildTarget { node_id: node.unwrap_or_default().to_owned(), ..BuildTarget::default() };
         let requested = Self { stack: stack.unwrap_or_default().to_owned(), target };
-        if stack.is_none() && node.is_none() {
-            return Ok(requested);
-        }
         match context.engine.get::<BuildTarget>(requested.apply(Route::new("/drover/builder"))).await {
             Ok(target) => Ok(Self { stack: requested.stack, target }),
+            Err(_) if stack.is_none() && node.is_none() => Ok(requested),
             // A proxy may refuse the routes that Docker lacks. A refusal of the daemon is repeated by the build.
             Err(client::Error::ErrorResponse { status, .. })
                 if node.is_none() && matches!(status.as_u16(), 403 | 404) =>
@@ -37,6 +35,11 @@ impl Placement {
     /// Returns `true` if the user may assign only the tags of the stack.
     pub fn is_restricted(&self) -> bool {
         self.target.restricted
+    }
+
+    /// Returns `true` if the daemon lets the user assign this tag.
+    pub(crate) fn may_assign(&self, tag: &str) -> bool {
+        !self.is_restricted() || tag.starts_with(&format!("localhost:5000/stacks/{}/", self.stack))
     }
 
     /// Returns the name of the node, if one was requested or is labelled.

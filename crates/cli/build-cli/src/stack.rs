@@ -30,8 +30,8 @@ pub enum Tagging {
     WithBuild,
     /// By [`tag_images`], or before a build that can find its base only by the tag.
     Deferred,
-    /// For users who may not assign them.
-    Never,
+    /// Only by [`tag_images`], for users who may not assign all of them.
+    Restricted,
 }
 
 /// Executes builds one after the other, with output on standard error. Returns the images by all their names.
@@ -59,7 +59,7 @@ pub async fn build_stack(
         for tag in &build.names {
             // A forced update would replace the image by another one that has the tag.
             let name =
-                if tagging == Tagging::Never { image_reference::familiar_name(tag) } else { tag.clone() };
+                if placement.may_assign(tag) { tag.clone() } else { image_reference::familiar_name(tag) };
             images.insert(
                 tag.clone(),
                 BuiltImage { reference: format!("{name}@{}", image.id), platform: platform.clone() },
@@ -69,13 +69,13 @@ pub async fn build_stack(
     Ok(images)
 }
 
-/// Gives built images their names.
+/// Gives built images those of their names that the user may assign.
 pub async fn tag_images(
     context: &Context,
     placement: &Placement,
     images: &BTreeMap<String, BuiltImage>,
 ) -> Result<()> {
-    for (name, image) in images {
+    for (name, image) in images.iter().filter(|(name, _)| placement.may_assign(name)) {
         let target: Reference = name.parse()?;
         let route = Route::new(format!("/images/{}/tag", client::percent_encode_path(&image.reference)))
             .with("repo", target.familiar_name())
@@ -103,7 +103,7 @@ async fn build_image(
         request.outputs.names.clear();
         let needs_tag = |used: &UsedImage| used.context.is_none() && images.contains_key(&used.image);
         let by_tag = used_images(build)?.into_iter().find(needs_tag);
-        if let (Tagging::Never, Some(UsedImage { image, context: _ })) = (tagging, &by_tag) {
+        if let (Tagging::Restricted, Some(UsedImage { image, context: _ })) = (tagging, &by_tag) {
             bail!("a stage or context has the name of the image {image}, which gets no tag: rename it");
         }
         if tagging == Tagging::Deferred && (by_tag.is_some() || read_context(build)?.parse().is_none()) {

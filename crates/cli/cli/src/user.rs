@@ -206,9 +206,10 @@ async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
             ("Role", "ROLE"),
             ("Stacks", "STACKS"),
             ("ExpiresAt", "EXPIRES"),
+            ("RestrictReads", "RESTRICT READS"),
             ("Grants", "GRANTS"),
         ],
-        extra: &[("CreatedAt", "CREATED"), ("RestrictReads", "RESTRICT READS")],
+        extra: &[("CreatedAt", "CREATED")],
         rows: rows.collect(),
     };
     let format = if arguments.quiet { Some("{{.Name}}") } else { arguments.format.as_deref() };

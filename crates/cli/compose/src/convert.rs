@@ -92,6 +92,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         diagnostics.finish()?;
     }
     let definitions = definitions(&namespace, &networks);
+    let with_build = service_nodes.values().map(|it| &it.node).filter(|node| node.get("build").is_some());
     Ok(Stack {
         name: name.to_owned(),
         networks,
@@ -99,6 +100,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         configs,
         services,
         builds,
+        buildable_images: with_build.map(|node| node.text_of("image")).collect(),
         failure_action,
         project_mounts,
         definitions,

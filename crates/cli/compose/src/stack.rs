@@ -28,6 +28,8 @@ pub struct Stack {
     pub services: Vec<Service>,
     /// The images to build, each after those that it needs.
     pub builds: Vec<Build>,
+    /// The `image` of each service that has a `build`, also if builds are skipped.
+    pub buildable_images: Vec<String>,
     /// What follows a failed release: `pause` or `rollback`. Without it, the cluster decides.
     pub failure_action: Option<String>,
     pub project_mounts: ProjectMounts,

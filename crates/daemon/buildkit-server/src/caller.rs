@@ -20,6 +20,13 @@ pub enum Owner {
     Anonymous,
 }
 
+impl Owner {
+    /// Returns `true` for a client of another node.
+    pub fn is_forwarded(&self) -> bool {
+        matches!(self, Self::Forwarded(..))
+    }
+}
+
 /// Completes an audit record, with the error if there was one.
 pub type AuditEnd = Box<dyn FnOnce(Option<&Error>) + Send>;
 

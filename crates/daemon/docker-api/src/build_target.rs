@@ -53,10 +53,16 @@ impl BuildClient {
         extensions: &Extensions,
     ) -> Result<Self, ApiError> {
         let client = extensions.get::<Arc<Client>>().ok_or(authorization::Denied::UnknownUser)?;
+        let requested = header(headers, BuildTarget::STACK_HEADER);
+        let is_valid = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+        if let Some(name) = requested.filter(|name| !name.chars().all(is_valid)) {
+            return Err(ApiError::bad_request(format!(
+                "invalid stack name {name:?}: use letters, digits, - and _"
+            )));
+        }
         let mut stack = None;
         if let Some(principal) = client.principal() {
             let view = backend.control().ok_or(authorization::Denied::UnknownUser)?.view();
-            let requested = header(headers, BuildTarget::STACK_HEADER);
             stack = authorization::build_stack(principal.find(&view)?, requested)?.map(str::to_owned);
         }
         Ok(Self { owner: client.owner(), stack, description: client.describe() })

@@ -25,7 +25,7 @@ pub(crate) enum Permission {
     Administer,
     /// Reads what only administrators need, without files and keys.
     Inspect,
-    /// Builds or loads images. The route restricts a user to the user's stacks.
+    /// Builds, loads, tags or untags images. A user is restricted to the user's stacks.
     Build,
     /// Opens a connection of BuildKit's protocol. Its builds and prunings are recorded, instead of the request.
     ConnectBuilder,

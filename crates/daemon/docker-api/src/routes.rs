@@ -24,7 +24,7 @@ mod events;
 mod exec;
 mod explanation;
 mod host_paths;
-mod image;
+pub(crate) mod image;
 mod image_list;
 mod image_volume_cache;
 mod metrics;

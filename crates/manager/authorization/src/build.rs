@@ -38,6 +38,9 @@ pub fn authorize_build(stack: &str, access: BuildAccess<'_>) -> Result<(), Denie
             refuse("makes the daemon fetch a URL: download it with RUN, or send it with the context")
         }
         BuildAccess::Tag(name) if stack_of_tag(name) == Some(stack) => Ok(()),
+        BuildAccess::Tag(name) if stack.contains(char::is_uppercase) => refuse(format!(
+            "assigns the tag {name}, and a stack with upper-case letters has no tags: use the ID of the image"
+        )),
         BuildAccess::Tag(name) => refuse(format!(
             "assigns the tag {name}, which others may use: name the image {STACK_IMAGE_PREFIX}{stack}/NAME, or use its ID"
         )),
@@ -49,6 +52,16 @@ pub fn authorize_build(stack: &str, access: BuildAccess<'_>) -> Result<(), Denie
 pub fn may_tag(user: &User, name: &str) -> bool {
     build_stack(user, stack_of_tag(name))
         .is_ok_and(|stack| stack.is_none_or(|stack| authorize_build(stack, BuildAccess::Tag(name)).is_ok()))
+}
+
+/// Decides whether the user may assign or remove a tag.
+pub fn authorize_tag(user: &User, name: &str) -> Result<(), Denied> {
+    if may_tag(user, name) {
+        return Ok(());
+    }
+    refuse(format!(
+        "changes {name}, which others may use: the tags of a stack are {STACK_IMAGE_PREFIX}STACK/NAME"
+    ))
 }
 
 /// A name with a digest belongs to no stack: it would replace the image of a pinned service.

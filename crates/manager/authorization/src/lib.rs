@@ -28,7 +28,7 @@ mod volumes;
 use model::{Task, User, UserRole};
 use store::{Change, Object, View};
 
-pub use crate::build::{STACK_IMAGE_PREFIX, authorize_build, build_stack, may_tag};
+pub use crate::build::{STACK_IMAGE_PREFIX, authorize_build, authorize_tag, build_stack, may_tag};
 use crate::scope::Scope;
 
 /// A client that has authenticated with a certificate.
@@ -43,7 +43,8 @@ impl Principal {
     /// Returns the user who has this name and this certificate.
     pub fn find<'a>(&self, view: &'a View) -> Result<&'a User, Denied> {
         let user = view.cluster().and_then(|cluster| cluster.users.get(&self.name));
-        user.filter(|user| user.has_certificate(&self.certificate_digest)).ok_or(Denied::UnknownUser)
+        let user = user.ok_or(Denied::UnknownUser)?;
+        user.has_certificate(&self.certificate_digest).then_some(user).ok_or(Denied::ReplacedCertificate)
     }
 }
 
@@ -67,6 +68,8 @@ pub enum Operation<'a> {
 pub enum Denied {
     #[error("this manager does not know the user")]
     UnknownUser,
+    #[error("this certificate was replaced: use the latest one from `drover user renew` or `user create`")]
+    ReplacedCertificate,
     #[error("the role view does not allow changes")]
     ReadOnly,
     #[error("the role deploy does not allow this request: it {0}")]

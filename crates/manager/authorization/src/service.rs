@@ -2,8 +2,8 @@
 
 use label::{Group, Object, Suggestion};
 use model::{
-    STACK_LABEL, Service, ServiceExtensions, ServiceId, ServiceLabels, ServiceSpec, Task, TaskExtensions,
-    TaskSpec, TaskTemplate,
+    Mode, STACK_LABEL, Service, ServiceExtensions, ServiceId, ServiceLabels, ServiceSpec, Task,
+    TaskExtensions, TaskSpec, TaskTemplate,
 };
 
 use crate::scope::Scope;
@@ -20,8 +20,20 @@ pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), D
     if service.pending.is_some() && running != Some(&service.spec) {
         check_spec(scope, service.id, &service.spec, running)?;
     }
-    check_spec(scope, service.id, service.requested_spec(), current.map(|current| current.requested_spec()))?;
+    let requested = current.map(|current| current.requested_spec());
+    if !requested.is_some_and(|requested| only_removes_replicas(requested, service.requested_spec())) {
+        check_spec(scope, service.id, service.requested_spec(), requested)?;
+    }
     middlewares::check_later_specs(scope, service, running)
+}
+
+/// Such a change gives no access, and needs no more rights than the removal of the service.
+fn only_removes_replicas(old: &ServiceSpec, new: &ServiceSpec) -> bool {
+    let (Mode::Replicated { replicas: before }, Mode::Replicated { replicas }) = (&old.mode, &new.mode)
+    else {
+        return false;
+    };
+    replicas < before && *new == ServiceSpec { mode: Mode::Replicated { replicas: *replicas }, ..old.clone() }
 }
 
 fn check_spec(

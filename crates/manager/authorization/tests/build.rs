@@ -69,3 +69,12 @@ fn builds_and_loads_assign_only_the_tags_of_their_stack() {
     }
     assert!(!may_tag(&user(UserRole::Deploy, &[]), "busybox:latest"));
 }
+
+#[test]
+fn refusal_advises_no_name_with_upper_case_letters() {
+    for (stack, has_name) in [("shop", true), ("shopA", false)] {
+        let reason = authorize_build(stack, BuildAccess::Tag("web:1")).unwrap_err().to_string();
+
+        assert_eq!(reason.contains("name the image"), has_name, "{reason}");
+    }
+}

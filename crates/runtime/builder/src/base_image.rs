@@ -78,6 +78,24 @@ impl Build<'_> {
         Ok(imported)
     }
 
+    /// Returns the image of the cluster's tag for a forwarded build. The tag of this node may be an earlier copy.
+    async fn find_in_cluster(&self, name: &str, platform: Option<&Platform>) -> Result<Option<Image>, Error> {
+        let tag = name.parse::<Reference>().ok().filter(|tag| tag.digest().is_none());
+        let Some(tag) = tag.filter(|_| self.request.is_forwarded && !self.request.pull) else {
+            return Ok(None);
+        };
+        let platform = platform.cloned().unwrap_or_else(Platform::host);
+        match Box::pin(self.builder.images.cluster_image(&tag)).await {
+            Ok(image) => Ok(image.filter(|image| platform.can_run(&image.platform))),
+            Err(error) => {
+                let warning =
+                    format!("the build may get an earlier image of {name}: {}", error.error_chain());
+                self.progress.send(Event::Warning(warning)).await?;
+                Ok(None)
+            }
+        }
+    }
+
     async fn find_or_pull(
         &self,
         step: StepId,
@@ -86,7 +104,8 @@ impl Build<'_> {
         purpose: Purpose,
     ) -> Result<Image, Error> {
         let images = &self.builder.images;
-        if let Some(image) = images.find(name)
+        let in_cluster = self.find_in_cluster(name, platform).await?;
+        if let Some(image) = in_cluster.or_else(|| images.find(name))
             && !self.request.pull
             && platform.is_none_or(|platform| platform.can_run(&image.platform))
         {

@@ -42,6 +42,8 @@ pub struct BuildRequest {
     /// The size of `/dev/shm` in bytes; 0 for the default.
     pub shm_size: i64,
     pub resources: Resources,
+    /// `true` if a manager has forwarded the build, whose client does not see the tags of this node.
+    pub is_forwarded: bool,
     /// `None` for an administrator.
     pub restriction: Option<Restriction>,
 }

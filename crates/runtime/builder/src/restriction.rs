@@ -40,6 +40,7 @@ impl BuildRequest {
             cache_from: _,
             credentials: _,
             pull: _,
+            is_forwarded: _,
             // These take effect inside of the build.
             protocol: _,
             dockerfile: _,

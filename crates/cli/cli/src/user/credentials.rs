@@ -18,7 +18,7 @@ const TLS_PORT: u16 = 2376;
 #[derive(Debug, Args)]
 pub struct CredentialFlags {
     /// The validity of the certificate in days
-    #[arg(long, value_name = "DAYS", default_value_t = 365)]
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u64).range(1..))]
     days: u64,
     /// The new directory for the certificate and its key [default: the name]
     #[arg(short, long, value_name = "DIR")]

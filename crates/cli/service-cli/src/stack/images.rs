@@ -75,12 +75,21 @@ impl ImageResolver {
         Self::new(mode, built)
     }
 
-    /// Keeps the images that were built without tags for these specs, since a tag means another user's image. The last
-    /// spec takes precedence.
-    pub(super) fn keep_builds<'a>(&mut self, specs: impl Iterator<Item = &'a ServiceSpec>) {
+    /// Keeps the images that were built without tags while these specs have them and the files can build their names,
+    /// since the tag means another user's image. The last spec takes precedence.
+    pub(super) fn keep_builds<'a>(
+        &mut self,
+        buildable: &[String],
+        specs: impl Iterator<Item = &'a ServiceSpec>,
+    ) {
         for spec in specs {
             let labels = spec.labels.iter().filter(|(label, _)| label.starts_with(IMAGE_LABEL));
             for (name, image) in labels.filter_map(|(_, value)| value.split_once(BUILT_AS)) {
+                let mut mounts = spec.task_template.container_spec.iter().flat_map(|it| &it.mounts);
+                let is_used = image_of(spec) == image || mounts.any(|mount| mount.source == image);
+                if !is_used || !buildable.iter().any(|other| familiar(other) == familiar(name)) {
+                    continue;
+                }
                 let platforms = spec.task_template.placement.clone().unwrap_or_default().platforms;
                 self.untagged.insert(familiar(name), PinnedImage { image: image.to_owned(), platforms });
             }
@@ -174,7 +183,7 @@ impl ImageResolver {
             self.untagged.get(&familiar(name)).filter(|_| !self.unbuilt.contains(&familiar(name)))
         {
             let note =
-                format!("{name} stays the image of the last build: add --build, or name another image");
+                format!("{name} stays the image of the last build: add --build, or remove its `build`");
             context.console.write_error_line(&note);
             return Ok(Some(kept.clone()));
         }
@@ -204,4 +213,25 @@ fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
     let image = image_of(current);
     let platforms = current.task_template.placement.clone().unwrap_or_default().platforms;
     has_name(image, name).then(|| PinnedImage { image: image.to_owned(), platforms })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn build_is_kept_while_a_service_has_it_and_the_file_builds_its_name() {
+        for (image, buildable, is_kept) in
+            [("app@old", "app:1", true), ("app@old", "other:1", false), ("app:1@new", "app:1", false)]
+        {
+            let mut spec = ServiceSpec::default();
+            spec.labels.insert(IMAGE_LABEL.to_owned(), format!("app:1{BUILT_AS}app@old"));
+            spec.task_template.container_spec.get_or_insert_default().image = image.to_owned();
+            let mut images = ImageResolver::new(ResolveImage::Always, BTreeMap::new());
+
+            images.keep_builds(&[buildable.to_owned()], std::iter::once(&spec));
+
+            assert_eq!(images.untagged.contains_key("app:1"), is_kept, "{image} {buildable}");
+        }
+    }
 }

@@ -142,14 +142,19 @@ impl DeployOptions {
         let refuses_risks = self.check(context, stack, info, images).await?.risks.are_refused;
         let placement =
             Placement::resolve(context, Some(self.stack.as_str()), self.build_node.as_deref()).await?;
-        if placement.is_restricted() || !refuses_risks {
-            let tagging = if placement.is_restricted() { Tagging::Never } else { Tagging::WithBuild };
-            return build_cli::build_stack(context, &placement, &stack.builds, tagging, is_quiet).await;
+        let tagging = match (placement.is_restricted(), refuses_risks) {
+            (true, _) => Tagging::Restricted,
+            (false, true) => Tagging::Deferred,
+            (false, false) => Tagging::WithBuild,
+        };
+        let built = build_cli::build_stack(context, &placement, &stack.builds, tagging, is_quiet).await?;
+        if tagging == Tagging::WithBuild {
+            return Ok(built);
         }
-        let built =
-            build_cli::build_stack(context, &placement, &stack.builds, Tagging::Deferred, is_quiet).await?;
-        self.check(context, stack, info, || ImageResolver::before_tagging(self.resolve_image, built.clone()))
-            .await?;
+        if refuses_risks {
+            let images = || ImageResolver::before_tagging(self.resolve_image, built.clone());
+            self.check(context, stack, info, images).await?;
+        }
         build_cli::tag_images(context, &placement, &built).await?;
         Ok(built)
     }
@@ -213,7 +218,8 @@ impl DeployOptions {
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
             let mut spec = complete_spec(desired, current, &versions)?;
-            images.keep_builds(current_state.services.iter().chain(current).map(|service| &service.spec));
+            let specs = current_state.services.iter().chain(current).map(|service| &service.spec);
+            images.keep_builds(&stack.buildable_images, specs);
             images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
             if let Some(current) = current {
                 keep_pause(context, &mut spec, &current.spec);

@@ -92,7 +92,8 @@ impl From<control::Error> for ApiError {
 
 impl From<authorization::Denied> for ApiError {
     fn from(denied: authorization::Denied) -> Self {
-        let is_unknown = denied == authorization::Denied::UnknownUser;
+        let is_unknown =
+            matches!(denied, authorization::Denied::UnknownUser | authorization::Denied::ReplacedCertificate);
         Self::new(if is_unknown { Status::Unauthorized } else { Status::Forbidden }, denied.to_string())
     }
 }

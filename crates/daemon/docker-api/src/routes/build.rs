@@ -41,7 +41,11 @@ async fn build(app: App, client: BuildClient, query: Query, headers: HeaderMap, 
     refuse_unsupported(&query)?;
     let build = HttpBuild {
         owner: client.owner(),
-        request: BuildRequest { restriction: client.restriction(), ..build_request(&query, &headers)? },
+        request: BuildRequest {
+            restriction: client.restriction(),
+            is_forwarded: client.owner().is_forwarded(),
+            ..build_request(&query, &headers)?
+        },
         build_id: query.text("buildid").to_owned(),
         session_id: query.text("session").to_owned(),
         outputs: json_parameter::<Option<_>>(&query, "outputs")?.unwrap_or_default(),

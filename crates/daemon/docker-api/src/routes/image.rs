@@ -22,9 +22,9 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Read(Content::Shared), "/images/{*rest}/json", dispatch_by_suffix)
         .get(Permission::Read(Content::History), "/images/{*rest}/history", dispatch_by_suffix)
         .get(Permission::Administer, "/images/{*rest}/get", dispatch_by_suffix)
-        .post(Permission::Administer, "/images/{*rest}/tag", dispatch_by_suffix)
+        .post(Permission::Build, "/images/{*rest}/tag", dispatch_by_suffix)
         .post(Permission::Administer, "/images/{*rest}/push", dispatch_by_suffix)
-        .delete(Permission::Administer, "/images/{*rest}", dispatch_by_suffix)
+        .delete(Permission::Build, "/images/{*rest}", dispatch_by_suffix)
         .get(Permission::Validate, "/distribution/{*rest}/json", distribution)
 }
 
@@ -67,6 +67,25 @@ fn tagged(name: &str, tag: &str) -> String {
         digest if digest.contains(':') => format!("{with_tag}@{digest}"),
         tag => format!("{repository}:{tag}{digest}"),
     }
+}
+
+/// Refuses a request that assigns or removes a tag of others. It precedes the forwarding to a builder node.
+pub(crate) fn authorize_tags(
+    user: &model::User,
+    route: &super::MatchedRoute<'_>,
+    uri: &Uri,
+) -> Result<(), ApiError> {
+    let query = Query::from_uri(uri)?;
+    if route.pattern == "/images/{*rest}/tag" {
+        authorization::authorize_tag(user, &tagged(query.text("repo"), query.text("tag")))?;
+    } else if route.pattern == "/images/{*rest}" {
+        authorization::authorize_tag(user, &route.parameters.concat())?;
+        if query.flag("force") {
+            let reason = "forces the removal of an image, which others may use".to_owned();
+            return Err(authorization::Denied::OutOfScope(reason).into());
+        }
+    }
+    Ok(())
 }
 
 async fn load(app: App, query: Query, body: Body) -> RouteResult {

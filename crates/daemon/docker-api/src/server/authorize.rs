@@ -64,7 +64,7 @@ impl Api {
         })?;
         let user = principal.find(&view)?.clone();
         if !user.accepts_certificate(&principal.certificate_digest, control.proposer().now()) {
-            return Err(forbidden("this certificate was replaced: use the one from `drover user renew`"));
+            return Err(authorization::Denied::ReplacedCertificate.into());
         }
         Ok((view, user))
     }
@@ -107,11 +107,13 @@ impl Api {
                 check_read(&request, content)?;
                 restricted_reads::authorize(view, user, route, request)
             }
-            Permission::Validate
-            | Permission::Write
-            | Permission::Renew
-            | Permission::Build
-            | Permission::ConnectBuilder => Ok(request),
+            Permission::Validate | Permission::Write | Permission::Renew | Permission::ConnectBuilder => {
+                Ok(request)
+            }
+            Permission::Build => {
+                crate::routes::image::authorize_tags(user, route, request.uri())?;
+                Ok(request)
+            }
             Permission::AccessTask | Permission::QueryTask => with_container_id(view, user, route, request),
             Permission::CreateExec => {
                 let (parts, body) = with_container_id(view, user, route, request)?.into_parts();
