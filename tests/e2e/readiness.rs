@@ -53,6 +53,7 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
         tasks.iter().any(|task| task.state.starts_with("Shutdown"))
     });
     assert_ne!(get().unwrap(), old_page);
+    restart_beside_another_replica_returns_once_the_task_listens(&lab, &new);
 
     let silent = create_server(
         &lab,
@@ -66,6 +67,28 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
         lab.drover("m1", "exec client timeout 5 wget -qO- http://exposed:3000/hostname").into_result()
     });
     wait_for_locking_release(&lab, "2");
+}
+
+fn restart_beside_another_replica_returns_once_the_task_listens(lab: &Lab, container: &str) {
+    let web = Service::named(lab, "m1", "web");
+    lab.drover("m1", "service scale --detach web=2").success();
+    web.wait_for_error("waits for port 80");
+    let other = newest_container(lab, "web");
+    let page = lab.drover("m1", &format!("exec {other} sh -c 'touch /go; hostname'")).success();
+    eventually(30, "the other replica gets traffic", || {
+        fetch(lab, "http://web", "/").and_then(|text| if text == page { Ok(()) } else { Err(text) })
+    });
+    let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
+    assert!(exec("rm /go /www/index.html").is_ok());
+
+    thread::scope(|scope| {
+        let restart = scope.spawn(|| lab.docker("m1", &format!("restart -t 0 {container}")).success());
+        web.wait_for_error("restarting");
+        eventually(20, "the container runs again", || exec("cat /www/index.html"));
+        lab.docker("m1", "service ps web").prints(&["restarting"]);
+        assert!(!restart.is_finished());
+        assert!(exec("touch /go").is_ok());
+    });
 }
 
 /// Starts an update of the service `exposed` from port 80, which its image exposes, to port 3000.
@@ -181,6 +204,11 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
             });
         }
         scope.spawn(move || {
+            create("removed", "--route http://removed.test");
+            let url = format!("--header Host:removed.test http://{}", lab.address("w1"));
+            stop_during_response(lab, "removed", &url, "service rm removed");
+        });
+        scope.spawn(move || {
             let service = create("db", "--label drover.drain.idle_timeout=1h");
             stop_during_response(lab, "db", "http://db", "service scale --detach db=0");
             service.wait_until("it has stopped", <[_]>::is_empty);
@@ -206,10 +234,12 @@ fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
         let response = scope.spawn(|| fetch(lab, url, "/cgi-bin/parts"));
         eventually(20, "the response has begun", || exec("cat /begun"));
         lab.drover("m1", stop).success();
-        Service::named(lab, "m1", name).wait_until("it has to stop", |tasks| {
-            tasks.is_empty()
-                || tasks.iter().any(|task| matches!(task.desired.as_str(), "Shutdown" | "Remove"))
-        });
+        if !stop.starts_with("service rm") {
+            Service::named(lab, "m1", name).wait_until("it has to stop", |tasks| {
+                tasks.is_empty()
+                    || tasks.iter().any(|task| matches!(task.desired.as_str(), "Shutdown" | "Remove"))
+            });
+        }
         exec("sh -c 'sleep 1.5; touch /resume'").ok();
         response.join().unwrap()
     });

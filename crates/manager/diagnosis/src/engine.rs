@@ -199,8 +199,13 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
         &mut found,
     );
     let mut findings = found.findings.unwrap_or_default();
+    let (mut running, wanted) = replicas.counts();
+    for task in view.tasks_of_service(service.id).filter(|task| task.is_live() && task.is_restarting()) {
+        running = running.saturating_sub(1);
+        let help = "it gets traffic once it is healthy and has opened its ports";
+        findings.push(replicas.finding(task, "its container is restarting", help));
+    }
     findings.sort_by_key(|finding| !finding.tasks.is_empty());
-    let (running, wanted) = replicas.counts();
     let (id, name) = (service.id.to_string(), service.spec.name.clone());
     let missing_copies = image::missing_copies(view, service);
     let unobserved = requests::unobserved(&service.spec).unwrap_or_default();
@@ -240,6 +245,19 @@ mod tests {
             [NodeReport::default(), closed, paused].map(|report| Reports::from([(node("a").id, report)]));
         let times = [NOW, NOW.plus(Duration::from_secs(3600))];
         reports.iter().flat_map(|reports| times.map(|now| (view.clone(), reports.clone(), now))).collect()
+    }
+
+    #[test]
+    fn restart_is_explained() {
+        let mut view = parse("node a | web : 1→a running");
+        let mut task = Task::clone(view.tasks().next().unwrap());
+        task.status.check_failure = Some(model::CheckFailure::Restarting);
+        view.apply_unchecked(&Change::Put(task.into()));
+
+        let explanation = explain(&view, view.services().next().unwrap(), NOW);
+
+        assert_eq!(explanation.running, 0);
+        assert!(explanation.findings.iter().any(|it| it.reason == "its container is restarting"));
     }
 
     #[test]

@@ -98,6 +98,20 @@ fn start_first_monitors_a_task_from_the_time_it_listens() {
 }
 
 #[test]
+fn update_waits_for_a_new_task_that_restarts_and_replaces_an_old_one_first() {
+    runs(
+        TWO,
+        &[
+            ("service web x2 v2 order=start-first pause=8s", "1v1 1v2. 2v1"),
+            ("web.1 @a running, pass 5s", "1v2 2v1"),
+            ("web.1 check=restarting, pass 20s", "1v2? 2v1"),
+            ("web.1 check=passing", "1v2 2v1 2v2."),
+        ],
+    );
+    runs(TWO, &[("web.2 check=restarting, service web x2 v2", "1v1 2v2.")]);
+}
+
+#[test]
 fn replica_that_never_listened_is_updated_without_waiting() {
     for (other, expected) in [("web.2 -80", "1v2 2v1 2v2."), ("web.2 +80", "1v2? 2v1 2v2.")] {
         runs(

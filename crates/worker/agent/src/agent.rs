@@ -17,12 +17,13 @@ use crate::config::{Config, Connection, DesiredCertificate};
 use crate::connections::Connections;
 use crate::journal::{self, AgentState, Journal};
 use crate::keepers::Keepers;
-use crate::known_nodes::KnownNodes;
+use crate::known_nodes::{KnownNodes, update_node_ids};
 use crate::lease::Leases;
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_state::JOURNAL_INDEX;
 use crate::recovery::{cause_after_reboot, lose_prepared, recover_status};
+use crate::restarted_tasks::RestartedTasks;
 use crate::runner::{self, Runner, StatusReport};
 use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
@@ -74,6 +75,7 @@ pub struct Agent {
     volume_gate: VolumeGate,
     leases: Leases,
     keepers: Keepers,
+    restarted: RestartedTasks,
     reports: (mpsc::UnboundedSender<StatusReport>, mpsc::UnboundedReceiver<StatusReport>),
     /// The latest assignments that affect networks.
     networks: watch::Sender<NetworkSnapshot>,
@@ -123,6 +125,7 @@ impl Agent {
             volume_gate: VolumeGate::default(),
             leases: Leases::open(config.file_system.clone(), &config.dir, config.clock),
             keepers: Keepers::new(runtime.clone()),
+            restarted: RestartedTasks::default(),
             connections: Connections::new(config.api_connections.clone()),
             config,
             runtime,
@@ -234,6 +237,10 @@ impl Agent {
                 _ = stop.wait_for(|stop| *stop) => break,
             }
             self.drain_reports();
+            if self.restarted.is_changed() {
+                let log_index = self.networks.borrow().log_index;
+                self.publish_networks(log_index);
+            }
             if let Some(manager) = &mut self.session {
                 manager.flush(*self.applied.borrow());
             }
@@ -255,9 +262,13 @@ impl Agent {
         self.update_known_nodes();
         self.update_bound_volumes();
         if !self.state.items.is_empty() {
-            self.networks
-                .send_replace(NetworkSnapshot { log_index: JOURNAL_INDEX, items: self.state.items.clone() });
+            self.publish_networks(JOURNAL_INDEX);
         }
+    }
+
+    fn publish_networks(&mut self, log_index: u64) {
+        let items = self.restarted.restore_endpoints(&self.state.items);
+        self.networks.send_replace(NetworkSnapshot { log_index, items });
     }
 
     fn on_event(&mut self, event: SessionEvent) {
@@ -352,8 +363,7 @@ impl Agent {
             self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }
         if affects_networks {
-            let (log_index, items) = (self.log_index, self.state.items.clone());
-            self.networks.send_replace(NetworkSnapshot { log_index, items });
+            self.publish_networks(self.log_index);
         }
     }
 
@@ -371,6 +381,7 @@ impl Agent {
             |id: &TaskId| assigned_task(&items, *id).is_some_and(|it| !it.desired_state.is_stop());
         self.volume_gate.update_desired(&tasks, is_desired);
         for id in &tasks {
+            self.restarted.update(*id, &self.state);
             let Some(task) = assigned_task(&items, *id) else {
                 self.assignments.remove(id);
                 Arc::make_mut(&mut self.state).statuses.remove(id);
@@ -481,6 +492,7 @@ impl Agent {
             return;
         }
         Arc::make_mut(&mut self.state).statuses.insert(report.task, report.status.clone());
+        self.restarted.update(report.task, &self.state);
         self.is_dirty = true;
         if let Some(manager) = &mut self.session {
             manager.report(report.task, report.status);
@@ -576,18 +588,6 @@ impl Agent {
             error
         });
     }
-}
-
-/// Applies an assignment to the ids of all nodes.
-fn update_node_ids(nodes: &mut BTreeSet<String>, assignment: &Assignment) {
-    let node_id = |key: ItemKey| if let ItemKey::Node(id) = key { Some(id.to_string()) } else { None };
-    if assignment.sequence == 0 {
-        nodes.clear();
-    }
-    for id in assignment.removed.iter().copied().filter_map(node_id) {
-        nodes.remove(&id);
-    }
-    nodes.extend(assignment.put.iter().map(AssignmentItem::key).filter_map(node_id));
 }
 
 #[cfg(test)]

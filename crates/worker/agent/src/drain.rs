@@ -17,13 +17,11 @@ use crate::runtime::{Runtime, TaskAssignment};
 const REQUEST_DEADLINE_FACTOR: u32 = 5;
 /// The time for which proxies ask the last replica of a version for the assets of pages that it has just served.
 const ASSET_GRACE_PERIOD: Duration = Duration::from_secs(3);
-/// The shortest stop grace period that limits the drain of a removed service. A shorter one would cut ordinary requests.
-const LIMITING_GRACE_PERIOD_MIN: Duration = Duration::from_secs(5);
 
 /// The connections for which a stopping task waits.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DrainScope {
-    /// All that were used, since another replica takes the new ones.
+    /// All that were used, since another replica takes the new ones, or the service is removed.
     Used,
     /// Those that are not idle, and those of HTTP proxies, which close a connection after its last response.
     Active {
@@ -41,9 +39,9 @@ pub enum DrainScope {
 impl DrainScope {
     /// Returns the scope for a task that is withdrawn in `items`.
     pub(crate) fn of(assignment: &TaskAssignment, items: &AssignmentItems) -> Self {
-        match ready_replicas(&assignment.task, items).next() {
-            Some(_) => Self::Used,
-            None => Self::active(assignment, items),
+        match has_ready_replica(&assignment.task, items) || is_service_removed(&assignment.task, items) {
+            true => Self::Used,
+            false => Self::active(assignment, items),
         }
     }
 
@@ -65,17 +63,18 @@ impl DrainScope {
     }
 }
 
-/// Returns the limit for the drain of a removed service that sets a stop grace period, but no drain timeout. Terraform
-/// waits only that period for the exit. No name, port or route leads to a removed service.
-pub(crate) fn removal_timeout(assignment: &TaskAssignment, items: &AssignmentItems) -> Option<Duration> {
-    let TaskAssignment { task, spec, .. } = assignment;
-    let grace = spec.task.container.stop_grace_period.filter(|it| *it >= LIMITING_GRACE_PERIOD_MIN)?;
+/// Returns `true` if a user has removed a task, and no name, port or route leads to its service.
+fn is_service_removed(task: &Task, items: &AssignmentItems) -> bool {
     let names = task.addresses.iter().map(|address| ItemKey::Service(address.network, task.service));
-    let is_removed = task.desired_state == TaskState::Remove
+    task.desired_state == TaskState::Remove
         && task.is_stopped_for(StopCause::User)
         && !names.chain([ItemKey::Routes(task.service)]).any(|key| items.contains_key(&key))
-        && ports(items).all(|port| port.service != task.service);
-    (is_removed && !spec.service_labels.has_drain_timeout()).then(|| grace / 5 * 4)
+        && ports(items).all(|port| port.service != task.service)
+}
+
+/// Returns `true` if another replica gets traffic in a network of the task.
+pub(crate) fn has_ready_replica(task: &Task, items: &AssignmentItems) -> bool {
+    ready_replicas(task, items).next().is_some()
 }
 
 fn ports(items: &AssignmentItems) -> impl Iterator<Item = &AssignedPort> {
@@ -183,9 +182,8 @@ mod tests {
         (TaskAssignment { task, spec, ..crate::fake::assignment("1→a running") }, items)
     }
 
-    #[test]
-    fn removed_service_drains_within_its_stop_grace_period() {
-        let name = AssignmentItem::Service(AssignedService {
+    fn service_name() -> AssignmentItem {
+        AssignmentItem::Service(AssignedService {
             network: model::NetworkId::from_bits(id_bits("back")),
             service: ServiceId::from_bits(id_bits("db")),
             name: "db".to_owned(),
@@ -193,25 +191,22 @@ mod tests {
             stack: None,
             virtual_ip: None,
             ports: Vec::new(),
-        });
-        for (options, item, state, grace, expected) in [
-            ("", None, TaskState::Remove, Some(10), Some(8)),
-            ("", None, TaskState::Remove, Some(1), None),
-            ("", None, TaskState::Remove, None, None),
-            ("", None, TaskState::Shutdown, Some(10), None),
-            ("", Some(name), TaskState::Remove, Some(10), None),
-            ("drover.drain.timeout=10s", None, TaskState::Remove, Some(10), None),
+        })
+    }
+
+    #[test]
+    fn removed_service_drains_all_used_connections() {
+        for (item, state, expected) in [
+            (None, TaskState::Remove, true),
+            (None, TaskState::Shutdown, false),
+            (Some(service_name()), TaskState::Remove, false),
         ] {
-            let (mut assignment, items) = stopping(&format!("db {options} : {STOPPING}"), item);
-            Arc::make_mut(&mut assignment.spec).task.container.stop_grace_period =
-                grace.map(Duration::from_secs);
+            let (mut assignment, items) = stopping(&format!("db : {STOPPING}"), item);
             let task = Arc::make_mut(&mut assignment.task);
             task.desired_state = TaskState::Running;
             task.request_stop(state, StopCause::User);
 
-            let timeout = removal_timeout(&assignment, &items);
-
-            assert_eq!(timeout, expected.map(Duration::from_secs), "{options} {state:?} {grace:?}");
+            assert_eq!(DrainScope::of(&assignment, &items) == DrainScope::Used, expected, "{state:?}");
         }
     }
 
@@ -264,18 +259,21 @@ mod tests {
             &format!("db drover.drain.timeout=10s : {STOPPING}"),
         ] {
             assert!(
-                matches!(scope(service, None), DrainScope::Active { request_deadline: None, .. }),
+                matches!(
+                    scope(service, Some(service_name())),
+                    DrainScope::Active { request_deadline: None, .. }
+                ),
                 "{service}"
             );
         }
     }
 
     #[test]
-    fn removed_service_waits_for_requests_but_not_for_idle_connections() {
+    fn service_scaled_to_zero_waits_for_requests_but_not_for_idle_connections() {
         let tasks = "db : 1→a running to-remove ip=back:10.0.1.2, 2→b running to-remove ip=back:10.0.1.3";
 
         assert!(matches!(
-            scope(tasks, None),
+            scope(tasks, Some(service_name())),
             DrainScope::Active { request_deadline: None, has_http_ingress: false, .. }
         ));
     }

@@ -31,6 +31,7 @@ pub(crate) struct Script {
     /// Set while containers have open connections or requests.
     pub is_busy: bool,
     pub is_restart_requested: bool,
+    pub restart_timeout_seconds: Option<i64>,
     pub stop_hangs: bool,
     pub stop_fails: Option<String>,
     pub remove_hangs: bool,
@@ -131,7 +132,8 @@ impl Restarter for FakeRuntime {
     async fn next_request(&self, _task: TaskId) -> RestartRequest {
         self.wait_until(|fake| fake.state().script.is_restart_requested).await;
         self.state().script.is_restart_requested = false;
-        RestartRequest { options: RestartOptions::default(), reply: Box::new(|_| {}) }
+        let timeout_seconds = self.state().script.restart_timeout_seconds;
+        RestartRequest { options: RestartOptions { signal: None, timeout_seconds }, reply: Box::new(|_| {}) }
     }
 
     async fn stop_for_restart(&self, task: TaskId, _options: RestartOptions) -> Result<(), Error> {

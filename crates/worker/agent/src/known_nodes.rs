@@ -1,9 +1,9 @@
 //! The nodes and managers in the assignments.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::NodeId;
-use wire::assignment::{AssignmentItem, AssignmentItems};
+use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
 
 pub(crate) struct KnownNodes {
     pub count: usize,
@@ -26,4 +26,16 @@ impl KnownNodes {
         }
         known
     }
+}
+
+/// Applies an assignment to the ids of all nodes.
+pub(crate) fn update_node_ids(nodes: &mut BTreeSet<String>, assignment: &Assignment) {
+    let node_id = |key: ItemKey| if let ItemKey::Node(id) = key { Some(id.to_string()) } else { None };
+    if assignment.sequence == 0 {
+        nodes.clear();
+    }
+    for id in assignment.removed.iter().copied().filter_map(node_id) {
+        nodes.remove(&id);
+    }
+    nodes.extend(assignment.put.iter().map(AssignmentItem::key).filter_map(node_id));
 }

@@ -28,6 +28,7 @@ mod network_state;
 mod planned_restart;
 mod reconnection;
 mod recovery;
+mod restarted_tasks;
 mod restarter;
 mod routing_index;
 mod runner;

@@ -388,17 +388,11 @@ impl Runner {
         if assignment.task.addresses.is_empty() || !assignment.task.desired_state.is_stop() {
             return;
         }
-        let since = Instant::now();
         self.wait_for_withdrawal().await;
         let items = self.networks.borrow().items.clone();
         drain::serve_assets(assignment, &items).await;
         let scope = DrainScope::of(assignment, &items);
-        let deadline = drain::removal_timeout(assignment, &items).and_then(|it| since.checked_add(it));
-        tokio::select! {
-            biased;
-            () = self.runtime.drain(assignment, &scope) => {}
-            () = sleep_until(deadline) => return,
-        }
+        self.runtime.drain(assignment, &scope).await;
         drain::extend(&*self.runtime, self.assignments.clone(), &items).await;
     }
 

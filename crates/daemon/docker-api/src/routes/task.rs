@@ -90,6 +90,10 @@ fn task_json(
     {
         response.status.err.clone_from(wait_reason);
     }
+    if task.is_live() && task.is_restarting() {
+        // The docker client does not print the message of a status.
+        response.status.err = "restarting".into();
+    }
     match view.service(task.service) {
         Some(service) if service.spec.mode.is_job() => response.with_job_iteration(task.spec_version),
         Some(_) | None => response,

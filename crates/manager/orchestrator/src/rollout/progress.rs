@@ -20,8 +20,8 @@ pub(crate) struct UpdateProgress {
     pub(crate) dirty: Vec<SlotKey>,
     /// The number of slots that this update has started to replace.
     pub(crate) updated: usize,
-    /// The number of updated slots whose new task has not reached `Running` or ended, or is still monitored while the
-    /// old one keeps running.
+    /// The number of updated slots whose new task has not reached `Running` or ended, restarts, or is still monitored
+    /// while the old one keeps running.
     pub(crate) replacing: usize,
     /// The number of those in which both tasks run.
     pub(crate) overlapping: usize,
@@ -39,11 +39,15 @@ impl UpdateProgress {
     pub(crate) fn of(service_plan: &ServicePlan<'_, '_>, delay: Duration) -> Self {
         let (service, slots, now) = (&*service_plan.service, &service_plan.slots, service_plan.env.now);
         let skipped = waiting_slots::skipped(service_plan);
-        let dirty = slots
+        let mut dirty: Vec<SlotKey> = slots
             .iter()
             .filter(|(key, slot)| is_dirty(slot, service) && !skipped.contains(key))
             .map(|(key, _)| key)
             .collect();
+        // A replica that restarts gets no traffic, so it is replaced before those that do.
+        dirty.sort_by_cached_key(|key| {
+            !slots.get(*key).is_some_and(|slot| slot.desired_tasks().any(|task| task.is_restarting()))
+        });
         let mut progress = Self { dirty, ..Self::default() };
         for (slot, new) in tasks_of_update(service, slots) {
             if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task, now)) {
@@ -89,6 +93,10 @@ impl UpdateProgress {
         self.last_outcome = self.last_outcome.max(Some(outcome));
         if has_overlap {
             self.overlapping += 1;
+            self.replacing += 1;
+            return;
+        }
+        if new.iter().any(|task| task.is_live() && task.is_restarting()) {
             self.replacing += 1;
             return;
         }

@@ -7,15 +7,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{CheckFailure, ContainerStatus, Listeners, TaskId, TaskState};
+use tokio::time::Instant;
 
-use super::{AdmissionStep, Runner, wait_for_expiry, wait_for_listener, wait_for_stop};
+use super::{AdmissionStep, Runner, sleep_until, wait_for_expiry, wait_for_listener, wait_for_stop};
 use crate::agent::JOURNAL_WRITE_INTERVAL;
-use crate::drain::DrainScope;
+use crate::drain::{self, DrainScope};
 use crate::restarter::{RestartOptions, RestartRequest, Restarter};
 use crate::runtime::{Error, Runtime, TaskAssignment};
 
 /// The time that a task waits for its former ports. It may have become a standby.
 const LISTEN_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a reply waits for readiness: more than the default interval of health checks, less than clients wait.
+const REPLY_TIMEOUT: Duration = Duration::from_secs(40);
+/// The time that a reply waits for managers to store the readiness.
+const STORE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits for a request; forever if the runtime has no restarts.
 pub(super) async fn next_request(runtime: &dyn Runtime, task: TaskId) -> RestartRequest {
@@ -50,17 +55,40 @@ impl Runner {
         let runtime = self.runtime.clone();
         let Some(restarter) = runtime.restarter() else { return self.report_check(None) };
         let Some(started) = self.stop_and_start(restarter, options).await else { return };
-        reply(started.clone().map(drop));
         match started {
             Ok(pid) => {
                 self.status.container = Some(ContainerStatus { pid, exit_code: 0 });
-                self.wait_until_ready().await;
+                let task = self.assignments.borrow().task.clone();
+                let has_replica = drain::has_ready_replica(&task, &self.networks.borrow().items);
+                // The client may restart that replica next.
+                let limit = if has_replica { REPLY_TIMEOUT } else { Duration::ZERO };
+                let mut serving = std::pin::pin!(self.return_to_service());
+                match tokio::time::timeout(limit, &mut serving).await {
+                    Ok(result) => reply(result),
+                    Err(_) => {
+                        reply(Ok(()));
+                        let _is_in_status = serving.await;
+                    }
+                }
             }
             Err(error) => {
+                reply(Err(error.clone()));
                 let _gone_either_way = self.stop_container().await;
                 self.failed_to_start(&error).await;
             }
         }
+    }
+
+    /// Waits until the task gets traffic again.
+    async fn return_to_service(&mut self) -> Result<(), Error> {
+        self.wait_until_ready().await;
+        if self.is_restarting() || self.status.state.is_terminal() {
+            return Err(Error::new("the task has stopped before it was ready again: see `service ps`"));
+        }
+        let mut assignments = self.assignments.clone();
+        let stored = async { drop(assignments.wait_for(|it| !it.task.is_restarting()).await) };
+        let _has_no_manager = tokio::time::timeout(STORE_TIMEOUT, stored).await.is_err();
+        Ok(())
     }
 
     /// Returns the new process id, or `None` if the task has to stop.
@@ -96,7 +124,13 @@ impl Runner {
         if !assignment.task.addresses.is_empty() {
             self.wait_for_withdrawal().await;
             let scope = DrainScope::of(&assignment, &self.networks.borrow().items);
-            self.runtime.drain(&assignment, &scope).await;
+            let seconds = options.timeout_seconds.and_then(|it| u64::try_from(it).ok());
+            let deadline = seconds.and_then(|it| Instant::now().checked_add(Duration::from_secs(it)));
+            tokio::select! {
+                biased;
+                () = self.runtime.drain(&assignment, &scope) => {}
+                () = sleep_until(deadline) => {}
+            }
         }
         restarter.stop_for_restart(assignment.task.id, options).await
     }

@@ -117,6 +117,20 @@ async fn restart_keeps_the_task_and_ends_once_it_is_healthy() {
     assert_eq!(scenario.fake.calls(), ["prepare", "start", "stop for restart", "start again"]);
 }
 
+#[tokio::test(start_paused = true)]
+async fn timeout_of_a_restart_limits_its_drain() {
+    let mut scenario = Scenario::begin("1→a assigned ip=back:10.0.1.2");
+    scenario.expect_reports(UP_TO_RUNNING).await;
+
+    scenario.fake.script(|script| {
+        script.is_busy = true;
+        script.restart_timeout_seconds = Some(0);
+        script.is_restart_requested = true;
+    });
+
+    scenario.expect_reports(&["running restarting", "running started"]).await;
+}
+
 #[tokio::test]
 async fn restart_fails_the_task_if_the_start_fails() {
     let mut scenario = restarting(|script| script.start_fails = Some("no such file".into())).await;
