@@ -2,7 +2,6 @@
 
 pub(crate) mod converge;
 mod create;
-pub(crate) mod docker_paths;
 mod exposure;
 mod history;
 pub(crate) mod image;

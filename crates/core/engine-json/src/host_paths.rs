@@ -62,9 +62,6 @@ pub struct PathStatus {
     /// The digest of the content, unless that is large or unreadable.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
-    /// Set if the path has the files of Docker, where a container may expect those of Drover.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub warning: Option<String>,
 }
 
 /// The type of a file.

@@ -17,6 +17,7 @@ mod cluster;
 mod confidential_label;
 mod container;
 mod daemon_ports;
+mod docker_path;
 mod encryption;
 mod endpoint;
 mod endpoint_phase;
@@ -85,6 +86,7 @@ pub use cluster::{
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use daemon_ports::DaemonPorts;
+pub use docker_path::DockerPath;
 pub use encryption::{
     Encryption, EncryptionPhase, TunnelImplementation, TunnelKey, TunnelSettings, TunnelStatus,
     tunnel_address,

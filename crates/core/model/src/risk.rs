@@ -83,6 +83,8 @@ risks! {
     OpenEntryPoint = "open-entry-point",
     /// A service gets a new image, while its migration keeps the one that they have shared.
     SkippedMigration = "skipped-migration",
+    /// A mount lacks the logs and volumes of Drover at the paths of Docker.
+    DockerPaths = "docker-paths",
 }
 
 impl Risk {

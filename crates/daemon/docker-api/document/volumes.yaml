@@ -225,7 +225,6 @@ components:
           Storage: {type: string, enum: [unknown, local, network]}
           HasContent: {type: boolean, description: Set unless the file is empty or the directory has only directories.}
           Digest: {type: string, description: The digest of the content. Absent if that is large or unreadable.}
-          Warning: {type: string, description: Set if the path has the files of Docker instead of those of Drover.}
 
     VolumeCopyList:
       type: object

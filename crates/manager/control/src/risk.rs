@@ -2,6 +2,7 @@
 
 mod deployment;
 mod directory;
+mod docker_path;
 mod enforcement;
 mod exposure;
 mod placement;
@@ -113,6 +114,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
+    found.extend(docker_path::risks(view, spec));
     found.extend(exposure::risks(view, spec, facts));
     found.extend(placement::risks(view, spec));
     found.extend(written_path::risks(view, spec));
@@ -200,6 +202,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         }
         Risk::AnonymousVolume
         | Risk::HostPath
+        | Risk::DockerPaths
         | Risk::AmbiguousImage
         | Risk::UnfinishedUpdate
         | Risk::FirewallRules

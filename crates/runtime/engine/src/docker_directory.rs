@@ -12,12 +12,14 @@ use std::fs::{self, DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, symlink};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use container_config::DockerPaths;
 use container_config::mounts::Mount;
 use file_system::atomic::{self, SyncMode};
 use volume::Volumes;
 
+use crate::ContainerId;
 use crate::record::Record;
 
 const DIRECTORY: &str = "docker";
@@ -29,17 +31,23 @@ const EMPTY_LAYER: &str = "empty";
 pub(crate) struct DockerDirectory {
     data_root: Option<PathBuf>,
     paths: DockerPaths,
+    /// The recovered containers whose mounts are not redirected. Readers need no lock of a record, which waits for the disk.
+    pub unredirected: Arc<OnceLock<Vec<ContainerId>>>,
 }
 
 impl DockerDirectory {
-    pub(crate) fn open(data_root: Option<PathBuf>, setting: Option<DockerPaths>) -> Self {
-        let decide = |root: &Path| decision::decide(setting, root, Path::new(bind_source::DOCKER_ROOT));
+    /// Must be called before the directory `records` is created, which shows that a daemon has run.
+    pub(crate) fn open(data_root: Option<PathBuf>, records: &Path, setting: Option<DockerPaths>) -> Self {
+        let decide =
+            |root: &Path| decision::load(setting, root, records, Path::new(bind_source::DOCKER_ROOT));
         let paths = data_root.as_deref().map_or(DockerPaths::Host, decide);
-        Self { data_root, paths }
+        Self { data_root, paths, unredirected: Arc::default() }
     }
 
     /// Creates the directory, with exactly these containers.
     pub(crate) fn reconcile(&self, records: &[Record]) {
+        let unredirected = records.iter().filter(|record| !self.warnings(&record.mounts).is_empty());
+        self.unredirected.get_or_init(|| unredirected.map(|record| record.id.clone()).collect());
         let (Some(data_root), Some(containers)) = (&self.data_root, self.containers()) else { return };
         if let Err(error) = create_layout(data_root) {
             tracing::warn!(%error, "cannot create the directories for collectors");
@@ -75,9 +83,6 @@ impl DockerDirectory {
 
     /// Replaces the sources of bind mounts in `/var/lib/docker`, unless they mean the paths of the host.
     pub(crate) fn redirect(&self, mounts: Vec<Mount>) -> Vec<Mount> {
-        for warning in self.warnings(&mounts) {
-            tracing::warn!("{warning}");
-        }
         let Some(data_root) = self.served_root() else { return mounts };
         bind_source::redirect(&mounts, data_root)
     }
@@ -96,17 +101,17 @@ impl DockerDirectory {
             .unwrap_or_else(|| path.to_owned())
     }
 
-    /// Returns a warning for each mount that gets a path of the host, where it may expect the data of Drover.
+    /// Returns a warning for each mount of a record that gets a path of the host, where it may expect the data of Drover.
     pub(crate) fn warnings(&self, mounts: &[Mount]) -> Vec<String> {
         mounts.iter().filter_map(|mount| self.warning(bind_source::of(mount)?)).collect()
     }
 
     /// Returns that warning for the source of a mount.
-    pub(crate) fn warning(&self, path: &Path) -> Option<String> {
-        bind_source::warning(path, self.data_root.as_deref().filter(|_| self.paths == DockerPaths::Host)?)
+    fn warning(&self, path: &Path) -> Option<String> {
+        bind_source::warning(path, self.data_root.as_deref()?)
     }
 
-    fn served_root(&self) -> Option<&Path> {
+    pub(crate) fn served_root(&self) -> Option<&Path> {
         self.data_root.as_deref().filter(|_| self.paths == DockerPaths::Drover)
     }
 
@@ -175,7 +180,8 @@ mod tests {
     #[test]
     fn directories_of_collectors_are_kept() {
         let root = tempfile::tempdir().unwrap();
-        let directory = DockerDirectory::open(Some(root.path().to_owned()), Some(DockerPaths::Drover));
+        let directory =
+            DockerDirectory::open(Some(root.path().to_owned()), root.path(), Some(DockerPaths::Drover));
         let dirs =
             ["state".to_owned(), "a".repeat(64)].map(|name| directory.containers().unwrap().join(name));
         for dir in &dirs {
@@ -189,7 +195,11 @@ mod tests {
 
     #[test]
     fn paths_of_the_host_are_kept_with_a_warning() {
-        let directory = DockerDirectory { data_root: Some("/d".into()), paths: DockerPaths::Host };
+        let directory = DockerDirectory {
+            data_root: Some("/d".into()),
+            paths: DockerPaths::Host,
+            unredirected: Arc::default(),
+        };
         let path = Path::new("/var/lib/docker/volumes/db");
 
         assert_eq!(directory.source(path), path);

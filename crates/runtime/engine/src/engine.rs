@@ -70,9 +70,12 @@ pub(crate) struct Inner {
 
 impl Engine {
     /// Returns an engine without containers.
-    pub(crate) fn new(config: Config, dependencies: Dependencies) -> Engine {
+    pub(crate) fn new(
+        config: Config,
+        dependencies: Dependencies,
+        docker_directory: DockerDirectory,
+    ) -> Engine {
         let (events, table) = (Events::default(), SharedTable::default());
-        let docker_directory = DockerDirectory::open(config.data_root.clone(), config.defaults.docker_paths);
         docker_directory.redirect_devices(&dependencies.volumes);
         let inner = Inner {
             execs: ExecRegistry::default(),

@@ -16,21 +16,27 @@ const DIGEST_BYTES_MAX: u64 = 1 << 20;
 const DIGEST_ENTRIES_MAX: usize = 1000;
 
 impl Engine {
-    /// Returns the warnings about containers that mount the files of Docker.
+    /// Returns the warnings about running containers that mount the files of Docker.
     pub fn mount_warnings(&self) -> BTreeSet<String> {
         let entries = self.table().all();
-        entries.iter().flat_map(|entry| self.docker_directory().warnings(&entry.record().mounts)).collect()
+        let running = entries.iter().filter(|entry| entry.lifecycle().state.is_alive());
+        running.flat_map(|entry| self.docker_directory().warnings(&entry.record().mounts)).collect()
+    }
+
+    /// Returns `true` if new and running containers get the files of Drover at the paths of Docker.
+    pub fn serves_docker_paths(&self) -> bool {
+        let directory = self.docker_directory();
+        let mut unredirected = directory.unredirected.get().into_iter().flatten();
+        directory.served_root().is_some()
+            && !unredirected
+                .any(|id| self.inner.table.find(id).is_ok_and(|entry| entry.lifecycle().state.is_alive()))
     }
 
     /// Returns the status of each path.
     pub async fn inspect_host_paths(&self, paths: Vec<String>) -> BTreeMap<String, PathStatus> {
         let directory = self.docker_directory().clone();
         run_blocking(move || {
-            let inspect = |path: &Path| PathStatus {
-                warning: directory.warning(path),
-                ..status(&directory.source(path))
-            };
-            paths.iter().map(|path| (path.clone(), inspect(Path::new(path)))).collect()
+            paths.iter().map(|path| (path.clone(), status(&directory.source(Path::new(path))))).collect()
         })
         .await
     }
@@ -57,13 +63,7 @@ fn status(path: &Path) -> PathStatus {
         }
     };
     let has_content = content.as_ref().is_none_or(|bytes| !bytes.is_empty());
-    PathStatus {
-        kind,
-        storage,
-        has_content,
-        digest: content.map(|bytes| Digest::of(&bytes).to_string()),
-        warning: None,
-    }
+    PathStatus { kind, storage, has_content, digest: content.map(|bytes| Digest::of(&bytes).to_string()) }
 }
 
 fn read_file(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {

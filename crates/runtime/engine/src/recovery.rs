@@ -8,6 +8,7 @@ use container::{MountKind, Phase, Removal, Status};
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use container_config::restart::{self, ExitedContainer};
 
+use crate::docker_directory::DockerDirectory;
 use crate::engine::run_blocking;
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage, UnreadableRecord};
@@ -32,10 +33,12 @@ impl Engine {
     /// according to their restart policies.
     pub async fn open(config: Config, dependencies: Dependencies) -> Result<Engine, Error> {
         let root = config.root.clone();
+        let docker_directory =
+            DockerDirectory::open(config.data_root.clone(), &root, config.defaults.docker_paths);
         let result = run_blocking(move || Record::read_all(&root)).await;
         let (records, unreadable) =
             result.map_err(|error| Error::internal(&error).context("read the records of containers"))?;
-        let engine = Engine::new(config, dependencies);
+        let engine = Engine::new(config, dependencies, docker_directory);
         engine.docker_directory().reconcile(&records);
         let recorded = records.iter().chain(unreadable.iter().map(|found| &found.record));
         let known_ids: BTreeSet<ContainerId> = recorded.map(|record| record.id.clone()).collect();

@@ -332,6 +332,10 @@ impl agent::Runtime for Runtime {
         let is_blocked = self.networks.data_path_health.borrow().is_blocked();
         description.engine.plugins.extend(is_blocked.then(model::Plugin::data_path_blocked));
         description
+            .engine
+            .plugins
+            .extend(self.engine.serves_docker_paths().then(model::Plugin::docker_paths));
+        description
     }
 
     fn volumes(&self) -> watch::Receiver<model::VolumeInventory> {

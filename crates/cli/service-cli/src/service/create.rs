@@ -43,7 +43,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         route = route.with_registry_auth(credentials::auth_header(image::image_of(&spec)));
     }
     let created: ServiceCreated = context.engine.post(route, &spec).await?;
-    super::docker_paths::warn(context, &spec).await;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn(context));
     created.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
     schedule::print_preview(context, &spec, None);

@@ -111,7 +111,6 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let route = if arguments.skip_request_check { route.with("skipRequestCheck", "true") } else { route };
     post_update(context, route, &spec).await?;
     schedule::print_preview(context, &spec, Some(service));
-    super::docker_paths::warn(context, &spec).await;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
     risks.record(context, &[spec.name.as_str()]).await;
     risks.warn(context);

@@ -274,3 +274,25 @@ async fn host_path_instead_of_shipped_files_is_a_risk_until_they_return() {
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected);
     }
 }
+
+#[test]
+fn mount_that_lacks_the_files_of_drover_is_a_risk() {
+    for (mounts, with_host, with_drover) in [
+        ("bind=/var/lib/docker", true, false),
+        ("bind=/var/lib/docker/volumes/db/_data", true, false),
+        ("bind=/var/lib/docker/containers where=node.hostname==b", false, false),
+        ("bind=/var/lib/docker/app", false, false),
+        ("bind=/var/lib", true, true),
+        ("bind=/", true, true),
+        ("bind=/ bind=/var/lib/docker", true, false),
+    ] {
+        let found = ["node a", "node a plugin=DockerPaths:drover"].map(|node| {
+            let (view, spec) = (testkit::notation::parse(node), spec(&format!("agent {mounts}")));
+            control::risks(&view, &spec, &RiskFacts::default())
+                .iter()
+                .any(|it| it.finding.risk == Risk::DockerPaths)
+        });
+
+        assert_eq!(found, [with_host, with_drover], "{mounts}");
+    }
+}

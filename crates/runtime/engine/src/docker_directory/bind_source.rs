@@ -1,12 +1,13 @@
 //! The sources of bind mounts at and below `/var/lib/docker`.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use container_config::mounts::{Mount, MountSource};
+use model::DockerPath;
 
 use super::DIRECTORY;
 
-pub(super) const DOCKER_ROOT: &str = "/var/lib/docker";
+pub(super) const DOCKER_ROOT: &str = DockerPath::ROOT;
 
 pub(super) fn of(mount: &Mount) -> Option<&Path> {
     let MountSource::Bind { path, .. } = &mount.source else { return None };
@@ -17,7 +18,7 @@ pub(super) fn of(mount: &Mount) -> Option<&Path> {
 pub(super) fn warning(path: &Path, data_root: &Path) -> Option<String> {
     let own = resolve(path, data_root).filter(|own| own != path)?;
     Some(format!(
-        "the mount of {} shows the files of Docker; for those of Drover, mount {}, or set \"docker-paths\": \"drover\" in daemon.json",
+        "the mount of {} shows the files of Docker; for those of Drover, mount {}, or set \"docker-paths\": \"drover\" in daemon.json and replace the container",
         path.display(),
         own.display()
     ))
@@ -25,18 +26,12 @@ pub(super) fn warning(path: &Path, data_root: &Path) -> Option<String> {
 
 /// Returns the directory of the data root that corresponds to a path, and the rest of the path.
 fn counterpart(path: &Path) -> Option<(PathBuf, &Path)> {
-    let relative = path.strip_prefix(DOCKER_ROOT).ok()?;
-    if relative.components().any(|part| part == Component::ParentDir) {
-        return None;
+    match DockerPath::of(path)? {
+        DockerPath::Parent => None,
+        DockerPath::Root => Some((PathBuf::from(DIRECTORY), Path::new(""))),
+        DockerPath::Containers(rest) => Some((Path::new(DIRECTORY).join("containers"), rest)),
+        DockerPath::Volumes(rest) => Some((PathBuf::from("volumes"), rest)),
     }
-    let mut parts = relative.iter();
-    let dir = match parts.next() {
-        None => PathBuf::from(DIRECTORY),
-        Some(name) if name == "containers" => Path::new(DIRECTORY).join(name),
-        Some(name) if name == "volumes" => PathBuf::from(name),
-        Some(_) => return None,
-    };
-    Some((dir, parts.as_path()))
 }
 
 pub(super) fn resolve(path: &Path, data_root: &Path) -> Option<PathBuf> {

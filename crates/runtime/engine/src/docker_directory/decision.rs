@@ -7,40 +7,63 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use container_config::DockerPaths;
-use docker_host::DockerHost;
 use file_system::atomic::{self, SyncMode};
 
 const FILE: &str = "docker-paths";
 
-/// Stores and returns the setting, or else the earlier decision, or else the one that suits `docker_root`.
-pub(super) fn decide(setting: Option<DockerPaths>, data_root: &Path, docker_root: &Path) -> DockerPaths {
+struct Facts {
+    setting: Option<DockerPaths>,
+    stored: Option<DockerPaths>,
+    /// Set if a daemon has used the data root before.
+    has_run: bool,
+    has_docker_root: bool,
+}
+
+/// Without the setting, mounts are redirected only where none can have shown files of the host.
+fn decide(Facts { setting, stored, has_run, has_docker_root }: Facts) -> DockerPaths {
+    setting.or(stored).unwrap_or(if has_run || has_docker_root {
+        DockerPaths::Host
+    } else {
+        DockerPaths::Drover
+    })
+}
+
+/// Stores and returns the decision. Every release creates the directory `records` at its first start.
+pub(super) fn load(
+    setting: Option<DockerPaths>,
+    data_root: &Path,
+    records: &Path,
+    docker_root: &Path,
+) -> DockerPaths {
     let path = data_root.join(FILE);
     let stored = match fs::read_to_string(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => None,
         text => Some(DockerPaths::from_name(text.unwrap_or_default().trim()).unwrap_or(DockerPaths::Host)),
     };
-    let decision = setting.or(stored).unwrap_or_else(|| {
-        let has_dockerd = DockerHost::find().is_some_and(|docker| docker.data_root == docker_root);
-        if has_dockerd || may_have_files(docker_root) { DockerPaths::Host } else { DockerPaths::Drover }
+    let decision = decide(Facts {
+        setting,
+        stored,
+        has_run: may_exist(records),
+        has_docker_root: may_be_used(docker_root),
     });
     if stored != Some(decision)
         && let Err(error) =
             atomic::replace(&path, decision.name().as_bytes(), 0o600, SyncMode::FileAndDirectory)
     {
         tracing::warn!(error = %error.source, "cannot write {}", path.display());
+        // The next start decides the same.
+        return setting.unwrap_or(DockerPaths::Host);
     }
     decision
 }
 
-/// Directories do not count, since bind mounts create them.
-fn may_have_files(dir: &Path) -> bool {
-    match fs::read_dir(dir) {
-        Ok(mut entries) => entries.any(|entry| {
-            let Ok(entry) = entry else { return true };
-            !entry.file_type().is_ok_and(|kind| kind.is_dir()) || may_have_files(&entry.path())
-        }),
-        Err(error) => error.kind() != ErrorKind::NotFound || dir.is_symlink(),
-    }
+/// A directory without any entry, such as a mount point, counts as missing.
+fn may_be_used(dir: &Path) -> bool {
+    may_exist(dir) && !fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none())
+}
+
+fn may_exist(path: &Path) -> bool {
+    !path.symlink_metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound)
 }
 
 #[cfg(test)]
@@ -48,19 +71,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn upgraded_and_migrated_hosts_keep_their_paths() {
+        for (has_run, has_docker_root, expected) in [
+            (false, false, DockerPaths::Drover),
+            (false, true, DockerPaths::Host),
+            (true, false, DockerPaths::Host),
+            (true, true, DockerPaths::Host),
+        ] {
+            assert_eq!(decide(Facts { setting: None, stored: None, has_run, has_docker_root }), expected);
+        }
+    }
+
+    #[test]
     fn only_the_setting_changes_the_first_decision() {
-        let [fresh, migrated, docker] = [(); 3].map(|()| tempfile::tempdir().unwrap());
-        let (fresh, migrated, docker) = (fresh.path(), migrated.path(), docker.path());
-        fs::create_dir(docker.join("volumes")).unwrap();
-        assert_eq!(decide(None, fresh, docker), DockerPaths::Drover);
+        let [fresh, migrated, host] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+        let (fresh, migrated, docker) = (fresh.path(), migrated.path(), host.path().join("docker"));
+        let start = |setting, root: &Path| load(setting, root, &root.join("engine"), &docker);
+        assert_eq!(start(None, fresh), DockerPaths::Drover);
 
-        fs::write(docker.join("volumes/file"), "").unwrap();
-        assert_eq!(decide(None, fresh, docker), DockerPaths::Drover);
-        assert_eq!(decide(None, migrated, docker), DockerPaths::Host);
+        fs::create_dir(fresh.join("engine")).unwrap();
+        fs::create_dir_all(docker.join("spool")).unwrap();
+        assert_eq!(start(None, fresh), DockerPaths::Drover);
+        assert_eq!(start(None, migrated), DockerPaths::Host);
 
-        fs::remove_dir_all(docker.join("volumes")).unwrap();
-        assert_eq!(decide(None, migrated, docker), DockerPaths::Host);
-        assert_eq!(decide(Some(DockerPaths::Drover), migrated, docker), DockerPaths::Drover);
-        assert_eq!(decide(None, migrated, docker), DockerPaths::Drover);
+        fs::remove_dir_all(&docker).unwrap();
+        assert_eq!(start(None, migrated), DockerPaths::Host);
+        assert_eq!(start(Some(DockerPaths::Drover), migrated), DockerPaths::Drover);
+        assert_eq!(start(None, migrated), DockerPaths::Drover);
     }
 }

@@ -13,9 +13,6 @@ use crate::stack::files::warn;
 pub(super) async fn report(context: &mut Context, stack: &Stack, info: &Info) {
     let warnings = ask_nodes(context, stack, info).await;
     warn(context, warnings.as_deref().unwrap_or(stack.project_mounts.host_path_warning.as_slice()));
-    for service in &stack.services {
-        crate::service::docker_paths::warn(context, &service.spec).await;
-    }
 }
 
 async fn ask_nodes(context: &Context, stack: &Stack, info: &Info) -> Option<Vec<Problem>> {
