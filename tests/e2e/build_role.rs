@@ -78,11 +78,14 @@ fn check_later_tags(
     write: impl Fn(&str, &str),
 ) {
     let own = "localhost:5000/stacks/blog/job:1";
-    ci(&format!("tag busybox {own}")).success();
+    write("Dockerfile", "FROM busybox\nLABEL owner=admin\n");
+    let untagged = admin("build -q .").success();
+    ci(&format!("tag {untagged} {own}")).success();
     for command in ["tag busybox localhost:5000/stacks/bank/a", "rmi busybox", &format!("rmi -f {own}")] {
         ci(command).fails_with(&["which others may use"]);
     }
     ci(&format!("rmi {own}")).success();
+    admin(&format!("image inspect {untagged}")).success();
 
     // The builder has an earlier image of this tag.
     write("Dockerfile", "FROM busybox\nRUN touch /later\n");

@@ -10,7 +10,7 @@ use time::format_description::well_known::Rfc3339;
 use crate::error::Error;
 use crate::image::Image;
 use crate::index::Tables;
-use crate::store::{ImageStore, State, resolve_image, run_blocking};
+use crate::store::{ImageStore, State, no_such_image, resolve_image, run_blocking};
 
 /// Whether to ignore conflicts, as `--force` does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,6 +126,19 @@ impl ImageStore {
                 removed.extend(images.delete_layers()?);
             }
             Ok(removed)
+        })
+        .await
+    }
+
+    /// Removes a reference, and keeps the image even if it was the last one.
+    pub async fn untag(&self, name: &str) -> Result<Vec<Removed>, Error> {
+        let (images, requested) = (self.clone(), name.to_owned());
+        self.run_removal(move || {
+            let mut state = images.inner.lock_state();
+            let id = resolve_image(state.index.tables(), &requested)?;
+            let name = requested_reference(state.index.tables(), id, &requested)
+                .ok_or_else(|| no_such_image(&requested))?;
+            images.execute_removal(&mut state, id, &RemovalPlan { names: vec![name], deletes: false })
         })
         .await
     }

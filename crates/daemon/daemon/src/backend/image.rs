@@ -106,7 +106,11 @@ impl Images for Daemon {
         removal: ImageRemoveRequest,
     ) -> Result<Vec<json::DeletedImage>, ApiError> {
         let force = if removal.force { Force::Yes } else { Force::No };
-        let removed = self.images.remove(name, force, self.engine.images_in_use()).await;
+        let removed = if removal.keeps_image {
+            self.images.untag(name).await
+        } else {
+            self.images.remove(name, force, self.engine.images_in_use()).await
+        };
         Ok(self.report_removed(removed.map_err(|error| image_error(&error))?))
     }
 

@@ -101,6 +101,8 @@ pub struct ImageRemoveRequest {
     pub force: bool,
     /// Keeps its untagged parent images.
     pub no_prune: bool,
+    /// Removes only the name, even if it is the last one.
+    pub keeps_image: bool,
 }
 
 /// Parameters for importing an image.

@@ -143,7 +143,16 @@ async fn dispatch_by_suffix(
         (&Method::POST, Some((name, "tag"))) => tag(&app, name, &query).await,
         (&Method::DELETE, _) => {
             platform::check_removal(&app, &rest, &query)?;
-            let removal = ImageRemoveRequest { force: query.flag("force"), no_prune: query.flag("noprune") };
+            // A user may have tagged the untagged image of another one.
+            let keeps_image = match &app.principal {
+                Some(principal) => principal.find(&app.control()?.view())?.role != model::UserRole::Admin,
+                None => false,
+            };
+            let removal = ImageRemoveRequest {
+                force: query.flag("force"),
+                no_prune: query.flag("noprune"),
+                keeps_image,
+            };
             Ok(respond::ok(&app.backend.remove_image(&rest, removal).await?))
         }
         (&Method::GET, Some((name, "get"))) => save_response(&app, vec![name.to_owned()], &query).await,

@@ -57,6 +57,17 @@ async fn tag_moves_from_image_to_image() {
 }
 
 #[tokio::test]
+async fn untagging_keeps_the_image() {
+    let store = store().await;
+    let id = store.images.inspect("one:1").unwrap().id.to_string();
+
+    assert_eq!(store.images.untag("one:1").await.unwrap(), [Removed::Untagged("one:1".into())]);
+
+    store.images.untag(&id).await.unwrap_err();
+    assert!(store.images.inspect(&id).unwrap().repo_tags.is_empty());
+}
+
+#[tokio::test]
 async fn image_is_deleted_with_its_last_tag_and_shared_layers_are_kept() {
     let store = store().await;
     let one = store.images.inspect("one:1").unwrap();
