@@ -53,6 +53,11 @@ impl Task {
         self.status.check_failure == Some(CheckFailure::Restarting)
     }
 
+    /// Returns `true` if the task counts as a running replica. Traffic also needs its ports: see [`Self::is_ready`].
+    pub fn is_in_service(&self) -> bool {
+        self.status.state == TaskState::Running && !self.is_out_of_service()
+    }
+
     /// Returns `true` if the status of a running task excludes it from traffic, whatever its ports.
     pub fn is_out_of_service(&self) -> bool {
         self.is_unhealthy() || self.is_restarting()

@@ -78,11 +78,9 @@ pub struct Listeners {
 }
 
 impl Task {
-    /// Returns `true` if the task runs, is not unhealthy, and waits for no port. It may have been told to stop.
+    /// Returns `true` if the task is in service, and waits for no port. It may have been told to stop.
     pub fn is_ready(&self) -> bool {
-        self.status.state == TaskState::Running
-            && !self.is_out_of_service()
-            && self.awaited_ports().is_empty()
+        self.is_in_service() && self.awaited_ports().is_empty()
     }
 
     /// Returns `true` if the task runs, but gets no traffic until it listens.

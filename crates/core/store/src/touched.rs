@@ -30,7 +30,7 @@ pub enum Touched {
 pub enum ServiceExtent {
     /// The service itself or one of its specs, which affects all of its tasks.
     Whole,
-    /// Tasks in these slots. The value is `true` if a task in the slot was not running yet, before or after the
+    /// Tasks in these slots. The value is `true` if a task in the slot was not ready yet, before or after the
     /// change.
     Slots(BTreeMap<u32, bool>),
 }
@@ -165,7 +165,7 @@ impl Touched {
     }
 
     /// Returns the changed slots of a service if nothing else changed that its tasks depend on, each with `true` if a
-    /// task in it was not running yet; otherwise `None`.
+    /// task in it was not ready yet; otherwise `None`.
     pub fn only_slots(&self, id: ServiceId) -> Option<&BTreeMap<u32, bool>> {
         match self {
             Self::Only { services, nodes, networks: _, cluster: false } if nodes.is_empty() => {
@@ -229,8 +229,7 @@ fn add_task(services: &mut BTreeMap<ServiceId, ServiceExtent>, task: &Task) {
     if let ServiceExtent::Slots(slots) =
         services.entry(task.service).or_insert_with(|| ServiceExtent::Slots(BTreeMap::new()))
     {
-        *slots.entry(task.slot).or_default() |=
-            task.status.state < TaskState::Running || task.is_awaiting_ports();
+        *slots.entry(task.slot).or_default() |= task.status.state <= TaskState::Running && !task.is_ready();
     }
 }
 

@@ -97,8 +97,7 @@ fn write_services(encoder: &mut Encoder, view: &View, history: &StateHistory) {
     let mut family = encoder.family("drover_service_replicas_running", MetricType::Gauge, help);
     for (service, labels) in &services {
         let tasks = view.tasks_of_service(service.id);
-        let running =
-            tasks.filter(|task| task.status.state == TaskState::Running && !task.desired_state.is_stop());
+        let running = tasks.filter(|task| task.is_in_service() && !task.desired_state.is_stop());
         family.sample(labels, running.count());
     }
     let help = "The state of the last update or rollback of a service.";

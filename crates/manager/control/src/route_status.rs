@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use model::{Certificate, CertificateId, Protocol, Service, TaskState, Timestamp};
+use model::{Certificate, CertificateId, Protocol, Service, Timestamp};
 use route::{Host, Route, Scheme};
 use route_resolution::Resolution;
 use store::View;
@@ -228,6 +228,5 @@ fn node_problems(view: &View, scheme: Scheme) -> Vec<RouteProblem> {
 }
 
 pub(crate) fn has_running_task(view: &View, service: &Service) -> bool {
-    view.tasks_of_service(service.id)
-        .any(|task| task.status.state == TaskState::Running && !task.desired_state.is_stop())
+    view.tasks_of_service(service.id).any(|task| task.is_in_service() && !task.desired_state.is_stop())
 }

@@ -199,9 +199,8 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
         &mut found,
     );
     let mut findings = found.findings.unwrap_or_default();
-    let (mut running, wanted) = replicas.counts();
+    let (running, wanted) = replicas.counts();
     for task in view.tasks_of_service(service.id).filter(|task| task.is_live() && task.is_restarting()) {
-        running = running.saturating_sub(1);
         let help = "it gets traffic once it is healthy and has opened its ports";
         findings.push(replicas.finding(task, "its container is restarting", help));
     }

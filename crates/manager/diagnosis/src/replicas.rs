@@ -131,7 +131,7 @@ impl<'a> Replicas<'a> {
         let spec = &self.service.spec;
         let done = self.tasks.iter().filter(|task| match spec.mode.is_job() {
             true => task.status.state == TaskState::Complete,
-            false => task.status.state == TaskState::Running && task.is_live(),
+            false => task.is_in_service() && task.is_live(),
         });
         let is_idle = spec.schedule().is_some() && self.service.active_run().is_none();
         let desired = match spec.mode {

@@ -112,10 +112,7 @@ fn service_state(replicas: &Replicas<'_>) -> ServiceState {
     let is_complete = |task: &&Task| task.desired_state.is_stop() && replicas.has_finished(task);
     // A standby replica runs without being ready.
     let missing = || {
-        current
-            .iter()
-            .copied()
-            .filter(|task| !(task.is_live() && task.status.state == TaskState::Running || is_complete(task)))
+        current.iter().copied().filter(|task| !(task.is_live() && task.is_in_service() || is_complete(task)))
     };
     let is_between_runs =
         |slot: &[&Task]| slot[0].is_live() && slot.get(1).is_some_and(|last| is_periodic(replicas, last));

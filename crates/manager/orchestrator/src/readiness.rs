@@ -50,9 +50,7 @@ pub(crate) fn expected_ports(
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
 /// it did not listen on them either, as with a standby replica.
 pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {
-    task.status.state == TaskState::Running
-        && !task.is_out_of_service()
-        && missing_ports(slot, task).is_empty()
+    task.is_in_service() && missing_ports(slot, task).is_empty()
 }
 
 /// Returns `true` if a task has not [started](has_started) because of a target port.

@@ -10,7 +10,7 @@ use store::View;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Scope<'a> {
     All,
-    /// Only changed slots. The value is `true` if a task in the slot was not running yet.
+    /// Only changed slots. The value is `true` if a task in the slot was not ready yet.
     Changed(&'a BTreeMap<u32, bool>),
 }
 

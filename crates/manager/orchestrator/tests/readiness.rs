@@ -392,6 +392,24 @@ fn new_task_is_told_the_ports_that_all_replicas_have() {
 }
 
 #[test]
+fn return_to_service_wakes_the_slots_that_wait() {
+    for (check, expected) in
+        [("overloaded", true), ("unresponsive", true), ("unhealthy", false), ("restarting", false)]
+    {
+        let mut cluster = TestCluster::parse("node a | web : 1→a running");
+        apply_event(&mut cluster, &format!("web.1 check={check}"));
+        let before = cluster.view.clone();
+        let task = before.tasks().next().unwrap();
+
+        apply_event(&mut cluster, "web.1 check=passing");
+
+        assert_eq!((task.is_in_service(), task.is_ready()), (expected, expected), "{check}");
+        let touched = store::Touched::between(&before, &cluster.view);
+        assert_eq!(touched.only_slots(task.service).unwrap().get(&1), Some(&!expected), "{check}");
+    }
+}
+
+#[test]
 fn endpoint_phase_follows_the_task() {
     use model::EndpointPhase::*;
     for (task, report, expected) in [

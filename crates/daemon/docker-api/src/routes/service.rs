@@ -90,9 +90,7 @@ fn status(view: &View, service: &model::Service) -> json::ServiceStatus {
     let tasks = view.tasks_of_service(service.id).filter(|task| counts(task));
     let completed = tasks.filter(|task| task.status.state == TaskState::Complete).map(|task| slot(task));
     json::ServiceStatus {
-        running_tasks: count(&|task| {
-            task.status.state == TaskState::Running && !task.is_out_of_service() && has_live_node(view, task)
-        }),
+        running_tasks: count(&|task| task.is_in_service() && has_live_node(view, task)),
         desired_tasks,
         completed_tasks: completed.collect::<BTreeSet<_>>().len() as u64,
     }

@@ -77,7 +77,7 @@ pub(super) fn remaining(
     if config.order == UpdateOrder::StopFirst {
         return Overlap::Over;
     }
-    if new.status.state != TaskState::Running || new.is_out_of_service() {
+    if !new.is_in_service() {
         return Overlap::Open;
     }
     if let Some(deadline) = progress::listen_deadline(slot, new, now) {

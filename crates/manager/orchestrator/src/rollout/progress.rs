@@ -20,7 +20,7 @@ pub(crate) struct UpdateProgress {
     pub(crate) dirty: Vec<SlotKey>,
     /// The number of slots that this update has started to replace.
     pub(crate) updated: usize,
-    /// The number of updated slots whose new task has not reached `Running` or ended, restarts, or is still monitored
+    /// The number of updated slots whose new task has not reached `Running` or ended, is out of service, or is still monitored
     /// while the old one keeps running.
     pub(crate) replacing: usize,
     /// The number of those in which both tasks run.
@@ -44,9 +44,11 @@ impl UpdateProgress {
             .filter(|(key, slot)| is_dirty(slot, service) && !skipped.contains(key))
             .map(|(key, _)| key)
             .collect();
-        // A replica that restarts gets no traffic, so it is replaced before those that do.
+        // A replica that is out of service gets no traffic, so it is replaced before those that do.
         dirty.sort_by_cached_key(|key| {
-            !slots.get(*key).is_some_and(|slot| slot.desired_tasks().any(|task| task.is_restarting()))
+            !slots.get(*key).is_some_and(|slot| {
+                slot.desired_tasks().any(|task| task.is_live() && task.is_out_of_service())
+            })
         });
         let mut progress = Self { dirty, ..Self::default() };
         for (slot, new) in tasks_of_update(service, slots) {
@@ -96,7 +98,7 @@ impl UpdateProgress {
             self.replacing += 1;
             return;
         }
-        if new.iter().any(|task| task.is_live() && task.is_restarting()) {
+        if new.iter().any(|task| task.is_live() && task.is_out_of_service()) {
             self.replacing += 1;
             return;
         }
