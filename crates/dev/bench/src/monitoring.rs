@@ -47,6 +47,10 @@ const TICKS_PER_SECOND: f64 = 100.0;
 /// Runs the benchmark.
 pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
+    for name in ["docker", "curl", "pgrep", "prometheus-node-exporter", "chromedriver"] {
+        program::output(Command::new(name).arg("--version"))
+            .with_context(|| format!("this benchmark needs the program `{name}`"))?;
+    }
     let Programs { drover, simulator } = arguments.programs.build()?;
     report::warn_about_load();
     idle(drover.clone())?;
