@@ -241,10 +241,10 @@ fn address_behind_nat(public: IpAddr, listen: IpAddr) -> Result<IpAddr, AddressE
 /// Returns whether this host has an address now. Binding to it says nothing where `net.ipv4.ip_nonlocal_bind` is set.
 fn is_on_host(address: IpAddr) -> bool {
     // The kernel sends from an address to itself, except from a secondary one, which the list has.
-    if address.is_loopback() || interfaces().iter().any(|(_, own)| *own == address) {
-        return true;
-    }
-    source_to((address, PORT_DEFAULT)) == Some(address)
+    // The list comes last, since its cost grows with the number of containers.
+    address.is_loopback()
+        || source_to((address, PORT_DEFAULT)) == Some(address)
+        || interfaces().iter().any(|(_, own)| *own == address)
 }
 
 /// The name of an interface, and one of its addresses.
