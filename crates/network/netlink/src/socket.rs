@@ -1,5 +1,6 @@
 //! A netlink socket that sends many requests in one system call and matches answers by sequence number.
 
+use std::cell::Cell;
 use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::Mutex;
@@ -21,6 +22,25 @@ const ANSWER_SECONDS_MAX: i64 = 20;
 const RECEIVE_BYTES: usize = 64 * 1024;
 /// The socket's buffer size: the acknowledgements of a large batch arrive before the first is read.
 const SOCKET_BUFFER_BYTES: usize = 8 << 20;
+
+thread_local! {
+    static SPARE_BUFFER: Cell<Option<Vec<u8>>> = const { Cell::new(None) };
+}
+
+/// A receive buffer that its thread uses again, since most answers are far shorter than what a new one has to clear.
+struct ReceiveBuffer(Vec<u8>);
+
+impl ReceiveBuffer {
+    fn take() -> Self {
+        Self(SPARE_BUFFER.take().unwrap_or_else(|| vec![0; RECEIVE_BYTES]))
+    }
+}
+
+impl Drop for ReceiveBuffer {
+    fn drop(&mut self) {
+        SPARE_BUFFER.set(Some(std::mem::take(&mut self.0)));
+    }
+}
 
 /// A netlink protocol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -90,10 +110,10 @@ impl Socket {
         let first = inner.start(requests);
         let bytes = build(first);
         inner.send(&bytes)?;
-        let mut buffer = vec![0; RECEIVE_BYTES];
+        let mut buffer = ReceiveBuffer::take();
         loop {
-            let length = inner.receive(&mut buffer)?;
-            for message in Messages::new(&buffer[..length]) {
+            let length = inner.receive(&mut buffer.0)?;
+            for message in Messages::new(&buffer.0[..length]) {
                 // An earlier exchange that ended at its first error may have left answers unread.
                 let position = message.sequence.wrapping_sub(first) as usize;
                 if message.kind != NLMSG_ERROR || position >= requests {
@@ -116,10 +136,10 @@ impl Socket {
         let sequence = inner.start(1);
         let bytes = build(sequence);
         inner.send(&bytes)?;
-        let mut buffer = vec![0; RECEIVE_BYTES];
+        let mut buffer = ReceiveBuffer::take();
         loop {
-            let length = inner.receive(&mut buffer)?;
-            for message in Messages::new(&buffer[..length]) {
+            let length = inner.receive(&mut buffer.0)?;
+            for message in Messages::new(&buffer.0[..length]) {
                 if message.sequence != sequence {
                     continue;
                 }
