@@ -16,6 +16,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use container::CpuActivity;
 use engine::Engine;
 use model::{Listeners, PortSet, ServiceId, Task, TaskId};
 use network::ContainerSockets;
@@ -61,6 +62,7 @@ struct WatchedTask {
     opened: PortSet,
     /// Kept open, since entering the namespace costs more than a read.
     handle: Arc<OnceCell<ContainerSockets>>,
+    activity: CpuActivity,
     ticks: u64,
     sockets: Option<Sockets>,
 }
@@ -74,7 +76,14 @@ impl TaskEvidence {
             let opened = listeners.open.clone();
             running.insert(
                 task.id,
-                WatchedTask { targets, opened, handle: Arc::default(), ticks: 0, sockets: None },
+                WatchedTask {
+                    targets,
+                    opened,
+                    handle: Arc::default(),
+                    activity: CpuActivity::default(),
+                    ticks: 0,
+                    sockets: None,
+                },
             );
             self.changed.notify_one();
         }
@@ -156,9 +165,21 @@ impl TaskEvidence {
         let due = self.state().tick();
         for (task, handle) in due {
             let id = container_id(task);
+            let needs_read = self.state().running.get_mut(&task).is_some_and(|watched| {
+                watched.activity.needs_poll(engine.containers(), &id) || watched.deviation().is_some()
+            });
+            if !needs_read {
+                continue;
+            }
             let opened = handle.get_or_try_init(|| engine.network().container_sockets(&id)).await;
             // The task is ending, or the next read succeeds.
-            let Ok((open, others)) = opened.and_then(ContainerSockets::listening_sockets) else { continue };
+            let Ok((open, others)) = opened.and_then(ContainerSockets::listening_sockets) else {
+                self.state()
+                    .running
+                    .entry(task)
+                    .and_modify(|watched| watched.activity = CpuActivity::default());
+                continue;
+            };
             let exposed =
                 if open.is_empty() { engine.exposed_tcp_ports(&id).unwrap_or_default() } else { Vec::new() };
             if let Some(watched) = self.state().running.get_mut(&task) {
@@ -258,9 +279,17 @@ mod tests {
             );
             let sockets = Some(Sockets { open: [80 + number as u16 % 2].into(), ..Sockets::default() });
             let [targets, opened] = [[80], [80]].map(PortSet::from_iter);
-            state
-                .running
-                .insert(task, WatchedTask { targets, opened, handle: Arc::default(), ticks: 0, sockets });
+            state.running.insert(
+                task,
+                WatchedTask {
+                    targets,
+                    opened,
+                    handle: Arc::default(),
+                    activity: CpuActivity::default(),
+                    ticks: 0,
+                    sockets,
+                },
+            );
         }
 
         let TasksReport { failures, sockets, .. } = state.report();

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use agent::TaskAssignment;
+use container::CpuActivity;
 use engine::{ContainerId, Engine, HealthStatus};
 use model::{Listeners, PortSet, Task};
 use tokio::sync::Mutex;
@@ -82,15 +83,22 @@ async fn poll(engine: &Engine, task: &Task, last: &Listeners) -> Result<Option<L
     }
     let sockets = engine.network().container_sockets(&id).await?;
     let (initial_uptime, since) = (uptime(engine, &id), Instant::now());
+    let (mut activity, mut listening) = (CpuActivity::default(), BTreeSet::new());
     loop {
-        let turn = TURN.lock().await;
+        let mut turn = None;
+        if has_closed_port || activity.needs_poll(engine.containers(), &id) {
+            turn = Some(TURN.lock().await);
+            listening = sockets.listening_ports()?;
+        }
         let uptime = initial_uptime + since.elapsed();
-        let next = change(last, &declared, &sockets.listening_ports()?, uptime)
+        let next = change(last, &declared, &listening, uptime)
             .or_else(|| without_further_ports(last, &declared, since.elapsed()));
         if next.is_some() || !has_closed_port && uptime >= DISCOVERY_PERIOD {
             return Ok(next);
         }
-        sleep(POLL_SPACING).await;
+        if turn.is_some() {
+            sleep(POLL_SPACING).await;
+        }
         drop(turn);
         let discovery_interval = (uptime / 10).clamp(DISCOVERY_INTERVAL_MIN, INTERVAL_MAX);
         sleep(if has_closed_port { interval(uptime) } else { discovery_interval }).await;

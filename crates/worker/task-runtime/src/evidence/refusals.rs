@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::RangeInclusive;
 
+use container::CpuActivity;
 use engine::Engine;
 use network::RefusalMonitor;
 
@@ -20,6 +21,7 @@ const ADDRESSES_MAX: usize = 8;
 pub(super) struct Observer {
     subnets: Vec<RangeInclusive<Ipv4Addr>>,
     monitor: Option<RefusalMonitor>,
+    activity: CpuActivity,
     history: History,
 }
 
@@ -34,7 +36,12 @@ impl Observer {
         }
         let mut refusals = self.monitor.as_mut().map(RefusalMonitor::refusals).unwrap_or_default();
         refusals.retain(|address| self.subnets.iter().any(|subnet| subnet.contains(address.ip())));
-        self.history.record(RefusalMonitor::failed_attempts(pid).unwrap_or(0), refusals);
+        let failed_attempts = if self.activity.needs_poll(engine.containers(), id) {
+            RefusalMonitor::failed_attempts(pid).unwrap_or(0)
+        } else {
+            self.history.failed_attempts
+        };
+        self.history.record(failed_attempts, refusals);
         if !self.history.needs_monitor() {
             self.monitor = None;
         } else if self.monitor.is_none() {
