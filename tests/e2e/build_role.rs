@@ -39,7 +39,7 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
 
     ci("stack deploy --detach=false -c compose.yaml shop").success();
     let deployed = ci("build -q --stack shop -t localhost:5000/stacks/shop/job:1 .").success();
-    admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared@{deployed}")]);
+    admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared:1@{deployed}")]);
     assert!(!ci("build --stack blog .").success().contains("Using cache"));
     let id =
         |name: &str| worker.run(&format!("image inspect -f '{{{{.Id}}}}' localhost:5000/{name}")).success();

@@ -58,7 +58,6 @@ fn roles_limit_what_users_may_do() {
     let drover =
         format!("DROVER_HOST=tcp://{address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={} drover", path("viewer"));
     lab.sh("w1", &format!("{drover} service ls")).prints(&["shop_test_web"]);
-    lab.drover("w1", &format!("-H tcp://{address} service ls")).fails_with(&["needs TLS", "--tlsverify"]);
     lab.sh("w1", &format!("{drover} service rm shop_test_web")).fails_with(&["needs the role deploy"]);
     docker("viewer", "inspect shop_test_web.1").prints(&["PASSWORD=***"]);
     docker("viewer", "service rm shop_test_web").fails_with(&["needs the role deploy"]);
@@ -208,6 +207,8 @@ fn revoked_users_are_disconnected(lab: &Lab, docker: Docker<'_>, certificate: &s
 
 /// Uses a granted secret with a bundle, before and after its renewal.
 fn check_bundle(lab: &Lab) {
+    lab.drover("w1", &format!("-H tcp://{}:2376 service ls", lab.address("m1")))
+        .fails_with(&["needs TLS", "--tlsverify"]);
     let issue = |command: &str| lab.drover("m1", command).success().trim().to_owned();
     let run = |bundle: &str, args: &str| lab.sh("w1", &format!("DROVER_CREDENTIALS={bundle} drover {args}"));
     let create = "service create -d --name job_a --label com.docker.stack.namespace=job --replicas 0 \
