@@ -17,3 +17,4 @@ mod protocol;
 mod session;
 
 pub use command::{AddArguments, Options, Outcome, add, create};
+pub use provision::is_private;

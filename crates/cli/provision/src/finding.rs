@@ -78,6 +78,16 @@ pub enum Reason {
         "has Docker, which the docker client reaches over SSH; use drover, or append /run/drover.sock to the ssh:// address for docker"
     )]
     Dockerd,
+    #[error(
+        "becomes the second manager, so the failure of either loses the quorum; add it as a worker, or add a third manager"
+    )]
+    TwoManagers,
+    #[error(
+        "cannot inherit the API, because the command has logged in to no manager; if users connect with certificates, add --api"
+    )]
+    UnknownApi,
+    #[error("is missing from earlier bundles; issue new ones with `drover user renew --bundle`")]
+    EarlierBundles,
 }
 
 impl Reason {

@@ -62,7 +62,7 @@ impl fmt::Display for Action {
 impl Planner {
     /// Returns the remaining steps, or all refusals.
     pub fn plan(&self, results: &ProbeResults, phase: Phase) -> Result<Plan, Vec<Finding>> {
-        let (mut steps, mut warnings, mut refusals) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut steps, mut warnings, mut refusals) = (Vec::new(), self.manager_warnings(), Vec::new());
         let is_closed =
             |index: usize| phase == Phase::BeforeFirewalls && self.hosts[index].facts.firewall.is_some();
         for host in (0..self.hosts.len()).filter(|index| is_closed(*index)) {
@@ -172,7 +172,7 @@ impl Planner {
             self.nodes().iter().filter(|other| Some(*other) != node).filter_map(|other| other.address);
         // An operator may have closed the ports of routes on an existing node.
         let routes = Port::ROUTES.into_iter().filter(|_| node.is_none());
-        let has_api = self.goal.api == Api::Open && self.role(index) == Role::Manager;
+        let has_api = self.wants_api(index);
         Some(FirewallRules {
             firewall: self.hosts[index].facts.firewall.clone()?,
             peers: hosts.chain(nodes).collect(),

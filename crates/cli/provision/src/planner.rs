@@ -13,7 +13,7 @@ const CLOCK_DIFFERENCE_MAX_SECONDS: u64 = 60;
 #[derive(Debug, Clone)]
 pub struct Goal {
     pub operation: Operation,
-    /// [`Api::Closed`] leaves managers as they are.
+    /// [`Api::Closed`] leaves existing managers as they are, and new ones inherit their API.
     pub api: Api,
     /// A new host that has one of these addresses advertises it.
     pub advertised: Vec<IpAddr>,
@@ -104,9 +104,37 @@ impl Planner {
 
     /// Returns `true` if a host is to accept users, and does not yet.
     pub(crate) fn lacks_api(&self, index: usize) -> bool {
-        self.goal.api == Api::Open
-            && self.role(index) == Role::Manager
-            && self.hosts[index].facts.api == Api::Closed
+        self.wants_api(index) && self.hosts[index].facts.api == Api::Closed
+    }
+
+    /// Returns `true` if a host is to accept users.
+    pub(crate) fn wants_api(&self, index: usize) -> bool {
+        let inherits = self.node(index).is_none()
+            && !self.hosts[index].facts.system.has_custom_api
+            && self.cluster_has_api();
+        self.role(index) == Role::Manager && (self.goal.api == Api::Open || inherits)
+    }
+
+    /// Returns `true` if an existing manager among the hosts accepts users.
+    fn cluster_has_api(&self) -> bool {
+        self.hosts.iter().enumerate().any(|(index, host)| {
+            self.node(index).is_some() && self.role(index) == Role::Manager && host.facts.api == Api::Open
+        })
+    }
+
+    /// Returns the warnings about the managers that the command adds.
+    pub(crate) fn manager_warnings(&self) -> Vec<Finding> {
+        let is_manager = |index: usize| self.role(index) == Role::Manager;
+        let added: Vec<usize> = self.new_hosts().filter(|index| is_manager(*index)).collect();
+        let Some(&last) = added.last() else { return Vec::new() };
+        let existing = self.nodes().iter().filter(|node| node.manager_address.is_some()).count();
+        let sees_manager = (0..self.hosts.len()).any(|index| self.node(index).is_some() && is_manager(index));
+        let reasons = [
+            (existing + added.len() == 2).then_some(Reason::TwoManagers),
+            (existing > 0 && !sees_manager && self.goal.api == Api::Closed).then_some(Reason::UnknownApi),
+            self.cluster_has_api().then_some(Reason::EarlierBundles),
+        ];
+        reasons.into_iter().flatten().map(|reason| reason.on(&self.hosts[last].name)).collect()
     }
 
     fn check(&self, index: usize) -> Vec<Reason> {

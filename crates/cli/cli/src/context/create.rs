@@ -3,12 +3,15 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use client::context_store::{ContextStore, StoredContext, validate_name};
 use client::{Bundle, Certificates, Context, DaemonHost, EngineClient, Route, TlsIdentity};
 use engine_json::{Info, SwarmInfo};
+
+const TLS_ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Arguments of `context create`.
 #[derive(Debug, Args)]
@@ -72,7 +75,13 @@ pub(super) async fn update(
     let mut stored = store.require(&name)?;
     let names_managers = !addresses.is_empty() || options.docker.is_some();
     let changes_connection = names_managers || options.credentials.is_some();
-    options.apply(&mut stored, addresses)?;
+    let previous = stored.addresses.clone();
+    for address in options.apply(&mut stored, addresses)? {
+        let host = DaemonHost::parse(&address, stored.tls.clone().map(Certificates::Loaded))?;
+        if client::identify(&host).await.is_ok() {
+            stored.addresses.push(address);
+        }
+    }
     if changes_connection {
         let (host, swarm) = verify(context, &mut stored).await?;
         if names_managers {
@@ -80,12 +89,19 @@ pub(super) async fn update(
         }
     }
     store.save(&stored)?;
+    if !names_managers && stored.addresses != previous {
+        let (old, new) = (previous.join(", "), stored.addresses.join(", "));
+        context.console.write_error_line(&format!(
+            "The context now connects to {new} as the bundle's user, instead of to {old}"
+        ));
+    }
     Ok(context.console.write_line(&name)?)
 }
 
 impl Options {
-    /// Replaces the parts of a context that the arguments name.
-    fn apply(self, stored: &mut StoredContext, mut addresses: Vec<String>) -> Result<()> {
+    /// Replaces the parts of a context that the arguments name. Returns the further addresses of a renewed bundle.
+    fn apply(self, stored: &mut StoredContext, mut addresses: Vec<String>) -> Result<Vec<String>> {
+        let mut further = Vec::new();
         let Self { credentials, docker, description } = self;
         if let Some(options) = docker {
             let (address, identity) = parse_endpoint(&options)?;
@@ -97,6 +113,8 @@ impl Options {
             // A renewal keeps the addresses: this computer may not reach those of the bundle.
             if stored.tls.is_none() {
                 stored.addresses = bundle.urls();
+            } else if addresses.is_empty() {
+                further.extend(bundle.urls().into_iter().filter(|url| !stored.addresses.contains(url)));
             }
             stored.tls = Some(bundle.tls);
         }
@@ -106,17 +124,42 @@ impl Options {
         if let Some(description) = description {
             stored.description = description;
         }
-        Ok(())
+        Ok(further)
     }
 }
 
-/// Connects to the first address, and records its cluster. Returns the address and its answer.
+/// Returns the first host that answers, with a warning for each one before it.
+async fn first_answer(context: &mut Context, hosts: &[DaemonHost]) -> Result<(DaemonHost, SwarmInfo)> {
+    let (last, others) = hosts.split_last().context("name the address of a manager")?;
+    for host in others {
+        match read_swarm(host).await {
+            Ok(swarm) => return Ok((host.clone(), swarm)),
+            Err(error) => context.console.write_error_line(&format!("warning: {host}: {error:#}")),
+        }
+    }
+    Ok((last.clone(), read_swarm(last).await?))
+}
+
+async fn read_swarm(host: &DaemonHost) -> Result<SwarmInfo> {
+    let engine = EngineClient::new(host.clone());
+    let request = engine.get::<Info>(Route::new("/info"));
+    // An SSH login may wait for the user.
+    let info = if matches!(host, DaemonHost::Tls { .. }) {
+        tokio::time::timeout(TLS_ANSWER_TIMEOUT, request)
+            .await
+            .with_context(|| format!("connect to {host}"))?
+    } else {
+        request.await
+    };
+    Ok(info?.swarm)
+}
+
+/// Connects to the first address that answers, and records its cluster. Returns the address and its answer.
 async fn verify(context: &mut Context, stored: &mut StoredContext) -> Result<(DaemonHost, SwarmInfo)> {
     let certificates = stored.tls.clone().map(Certificates::Loaded);
     let hosts = stored.addresses.iter().map(|address| DaemonHost::parse(address, certificates.clone()));
     let hosts = hosts.collect::<Result<Vec<_>, _>>()?;
-    let first = hosts.first().context("name the address of a manager")?.clone();
-    let swarm = EngineClient::new(first.clone()).get::<Info>(Route::new("/info")).await?.swarm;
+    let (first, swarm) = first_answer(context, &hosts).await?;
     let cluster_id = swarm.cluster.as_ref().map(|cluster| cluster.id.clone());
     ensure!(
         stored.cluster_id.is_none() || stored.cluster_id == cluster_id,
@@ -200,9 +243,26 @@ mod tests {
         let (mut new, options) =
             (old.clone(), Options { credentials: Some(path), docker: None, description: None });
 
-        options.apply(&mut new, Vec::new()).unwrap();
+        let further = options.apply(&mut new, Vec::new()).unwrap();
 
+        assert_eq!(further, ["tcp://private:2376"]);
         assert_eq!(new, StoredContext { tls: Some(line.parse::<Bundle>().unwrap().tls), ..old });
+    }
+
+    #[tokio::test]
+    async fn address_that_does_not_answer_gets_a_warning() {
+        let dir = tempfile::tempdir().unwrap();
+        let missing = DaemonHost::Unix(dir.path().join("missing.sock"));
+        let responses = fake::responses([("GET /info", json!({"Swarm": {"Cluster": {"ID": "a"}}}))]);
+
+        let output = fake::run(dir.path(), responses, "", async |context: &mut Context| {
+            let hosts = [missing.clone(), context.engine.host().clone()];
+            first_answer(context, &hosts).await.map(drop)
+        })
+        .await;
+
+        assert_eq!(output.code, 0);
+        assert!(output.err.contains("missing.sock"), "{}", output.err);
     }
 
     #[tokio::test]

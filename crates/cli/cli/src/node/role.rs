@@ -3,10 +3,13 @@
 use anyhow::Result;
 use clap::Args;
 use client::context_store::ContextStore;
-use client::{Context, EngineClient, Route, for_each_name, percent_encode};
+use client::{Context, DaemonHost, EngineClient, Route, for_each_name, percent_encode};
 use engine_json::Node;
 
 use super::{context_addresses, resolve, update};
+
+const API_WARNING: &str = "warning: users reach only managers that have the API and are in their bundles; \
+    `drover node add --api HOST` adds the API to a manager, and `drover user renew --bundle` issues a new bundle";
 
 /// Arguments of `node promote` and `node demote`.
 #[derive(Debug, Args)]
@@ -27,6 +30,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
             Ok(())
         })
         .await?;
+        if !has_role && matches!(context.engine.host().current(), DaemonHost::Tls { .. }) {
+            context.console.write_error_line(API_WARNING);
+        }
         context_addresses::remove(context, address);
         if role == "manager"
             && !has_role

@@ -60,6 +60,10 @@ impl CredentialFlags {
             addresses.extend(
                 managers.filter_map(|it| Some(format!("{}:{TLS_PORT}", it.addr.rsplit_once(':')?.0))),
             );
+            if addresses.iter().any(|address| is_private(address)) {
+                context.console.write_error_line(
+"warning: the bundle gets private addresses; for a client in another network, use --address, also at each renewal");
+            }
         }
         ensure!(!addresses.is_empty(), "no address of a manager is known: use --address");
         Ok(Destination::Bundle { addresses })
@@ -97,6 +101,10 @@ impl Destination {
     }
 }
 
+fn is_private(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_ok_and(|address| provision_cli::is_private(address.ip()))
+}
+
 /// Adds the default port.
 fn parse_address(text: &str) -> Result<String, String> {
     if let Ok(address) = text.trim_matches(['[', ']']).parse::<IpAddr>() {
@@ -132,6 +140,11 @@ fn write_files(directory: &Path, user: &UserCreated) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn private_address_is_recognized() {
+        assert_eq!(["10.0.0.1:2376", "192.0.2.1:2376", "m1:2376"].map(is_private), [true, false, false]);
+    }
 
     #[test]
     fn address_gets_the_default_port() {

@@ -105,6 +105,30 @@ fn unsuitable_host_is_named_before_any_change() {
 }
 
 #[test]
+fn second_manager_gets_warnings_and_inherits_the_api_of_a_known_manager() {
+    for (api, known, role, expected, reasons) in [
+        (Api::Open, 1, Role::Manager, Api::Open, vec![Reason::TwoManagers, Reason::EarlierBundles]),
+        (Api::Open, 0, Role::Manager, Api::Closed, vec![Reason::TwoManagers, Reason::UnknownApi]),
+        (Api::Closed, 1, Role::Manager, Api::Closed, vec![Reason::TwoManagers]),
+        (Api::Open, 1, Role::Worker, Api::Closed, vec![]),
+    ] {
+        let mut world = World { api, ..World::new(1) };
+        world.complete();
+        world.hosts.truncate(known);
+        world.hosts.push(host(2));
+        world.advertised.push(IpAddr::from([10, 0, 0, 2]));
+        (world.api, world.added_role) = (Api::Closed, Some(role));
+        let planner = world.planner().unwrap();
+
+        let warnings = planner.plan(&world.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
+        world.complete();
+
+        assert_eq!(world.hosts[known].facts.api, expected);
+        assert_eq!(warnings.into_iter().map(|it| it.reason).collect::<Vec<_>>(), reasons);
+    }
+}
+
+#[test]
 fn hosts_above_the_limit_are_refused() {
     assert!(World::new(32).planner().is_ok());
     assert_eq!(World::new(33).planner().unwrap_err()[0].reason, Reason::TooManyHosts);
