@@ -72,7 +72,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
-    if let Some(time) = progress.listen_deadline {
+    if let Some(time) = progress.listen_deadline.into_iter().chain(progress.restart_deadline).min() {
         service_plan.wake_at(time);
     }
     for key in progress.next_slots(config.parallelism) {

@@ -108,7 +108,55 @@ fn update_waits_for_a_new_task_that_restarts_and_replaces_an_old_one_first() {
             ("web.1 check=passing", "1v2 2v1 2v2."),
         ],
     );
+    runs(
+        TWO,
+        &[
+            ("service web x2 v2 order=start-first", "1v1 1v2. 2v1"),
+            ("web.1 @a running, web.1 check=restarting, pass 299s", "1v1 1v2? 2v1"),
+            ("pass 2s", "1v1 1v2? 2v1 2v2."),
+        ],
+    );
     runs(TWO, &[("web.2 check=restarting, service web x2 v2", "1v1 2v2.")]);
+}
+
+/// Checks which slots an update to v2 replaces. A slot is its tasks, with `#` for its number, and its condition.
+fn check_replaced_slots(status: &str, parallelism: usize, slots: [(&str, &str); 3]) {
+    let numbered = || (1_u32..).zip(slots);
+    let tasks: Vec<String> =
+        numbered().map(|(slot, (tasks, _))| tasks.replace('#', &slot.to_string())).collect();
+    let config = format!("status={status}/10s parallel={parallelism} rollback-parallel={parallelism}");
+    let mut cluster = TestCluster::parse(&format!("node a | web x3 v2 {config} : {}", tasks.join(", ")));
+    for (condition, wait) in [("overdue", "pass 290s"), ("restarting", "pass 20s")] {
+        for (slot, _) in numbered().filter(|(_, state)| state.1 == condition) {
+            apply_event(&mut cluster, &format!("web.{slot} check=restarting"));
+        }
+        apply_event(&mut cluster, wait);
+    }
+
+    cluster.apply(&cluster.plan(orchestrator::plan));
+
+    let (mut old, current): (Vec<_>, Vec<_>) = numbered().partition(|(_, state)| state.0.ends_with("v1"));
+    let restarting = current.iter().filter(|(_, state)| state.1 == "restarting").count();
+    let free = if parallelism == 0 { slots.len() } else { parallelism.saturating_sub(restarting) };
+    old.sort_by_key(|(_, state)| state.1 == "serving");
+    for (position, (slot, _)) in old.into_iter().enumerate() {
+        let is_replaced = cluster.view.tasks().any(|task| task.slot == slot && task.spec_version.0 == 2);
+        assert_eq!(is_replaced, position < free, "slot {slot} of {slots:?} with {config}");
+    }
+}
+
+#[test]
+fn every_restarting_slot_counts_once_against_the_parallelism_until_its_deadline() {
+    let histories = ["#→a running v1", "#→a running", "#→a running made=5s 0s, #→a shutdown v1 to-shutdown"];
+    let states = histories.map(|tasks| ["serving", "restarting", "overdue"].map(|it| (tasks, it))).concat();
+    let count = states.len();
+    for index in 0..count.pow(3) {
+        let slots = [1, count, count * count].map(|step| states[index / step % count]);
+        for parallelism in 0..3 {
+            check_replaced_slots("updating", parallelism, slots);
+            check_replaced_slots("rollback_started", parallelism, slots);
+        }
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The progress of a rolling update, derived from the tasks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -33,6 +34,10 @@ pub(crate) struct UpdateProgress {
     pub(crate) last_outcome: Option<Timestamp>,
     /// The earliest time at which a new task will have waited too long for its ports.
     pub(crate) listen_deadline: Option<Timestamp>,
+    /// The number of slots with a restarting container that are not dirty, replacing or delayed.
+    restarting: usize,
+    /// The earliest time at which a restart stops counting.
+    pub(crate) restart_deadline: Option<Timestamp>,
 }
 
 impl UpdateProgress {
@@ -51,14 +56,32 @@ impl UpdateProgress {
             })
         });
         let mut progress = Self { dirty, ..Self::default() };
+        let mut counted = BTreeSet::new();
         for (slot, new) in tasks_of_update(service, slots) {
+            let busy_before = progress.busy();
             if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task, now)) {
                 progress.count_waiting(deadline, now);
             } else if new.first().is_some_and(|task| !skipped.contains(&slots.key_of(task))) {
                 progress.count(&new, has_overlap(slot, service), delay, now);
             }
+            if progress.busy() > busy_before {
+                counted.extend(new.first().map(|task| slots.key_of(task)));
+            }
+        }
+        // Every restarting slot counts once against the parallelism. A dirty one does by being replaced first.
+        for (key, slot) in slots.iter().filter(|(_, slot)| !is_dirty(slot, service)) {
+            let deadlines = slot.desired_tasks().filter_map(|task| restart_deadline(task));
+            let Some(deadline) = deadlines.filter(|deadline| *deadline > now).min() else { continue };
+            progress.restarting += usize::from(!counted.contains(&key));
+            progress.restart_deadline =
+                Some(progress.restart_deadline.map_or(deadline, |earlier| earlier.min(deadline)));
         }
         progress
+    }
+
+    /// Returns the number of slots that count against the parallelism.
+    fn busy(&self) -> usize {
+        self.replacing + self.delayed + self.restarting
     }
 
     /// Returns the slots to update next.
@@ -67,7 +90,7 @@ impl UpdateProgress {
             Ok(0) | Err(_) => usize::MAX,
             Ok(workers) => workers,
         };
-        let free = workers.saturating_sub(self.replacing + self.delayed);
+        let free = workers.saturating_sub(self.busy());
         self.dirty.iter().copied().take(free).collect()
     }
 
@@ -93,12 +116,14 @@ impl UpdateProgress {
             return;
         };
         self.last_outcome = self.last_outcome.max(Some(outcome));
-        if has_overlap {
+        let is_overdue =
+            new.iter().any(|task| restart_deadline(task).is_some_and(|deadline| deadline <= now));
+        if has_overlap && !is_overdue {
             self.overlapping += 1;
             self.replacing += 1;
             return;
         }
-        if new.iter().any(|task| task.is_live() && task.is_out_of_service()) {
+        if !is_overdue && new.iter().any(|task| task.is_live() && task.is_out_of_service()) {
             self.replacing += 1;
             return;
         }
@@ -134,6 +159,12 @@ pub(super) fn listen_deadline(slot: &Slot, task: &Task, now: Timestamp) -> Optio
     let is_waiting = task.is_live() && task.is_awaiting_ports() && !readiness::has_started(slot, task);
     let deadline = running_since(task).plus(LISTEN_TIMEOUT);
     (is_waiting && (deadline > now || readiness::lacks_target_port(slot, task))).then_some(deadline)
+}
+
+/// Returns the time until which an update waits for a task whose container restarts. The start of a restart is not
+/// stored, so the time counts from the last write of the task.
+fn restart_deadline(task: &Task) -> Option<Timestamp> {
+    (task.is_live() && task.is_restarting()).then(|| task.meta.updated_at.plus(LISTEN_TIMEOUT))
 }
 
 /// Returns `true` if a task of another version keeps running beside a running one of the current version.
