@@ -37,9 +37,10 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
 
     ci("stack deploy --build --detach=false -c compose.yaml shop").success();
 
-    ci("stack deploy --detach=false -c compose.yaml shop").success();
+    ci("stack deploy -c compose.yaml shop").fails_with(&["shop_job needs --build"]);
+    ci("stack plan -c compose.yaml shop 2>&1").prints(&["shop_job needs --build"]);
     let deployed = ci("build -q --stack shop -t localhost:5000/stacks/shop/job:1 .").success();
-    admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared:1@{deployed}")]);
+    admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared@{deployed}")]);
     assert!(!ci("build --stack blog .").success().contains("Using cache"));
     let id =
         |name: &str| worker.run(&format!("image inspect -f '{{{{.Id}}}}' localhost:5000/{name}")).success();
@@ -104,8 +105,10 @@ fn check_later_tags(
         "compose.yaml",
         &format!("services: {{job: {{image: '{own}', build: ., deploy: {{replicas: 0}}}}}}"),
     );
+    ci(&format!("tag {untagged} {own}")).success();
     ci("stack deploy --build -c compose.yaml blog").success();
     let rebuilt = ci(&format!("build -q --stack blog --label a=b -t {own} .")).success();
+    ci(&format!("tag {own} {own}-prod")).fails_with(&["on the node w1"]);
     ci("stack deploy -c compose.yaml blog").success();
     admin("service inspect blog_job").prints(&[&format!("{own}@{rebuilt}")]);
 }

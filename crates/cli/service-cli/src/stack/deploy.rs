@@ -96,6 +96,8 @@ async fn submit(
 ) -> Result<(DeploymentPlan, Execution)> {
     let stack = &arguments.options.stack;
     let plan = arguments.options.plan(context, project, arguments.quiet).await?;
+    let missing_builds = plan.missing_builds();
+    ensure!(missing_builds.is_empty(), "{}", missing_builds.join("\n"));
     ensure!(
         arguments.check_index.as_ref().is_none_or(|index| *index == plan.fingerprint),
         "stack {stack} has changed since it was planned: look at `stack plan` again"

@@ -30,8 +30,6 @@ pub(super) enum ResolveImage {
 pub(super) struct ImageResolver {
     mode: ResolveImage,
     built: BTreeMap<String, BuiltImage>,
-    /// The images that earlier deployments have built without tags, by their names in the files.
-    untagged: BTreeMap<String, PinnedImage>,
     queried: BTreeMap<String, Result<PinnedImage, UnresolvedImage>>,
     /// The risks of the service that is being pinned.
     outdated: Vec<RiskFinding>,
@@ -47,7 +45,6 @@ impl ImageResolver {
         Self {
             mode,
             built,
-            untagged: BTreeMap::new(),
             queried: BTreeMap::new(),
             outdated: Vec::new(),
             resolved: Vec::new(),
@@ -75,36 +72,11 @@ impl ImageResolver {
         Self::new(mode, built)
     }
 
-    /// Keeps the images that were built without tags while these specs have them and the files can build their names,
-    /// since the tag means another user's image. The last spec takes precedence.
-    pub(super) fn keep_builds<'a>(
-        &mut self,
-        buildable: &[String],
-        specs: impl Iterator<Item = &'a ServiceSpec>,
-    ) {
-        for spec in specs {
-            let labels = spec.labels.iter().filter(|(label, _)| label.starts_with(IMAGE_LABEL));
-            for (name, image) in labels.filter_map(|(_, value)| value.split_once(BUILT_AS)) {
-                let mut mounts = spec.task_template.container_spec.iter().flat_map(|it| &it.mounts);
-                let is_used = image_of(spec) == image || mounts.any(|mount| mount.source == image);
-                if !is_used || !buildable.iter().any(|other| familiar(other) == familiar(name)) {
-                    continue;
-                }
-                let platforms = spec.task_template.placement.clone().unwrap_or_default().platforms;
-                self.untagged.insert(familiar(name), PinnedImage { image: image.to_owned(), platforms });
-            }
-        }
-    }
-
     /// Returns the value of the label for a name whose image was built without a tag.
     fn untagged_label(&self, name: &str) -> Option<String> {
         let tag = familiar(name);
-        let image = match self.built.get(&tag) {
-            Some(built) if built.reference.starts_with(&format!("{tag}@")) => return None,
-            Some(built) => &built.reference,
-            None => &self.untagged.get(&tag)?.image,
-        };
-        Some(format!("{name}{BUILT_AS}{image}"))
+        let image = &self.built.get(&tag)?.reference;
+        (!image.starts_with(&format!("{tag}@"))).then(|| format!("{name}{BUILT_AS}{image}"))
     }
 
     /// Pins the images of a service's containers and mounts.
@@ -179,14 +151,6 @@ impl ImageResolver {
                 platforms: vec![built.platform.clone()],
             }));
         }
-        if let Some(kept) =
-            self.untagged.get(&familiar(name)).filter(|_| !self.unbuilt.contains(&familiar(name)))
-        {
-            let note =
-                format!("{name} stays the image of the last build: add --build, or remove its `build`");
-            context.console.write_error_line(&note);
-            return Ok(Some(kept.clone()));
-        }
         if self.mode == ResolveImage::Never || self.unbuilt.contains(&familiar(name)) {
             return Ok(None);
         }
@@ -215,23 +179,50 @@ fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
     has_name(image, name).then(|| PinnedImage { image: image.to_owned(), platforms })
 }
 
+/// Returns the `buildable` tag in `desired` that would replace a build of the service which has not assigned that tag.
+pub(super) fn tag_replacing_build<'a>(
+    current: &'a ServiceSpec,
+    desired: &ServiceSpec,
+    buildable: &[String],
+) -> Option<&'a str> {
+    let labels = current.labels.iter().filter(|(label, _)| label.starts_with(IMAGE_LABEL));
+    labels.filter_map(|(_, value)| value.split_once(BUILT_AS)).find_map(|(tag, build)| {
+        let is_tag = |name: &str| !name.contains('@') && familiar(name) == familiar(tag);
+        let is_replaced = images_of(current).any(|image| image == build) && images_of(desired).any(is_tag);
+        (is_replaced && buildable.iter().map(String::as_str).any(is_tag)).then_some(tag)
+    })
+}
+
+/// Returns the images of a service's containers and mounts.
+fn images_of(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+    let mounts = spec.task_template.container_spec.iter().flat_map(|it| &it.mounts);
+    mounts.filter(|mount| mount.kind == "image").map(|mount| mount.source.as_str()).chain([image_of(spec)])
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn build_is_kept_while_a_service_has_it_and_the_file_builds_its_name() {
-        for (image, buildable, is_kept) in
-            [("app@old", "app:1", true), ("app@old", "other:1", false), ("app:1@new", "app:1", false)]
-        {
+    fn untagged_build_is_not_replaced_by_its_buildable_tag() {
+        let spec = |image: &str| {
             let mut spec = ServiceSpec::default();
-            spec.labels.insert(IMAGE_LABEL.to_owned(), format!("app:1{BUILT_AS}app@old"));
             spec.task_template.container_spec.get_or_insert_default().image = image.to_owned();
-            let mut images = ImageResolver::new(ResolveImage::Always, BTreeMap::new());
+            spec
+        };
+        for (image, desired, buildable, expected) in [
+            ("app@old", "app:1", "app:1", Some("app:1")),
+            ("app@old", "app:1", "other:1", None),
+            ("app@old", "other:1", "app:1", None),
+            ("app@old", "app@old", "app:1", None),
+            ("app:1@new", "app:1", "app:1", None),
+        ] {
+            let mut current = spec(image);
+            current.labels.insert(IMAGE_LABEL.to_owned(), format!("app:1{BUILT_AS}app@old"));
 
-            images.keep_builds(&[buildable.to_owned()], std::iter::once(&spec));
+            let tag = tag_replacing_build(&current, &spec(desired), &[buildable.to_owned()]);
 
-            assert_eq!(images.untagged.contains_key("app:1"), is_kept, "{image} {buildable}");
+            assert_eq!(tag, expected, "{image} {desired} {buildable}");
         }
     }
 }

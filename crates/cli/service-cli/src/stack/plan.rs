@@ -31,6 +31,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let is_for_scripts = arguments.json || arguments.format.is_some();
     let project = arguments.options.load(context, is_for_scripts).await?;
     let plan = arguments.options.plan(context, &project, is_for_scripts).await?;
+    for reason in plan.missing_builds() {
+        context.console.write_error_line(&format!("The deployment would be refused: {reason}"));
+    }
     let mut filters = stack_filter(&arguments.options.stack);
     filters.add("desired-state", "running");
     let tasks: Vec<Task> = context.engine.get(Route::new("/tasks").with_filters(&filters)).await?;

@@ -14,7 +14,7 @@ use engine_json::{
 };
 
 use super::files::ComposeFileOptions;
-use super::images::{ImageResolver, ResolveImage};
+use super::images::{ImageResolver, ResolveImage, tag_replacing_build};
 use super::objects::KnownObjects;
 use super::project_files::ProjectFiles;
 use super::prune::{self, Orphan};
@@ -97,6 +97,24 @@ impl ServiceChange {
 }
 
 impl DeploymentPlan {
+    /// Returns a message for each service that cannot be deployed without `--build`.
+    pub(super) fn missing_builds(&self) -> Vec<String> {
+        let stack = &self.stack;
+        if !stack.builds.is_empty() {
+            return Vec::new();
+        }
+        let messages = stack.services.iter().filter_map(|desired| {
+            let current = self.current.service(&desired.spec.name)?;
+            let tag = tag_replacing_build(&current.spec, &desired.spec, &stack.buildable_images)?;
+            Some(format!(
+                "service {} needs --build, since its build has not assigned the tag {tag}: add --build, or name and \
+                 build the image as localhost:5000/stacks/{}/NAME",
+                desired.spec.name, stack.name
+            ))
+        });
+        messages.collect()
+    }
+
     /// Returns the services in batches, which are written one after the other.
     pub(super) fn write_batches(&self) -> Vec<Vec<&ServiceChange>> {
         write_order::batches(&self.services)
@@ -218,8 +236,6 @@ impl DeployOptions {
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
             let mut spec = complete_spec(desired, current, &versions)?;
-            let specs = current_state.services.iter().chain(current).map(|service| &service.spec);
-            images.keep_builds(&stack.buildable_images, specs);
             images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
             if let Some(current) = current {
                 keep_pause(context, &mut spec, &current.spec);

@@ -4,14 +4,14 @@ pub(super) mod platform;
 
 use axum::body::Body;
 use http::{Method, StatusCode, Uri};
+use image_reference::Reference;
 
 use super::route_table::Routes;
-use crate::ApiError;
 use crate::backend::{ImageRemoveRequest, ImportRequest, ProgressStream};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, Name, Query, RouteResult, Version, body_stream};
 use crate::routes::unsupported::no_route_error;
-use crate::{omitted_fields, respond};
+use crate::{ApiError, STACK_IMAGE_PREFIX, Status, omitted_fields, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -180,10 +180,37 @@ async fn tag(app: &App, name: &str, query: &Query) -> RouteResult {
     if query.text("repo").is_empty() {
         return Err(ApiError::bad_request("invalid reference format: repo is empty"));
     }
+    require_current_image(app, name).await?;
     app.backend.tag_image(name, &tagged(query.text("repo"), query.text("tag"))).await?;
     let mut response = respond::empty();
     *response.status_mut() = StatusCode::CREATED;
     Ok(response)
+}
+
+/// Refuses a tag of a stack that means another image in the cluster than on this manager.
+async fn require_current_image(app: &App, name: &str) -> Result<(), ApiError> {
+    let (Ok(source), Some(control)) = (name.parse::<Reference>(), app.backend.control()) else {
+        return Ok(());
+    };
+    if !name.starts_with(STACK_IMAGE_PREFIX) || source.digest().is_some() {
+        return Ok(());
+    }
+    // A follower may not have applied the last build yet. Tagging also works without a quorum.
+    let view = control.proposer().read_linearizable().await.unwrap_or_else(|_| control.view());
+    let tag = view.image_tag(&format!("{}:{}", source.name(), source.tag().unwrap_or("latest")));
+    let Some(target) = tag.and_then(|tag| tag.targets.last()) else { return Ok(()) };
+    let id = target.image.to_string();
+    if app.backend.image(name).await.is_ok_and(|local| local.id == id) {
+        return Ok(());
+    }
+    let remedy = match target.nodes.iter().find_map(|node| view.node(*node)) {
+        Some(node) => format!("tag it on the node {}", node.name()),
+        None => "pull it".to_owned(),
+    };
+    let text = format!(
+        "{name} means {id} in the cluster, but not on this node: {remedy}, or build it with both names"
+    );
+    Err(ApiError::new(Status::Conflict, text))
 }
 
 async fn distribution(app: App, Name(rest): Name, Auth(auth): Auth) -> RouteResult {
