@@ -93,7 +93,8 @@ fn write_services(encoder: &mut Encoder, view: &View, history: &StateHistory) {
     for (service, labels) in &services {
         family.sample(labels, desired(view, service));
     }
-    let help = "The number of running tasks of a service that are not being stopped.";
+    let help =
+        "The number of running tasks of a service that are not unhealthy, restarting or being stopped.";
     let mut family = encoder.family("drover_service_replicas_running", MetricType::Gauge, help);
     for (service, labels) in &services {
         let tasks = view.tasks_of_service(service.id);

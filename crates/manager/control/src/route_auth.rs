@@ -1,6 +1,6 @@
 //! The services that authenticate the requests of routes.
 
-use model::ServiceSpec;
+use model::{Service, ServiceSpec};
 use route::{AuthServer, Policy, Route, Scheme};
 use store::View;
 
@@ -21,12 +21,23 @@ pub(crate) fn problem(view: &View, policy: &Policy) -> Option<String> {
                 if !service.spec.labels.extensions().autoscale.scales_from_zero()
                     && !has_running_task(view, service) =>
             {
-                "has no running task: start one".to_owned()
+                without_task(view, service).to_owned()
             }
             Some(_) => return None,
         };
         Some(format!("closed: the authentication service '{name}' {cause}"))
     })
+}
+
+fn without_task(view: &View, service: &Service) -> &'static str {
+    let live = || view.tasks_of_service(service.id).filter(|task| task.is_live());
+    if live().any(|task| task.is_restarting()) {
+        "is restarting: wait until it is ready"
+    } else if live().any(|task| task.is_unhealthy()) {
+        "is unhealthy: see `drover service why`"
+    } else {
+        "has no running task: start one"
+    }
 }
 
 /// Returns a warning about the forward authentication of a resolved route, whose spec is about to be stored.

@@ -133,7 +133,7 @@ fn service_state(replicas: &Replicas<'_>) -> ServiceState {
         || service.pending.as_ref().is_some_and(|pending| !pending.has_failed())
     {
         ServiceState::Deploying
-    } else if missing().any(is_refused) {
+    } else if missing().any(is_refused) || missing().any(Task::is_out_of_service) {
         ServiceState::Degraded
     } else if !is_serving
         || listener::is_awaited(replicas)

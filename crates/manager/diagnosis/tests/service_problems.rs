@@ -474,3 +474,15 @@ fn problem_and_finding_have_the_advice_of_the_typed_cause() {
     assert!(problem.remedy.text.starts_with("start the node"), "{problem:?}");
     assert_eq!(findings[0].help, problem.remedy.text);
 }
+
+#[test]
+fn replica_out_of_service_is_no_deployment() {
+    for failure in [model::CheckFailure::Restarting, model::CheckFailure::Unhealthy] {
+        let mut cluster = TestCluster::parse("node a | web x2 : 1→a running, 2→a running");
+        let mut task = Task::clone(&live_task(&cluster.view, "web", 1));
+        task.status.check_failure = Some(failure);
+        cluster.edit(|draft| draft.put(task));
+
+        assert_eq!(Summary::of(&cluster.view, web(&cluster.view), &[]).state.as_str(), "degraded");
+    }
+}
