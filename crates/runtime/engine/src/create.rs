@@ -102,6 +102,7 @@ impl Engine {
                 let mut warnings = check::warnings(&record.host_config);
                 warnings.extend(self.link_warning(&record));
                 warnings.extend(self.docker_directory().warnings(&record.mounts));
+                warnings.extend(self.docker_directory().parent_warning(&record.mounts));
                 warnings.extend(limit_warnings(&record.host_config.resources));
                 Ok(ContainerCreated { id: entry.id.to_string(), warnings })
             }
@@ -174,7 +175,7 @@ impl Engine {
             self.entry(name)?;
         }
         let mounts =
-            self.docker_directory().redirect(mounts::resolve(config, host_config, &inherited_mounts)?);
+            self.docker_directory().redirect(mounts::resolve(config, host_config, &inherited_mounts)?)?;
         for mount in &mounts {
             if let MountSource::Bind { path, is_created_if_missing: false, .. } = &mount.source {
                 check_bind_source(path)?;

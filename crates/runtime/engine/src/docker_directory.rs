@@ -15,12 +15,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use container_config::DockerPaths;
-use container_config::mounts::Mount;
+use container_config::mounts::{Mount, MountSource};
 use file_system::atomic::{self, SyncMode};
 use volume::Volumes;
 
-use crate::ContainerId;
 use crate::record::Record;
+use crate::{ContainerId, Error};
 
 const DIRECTORY: &str = "docker";
 /// The writable layer that cAdvisor is given for all containers. It adds the size of `containers/ID`, with the real one.
@@ -82,9 +82,29 @@ impl DockerDirectory {
     }
 
     /// Replaces the sources of bind mounts in `/var/lib/docker`, unless they mean the paths of the host.
-    pub(crate) fn redirect(&self, mounts: Vec<Mount>) -> Vec<Mount> {
-        let Some(data_root) = self.served_root() else { return mounts };
-        bind_source::redirect(&mounts, data_root)
+    ///
+    /// Fails if an empty directory would be created in place of files of the host.
+    pub(crate) fn redirect(&self, mounts: Vec<Mount>) -> Result<Vec<Mount>, Error> {
+        let Some(data_root) = self.served_root() else { return Ok(mounts) };
+        for mount in &mounts {
+            if let MountSource::Bind { path, is_created_if_missing: true, .. } = &mount.source
+                && let Some(own) = bind_source::resolve(Path::new(path), data_root)
+                && !own.exists()
+                && decision::may_be_used(Path::new(path))
+            {
+                return Err(Error::invalid(format!(
+                    "the mount of {path} would be empty, because docker-paths is drover: copy the files of the host to {}",
+                    own.display()
+                )));
+            }
+        }
+        Ok(bind_source::redirect(&mounts, data_root))
+    }
+
+    /// Returns a warning if a record has `/var/lib/docker` only through the mount of a parent.
+    pub(crate) fn parent_warning(&self, mounts: &[Mount]) -> Option<String> {
+        let sources: Vec<&Path> = mounts.iter().filter_map(bind_source::of).collect();
+        bind_source::parent_warning(&sources, self.data_root.as_deref()?)
     }
 
     /// Makes the devices of volumes mean the same as the sources of bind mounts.

@@ -20,7 +20,13 @@ impl Engine {
     pub fn mount_warnings(&self) -> BTreeSet<String> {
         let entries = self.table().all();
         let running = entries.iter().filter(|entry| entry.lifecycle().state.is_alive());
-        running.flat_map(|entry| self.docker_directory().warnings(&entry.record().mounts)).collect()
+        let devices = self.volumes().unredirected().into_iter().map(|name| {
+            format!("volume {name} still shows the files of Docker; for those of Drover, stop all its containers at the same time")
+        });
+        running
+            .flat_map(|entry| self.docker_directory().warnings(&entry.record().mounts))
+            .chain(devices)
+            .collect()
     }
 
     /// Returns `true` if new and running containers get the files of Drover at the paths of Docker.
@@ -28,6 +34,7 @@ impl Engine {
         let directory = self.docker_directory();
         let mut unredirected = directory.unredirected.get().into_iter().flatten();
         directory.served_root().is_some()
+            && self.volumes().unredirected().is_empty()
             && !unredirected
                 .any(|id| self.inner.table.find(id).is_ok_and(|entry| entry.lifecycle().state.is_alive()))
     }

@@ -94,7 +94,7 @@ impl Engine {
         if config.hostname.is_empty() && attached.is_some() {
             config.hostname = format::short_id(&id).to_owned();
         }
-        let mounts = self.docker_directory().redirect(mounts::resolve_for_task(&config, mounts)?);
+        let mounts = self.docker_directory().redirect(mounts::resolve_for_task(&config, mounts)?)?;
         let resolved_mounts = self.resolve_mounted_images(mounts)?;
         self.table().reserve_name(Some(&name), &id)?;
         let record = Record {

@@ -1,6 +1,7 @@
 //! The users of volumes. The first one mounts a volume, and the last one unmounts it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::MutexGuard;
 
@@ -8,7 +9,7 @@ use model::{VolumeContent, VolumeId};
 
 use crate::inventory::Priority;
 use crate::volumes::{State, lock};
-use crate::{CreateOptions, Error, Volumes, options};
+use crate::{CreateOptions, Error, Volume, Volumes, options};
 
 /// The kind of a user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,6 +27,20 @@ impl Volumes {
     /// Mounts `resolve(device, root)` instead of a device from now on. Only the first call has an effect.
     pub fn redirect_devices(&self, root: PathBuf, resolve: ResolveDevice) {
         self.device_redirect.get_or_init(|| (root, resolve));
+    }
+
+    /// Returns the names of the volumes that are still mounted with a device that is now redirected.
+    pub fn unredirected(&self) -> BTreeSet<String> {
+        lock(&self.unredirected).clone()
+    }
+
+    fn lacks_redirect(&self, volume: &Volume) -> bool {
+        let inode = |path: &Path| path.metadata().ok().map(|it| (it.dev(), it.ino()));
+        let options = self.mount_options(&volume.options);
+        options != volume.options
+            && options
+                .get("device")
+                .is_some_and(|device| inode(Path::new(device)) != inode(&volume.mount_point))
     }
 
     fn mount_options(&self, stored: &BTreeMap<String, String>) -> BTreeMap<String, String> {
@@ -89,7 +104,10 @@ impl Volumes {
             .get(name)
             .filter(|entry| entry.users.is_empty())
             .map(|entry| entry.volume.clone());
-        unused.map_or(Ok(()), |volume| options::unmount_volume(&volume.options, &volume.mount_point))
+        let Some(volume) = unused else { return Ok(()) };
+        options::unmount_volume(&volume.options, &volume.mount_point)?;
+        lock(&self.unredirected).remove(name);
+        Ok(())
     }
 
     /// Records that a volume may have been written to without being acquired.
@@ -103,8 +121,14 @@ impl Volumes {
     }
 
     /// Unmounts all volumes without users. Called once at start, after running containers have acquired theirs.
+    /// Finds the [`Volumes::unredirected`] ones among the others.
     pub fn unmount_unused(&self) -> Result<(), Error> {
         let state = self.lock();
+        for (name, entry) in &state.volumes {
+            if !entry.users.is_empty() && self.lacks_redirect(&entry.volume) {
+                lock(&self.unredirected).insert(name.clone());
+            }
+        }
         let unused = state.volumes.values().filter(|entry| entry.users.is_empty());
         let results =
             unused.map(|entry| options::unmount_volume(&entry.volume.options, &entry.volume.mount_point));
@@ -146,6 +170,7 @@ impl Volumes {
             if is_mounted {
                 Ok(())
             } else {
+                lock(&self.unredirected).remove(name);
                 options::mount_volume(&self.mount_options(&volume.options), &path)
             }
         });

@@ -22,6 +22,8 @@ pub struct Volumes {
     pub(crate) disk: Arc<Disk>,
     state: Arc<Mutex<State>>,
     pub(crate) device_redirect: Arc<OnceLock<(PathBuf, ResolveDevice)>>,
+    /// Apart from the state, whose lock waits for the disk.
+    pub(crate) unredirected: Arc<Mutex<BTreeSet<String>>>,
 }
 
 /// What is known about the volumes, under one lock.
@@ -105,7 +107,12 @@ impl Volumes {
         {
             state.inventory.admit(name, Priority::Required);
         }
-        let volumes = Volumes { disk, state: Arc::new(Mutex::new(state)), device_redirect: Arc::default() };
+        let volumes = Volumes {
+            disk,
+            state: Arc::new(Mutex::new(state)),
+            device_redirect: Arc::default(),
+            unredirected: Arc::default(),
+        };
         for error in trash.iter().filter_map(|dir| volumes.empty_trash(dir).err()) {
             tracing::warn!(%error, "failed to remove a temporary volume directory");
         }

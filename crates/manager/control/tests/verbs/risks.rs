@@ -284,6 +284,9 @@ fn mount_that_lacks_the_files_of_drover_is_a_risk() {
         ("bind=/var/lib/docker/app", false, false),
         ("bind=/var/lib", true, true),
         ("bind=/", true, true),
+        ("bind=/ bind=/var/lib/docker/containers", true, true),
+        ("bind=/ bind=/var/lib/docker/volumes/db", true, true),
+        ("bind=/ bind=/var/lib/docker/volumes/", true, false),
         ("bind=/ bind=/var/lib/docker", true, false),
     ] {
         let found = ["node a", "node a plugin=DockerPaths:drover"].map(|node| {
@@ -294,5 +297,29 @@ fn mount_that_lacks_the_files_of_drover_is_a_risk() {
         });
 
         assert_eq!(found, [with_host, with_drover], "{mounts}");
+    }
+}
+
+#[tokio::test]
+async fn docker_paths_is_advised_only_if_no_service_loses_files() {
+    let (logs, data) = ("bind=/var/lib/docker/containers", "bind=/var/lib/docker/volumes/old/_data");
+    let (both, elsewhere) = (format!("{logs} {data}"), format!("{data} where=node.hostname==elsewhere"));
+    for (own, other, expected) in [
+        (logs, logs, "daemon.json"),
+        (logs, elsewhere.as_str(), "daemon.json"),
+        (logs, data, "the files of db"),
+        (both.as_str(), logs, "the files of agent"),
+        (data, logs, "after copying"),
+        ("bind=/var", logs, "at //var/lib/docker"),
+    ] {
+        let cluster = Cluster::new().await;
+        cluster.propose_notation("node a").await;
+        cluster.control.create_service(spec(&format!("db {other}"))).await.unwrap();
+
+        let found = control::risks(&cluster.view(), &spec(&format!("agent {own}")), &RiskFacts::default());
+
+        let remedies: String = found.iter().map(|it| it.finding.remedy.as_str()).collect();
+        assert!(remedies.contains(expected), "{remedies}");
+        assert_eq!(remedies.contains("daemon.json"), expected == "daemon.json", "{remedies}");
     }
 }

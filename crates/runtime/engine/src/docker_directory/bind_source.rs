@@ -17,10 +17,26 @@ pub(super) fn of(mount: &Mount) -> Option<&Path> {
 /// Returns the warning for a path of the host that has a counterpart in the data root.
 pub(super) fn warning(path: &Path, data_root: &Path) -> Option<String> {
     let own = resolve(path, data_root).filter(|own| own != path)?;
+    let remedy = if matches!(DockerPath::of(path), Some(DockerPath::Volumes(rest)) if rest != Path::new("")) {
+        " after copying the files that it lacks"
+    } else {
+        ", or, if no container needs those of Docker, set \"docker-paths\": \"drover\" in daemon.json and replace the container"
+    };
     Some(format!(
-        "the mount of {} shows the files of Docker; for those of Drover, mount {}, or set \"docker-paths\": \"drover\" in daemon.json and replace the container",
+        "the mount of {} shows the files of Docker; for those of Drover, mount {}{remedy}",
         path.display(),
         own.display()
+    ))
+}
+
+/// Returns the warning for a parent of `/var/lib/docker`, unless another source stands for all volumes.
+pub(super) fn parent_warning(sources: &[&Path], data_root: &Path) -> Option<String> {
+    let parent = sources.iter().find(|path| DockerPath::of(path) == Some(DockerPath::Parent))?;
+    let complete =
+        [PathBuf::from(DOCKER_ROOT), Path::new(DOCKER_ROOT).join("volumes"), data_root.join("volumes")];
+    (!complete.iter().any(|path| sources.contains(&path.as_path()))).then(|| format!(
+        "the mount of {} lacks the volumes and logs of Drover in {DOCKER_ROOT}; if the program reads them, mount {DOCKER_ROOT} at its place in that mount",
+        parent.display()
     ))
 }
 
@@ -82,6 +98,23 @@ fn with_source(mount: &Mount, source: &Path) -> Mount {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn setting_is_not_advised_for_the_files_of_one_volume() {
+        for (suffix, expected) in [("containers", true), ("volumes/", true), ("volumes/old/_data", false)] {
+            let text = warning(&Path::new(DOCKER_ROOT).join(suffix), Path::new("/d")).unwrap();
+            assert_eq!(text.contains("daemon.json"), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn parent_without_all_volumes_has_a_warning() {
+        for (other, expected) in [("/d/docker/containers", true), ("/d/volumes", false), (DOCKER_ROOT, false)]
+        {
+            let text = parent_warning(&[Path::new("/var/lib"), Path::new(other)], Path::new("/d"));
+            assert_eq!(text.is_some(), expected, "{other}");
+        }
+    }
 
     #[test]
     fn only_logs_and_volumes_are_served() {

@@ -58,7 +58,7 @@ pub(super) fn load(
 }
 
 /// A directory without any entry, such as a mount point, counts as missing.
-fn may_be_used(dir: &Path) -> bool {
+pub(super) fn may_be_used(dir: &Path) -> bool {
     may_exist(dir) && !fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none())
 }
 
