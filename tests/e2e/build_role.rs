@@ -29,7 +29,7 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
     write("Dockerfile", DOCKERFILE);
     let admin = |command: &str| lab.workstation("m1", dir.path(), &format!("drover {command}"));
     let variables =
-        format!("DOCKER_HOST=tcp://{}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=ci", lab.address("m1"));
+        format!("DROVER_HOST=tcp://{}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=ci", lab.address("m1"));
     let ci = |command: &str| lab.workstation("m1", dir.path(), &format!("{variables} drover {command}"));
     admin("user create ci --role deploy --stack shop --stack blog --output ci").success();
     admin("node update --label-add drover.builder=true w1").success();
