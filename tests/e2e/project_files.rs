@@ -107,7 +107,7 @@ fn files_follow_their_services_and_data_stays() {
 
 fn deploy_monitoring_as_a_user(lab: &Lab, project: &Path) {
     let script = format!(
-        "drover user create ci --role deploy --stack monitoring --output ../ci && DOCKER_HOST=tcp://{}:2376 \
+        "drover user create ci --role deploy --stack monitoring --output ../ci && DROVER_HOST=tcp://{}:2376 \
          DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=../ci drover stack deploy -d -c - monitoring < monitoring.yaml",
         lab.address("m1")
     );
