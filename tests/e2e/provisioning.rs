@@ -75,6 +75,19 @@ fn servers_become_a_cluster_that_serves_the_tutorial_over_https() {
     repetition_erases_nothing(&setup);
 }
 
+#[test]
+fn single_server_becomes_a_cluster_and_keeps_it_at_a_repetition() {
+    let setup = Setup::start();
+    servers_are_empty_and_isolated(&setup);
+    let create = setup.create_command().replace(" root@m2 root@m3", "");
+    setup.sh(&create).prints(&["Cluster prod is ready"]);
+    let node = setup.sh("drover node ls -q").success();
+
+    setup.sh(&create).prints(&["Nothing to change on the hosts."]);
+
+    assert_eq!(setup.ssh("m1", "drover info --format {{.Swarm.NodeID}}").success(), node);
+}
+
 /// Without this isolation, the test would install Drover on the machine.
 fn servers_are_empty_and_isolated(setup: &Setup) {
     let mut seen = Vec::from_iter(

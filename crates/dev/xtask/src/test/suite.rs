@@ -18,6 +18,7 @@ const LONG: &[&str] = &[
     "tests/node_drain::ten_rounds",
     "tests/planned_restart::single_manager",
     "tests/postgres_faults::",
+    "tests/provisioning::servers_become",
     "tests/release_series::thirty_judged",
     "tests/release_series::twenty_releases",
 ];
