@@ -96,6 +96,14 @@ pub fn reboot(lab: &Lab, host: &str) {
     signal("TERM", lab.daemon_pid(host).unwrap());
     eventually(60, "the daemon exits", || lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string())));
     lab.run_lab("kill", &[host]).success();
+    // A real reboot outlasts the heartbeat timeout. Otherwise a later `Ready` may be that of the previous session.
+    let manager = if host == "m1" { "m2" } else { "m1" };
+    eventually(60, "the node is no longer ready", || {
+        let state = lab
+            .drover(manager, &format!("node inspect --format {{{{.Status.State}}}} {host}"))
+            .into_result()?;
+        if state.trim() == "ready" { Err(state) } else { Ok(()) }
+    });
     lab.run_lab("start", &[host]).success();
 }
 
