@@ -183,13 +183,17 @@ fn options_reach_the_steps(project: &Project<'_>) {
 fn daemon_without_sessions_gets_an_archive(project: &Project<'_>) {
     project.write("Dockerfile", "FROM scratch\nCOPY Dockerfile /");
     let (listener, daemon) = (UnixListener::bind(project.dir.join("old")).unwrap(), project.lab.socket("m1"));
-    // A proxy that hides the route, for the three requests below.
+    // A proxy that hides the newer routes, until it reads the line `stop`.
     let proxy = std::thread::spawn(move || {
-        for client in listener.incoming().take(3).map(Result::unwrap) {
+        for client in listener.incoming().map(Result::unwrap) {
             let (mut request, mut line) = (BufReader::new(&client), String::new());
             request.read_line(&mut line).unwrap();
+            if line == "stop" {
+                break;
+            }
+            let line = line.replace("/session", "/unknown").replace("/drover/builder", "/unknown");
             let daemon = UnixStream::connect(&daemon).unwrap();
-            (&daemon).write_all(line.replace("/session", "/unknown").as_bytes()).unwrap();
+            (&daemon).write_all(line.as_bytes()).unwrap();
             std::thread::scope(|scope| {
                 scope.spawn(|| std::io::copy(&mut &daemon, &mut &client));
                 std::io::copy(request.by_ref(), &mut &daemon).ok();
@@ -202,5 +206,6 @@ fn daemon_without_sessions_gets_an_archive(project: &Project<'_>) {
     project
         .sh("DROVER_HOST=unix://$PWD/old drover build -o out .")
         .fails_with(&["does not support --output"]);
+    UnixStream::connect(project.dir.join("old")).unwrap().write_all(b"stop").unwrap();
     proxy.join().unwrap();
 }
