@@ -177,6 +177,8 @@ impl Record {
     /// records are returned separately and never deleted: they may come from a newer version.
     pub(crate) fn read_all(dir: &Path) -> io::Result<(Vec<Record>, Vec<UnreadableRecord>)> {
         fs::create_dir_all(dir)?;
+        // Records hold the environment variables of containers.
+        fs::set_permissions(dir, std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
         let (mut records, mut unreadable) = (Vec::new(), Vec::new());
         for entry in fs::read_dir(dir)? {
             let path = entry?.path();

@@ -6,7 +6,8 @@ use std::path::Path;
 use crate::data_root::error::Error;
 
 /// The directories in the data root and in the run directory that only root may access.
-const PRIVATE_DATA_DIRS: &[&str] = &["containers", "engine", "images", "networks", "registry", "volumes"];
+/// The engine creates its own, whose absence shows it a new installation.
+const PRIVATE_DATA_DIRS: &[&str] = &["containers", "images", "networks", "registry", "volumes"];
 /// The container runtime creates its own, whose absence shows it a reboot.
 const PRIVATE_RUN_DIRS: &[&str] = &["net"];
 
