@@ -1,0 +1,3 @@
+//! Repositories in a directory and on an S3 server.
+
+fn main() {}
