@@ -7,8 +7,8 @@ use engine_json::SecretKind;
 use service_cli::{service, stack};
 
 use crate::{
-    audit, completion, container, inspect, login, network, node, port_forward, registry, route, secret,
-    swarm, system, top, ui, upgrade, user,
+    audit, backups, completion, container, inspect, login, network, node, port_forward, registry, route,
+    secret, swarm, system, top, ui, upgrade, user,
 };
 
 /// A top-level command.
@@ -26,6 +26,9 @@ pub enum Command {
     Node(node::Command),
     /// Replace the binary of the cluster's nodes, one at a time
     Upgrade(upgrade::Arguments),
+    /// Manage backups of volumes, images and the cluster state
+    #[command(subcommand, arg_required_else_help = true)]
+    Backup(Box<backups::Command>),
     /// Manage contexts: the clusters that this computer knows
     #[command(subcommand, arg_required_else_help = true)]
     Context(crate::context::Command),
@@ -124,6 +127,7 @@ impl Command {
             Self::Swarm(command) => command.run(context).await,
             Self::Node(command) => command.run(context).await,
             Self::Upgrade(arguments) => upgrade::run(context, arguments).await,
+            Self::Backup(command) => command.run(context).await,
             Self::Context(command) => command.run(context).await,
             Self::Service(command) => command.run(context).await,
             Self::Stack(command) => command.run(context).await,

@@ -9,6 +9,7 @@
 //! It uses only the daemon's API, so that scripts can do everything that the command line can.
 
 mod audit;
+mod backups;
 mod command;
 pub mod command_help;
 mod completion;

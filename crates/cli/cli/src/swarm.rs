@@ -12,7 +12,7 @@ mod join;
 mod join_token;
 mod leave;
 mod node_options;
-mod passphrase;
+pub(crate) mod passphrase;
 pub(crate) mod patch;
 mod restore;
 mod settings;

@@ -157,6 +157,15 @@ impl EngineClient {
         Ok(ResponseStream::new(self.response_body(Method::POST, &route, RequestBody::Empty).await?))
     }
 
+    /// Sends a POST request with a JSON body, and returns the response as a stream.
+    pub async fn post_json_lines(
+        &self,
+        route: Route,
+        body: &impl Serialize,
+    ) -> Result<ResponseStream, Error> {
+        Ok(ResponseStream::new(self.response_body(Method::POST, &route, RequestBody::json(body)).await?))
+    }
+
     /// Sends a POST request with a streamed body, and returns the response as a stream.
     pub async fn post_stream(
         &self,

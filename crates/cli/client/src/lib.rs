@@ -11,7 +11,7 @@
 //! * [`finish`]: reports the result of a command, and returns the exit code. An [`ExitError`] has an exit code of its
 //!   own.
 //!
-//! It contains no command, and does not format output.
+//! It contains no command, and formats no output but the progress of an [`operation`].
 
 pub mod context_store;
 pub mod credentials;
@@ -20,6 +20,7 @@ pub mod endpoint;
 pub mod fake;
 pub mod inspect;
 pub mod multiplex;
+pub mod operation;
 pub mod terminal;
 
 mod bundle;

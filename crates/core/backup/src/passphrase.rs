@@ -27,12 +27,7 @@ impl Passphrase {
         if bytes.len() > Self::BYTES_MAX {
             return Err(PassphraseError::TooLong);
         }
-        let text = match bytes {
-            [0xff, 0xfe, ..] => decode_utf16(bytes, u16::from_le_bytes),
-            [0xfe, 0xff, ..] => decode_utf16(bytes, u16::from_be_bytes),
-            _ => String::from_utf8(bytes.to_vec()).ok(),
-        };
-        let text = text.ok_or(PassphraseError::NotText)?;
+        let text = decode_text(bytes).ok_or(PassphraseError::NotText)?;
         let text = text.trim_matches(|character: char| character.is_whitespace() || character == '\u{feff}');
         if text.is_empty() {
             return Err(PassphraseError::Empty);
@@ -58,6 +53,11 @@ impl Passphrase {
         STANDARD.encode(&self.0)
     }
 
+    /// Returns the text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     pub(crate) fn as_bytes(&self) -> &[u8] {
         self.0.as_bytes()
     }
@@ -67,6 +67,15 @@ impl Passphrase {
 impl fmt::Debug for Passphrase {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Passphrase")
+    }
+}
+
+/// Decodes text in UTF-8, or in UTF-16 with a byte order mark. The result keeps that mark.
+pub fn decode_text(bytes: &[u8]) -> Option<String> {
+    match bytes {
+        [0xff, 0xfe, ..] => decode_utf16(bytes, u16::from_le_bytes),
+        [0xfe, 0xff, ..] => decode_utf16(bytes, u16::from_be_bytes),
+        _ => String::from_utf8(bytes.to_vec()).ok(),
     }
 }
 

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use buildkit_server::{AuditEnd, Owner};
-use engine_json::{AuditRecord, ErrorBody, Time};
+use engine_json::{AuditRecord, ErrorBody, OperationLine, Time};
 use futures_util::{StreamExt, stream};
 use http::{Method, StatusCode, Uri};
 use http_body_util::BodyExt;
@@ -19,6 +19,7 @@ use tokio::net::unix::UCred;
 use tokio::time::Instant;
 
 use crate::access::Access;
+use crate::api_http::operation::StreamedOutcome;
 use crate::audit_details::{self, Details, RevealedToken, TokenReads};
 use crate::backend::Backend;
 use crate::request::Query;
@@ -27,8 +28,8 @@ use crate::routes::MatchedRoute;
 /// The user in the records of the read-only socket. No real one has this name.
 const READ_ONLY_USER: &str = "(read-only)";
 /// Objects of the cluster, whose changes are in its log.
-const CLUSTER_KINDS: [&str; 9] =
-    ["config", "node", "registry", "secret", "service", "stack", "swarm", "task", "user"];
+const CLUSTER_KINDS: [&str; 10] =
+    ["backup", "config", "node", "registry", "secret", "service", "stack", "swarm", "task", "user"];
 /// The routes that answer with 200 at once, and end their stream of progress with an error if they fail.
 const PROGRESS_ROUTES: [&str; 4] = ["/build", "/images/create", "/images/load", "/images/{*rest}/push"];
 
@@ -240,7 +241,7 @@ pub(crate) async fn record(
     let has_progress = response.status() == StatusCode::OK
         && route.is_some_and(|route| PROGRESS_ROUTES.contains(&route.pattern));
     match id {
-        Some(id) if has_progress => {
+        Some(id) if has_progress || response.extensions().get::<StreamedOutcome>().is_some() => {
             let backend = backend.clone();
             return record_after_progress(response, record, move |record| backend.record_end(id, record));
         }
@@ -270,6 +271,9 @@ fn record_after_progress(
 }
 
 fn progress_error(lines: &[u8]) -> Option<String> {
+    if let Ok(OperationLine::<()>::Error(message)) = serde_json::from_slice(lines) {
+        return Some(message);
+    }
     let line = lines.split(|byte| *byte == b'\n').find(|line| line.starts_with(b"{\"errorDetail\""))?;
     Some(serde_json::from_slice::<Value>(line).ok()?["error"].as_str()?.to_owned())
 }

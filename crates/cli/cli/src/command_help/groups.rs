@@ -5,7 +5,7 @@ use clap::Command;
 /// The headings, each with its commands; the most used come first.
 pub const GROUPS: &[(&str, &[&str])] = &[
     ("Applications", &["stack", "service", "route", "secret", "config", "network", "volume"]),
-    ("Cluster", &["cluster", "swarm", "node", "context", "user", "registry", "upgrade", "lab"]),
+    ("Cluster", &["cluster", "swarm", "node", "context", "user", "registry", "backup", "upgrade", "lab"]),
     ("Monitoring and debugging", &["why", "ui", "top", "events", "audit", "inspect", "port-forward"]),
     (
         "Containers",

@@ -18,17 +18,17 @@ pub struct PassphraseOptions {
 
 impl PassphraseOptions {
     /// Returns `true` if the flag is given.
-    pub(super) fn is_given(&self) -> bool {
+    pub(crate) fn is_given(&self) -> bool {
         self.passphrase_file.is_some()
     }
 
     /// Returns `true` if the passphrase comes from standard input.
-    pub(super) fn uses_stdin(&self) -> bool {
+    pub(crate) fn uses_stdin(&self) -> bool {
         self.file().is_none()
     }
 
     /// Reads the passphrase of an existing backup.
-    pub(super) async fn read(&self, console: &mut Console) -> Result<Passphrase> {
+    pub(crate) async fn read(&self, console: &mut Console) -> Result<Passphrase> {
         if let Some(path) = self.file() {
             return Passphrase::read(path)
                 .with_context(|| format!("read the passphrase file {}", path.display()));
@@ -43,7 +43,7 @@ impl PassphraseOptions {
     }
 
     /// Reads the passphrase of a new backup. One that is typed is asked for twice.
-    pub(super) async fn read_new(&self, console: &mut Console) -> Result<Passphrase> {
+    pub(crate) async fn read_new(&self, console: &mut Console) -> Result<Passphrase> {
         let passphrase = self.read(console).await?;
         if self.uses_stdin() && console.is_input_terminal() {
             let repeated = prompt(console, "Repeat the passphrase: ").await?;

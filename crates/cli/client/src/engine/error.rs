@@ -27,6 +27,9 @@ pub enum Error {
     /// The response stream is malformed or incomplete.
     #[error("cannot read the daemon's output: {0}")]
     Stream(String),
+    /// A long operation has failed after the start of its response.
+    #[error("Error response from daemon: {0}")]
+    Operation(String),
 }
 
 impl Error {

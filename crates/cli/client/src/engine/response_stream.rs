@@ -27,6 +27,11 @@ impl ResponseStream {
 
     /// Decodes the next line, or returns `None` at the end.
     pub async fn next_json<T: DeserializeOwned>(&mut self) -> Result<Option<T>, Error> {
+        self.next_line().await?.map(|line| decode(&line).map_err(Error::InvalidResponse)).transpose()
+    }
+
+    /// Returns the next line that is not blank, or `None` at the end.
+    pub(crate) async fn next_line(&mut self) -> Result<Option<BytesMut>, Error> {
         let mut searched = 0;
         loop {
             let start = std::mem::replace(&mut searched, self.buffer.len());
@@ -40,7 +45,7 @@ impl ResponseStream {
             };
             searched = 0;
             if !line.trim_ascii().is_empty() {
-                return decode(&line).map(Some).map_err(Error::InvalidResponse);
+                return Ok(Some(line));
             }
             if self.buffer.is_empty() && !self.read_more().await? {
                 return Ok(None);

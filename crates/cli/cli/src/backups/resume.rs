@@ -1,0 +1,9 @@
+//! `backup resume`
+
+use anyhow::Result;
+use client::{Context, Route};
+
+pub(super) async fn run(context: &mut Context) -> Result<()> {
+    context.engine.post_empty(Route::new("/drover/backups/resume")).await?;
+    Ok(context.console.write_line("Backups and scheduled jobs are resumed.")?)
+}
