@@ -142,7 +142,7 @@ fn is_transient(error: &Error) -> bool {
     match error {
         Error::ErrorResponse { status, .. } => status.is_server_error(),
         Error::Unreachable { .. } | Error::Connection(_) | Error::Stream(_) => true,
-        Error::InvalidResponse(_) | Error::Request(_) => false,
+        Error::InvalidResponse(_) | Error::Request(_) | Error::Operation(_) => false,
     }
 }
 

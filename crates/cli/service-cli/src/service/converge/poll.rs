@@ -29,7 +29,7 @@ fn is_transient(error: &Error) -> bool {
     match error {
         Error::Unreachable { .. } | Error::Connection(_) => true,
         Error::ErrorResponse { status, .. } => status.is_server_error(),
-        Error::InvalidResponse(_) | Error::Request(_) | Error::Stream(_) => false,
+        Error::InvalidResponse(_) | Error::Request(_) | Error::Operation(_) | Error::Stream(_) => false,
     }
 }
 
