@@ -53,6 +53,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "drover.v1.RootCa",
             "drover.v1.JoinTokens",
             "drover.v1.RegistryAuth",
+            "drover.v1.BackupSecret",
             "drover.v1.Secret",
         ])
         .compile_fds(descriptors)?;

@@ -46,6 +46,8 @@ pub struct Cluster {
     pub users: BTreeMap<String, User>,
     /// Sorted by registry and stack. Written by: `control`.
     pub registry_logins: Vec<crate::RegistryLogin>,
+    /// Written by: `control`.
+    pub backup_target: Option<crate::BackupTarget>,
     /// Written by: `acme`.
     pub acme_account: Option<crate::AcmeAccount>,
     /// The lock of the upgrade that is in progress. Written by: `control`.
@@ -300,6 +302,7 @@ mod tests {
             subnet_prefix: 24,
             data_path_port: 4789,
             archive_key: Default::default(),
+            backup_target: None,
             last_subnet: None,
             last_vni: None,
             removed_nodes: BTreeMap::new(),

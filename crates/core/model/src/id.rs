@@ -134,6 +134,10 @@ id!(
     StackRecordId
 );
 id!(
+    /// The id of a backup record, derived from its subject.
+    BackupRecordId
+);
+id!(
     /// The id of a certificate, derived from its host.
     CertificateId
 );

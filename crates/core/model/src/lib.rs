@@ -11,6 +11,7 @@
 mod address_pool;
 mod anonymous_volume;
 mod attachment;
+mod backup;
 mod build_access;
 mod certificate;
 mod cluster;
@@ -75,6 +76,11 @@ mod volume_import;
 pub use address_pool::check_pools;
 pub use anonymous_volume::{AnonymousVolumes, slot_volume_name};
 pub use attachment::Attachment;
+pub use backup::policy::{BackupMode, BackupOptions, BackupPolicy, BackupSchedule, Retention};
+pub use backup::record::{BackupRecord, BackupSubject, SavedBackup};
+pub use backup::target::{
+    BackupSecret, BackupTarget, S3Credentials, S3Location, S3Options, TargetAccess, TargetLocation,
+};
 pub use build_access::BuildAccess;
 pub use certificate::{
     AcmeAccount, Certificate, DnsRecord, FinalizedOrder, IssuedCertificate, OrderFailure, Revocation,
@@ -118,8 +124,9 @@ pub use extension::webhook::WebhookFormat;
 pub use format_version::FormatVersion;
 pub use grant::{Grant, GrantKind};
 pub use id::{
-    AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
-    NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, VolumeBindingId, VolumeId,
+    AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
+    NetworkId, NodeId, NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, VolumeBindingId,
+    VolumeId,
 };
 pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, TagChange, TagTarget};

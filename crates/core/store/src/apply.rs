@@ -169,6 +169,7 @@ impl View {
             | Object::ManifestReference(_)
             | Object::ImageTag(_)
             | Object::StackRecord(_)
+            | Object::BackupRecord(_)
             | Object::Certificate(_)
             | Object::Revision(_)
             | Object::KeptImage(_)
@@ -279,6 +280,7 @@ impl View {
             Object::Release(release) => self.releases.insert(release),
             Object::KeptImage(image) => self.kept_images.insert(image),
             Object::StackRecord(record) => _ = self.stack_records.insert(record.id, record),
+            Object::BackupRecord(record) => _ = self.backup_records.insert(record.id, record),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
@@ -332,6 +334,7 @@ impl View {
             Key::Release(id) => self.releases.remove(id),
             Key::KeptImage(id) => self.kept_images.remove(id),
             Key::StackRecord(id) => _ = self.stack_records.remove(&id),
+            Key::BackupRecord(id) => _ = self.backup_records.remove(&id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
             }

@@ -56,6 +56,7 @@ pub fn differences(before: &View, after: &View) -> Vec<Difference> {
     collect(before.manifest_references.differences(&after.manifest_references), &mut found);
     collect(before.releases.table.differences(&after.releases.table), &mut found);
     collect(before.stack_records.differences(&after.stack_records), &mut found);
+    collect(before.backup_records.differences(&after.backup_records), &mut found);
     collect(before.certificates.differences(&after.certificates), &mut found);
     found
 }

@@ -88,6 +88,7 @@ impl Draft {
                 | Key::ImageTag(_)
                 | Key::Release(_)
                 | Key::StackRecord(_)
+                | Key::BackupRecord(_)
                 | Key::Certificate(_)
                 | Key::Revision(_)
                 | Key::KeptImage(_)

@@ -25,6 +25,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         subnet_prefix: 24,
         data_path_port: 4789,
         archive_key: Default::default(),
+        backup_target: None,
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

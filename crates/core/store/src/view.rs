@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use image_reference::RepositoryName;
 use model::{
-    Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId, ManifestReference,
-    ManifestReferenceId, Network, NetworkId, Node, NodeId, NodeState, Secret, SecretId, SecretKind, Service,
-    ServiceId, SpecVersion, StackRecord, StackRecordId, Task, TaskId, TaskTemplate, TaskTemplateId,
-    Timestamp, VolumeBinding, VolumeBindingId,
+    BackupRecord, BackupRecordId, Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId,
+    ManifestReference, ManifestReferenceId, Network, NetworkId, Node, NodeId, NodeState, Secret, SecretId,
+    SecretKind, Service, ServiceId, SpecVersion, StackRecord, StackRecordId, Task, TaskId, TaskTemplate,
+    TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
 };
 
 use crate::index::Indexes;
@@ -33,6 +33,7 @@ pub struct View {
     pub(crate) image_tags: Table<ImageTagId, ImageTag>,
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
     pub(crate) stack_records: Table<StackRecordId, StackRecord>,
+    pub(crate) backup_records: Table<BackupRecordId, BackupRecord>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
     pub(crate) kept_images: KeptImages,
@@ -53,6 +54,7 @@ thread_safe::declare!(View {
     manifest_references,
     image_tags,
     stack_records,
+    backup_records,
     certificates,
     volume_bindings,
     kept_images,
@@ -187,6 +189,7 @@ impl View {
             Key::KeptImage(id) => self.kept_image_by_id(id).cloned().map(Object::KeptImage),
             Key::Revision(id) => self.revision(id).cloned().map(Object::Revision),
             Key::StackRecord(id) => self.stack_records.get(&id).cloned().map(Object::StackRecord),
+            Key::BackupRecord(id) => self.backup_records.get(&id).cloned().map(Object::BackupRecord),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
             }
@@ -306,6 +309,7 @@ impl View {
             .chain(self.kept_images().cloned().map(Object::KeptImage))
             .chain(self.revisions().cloned().map(Object::Revision))
             .chain(self.stack_records().cloned().map(Object::StackRecord))
+            .chain(self.backup_records().cloned().map(Object::BackupRecord))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
             .chain(self.releases().cloned().map(Object::Release))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
@@ -429,6 +433,7 @@ impl View {
             manifest_references,
             image_tags,
             stack_records,
+            backup_records,
             certificates,
             volume_bindings,
             kept_images,
@@ -442,6 +447,7 @@ impl View {
             + image_tags.len()
             + releases.table.len()
             + stack_records.len()
+            + backup_records.len()
             + certificates.len()
             + kept_images.table.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs

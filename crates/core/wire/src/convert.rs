@@ -23,6 +23,7 @@ macro_rules! same {
 }
 
 mod assignment;
+mod backup;
 mod certificate;
 mod change;
 mod cluster;

@@ -27,3 +27,9 @@ impl fmt::Debug for pb::Secret {
         f.debug_struct("Secret").field("name", &self.name).finish_non_exhaustive()
     }
 }
+
+impl fmt::Debug for pb::BackupSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("BackupSecret")
+    }
+}

@@ -13,6 +13,7 @@ use store::{Change, Conflict, Key, Object};
 
 use crate::entry::LogEntry;
 
+mod backup;
 mod cluster;
 mod encryption;
 mod item;
@@ -383,6 +384,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         manifest_reference().prop_map(Object::from),
         routes::certificate().prop_map(Object::from),
         service::revision().prop_map(Object::from),
+        backup::record().prop_map(Object::from),
         volume::binding().prop_map(Object::from),
     ]
 }

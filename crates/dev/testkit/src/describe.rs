@@ -66,6 +66,7 @@ impl Names<'_> {
                 format!("revision {} of {}", revision.id.number, revision.spec.name)
             }
             Object::StackRecord(record) => format!("stack record {}", record.id),
+            Object::BackupRecord(record) => format!("backup record {}", record.id),
             Object::Certificate(certificate) => format!("certificate {}", certificate.host),
             Object::Release(release) => format!("release {} of {}", release.sequence, release.stack),
             Object::KeptImage(image) => format!("image {}", image.name),

@@ -33,6 +33,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
         | Object::StackRecord(_)
+        | Object::BackupRecord(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)
@@ -64,6 +65,7 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
         | Object::ManifestReference(_)
         | Object::ImageTag(_)
         | Object::StackRecord(_)
+        | Object::BackupRecord(_)
         | Object::Certificate(_)
         | Object::KeptImage(_)
         | Object::VolumeBinding(_) => refuse_kind(object),

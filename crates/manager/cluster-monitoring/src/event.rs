@@ -37,6 +37,7 @@ pub(crate) fn event(difference: &Difference, now: Timestamp) -> Option<json::Eve
         | Object::ImageTag(_)
         | Object::Release(_)
         | Object::StackRecord(_)
+        | Object::BackupRecord(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)

@@ -72,6 +72,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         subnet_prefix,
         data_path_port,
         archive_key: Default::default(),
+        backup_target: None,
         last_subnet: None,
         last_vni: None,
         removed_nodes: Default::default(),

@@ -76,7 +76,13 @@ fn is_addition(difference: &Difference) -> bool {
         (None, _)
         | (
             _,
-            Some(Object::Revision(_) | Object::Release(_) | Object::KeptImage(_) | Object::StackRecord(_)),
+            Some(
+                Object::Revision(_)
+                | Object::Release(_)
+                | Object::KeptImage(_)
+                | Object::StackRecord(_)
+                | Object::BackupRecord(_),
+            ),
         ) => true,
         (Some(Object::Task(old)), Some(Object::Task(new))) => {
             new.desired_state <= TaskState::Running

@@ -1,9 +1,9 @@
 //! Conversion of ids and keys.
 
 use model::{
-    AttachmentId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId, NetworkId, NodeId,
-    ReleaseId, SecretId, ServiceId, SpecVersion, StackRecordId, TaskId, TaskTemplateId, VolumeBindingId,
-    VolumeId,
+    AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
+    NetworkId, NodeId, ReleaseId, SecretId, ServiceId, SpecVersion, StackRecordId, TaskId, TaskTemplateId,
+    VolumeBindingId, VolumeId,
 };
 use store::Key;
 
@@ -31,6 +31,7 @@ macro_rules! id {
 id!(
     AttachmentId,
     StackRecordId,
+    BackupRecordId,
     CertificateId,
     ClusterId,
     KeptImageId,
@@ -75,6 +76,7 @@ impl From<Key> for pb::Key {
             Key::Secret(id) => Kind::Secret(id.into()),
             Key::Revision(id) => Kind::Revision(id.into()),
             Key::StackRecord(id) => Kind::StackRecord(id.into()),
+            Key::BackupRecord(id) => Kind::BackupRecord(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
             Key::Release(id) => Kind::Release(id.into()),
             Key::KeptImage(id) => Kind::KeptImage(id.into()),
@@ -102,6 +104,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Secret(id) => Self::Secret(id.into()),
             Kind::Revision(id) => Self::Revision(convert_message(id, "revision")?),
             Kind::StackRecord(id) => Self::StackRecord(id.into()),
+            Kind::BackupRecord(id) => Self::BackupRecord(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
             Kind::Release(id) => Self::Release(id.into()),
             Kind::KeptImage(id) => Self::KeptImage(id.into()),

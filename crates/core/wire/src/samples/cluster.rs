@@ -13,13 +13,13 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
         secrets,
         pools,
         removed_nodes,
-        (btree_map(text(), user(), 0..3), registry_logins(), any::<bool>()),
+        (btree_map(text(), user(), 0..3), registry_logins(), any::<bool>(), maybe(backup::target())),
         maybe(routes::account()),
         (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>(), active_format()),
     )
         .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, access, acme_account, state)| {
             let (upgrade_lock, encryption, path_mtu, format) = state;
-            let (users, registry_logins, has_image_tags) = access;
+            let (users, registry_logins, has_image_tags, backup_target) = access;
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
             let (address_pools, subnet_prefix, data_path_port, last_subnet, last_vni) = pools;
             Cluster {
@@ -39,6 +39,7 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
                 removed_nodes,
                 users,
                 registry_logins,
+                backup_target,
                 acme_account,
                 upgrade_lock,
                 encryption,

@@ -143,6 +143,7 @@ impl<'a> Collector<'a> {
                 Object::ManifestReference(_)
                 | Object::ImageTag(_)
                 | Object::StackRecord(_)
+                | Object::BackupRecord(_)
                 | Object::Revision(_)
                 | Object::Release(_) => {}
             }
