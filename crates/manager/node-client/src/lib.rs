@@ -6,12 +6,14 @@
 //! It authorizes nothing. A node trusts its managers, so a route checks its user before it calls a node.
 
 mod archived_log;
+pub mod backup;
 mod client;
 mod connector;
 mod container;
 mod error;
 mod host_paths;
 mod image;
+mod lines;
 mod load;
 mod log_excerpt;
 mod network;
