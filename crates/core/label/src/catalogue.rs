@@ -84,6 +84,20 @@ catalogue! {
         example: "/var/lib/db=./data",
         summary: "set by `stack deploy`: the [relative sources](../compose.md#files-of-the-project) of mounts",
     };
+    BACKUP_ENABLED = backup_option!("enabled", V5, Type::Boolean, "false",
+        "`false` excludes its volumes from backups. `drover.backups.VOLUME.OPTION` sets any of these options for one volume");
+    BACKUP_SCHEDULE = backup_option!("schedule", V5, Type::Text("a cron expression"), "@hourly",
+        "when its volumes are saved, in UTC; by default, as the target says");
+    BACKUP_KEEP = backup_option!("keep", V5, Type::Text("counts, alone or with h, d, w, m or y"), "3 14d 6m",
+        "how many of the newest backups are kept, and for how many hours, days, weeks, months and years one is");
+    BACKUP_MAX_PAUSE = backup_option!("max_pause", V5, Type::Duration, "10s",
+        "the longest freeze for a backup, up to 5m; 5s by default");
+    BACKUP_MODE = backup_option!("mode", V5, Type::Choice(&["freeze", "live"]), "live",
+        "`live` reads the files without a freeze, and suits only those that do not change");
+    BACKUP_COMMAND = backup_option!("command", V5, Type::Credential("a shell command"), "pg_dumpall",
+        "runs in a task; its output is saved instead of the files of the volume");
+    BACKUP_RESTORE_COMMAND = backup_option!("restore_command", V5, Type::Credential("a shell command"), "psql",
+        "runs in a task, with that output as its input");
     ANONYMOUS_VOLUMES = Label {
         name: "drover.anonymous_volumes",
         object: Object::Service,

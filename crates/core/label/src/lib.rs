@@ -49,6 +49,23 @@ macro_rules! deploy_setting {
     };
 }
 
+/// Defines the label `drover.backup.OPTION`, whose key below `deploy.backup` has the same name.
+macro_rules! backup_option {
+    ($option:literal, $since:ident, $value:expr, $example:literal, $summary:literal) => {
+        Label {
+            name: concat!("drover.backup.", $option),
+            object: Object::Service,
+            value: $value,
+            since: FormatVersion::$since,
+            change: Change::Immediate,
+            flag: None,
+            compose_key: Some(concat!("deploy.backup.", $option)),
+            example: $example,
+            summary: $summary,
+        }
+    };
+}
+
 /// Defines a label of the cluster that a flag of `swarm update` sets.
 macro_rules! cluster_setting {
     ($name:literal, $flag:literal, $since:ident, $value:expr, $example:literal, $summary:literal) => {
@@ -77,7 +94,8 @@ use format_version::FormatVersion;
 
 pub use catalogue::*;
 pub use name::{
-    Group, NAMED_ROUTE_PREFIX, find, of_option_set, reserved, split_option_set, split_port, split_route,
+    Group, NAMED_ROUTE_PREFIX, find, of_option_set, reserved, split_backup, split_option_set, split_port,
+    split_route,
 };
 pub use value::Type;
 pub use warning::{Suggestion, Warning, probable_mistakes, warnings};
@@ -96,6 +114,17 @@ pub fn is_setting(label: &str) -> bool {
 /// The labels that have an effect only together with a schedule.
 pub const SCHEDULE_OPTIONS: [&Label; 5] =
     [&SCHEDULE_TIMEZONE, &SCHEDULE_OVERLAP, &SCHEDULE_DEADLINE, &SCHEDULE_TIMEOUT, &SCHEDULE_PAUSED];
+
+/// The labels of a backup policy.
+pub const BACKUP_OPTIONS: [&Label; 7] = [
+    &BACKUP_ENABLED,
+    &BACKUP_SCHEDULE,
+    &BACKUP_KEEP,
+    &BACKUP_MAX_PAUSE,
+    &BACKUP_MODE,
+    &BACKUP_COMMAND,
+    &BACKUP_RESTORE_COMMAND,
+];
 
 /// An entry of the catalogue.
 #[derive(Debug, PartialEq, Eq)]

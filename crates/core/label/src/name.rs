@@ -2,12 +2,13 @@
 
 use std::ops::Bound;
 
-use crate::{CATALOGUE, Label, Labels, OPTION_SET, ROUTE};
+use crate::{BACKUP_OPTIONS, CATALOGUE, Label, Labels, OPTION_SET, ROUTE};
 
 pub(crate) const PREFIX: &str = "drover.";
 const PORT_PREFIX: &str = "drover.port.";
 const OPTION_SET_PREFIX: &str = "drover.options.";
 const ACME_PREFIX: &str = "drover.acme.";
+const VOLUME_BACKUP_PREFIX: &str = "drover.backups.";
 /// The start of the labels with further URLs: `drover.routes.NAME` can stand wherever `drover.route` does.
 pub const NAMED_ROUTE_PREFIX: &str = "drover.routes.";
 
@@ -49,6 +50,11 @@ impl Label {
         self.name.rsplit_once('.').map_or(self.name, |(_, option)| option)
     }
 
+    /// Returns the name of a backup option for one volume.
+    pub fn for_volume(&self, volume: &str) -> String {
+        format!("{VOLUME_BACKUP_PREFIX}{volume}.{}", self.option())
+    }
+
     /// Returns the name of the label for a port of the containers.
     pub fn for_port(&self, target: u16) -> String {
         self.name.replace("PORT", &target.to_string())
@@ -63,6 +69,9 @@ pub fn find(name: &str) -> Option<&'static Label> {
     if name.starts_with(PORT_PREFIX) {
         let (target, option) = split_port(name)?;
         return Group::Port.find(option).filter(|label| label.for_port(target) == name);
+    }
+    if let Some((_, label)) = split_backup(name) {
+        return Some(label);
     }
     if split_option_set(name).is_some() {
         return Some(&OPTION_SET);
@@ -86,6 +95,15 @@ pub fn split_option_set(name: &str) -> Option<(&str, &str)> {
 /// Returns the name of the label with an option of a set.
 pub fn of_option_set(set: &str, option: &str) -> String {
     format!("{OPTION_SET_PREFIX}{set}.{option}")
+}
+
+/// Returns the volume in the name of a backup option, if it is for only one, and its entry of the catalogue.
+pub fn split_backup(name: &str) -> Option<(Option<&str>, &'static Label)> {
+    let mut labels = BACKUP_OPTIONS.into_iter();
+    match name.strip_prefix(VOLUME_BACKUP_PREFIX).and_then(|rest| rest.rsplit_once('.')) {
+        Some((volume, option)) => Some((Some(volume), labels.find(|label| label.option() == option)?)),
+        None => Some((None, labels.find(|label| label.name == name)?)),
+    }
 }
 
 /// Returns the port and the option in the name of a label.

@@ -2,6 +2,7 @@
 
 pub(crate) mod acme;
 pub(crate) mod autoscale;
+pub(crate) mod backup;
 pub(crate) mod cluster;
 pub(crate) mod container;
 mod cronjob;

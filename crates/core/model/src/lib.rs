@@ -105,6 +105,7 @@ pub use error_detail::ErrorDetail;
 pub use extension::ParsedLabels;
 pub use extension::acme::{AcmeRefusal, AcmeSettings, ChallengeType, DnsDomain};
 pub use extension::autoscale::{AutoscaleSettings, LoadSignal, LoadTarget, ReplicaBounds};
+pub use extension::backup::{BackupLabels, BackupSettings};
 pub use extension::cluster::{ClusterExtensions, ClusterLabels};
 pub use extension::container::{ContainerExtensions, ContainerLabels, DeviceError, HostDevice, is_cdi_name};
 pub use extension::definitions::Definitions;

@@ -137,6 +137,7 @@ impl ServiceSpec {
         self.parse_routes().map_err(|error| Invalid::because(error.to_string()))?;
         fencing::validate(self)?;
         crate::anonymous_volume::validate(self)?;
+        crate::extension::backup::validate(self)?;
         job_schedule::validate(self)?;
         dependency::validate(&self.name, &self.labels.extensions().dependencies)?;
         self.validate_networks()

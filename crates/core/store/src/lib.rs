@@ -7,12 +7,14 @@
 //! * [`View::format`] is the active format of the cluster, and [`FormatStatus`] decides when it rises.
 //! * [`Draft`] and [`Plan`]: the working copy of a planning stage and its result; [`Wakeups`]: the times at which it
 //!   has to run again.
+//! * [`Coverage`]: the volumes that backups save, with their policies, and the data that they do not.
 //! * [`differences`] and [`Touched`]: the difference between two views, at a cost proportional to what changed.
 //!
 //! It never does I/O, never reads a clock and never decides what should run.
 
 mod address_index;
 mod apply;
+mod backups;
 mod change;
 mod daemon_ports;
 mod diff;
@@ -43,6 +45,9 @@ mod wakeups;
 #[cfg(test)]
 mod samples;
 
+pub use backups::coverage::{BackupGroup, Coverage, CoveredCopy};
+pub use backups::reconcile_backup_records;
+pub use backups::uncovered::{Uncovered, UncoveredReason};
 pub use change::{Change, Conflict};
 pub use diff::{Difference, changed_services, differences, named_object_differences};
 pub use draft::Draft;

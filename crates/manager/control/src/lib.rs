@@ -24,6 +24,7 @@ mod acme_secret;
 mod admission;
 mod attachment;
 mod authorized_proposer;
+mod backup_target;
 mod ca_rotation;
 mod certificate;
 mod certificate_source;

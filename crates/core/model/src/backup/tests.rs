@@ -91,3 +91,12 @@ proptest! {
         prop_assert_eq!(BackupSchedule::default().next_after(Timestamp(time)), Some(Timestamp((time / day + 1) * day)));
     }
 }
+
+#[test]
+fn pause_has_a_limit() {
+    for (text, is_valid) in [("1ms", true), ("5m", true), ("0s", false), ("301s", false)] {
+        let labels =
+            crate::ServiceLabels::from_iter([(label::BACKUP_MAX_PAUSE.for_volume("a.b"), text.to_owned())]);
+        assert_eq!(labels.validate().is_ok(), is_valid, "{text}");
+    }
+}

@@ -28,6 +28,8 @@ pub enum LabelError {
     Device { reason: DeviceError },
     #[error("invalid label {}: {reason}", label::ACCEPT_RISKS.name)]
     Risks { reason: Invalid },
+    #[error("invalid label {name}: {reason}")]
+    Backup { name: String, reason: Invalid },
     #[error(
         "port {target} cannot have both app_protocol=http and proxy_protocol: HTTP carries the client's address in a \
          header of its own"

@@ -23,6 +23,7 @@ pub struct ServiceExtensions {
     pub host_directories: HostDirectories,
     /// Read through [`ServiceSpec::path_mounts`](crate::ServiceSpec::path_mounts).
     pub project_paths: crate::ProjectPaths,
+    pub backup: crate::BackupLabels,
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
     pub schedule: ScheduleSettings,
@@ -64,6 +65,7 @@ impl Extensions for ServiceExtensions {
                 .value(&label::PROJECT_PATHS, crate::ProjectPaths::parse)
                 .unwrap_or_default(),
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
+            backup: super::backup::read(reader),
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
             has_auto_rebalance: reader.boolean(&label::REBALANCE),

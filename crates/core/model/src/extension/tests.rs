@@ -34,7 +34,9 @@ fn check_types<E: Extensions + fmt::Debug>() {
         for text in spellings.iter().chain([&label.example]) {
             assert_eq!(with::<E>(label, text).validate(), Ok(()));
         }
-        let error = with::<E>(label, "not valid").validate().unwrap_err().to_string();
+        let is_command = [&label::BACKUP_COMMAND, &label::BACKUP_RESTORE_COMMAND].contains(&label);
+        let error =
+            with::<E>(label, if is_command { " " } else { "not valid" }).validate().unwrap_err().to_string();
         assert!(error.contains(&label.for_port(80)), "{error}");
     }
 }
