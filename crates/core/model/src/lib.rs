@@ -70,6 +70,7 @@ mod unsupported;
 mod update;
 mod user;
 mod volume;
+mod cutover;
 mod volume_binding;
 mod volume_import;
 
@@ -178,5 +179,6 @@ pub use tuning::Tuning;
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 pub use user::{PreviousCertificate, User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
+pub use cutover::{Cutover, CutoverPhase, FormerCopy, StandbyAction, standby_name};
 pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId};
+use crate::{Cutover, standby_name, Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId};
 
 /// Slots by the name of their service. All tasks of a job count as slot 0.
 pub type Replicas = BTreeMap<String, BTreeSet<u32>>;
@@ -28,6 +28,8 @@ pub struct VolumeBinding {
     /// The replicas whose own copies were released, by service. They get new ones instead of sharing those of other
     /// replicas. Written as `copies`.
     pub displaced: Replicas,
+    /// Written by: `control`, and by `orchestrator` after its deadline.
+    pub cutover: Option<Cutover>,
 }
 
 impl VolumeBinding {
@@ -41,6 +43,7 @@ impl VolumeBinding {
             last_task: None,
             obsolete: BTreeMap::new(),
             displaced: Replicas::new(),
+cutover: None,
         }
     }
 
@@ -96,10 +99,12 @@ pub struct BoundCopy {
 }
 
 impl BoundCopy {
-    /// Returns `true` if the node had the volume, and now reports none or another one of this name.
+    /// Returns `true` if the node had the volume, and now reports none or another one of this name. A standby copy is
+    /// not lost: the node activates it for the first task.
     pub fn is_lost(&self, name: &str, node: &Node) -> bool {
         let Some(id) = self.state.id() else { return false };
         node.volume(name).is_none_or(|volume| volume.id.is_some_and(|reported| reported != id))
+&& node.volume(&standby_name(name, id)).is_none_or(|standby| standby.id != Some(id))
     }
 
     /// Returns the names of the replicas, such as `db.1`.

@@ -81,6 +81,7 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
     }
     let mut binding =
         view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
+    crate::cutover::check_idle(view, name)?;
     let source = find_bound(view, &binding, &request.from, target)?;
     let is_lost = binding.copies.get(&target.id).is_some_and(|copy| copy.is_lost(name, target));
     if source == Some(target.id) && !is_lost {

@@ -26,7 +26,7 @@ pub struct MoveRequest {
 }
 
 impl Control {
-    /// Moves a volume, and the replicas that are bound to it, to another node. After an error or an interruption the
+    /// Moves a volume that nothing uses, and the replicas that are bound to it, to another node. After an error or an interruption the
     /// replicas have one complete copy, and the same request finishes or repeats the move.
     pub async fn move_volume(&self, nodes: &dyn NodeVolumes, request: &MoveRequest) -> Result<(), Error> {
         let view = self.linearizable_view().await?;
@@ -39,15 +39,16 @@ impl Control {
 }
 
 /// The steps of a move.
-struct MoveOperation<'a> {
-    control: &'a Control,
-    nodes: &'a dyn NodeVolumes,
-    name: &'a str,
-    route: Transfer,
+pub(crate) struct MoveOperation<'a> {
+    pub control: &'a Control,
+    pub nodes: &'a dyn NodeVolumes,
+    pub name: &'a str,
+    pub route: Transfer,
 }
 
 impl MoveOperation<'_> {
-    async fn run(&self, view: &View) -> Result<(), Error> {
+    /// Checks both nodes, and returns the copy that an earlier attempt has left on the target.
+    pub(crate) async fn check_nodes(&self, view: &View) -> Result<Option<CopyStatus>, Error> {
         let Self { name, route, .. } = *self;
         plan::check_target(view, name, route.target)?;
         if self.source_status().await?.has_mount_options {
@@ -60,6 +61,12 @@ impl MoveOperation<'_> {
         if !leftover.as_ref().is_none_or(is_leftover) {
             return Err(self.namesake_error());
         }
+Ok(leftover)
+}
+
+async fn run(&self, view: &View) -> Result<(), Error> {
+let Self { name, route, .. } = *self;
+let leftover = self.check_nodes(view).await?;
         let original = self.wait_until_unused().await?;
         let attempt = Attempt { name, route, original: original.id };
         match self.begin(attempt, leftover.as_ref()).await? {
@@ -70,7 +77,7 @@ impl MoveOperation<'_> {
 
     /// Waits for tasks that are being stopped, and removes their containers. Returns the status of the source from a
     /// time after which nothing had it in use.
-    async fn wait_until_unused(&self) -> Result<CopyStatus, Error> {
+    pub(crate) async fn wait_until_unused(&self) -> Result<CopyStatus, Error> {
         let Self { name, route: Transfer { source, .. }, .. } = *self;
         let start = Instant::now();
         let mut timeout = Duration::ZERO;
@@ -135,17 +142,22 @@ impl MoveOperation<'_> {
         original: &CopyStatus,
         leftover: Option<CopyStatus>,
     ) -> Result<(), Error> {
-        let Self { name, route: Transfer { source, target }, .. } = *self;
         if let Some(leftover) = leftover {
-            self.remove_obsolete(target, &leftover).await?;
+            self.remove_obsolete(self.route.target, &leftover).await?;
         }
         if let Err(error) = self.copy_and_commit(attempt, record, original).await {
             // What remains after an error here is recorded, and the next attempt removes it.
-            let _remains = self.abort(attempt, record).await;
+            let _remains = self.abort(attempt, record.new_id).await;
             return Err(error);
         }
+self.finish(record.new_id, original).await
+}
+
+/// Removes the original after the commit.
+pub(crate) async fn finish(&self, new_id: VolumeId, original: &CopyStatus) -> Result<(), Error> {
+let Self { name, route: Transfer { source, target }, .. } = *self;
         let removal = self.remove_original(original).await?;
-        self.control.wait_for_report(name, target, Some(record.new_id)).await;
+        self.control.wait_for_report(name, target, Some(new_id)).await;
         // A refused original is forgotten too: it may have newer data, which no repetition must remove.
         self.forget(source, original.id).await?;
         match removal {
@@ -175,13 +187,13 @@ impl MoveOperation<'_> {
     }
 
     /// Removes the new copy if the attempt has not been committed, and the original still exists.
-    async fn abort(&self, attempt: Attempt<'_>, record: Record) -> Result<(), Error> {
+    pub(crate) async fn abort(&self, attempt: Attempt<'_>, new_id: VolumeId) -> Result<(), Error> {
         // Without a copy the record stays, since an import whose response was lost may still finish.
         let Some(copy) = self.nodes.status(self.route.target, self.name).await? else { return Ok(()) };
         if self.source_status().await?.id != attempt.original {
             return Ok(());
         }
-        self.remove_leftover(self.route.target, record.new_id, Some(copy)).await
+        self.remove_leftover(self.route.target, new_id, Some(copy)).await
     }
 
     /// Moves a copy that no replica uses. The generation of the original decides alone.
@@ -227,7 +239,7 @@ impl MoveOperation<'_> {
     }
 
     /// Removes what interrupted moves have left, provided that the bound copies exist.
-    async fn remove_leftovers(&self, view: &View) -> Result<(), Error> {
+    pub(crate) async fn remove_leftovers(&self, view: &View) -> Result<(), Error> {
         let Self { name, route: Transfer { target, .. }, .. } = *self;
         let binding = view.volume_binding(name);
         let Some(binding) = binding.filter(|binding| binding.copies.contains_key(&target)) else {
@@ -251,7 +263,7 @@ impl MoveOperation<'_> {
     }
 
     /// Removes an obsolete copy and its record, unless the record has changed.
-    async fn remove_leftover(
+    pub(crate) async fn remove_leftover(
         &self,
         node: NodeId,
         recorded: VolumeId,
@@ -296,7 +308,7 @@ impl MoveOperation<'_> {
         self.control.proposer.update(forget).await.map(drop)
     }
 
-    async fn source_status(&self) -> Result<CopyStatus, Error> {
+    pub(crate) async fn source_status(&self) -> Result<CopyStatus, Error> {
         let status = self.nodes.status(self.route.source, self.name).await?;
         status.ok_or_else(|| plan::lost_error(&self.control.view(), self.name, self.route.source))
     }

@@ -14,6 +14,7 @@
 //! delays are derived from stored objects, so that a new leader continues where the previous one stopped.
 
 mod automatic_rollback;
+mod cutover;
 mod delayed_start;
 mod dependencies;
 mod displacement;
@@ -64,11 +65,13 @@ use crate::scope::Scope;
 
 /// Plans the changes after which each service has its desired tasks.
 pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
+    let stopped = cutover::plan(draft, env);
     let excess_tasks = overcommit::find_excess_tasks(draft.view(), touched);
-    let services = affected_services(draft.view(), touched);
+    let mut services = affected_services(draft.view(), touched);
+services.extend(&stopped);
     let waiting = dependencies::affected_waiting_services(draft.view(), &services);
     for id in services.difference(&waiting) {
-        let scope = touched.only_slots(*id).map_or(Scope::All, Scope::Changed);
+        let scope = touched.only_slots(*id).filter(|_| !stopped.contains(id)).map_or(Scope::All, Scope::Changed);
         plan_service(draft, *id, scope, &excess_tasks, env);
     }
     // Services that wait for dependencies come last, since the plans of other services may let them start.

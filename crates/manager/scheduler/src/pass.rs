@@ -14,7 +14,7 @@ use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
 use crate::node_set::{Claim, NodeSet};
 use crate::request::{competes_for_room, parse_constraints};
-use crate::volume::{Bindings, Location, Replica, bound_volume_names, is_single_replica};
+use crate::volume::{awaited_cutover, Bindings, Location, Replica, bound_volume_names, is_single_replica};
 use crate::{fencing, provisional_stop};
 
 /// The message of a task to which a node was assigned, as in Swarm.
@@ -38,8 +38,9 @@ enum Decision {
 pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     let view = draft.view();
     let pending = view.pending_tasks().filter(|task| task.status.state == TaskState::Pending);
-    let pending: Vec<&Arc<Task>> = pending.collect();
+    let mut pending: Vec<&Arc<Task>> = pending.collect();
     let (mut pass, mut wakeups) = (Pass::new(view, now, pending.len()), Vec::new());
+    pass.wait_for_cutovers(&mut pending);
     let mut queue = Queue::new();
     for (spec, tasks) in group_by_spec(view, &pending) {
         let predecessors = fencing::predecessors(draft, spec, now);
@@ -142,6 +143,18 @@ impl<'a> Pass<'a> {
             assigned_message: ASSIGNED_MESSAGE.into(),
             confirmed_message: CONFIRMED_MESSAGE.into(),
         }
+    }
+
+    /// Takes the tasks that wait for a cutover.
+    fn wait_for_cutovers(&mut self, tasks: &mut Vec<&Arc<Task>>) {
+        if tasks.is_empty() || self.view.volume_bindings().all(|binding| binding.cutover.is_none()) {
+            return;
+        }
+        tasks.retain(|task| {
+            let Some(name) = awaited_cutover(self.view, task) else { return true };
+            self.wait(&[*task], &format!("waits while volume {name} is moved or restored").into());
+            false
+        });
     }
 
     fn enqueue(&mut self, queue: &mut Queue<'a>, spec: &'a Arc<TaskTemplate>, tasks: Vec<&'a Arc<Task>>) {

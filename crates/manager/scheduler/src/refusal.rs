@@ -1,11 +1,13 @@
 //! Reasons why nodes refuse tasks of a service.
 
-use model::{NodeId, TaskTemplateId, Timestamp};
+use std::sync::Arc;
+
+use model::{TaskTemplate, NodeId, TaskTemplateId, Timestamp};
 use store::View;
 
 use crate::group::TaskGroup;
 use crate::node_set::NodeSet;
-use crate::volume::{self, Bindings};
+use crate::volume::{self, Bindings, VolumeRequirement};
 
 /// The reason why a node refuses further tasks of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +24,15 @@ pub struct NodeRefusal {
 pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
     let Some(spec) = view.template(spec) else { return Vec::new() };
     let volumes = volume::requirements(&Bindings::new(view), spec, slot);
+    refusals_with(view, spec, slot, volumes, now)
+}
+
+/// Returns the nodes that would refuse a task even if they had its volumes.
+pub fn destination_refusals(view: &View, spec: &Arc<TaskTemplate>, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
+    refusals_with(view, spec, slot, Vec::new(), now)
+}
+
+fn refusals_with(view: &View, spec: &Arc<TaskTemplate>, slot: u32, volumes: Vec<VolumeRequirement>, now: Timestamp) -> Vec<NodeRefusal> {
     let mut node_set = NodeSet::new(view);
     // The places of its own predecessors are free for a task. Slot 0 stands for all slots.
     let mut tasks: Vec<_> = match slot {

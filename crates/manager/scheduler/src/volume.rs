@@ -2,6 +2,7 @@
 
 mod adoption;
 mod bindings;
+mod cutover;
 mod location;
 mod names;
 mod reconciliation;
@@ -11,3 +12,5 @@ pub(crate) use location::{Location, VolumeRequirement, requirements};
 pub(crate) use names::{Replica, is_single_replica};
 pub use names::{binding_names, bound_volume_names};
 pub use reconciliation::reconcile_bindings;
+pub(crate) use cutover::awaited_cutover;
+pub use cutover::users_of_copy;

@@ -135,6 +135,12 @@ impl VolumeService {
         Ok(VolumeState { id: id.map(|id| id.to_string()).unwrap_or_default(), generation })
     }
 
+    /// Applies an action to the copy of a volume with this id.
+    pub async fn change_standby(&self, name: &str, id: VolumeId, action: volume::StandbyAction) -> Result<(), Error> {
+        let (volumes, name) = (self.volumes.clone(), name.to_owned());
+        Ok(run_blocking(move || volumes.change_standby(&name, id, action)).await?)
+    }
+
     /// Removes a volume that no container uses, if it meets a condition.
     pub async fn remove_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
         let (service, name) = (self.clone(), name.to_owned());

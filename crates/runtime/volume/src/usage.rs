@@ -74,7 +74,7 @@ impl Volumes {
     ) -> Result<PathBuf, Error> {
         let mut state = self.lock();
         if let (Some(name), Some(id)) = (&request.name, id) {
-            state.check_bound_copy(name, id)?;
+            state.activate(name, id)?;
         }
         let requested = request.options.clone();
         let volume = state.create(request)?;
@@ -85,9 +85,9 @@ impl Volumes {
         self.add_user(state, &volume.name, user, Access::Container)
     }
 
-    /// Fails unless the volume of this name has this id.
+    /// Fails unless the volume of this name has this id. A standby copy with the id is activated.
     pub fn check_bound_copy(&self, name: &str, id: VolumeId) -> Result<(), Error> {
-        self.lock().check_bound_copy(name, id)
+        self.lock().activate(name, id)
     }
 
     /// Unregisters `user` as a user of a volume, and unmounts the volume after the last one.
@@ -203,13 +203,6 @@ impl Volumes {
 }
 
 impl State {
-    fn check_bound_copy(&mut self, name: &str, id: VolumeId) -> Result<(), Error> {
-        match self.find_intact(name)? {
-            Some(entry) if entry.volume.id == Some(id) => Ok(()),
-            Some(_) | None => Err(Error::BoundCopyMissing { name: name.to_owned(), id }),
-        }
-    }
-
     pub(crate) fn remove_user(&mut self, name: &str, user: &str) {
         let Some(entry) = self.volumes.get_mut(name) else { return };
         match entry.users.remove(user) {

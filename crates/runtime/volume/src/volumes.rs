@@ -34,7 +34,7 @@ pub(crate) struct State {
     pub tombstones: Tombstones,
     /// The creators of provisional volumes, by the names of these.
     pub provisional: BTreeMap<String, BTreeSet<String>>,
-    disk: Arc<Disk>,
+    pub disk: Arc<Disk>,
 }
 
 /// A volume and its current users.

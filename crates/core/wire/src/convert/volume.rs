@@ -1,6 +1,6 @@
 //! Conversion of volumes and their bindings.
 
-use model::{
+use model::{Cutover, CutoverPhase, FormerCopy, Timestamp,
     BoundCopy, CopyState, NodeId, NodeVolume, Replicas, TaskVolume, VolumeBinding, VolumeContent, VolumeId,
 };
 
@@ -53,7 +53,7 @@ impl From<pb::TaskVolume> for TaskVolume {
 
 impl From<&VolumeBinding> for pb::VolumeBinding {
     fn from(binding: &VolumeBinding) -> Self {
-        let VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced } = binding;
+        let VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover } = binding;
         let obsolete = obsolete
             .iter()
             .map(|(node, id)| pb::ObsoleteCopy { node: Some((*node).into()), id: Some((*id).into()) });
@@ -65,6 +65,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             last_task: last_task.map(Into::into),
             obsolete: obsolete.collect(),
             displaced: replicas_to_messages(displaced),
+cutover: cutover.map(cutover_to_message),
         }
     }
 }
@@ -73,7 +74,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
     type Error = Error;
 
     fn try_from(binding: pb::VolumeBinding) -> Result<Self, Error> {
-        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced } = binding;
+        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover } = binding;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
@@ -82,8 +83,30 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             last_task: last_task.map(Into::into),
             obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
             displaced: convert_replicas(displaced),
+cutover: cutover.map(convert_cutover).transpose()?,
         })
     }
+}
+
+fn cutover_to_message(cutover: Cutover) -> pb::Cutover {
+    let Cutover { id, node, deadline, phase } = cutover;
+    let (former, is_reverting) = match phase {
+        CutoverPhase::Stopping => (None, false),
+        CutoverPhase::Loading(former) => (Some(former), false),
+        CutoverPhase::Reverting(former) => (Some(former), true),
+    };
+    let former = former.map(|FormerCopy { node, id }| pb::ObsoleteCopy { node: Some(node.into()), id: Some(id.into()) });
+    pb::Cutover { id: Some(id.into()), node: Some(node.into()), deadline: deadline.0, former, is_reverting }
+}
+
+fn convert_cutover(cutover: pb::Cutover) -> Result<Cutover, Error> {
+    let pb::Cutover { id, node, deadline, former, is_reverting } = cutover;
+    let phase = match former.map(convert_obsolete).transpose()? {
+        None => CutoverPhase::Stopping,
+        Some((node, id)) if is_reverting => CutoverPhase::Reverting(FormerCopy { node, id }),
+        Some((node, id)) => CutoverPhase::Loading(FormerCopy { node, id }),
+    };
+    Ok(Cutover { id: convert_required(id, "cutover.id")?, node: convert_required(node, "cutover.node")?, deadline: Timestamp(deadline), phase })
 }
 
 fn copy_to_message((node, copy): (&NodeId, &BoundCopy)) -> pb::BoundCopy {

@@ -21,13 +21,19 @@ pub(super) fn task_volume() -> impl Strategy<Value = TaskVolume> {
     (text(), maybe(volume_id())).prop_map(|(name, id)| TaskVolume { name, id })
 }
 
+fn cutover() -> BoxedStrategy<Cutover> {
+    let former = || (node_id(), volume_id()).prop_map(|(node, id)| FormerCopy { node, id });
+    let phase = prop_oneof![Just(CutoverPhase::Stopping), former().prop_map(CutoverPhase::Loading), former().prop_map(CutoverPhase::Reverting)];
+    (volume_id(), node_id(), time(), phase).prop_map(|(id, node, deadline, phase)| Cutover { id, node, deadline, phase }).boxed()
+}
+
 pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
     let state = prop_oneof![Just(CopyState::Pending), maybe(volume_id()).prop_map(CopyState::Created)];
     let replicas = || btree_map(text(), btree_set(any::<u32>(), 0..3), 0..3);
     let copy = (state, replicas()).prop_map(|(state, replicas)| BoundCopy { state, replicas });
     let (copies, obsolete) = (btree_map(node_id(), copy, 0..3), btree_map(node_id(), volume_id(), 0..3));
-    (text(), meta(), copies, maybe(task_id()), obsolete, replicas())
-        .prop_map(|(name, meta, copies, last_task, obsolete, displaced)| VolumeBinding {
+    (text(), meta(), copies, maybe(task_id()), obsolete, replicas(), maybe(cutover()))
+        .prop_map(|(name, meta, copies, last_task, obsolete, displaced, cutover)| VolumeBinding {
             id: VolumeBindingId::of_name(&name),
             meta,
             name,
@@ -35,6 +41,7 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
             last_task,
             obsolete,
             displaced,
+cutover,
         })
         .boxed()
 }

@@ -7,7 +7,7 @@ use engine::{DiskUsageQuery, RemovalCondition};
 use engine_json::ApiVersion;
 use engine_json::container::{VolumeBody, VolumeList};
 use http::StatusCode;
-use model::VolumeId;
+use model::{StandbyAction, VolumeId};
 
 use super::route_table::Routes;
 use crate::ApiError;
@@ -24,6 +24,7 @@ pub(super) fn routes() -> Routes {
         .delete(Permission::Administer, "/volumes/{name}", remove)
         // Extensions to Docker's API.
         .get(Permission::Inspect, "/drover/volumes/{name}/state", state)
+.post(Permission::Administer, "/drover/volumes/{name}/standby", change_standby)
         .delete(Permission::Administer, "/drover/volumes/{name}", remove_copy)
 }
 
@@ -75,6 +76,14 @@ async fn prune(app: App, query: Query, Version(version): Version) -> RouteResult
 
 async fn state(app: App, Name(name): Name) -> RouteResult {
     Ok(respond::ok(&app.engine.state_of_volume(&name).await?))
+}
+
+async fn change_standby(app: App, Name(name): Name, query: Query) -> RouteResult {
+    let id = parse_id(&query)?.ok_or_else(|| ApiError::bad_request("the parameter id is required"))?;
+    let action = StandbyAction::ALL.into_iter().find(|action| action.as_str() == query.text("action"));
+    let action = action.ok_or_else(|| ApiError::bad_request("the parameter action is check, activate or deactivate"))?;
+    app.engine.change_standby_copy(&name, id, action).await?;
+    Ok(respond::no_content())
 }
 
 async fn remove_copy(app: App, Name(name): Name, query: Query) -> RouteResult {

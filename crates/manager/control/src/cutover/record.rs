@@ -1,0 +1,120 @@
+//! The changes of the records of a cutover.
+
+use std::time::Duration;
+
+use model::{Cutover, CutoverPhase, NodeId, NodeState, Timestamp, VolumeBinding, VolumeId};
+use store::{Change, Key, View};
+
+use super::in_use_error;
+use crate::Error;
+use crate::volume_binding::{node_name, refusal, task_name};
+use crate::volume_move_plan::Users;
+
+/// The records of one cutover.
+#[derive(Debug)]
+pub(super) struct Records {
+    pub id: VolumeId,
+    pub names: Vec<String>,
+    pub destination: NodeId,
+}
+
+/// Refuses a volume that takes part in a cutover.
+pub(crate) fn check_idle(view: &View, name: &str) -> Result<(), Error> {
+    if view.volume_binding(name).is_none_or(|binding| binding.cutover.is_none()) {
+        return Ok(());
+    }
+    Err(refusal(format!(
+        "volume {name} is being moved or restored: try again when that has ended, or {} s after its interruption",
+        Cutover::TIME_TO_LIVE.as_secs()
+    )))
+}
+
+/// Refuses a copy that takes part in a cutover, or whose users must not be interrupted.
+pub(super) fn check_stoppable(view: &View, name: &str, node: NodeId) -> Result<(), Error> {
+    check_idle(view, name)?;
+    for task in scheduler::users_of_copy(view, name, node) {
+        if task.is_live() && view.service(task.service).is_none_or(|it| it.spec.replicas().is_none()) {
+            return Err(in_use_error(view, name, node, &task_name(view, &task), "try again when that task has ended"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns `true` if the node is down, or has been removed.
+pub(super) fn is_gone(view: &View, node: NodeId) -> bool {
+    view.node(node).is_none_or(|node| node.status.state == NodeState::Down)
+}
+
+pub(super) fn changed_error(name: &str) -> Error {
+    refusal(format!("the binding of volume {name} has changed meanwhile: try again"))
+}
+
+impl Records {
+    /// Returns a binding with the record that stops the users of a node's copy.
+    pub(super) fn begin(&self, view: &View, name: &str, node: NodeId, now: Timestamp) -> Result<VolumeBinding, Error> {
+        check_stoppable(view, name, node)?;
+        let mut binding = view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
+        let deadline = now.plus(Cutover::TIME_TO_LIVE);
+        binding.cutover = Some(Cutover { id: self.id, node, deadline, phase: CutoverPhase::Stopping });
+        Ok(binding)
+    }
+
+    /// Returns a binding and its record, if the cutover can go on.
+    pub(super) fn get(&self, view: &View, name: &str) -> Result<(VolumeBinding, Cutover), Error> {
+        if is_gone(view, self.destination) {
+            return Err(refusal(format!("node {} is down", node_name(view, self.destination))));
+        }
+        let found = self.find(view, name).filter(|(_, it)| !matches!(it.phase, CutoverPhase::Reverting(_)));
+        found.ok_or_else(|| changed_error(name))
+    }
+
+    fn find(&self, view: &View, name: &str) -> Option<(VolumeBinding, Cutover)> {
+        let binding = view.volume_binding(name)?;
+        Some(((**binding).clone(), binding.cutover.filter(|cutover| cutover.id == self.id)?))
+    }
+
+    pub(super) fn renew(&self, view: &View, now: Timestamp) -> Result<Vec<Change>, Error> {
+        self.replace(view, |cutover| Some(Cutover { deadline: now.plus(Cutover::TIME_TO_LIVE), ..cutover }))
+    }
+
+    /// Removes the records, so that the replicas keep their present copies.
+    pub(super) fn end(&self, view: &View) -> Result<Vec<Change>, Error> {
+        self.replace(view, |_| None)
+    }
+
+    pub(super) fn abort(&self, view: &View) -> Vec<Change> {
+        let found = self.names.iter().filter_map(|name| self.find(view, name));
+        found.map(|(binding, cutover)| write(binding, cutover.aborted())).collect()
+    }
+
+    fn replace(&self, view: &View, next: impl Fn(Cutover) -> Option<Cutover>) -> Result<Vec<Change>, Error> {
+        self.names.iter().map(|name| self.get(view, name).map(|(binding, it)| write(binding, next(it)))).collect()
+    }
+
+    /// Fails while a task may use a former copy, except on a node that is gone.
+    pub(super) fn check_stopped(&self, view: &View) -> Result<(), Error> {
+        for name in &self.names {
+            let node = self.get(view, name)?.1.node;
+            if let Some(task) = scheduler::users_of_copy(view, name, node).first()
+                && !is_gone(view, node)
+            {
+                return Err(in_use_error(view, name, node, &task_name(view, task), "it has not stopped in time"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the longest time that the users may need to stop.
+    pub(super) fn stop_timeout(&self, view: &View) -> Duration {
+        let found = self.names.iter().filter_map(|name| self.find(view, name));
+        found.map(|(binding, it)| Users::of(view, &binding.name, it.node, &[]).stop_timeout).max().unwrap_or_default()
+    }
+}
+
+/// Returns the change that stores a binding with this record.
+pub(super) fn write(binding: VolumeBinding, cutover: Option<Cutover>) -> Change {
+    match cutover.is_none() && binding.copies.is_empty() {
+        true => Change::Delete(Key::VolumeBinding(binding.id), binding.meta.version),
+        false => Change::Put(VolumeBinding { cutover, ..binding }.into()),
+    }
+}
