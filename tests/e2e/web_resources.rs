@@ -7,6 +7,7 @@ const PAGES: &[(&str, &[&str])] = &[
     ("routes", &["http://shop.test", "ready", "shop-api"]),
     ("services/shop-api/exposure", &["Restrictions", "8080", "none"]),
     ("volumes", &["uploads", "m1", "shop-api.1"]),
+    ("backups", &["uploads", "no target", "drover backup target set"]),
     ("networks?q=shop-api", &["backend", "10.77.0.0/24"]),
     ("networks/backend", &["Virtual IP", "shop-api"]),
     ("secrets?q=spare", &["spare", "no service"]),
@@ -48,6 +49,7 @@ fn pages_of_resources_show_their_services_and_respect_roles() {
     browser.open(&link);
     for (page, expected) in [
         ("configs/settings", "<b>confidential</b>"),
+        ("backups", "uploads"),
         ("networks/backend", "Virtual IP"),
         ("activity/audit", "service create shop-api"),
     ] {

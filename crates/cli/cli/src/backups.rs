@@ -1,24 +1,61 @@
 //! The commands on the backups of a target.
 
 mod credentials;
+mod ls;
 mod resume;
+mod run;
+mod target;
 pub(crate) mod target_flags;
 
 use anyhow::Result;
 use clap::Subcommand;
-use client::Context;
+use client::{Context, Route};
+use engine_json::BackupOverview;
 
 /// Commands that manage backups.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// List the newest backup of each volume, and what is not covered
+    #[command(visible_alias = "list")]
+    Ls(ls::Arguments),
     /// Let a restored cluster write to its target, and start its scheduled jobs
     Resume,
+    /// Back up volumes, images and the cluster state now
+    Run(run::Arguments),
+    /// Manage the bucket or directory that holds the backups
+    #[command(subcommand, arg_required_else_help = true)]
+    Target(target::Command),
+    /// Read the backups, and check them for damage
+    Verify(run::Arguments),
 }
 
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Resume => resume::run(context).await,
+            Self::Run(arguments) => run::run(context, arguments).await,
+            Self::Target(command) => command.run(context).await,
+            Self::Verify(arguments) => run::verify(context, arguments).await,
         }
     }
 }
+
+async fn overview(context: &mut Context, stack: Option<&str>) -> Result<BackupOverview> {
+    context.engine.get(stack_route("/drover/backups", stack)).await.map_err(explain_missing_route)
+}
+
+fn stack_route(path: &str, stack: Option<&str>) -> Route {
+    stack.into_iter().fold(Route::new(path), |route, stack| route.with("stack", stack))
+}
+
+/// Explains the status 404 of a route that has no other reason for it.
+fn explain_missing_route(error: client::Error) -> anyhow::Error {
+    if error.is_not_found() {
+        return anyhow::anyhow!("this daemon is too old for backups of volumes: see `drover upgrade`");
+    }
+    error.into()
+}
+
+#[cfg(test)]
+mod tests;

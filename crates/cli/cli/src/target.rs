@@ -88,6 +88,7 @@ fn may_fail_over(command: &Command) -> bool {
             | Command::Node(_)
             | Command::User(_)
             | Command::Registry(_)
+            | Command::Backup(_)
             | Command::Why(_)
             | Command::Ui(_)
             | Command::Events(_)

@@ -13,6 +13,7 @@
 mod api_version;
 mod audit;
 mod auth;
+mod backup_list;
 mod backup_target;
 mod build_target;
 mod certificate;
@@ -74,7 +75,8 @@ mod version_gate;
 pub use api_version::{ApiVersion, InvalidVersion};
 pub use audit::AuditRecord;
 pub use auth::{InvalidAuth, LoginResponse, RegistryAuth};
-pub use backup_target::BackupTarget;
+pub use backup_list::{BackupEntry, BackupOverview};
+pub use backup_target::{BackupTarget, BackupTargetSummary, BackupTargetUpdate};
 pub use build_target::BuildTarget;
 pub use certificate::{CertificateRenewal, CertificateStatus};
 pub use cluster_settings::ClusterSettings;

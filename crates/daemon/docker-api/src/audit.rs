@@ -143,6 +143,9 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
         ("build", None) => ("image", "build"),
         ("grpc" | "session", None) => ("build", "connect"),
         ("commit", None) => ("container", "commit"),
+        ("backups", Some("target")) => {
+            (first, if method == Method::DELETE { "target remove" } else { "target set" })
+        }
         _ if method == Method::DELETE => (first, "remove"),
         // `docker cp` transfers an archive.
         (_, Some("archive")) => (first, if method == Method::PUT { "copy" } else { "copy out" }),
@@ -176,6 +179,7 @@ fn object_in_query(pattern: &str, uri: &Uri) -> String {
         "/images/get" => &["names"],
         "/build" => &["t"],
         "/build/cancel" => &["id"],
+        "/drover/backups/run" | "/drover/backups/verify" => &["stack"],
         "/commit" => &["container"],
         "/drover/nodes/{id}/dockerd/images/import" => &["name"],
         _ => return String::new(),
@@ -383,6 +387,9 @@ mod tests {
             ("POST /images/create?fromImage=shop&tag=2", "image create: shop 2"),
             ("GET /images/shop/get", "image save: shop"),
             ("PUT /drover/stacks/shop/archives/a", "stack upload: shop/archives/a"),
+            ("POST /drover/backups/run?stack=shop", "backup run: shop"),
+            ("POST /drover/backups/target", "backup target set: "),
+            ("DELETE /drover/backups/target", "backup target remove: "),
             ("POST /swarm/init", "swarm init: "),
             ("GET /swarm/unlockkey", "swarm unlockkey: "),
             ("POST /build?t=shop", "image build: shop"),

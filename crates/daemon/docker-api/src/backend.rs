@@ -40,7 +40,7 @@ pub use monitoring::Monitoring;
 pub use network::{Networks, NodeNetworks};
 pub use node::NodeConnections;
 pub use stream::{ByteStream, Connection, Duplex, EventStream, ProgressStream};
-pub use swarm::{LocalState, Membership, RestoreRequest, Swarm};
+pub use swarm::{Backups, LocalState, Membership, RestoreRequest, Swarm};
 pub use swarm_import::SwarmImport;
 pub use system::{DiskUsageRequest, System};
 pub use volume::{RemoteVolume, RemoteVolumes, Volumes};

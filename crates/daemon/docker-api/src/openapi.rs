@@ -17,6 +17,7 @@ macro_rules! files {
 
 /// The names of the areas, and the texts of their files.
 const FILES: &[(&str, &str)] = files![
+    "backup_target",
     "backups",
     "base",
     "build",

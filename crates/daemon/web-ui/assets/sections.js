@@ -4,6 +4,7 @@ import { activity } from "./activity/section.js";
 import { jobs } from "./jobs/section.js";
 import { nodes } from "./nodes/section.js";
 import { overview } from "./overview/section.js";
+import { backups } from "./resources/backups.js";
 import { images } from "./resources/images.js";
 import { networks } from "./resources/networks.js";
 import { routes } from "./resources/routes.js";
@@ -23,6 +24,7 @@ export const SECTIONS = [
   routes,
   nodes,
   volumes,
+  backups,
   networks,
   secrets,
   configs,

@@ -84,6 +84,7 @@ const FILES: &[(&str, &[u8])] = files![
     "overview/overview.css",
     "overview/section.js",
     "overview/verdict.js",
+    "resources/backups.js",
     "resources/cells.js",
     "resources/create_dialog.js",
     "resources/images.js",

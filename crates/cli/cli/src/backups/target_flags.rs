@@ -10,7 +10,7 @@ use engine_json::BackupTarget;
 
 use super::credentials::Credentials;
 
-/// The size limit of a file, which has room for a bundle of all public CAs.
+/// The size limit of a file.
 const FILE_BYTES_MAX: usize = 256 << 10;
 
 /// The flags of a target on S3.

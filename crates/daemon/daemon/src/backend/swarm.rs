@@ -2,7 +2,7 @@
 
 use async_trait::async_trait;
 use docker_api::ApiError;
-use docker_api::backend::{Membership, RestoreRequest, Swarm};
+use docker_api::backend::{Backups, Membership, RestoreRequest, Swarm};
 use engine_json as json;
 use identity::{JoinToken, RootCa, UnlockKey};
 use model::NodeId;
@@ -17,6 +17,10 @@ impl Swarm for Daemon {
 
     fn control(&self) -> Option<control::Control> {
         self.member.control()
+    }
+
+    fn backups(&self) -> Result<Backups, ApiError> {
+        Ok(self.member.backups().clone())
     }
 
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError> {

@@ -1,6 +1,7 @@
 //! Cluster membership of this host.
 
 use async_trait::async_trait;
+pub use backup_schedule::Backups;
 use control::Control;
 use engine_json as json;
 pub use membership::{LocalState, Membership, RestoreRequest};
@@ -19,6 +20,9 @@ pub trait Swarm: Send + Sync + 'static {
     fn control(&self) -> Option<Control> {
         self.membership().control
     }
+
+    /// Returns the operations on backup targets, which a host also has without a cluster.
+    fn backups(&self) -> Result<Backups, ApiError>;
 
     /// Initializes a cluster with this host as its first manager.
     async fn swarm_init(&self, request: json::InitRequest) -> Result<NodeId, ApiError>;

@@ -8,6 +8,7 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 
 use super::route_table::Routes;
 use super::swarm::run_to_completion;
+use super::{backup_list, backup_run, backup_target};
 use crate::ApiError;
 use crate::backend::RestoreRequest;
 use crate::permission::Permission;
@@ -15,11 +16,12 @@ use crate::request::{App, Query, RouteResult, body_stream};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Administer, "/drover/swarm/backup", create).post(
-        Permission::Administer,
-        "/drover/swarm/restore",
-        restore,
-    )
+    Routes::default()
+        .post(Permission::Administer, "/drover/swarm/backup", create)
+        .post(Permission::Administer, "/drover/swarm/restore", restore)
+        .merge(backup_list::routes())
+        .merge(backup_run::routes())
+        .merge(backup_target::routes())
 }
 
 async fn create(app: App, headers: HeaderMap) -> RouteResult {

@@ -12,6 +12,7 @@ const PATHS = {
   jobs: `${CIRCLE}M9 5v4l3 2`,
   routes: `${CIRCLE}h14M9 2c-4 4-4 10 0 14 4-4 4-10 0-14`,
   nodes: "M2.5 3h13v5h-13zM2.5 10.5h13v5h-13zM5 5.5h1M5 13h1",
+  backups: "M2 3h14v4H2zM3.5 7v8h11V7M7 10h4",
   volumes: "M3 4.5c0-3 12-3 12 0s-12 3-12 0v9c0 3 12 3 12 0v-9M3 9c0 3 12 3 12 0",
   networks: "M7 2h4v4H7zM2 12h4v4H2zM12 12h4v4h-4zM9 6v3M4 12V9h10v3",
   secrets: "M3.5 8h11v8h-11zM6 8V5a3 3 0 0 1 6 0v3M9 11v2",

@@ -4,6 +4,43 @@ use super::Examples;
 
 pub(super) const EXAMPLES: &[Examples] = &[
     Examples {
+        commands: &["backup target set"],
+        lines: &[
+            (
+                "Save everything daily to a bucket",
+                "drover backup target set s3://backups/prod --endpoint https://s3.example.com --credentials-file s3.env --passphrase-file passphrase",
+            ),
+            (
+                "Save hourly to a directory that all nodes have mounted",
+                "drover backup target set /mnt/backups --schedule @hourly --keep 48h --passphrase-file passphrase",
+            ),
+        ],
+    },
+    Examples {
+        commands: &["backup target show"],
+        lines: &[("Show where backups go", "drover backup target show")],
+    },
+    Examples {
+        commands: &["backup target rm"],
+        lines: &[("Stop making backups", "drover backup target rm")],
+    },
+    Examples {
+        commands: &["backup ls"],
+        lines: &[
+            ("Show what is saved, and what is not", "drover backup ls"),
+            ("List all backups of a stack", "drover backup ls --all shop"),
+        ],
+    },
+    Examples {
+        commands: &["backup run"],
+        lines: &[("Save a stack before a migration", "drover backup run shop")],
+    },
+    Examples { commands: &["backup verify"], lines: &[("Check all backups", "drover backup verify")] },
+    Examples {
+        commands: &["backup resume"],
+        lines: &[("Let a restored cluster replace the original", "drover backup resume")],
+    },
+    Examples {
         commands: &["swarm import plan"],
         lines: &[("Show what an import from Docker Swarm would do", "drover swarm import plan")],
     },

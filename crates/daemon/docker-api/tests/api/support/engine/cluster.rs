@@ -14,6 +14,10 @@ use super::FakeEngine;
 
 #[async_trait]
 impl Swarm for FakeEngine {
+    fn backups(&self) -> Result<docker_api::backend::Backups, ApiError> {
+        Err(ApiError::not_supported("this engine has no backups"))
+    }
+
     fn membership(&self) -> Membership {
         self.inner.lock().unwrap().membership.clone()
     }

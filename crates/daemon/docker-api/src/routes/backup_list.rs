@@ -1,0 +1,135 @@
+//! Routes that list backups: the newest ones from the cluster state, and all from the target.
+
+use backup_schedule::Manifest;
+use engine_json::{BackupEntry, BackupOverview, Time};
+use model::{BackupSchedule, BackupSubject, NodeId, Timestamp};
+use store::{Coverage, CoveredCopy, Uncovered, View};
+
+use super::backup_target::{configured, current_view};
+use super::route_table::Routes;
+use crate::permission::{Content, Permission};
+use crate::request::{App, Query, RouteResult};
+use crate::respond;
+
+pub(super) fn routes() -> Routes {
+    Routes::default().get(Permission::Read(Content::Public), "/drover/backups", overview).get(
+        Permission::Inspect,
+        "/drover/backups/history",
+        history,
+    )
+}
+
+async fn overview(app: App, query: Query) -> RouteResult {
+    let view = current_view(&app).await?;
+    let subjects = of_stack(subjects(&view, Time::now().into()), query.text("stack"));
+    Ok(respond::ok(&BackupOverview { target: view.backup_target().map(Into::into), subjects }))
+}
+
+async fn history(app: App, query: Query) -> RouteResult {
+    let view = current_view(&app).await?;
+    let manifests = app.backend.backups()?.list(configured(&view)?).await?;
+    Ok(respond::ok(&of_stack(manifests.iter().rev().flat_map(contents).collect(), query.text("stack"))))
+}
+
+fn of_stack(mut entries: Vec<BackupEntry>, stack: &str) -> Vec<BackupEntry> {
+    entries.retain(|entry| stack.is_empty() || entry.stack == stack);
+    entries
+}
+
+fn contents(manifest: &Manifest) -> Vec<BackupEntry> {
+    let entry = |name: &str, size_bytes: u64| BackupEntry {
+        name: name.to_owned(),
+        id: manifest.id.clone(),
+        time: Some(manifest.instant),
+        size_bytes,
+        ..BackupEntry::default()
+    };
+    let volumes = manifest.volumes().iter().map(|volume| BackupEntry {
+        stack: volume.stack.clone().unwrap_or_default(),
+        node: volume.host.clone(),
+        ..entry(&volume.name, volume.size_bytes)
+    });
+    volumes.chain(manifest.state().map(|_| entry(BackupEntry::STATE, manifest.size_bytes()))).collect()
+}
+
+fn subjects(view: &View, now: Timestamp) -> Vec<BackupEntry> {
+    let coverage = Coverage::of(view);
+    let copies = coverage.groups.iter().flat_map(|group| &group.copies);
+    let mut entries: Vec<BackupEntry> = copies.map(|copy| covered(view, copy, now)).collect();
+    entries.sort_by(|a, b| (&a.name, &a.node).cmp(&(&b.name, &b.node)));
+    let target = view.backup_target();
+    entries.push(BackupEntry {
+        keep: target.map(|target| target.keep.to_string()).unwrap_or_default(),
+        ..recorded(view, &BackupSubject::State, target.map(|target| &target.schedule), now)
+    });
+    entries.extend(target.map(|_| recorded(view, &BackupSubject::Verification, None, now)));
+    entries.extend(coverage.uncovered.iter().map(|mount| uncovered(view, mount)));
+    entries
+}
+
+fn covered(view: &View, copy: &CoveredCopy, now: Timestamp) -> BackupEntry {
+    let mut entry = BackupEntry {
+        stack: copy.stack.clone().unwrap_or_default(),
+        node: node_name(view, copy.node),
+        mode: copy.policy.mode.as_str().to_owned(),
+        keep: copy.policy.keep.to_string(),
+        ..recorded(view, &copy.subject(), Some(&copy.policy.schedule), now)
+    };
+    if copy.is_lost {
+        entry.status = "lost".into();
+        entry.details = "no node has this copy: see `drover why`".into();
+    }
+    entry
+}
+
+fn uncovered(view: &View, mount: &Uncovered) -> BackupEntry {
+    let service = mount.service.as_ref().map(|service| format!("{service}: ")).unwrap_or_default();
+    BackupEntry {
+        name: mount.name.clone(),
+        stack: mount.stack.clone().unwrap_or_default(),
+        node: mount.node.map(|node| node_name(view, node)).unwrap_or_default(),
+        status: "not covered".to_owned(),
+        details: format!("{service}{}", mount.reason),
+        ..BackupEntry::default()
+    }
+}
+
+/// Returns what the record of a subject says.
+fn recorded(
+    view: &View,
+    subject: &BackupSubject,
+    schedule: Option<&BackupSchedule>,
+    now: Timestamp,
+) -> BackupEntry {
+    let record = view.backup_record(subject).filter(|_| view.backup_target().is_some());
+    let newest = record.and_then(|record| record.newest.as_ref());
+    let error = record.and_then(|record| record.error.clone());
+    let is_overdue =
+        schedule.is_some_and(|schedule| view.backup_overdue_since(subject, schedule, now).is_some());
+    let status = match view.backup_target() {
+        None => "no target",
+        Some(target) if target.is_read_only() => "read-only",
+        Some(_) if error.is_some() => "failed",
+        Some(_) if is_overdue => "overdue",
+        Some(_) if newest.is_none() => "pending",
+        Some(_) => "ok",
+    };
+    BackupEntry {
+        name: match subject {
+            BackupSubject::Volume { name, node: _ } => name.clone(),
+            BackupSubject::State => BackupEntry::STATE.to_owned(),
+            BackupSubject::Verification => BackupEntry::VERIFICATION.to_owned(),
+        },
+        id: newest.map(|newest| newest.id.clone()).unwrap_or_default(),
+        time: newest.map(|newest| newest.instant.into()),
+        size_bytes: newest.map_or(0, |newest| newest.size_bytes),
+        status: status.to_owned(),
+        details: error.unwrap_or_default(),
+        schedule: schedule.map(ToString::to_string).unwrap_or_default(),
+        ..BackupEntry::default()
+    }
+}
+
+fn node_name(view: &View, id: NodeId) -> String {
+    view.node(id).map_or_else(|| id.to_string(), |node| node.name())
+}

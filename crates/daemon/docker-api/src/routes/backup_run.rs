@@ -1,0 +1,83 @@
+//! Routes that make and verify backups now.
+
+use backup_schedule::{Outcome, Step};
+use engine_json::OperationProgress;
+
+use super::backup_target::{configured, current_view};
+use super::route_table::Routes;
+use crate::ApiError;
+use crate::api_http::operation::{self, OnDisconnect};
+use crate::permission::Permission;
+use crate::request::{App, Query, RouteResult};
+
+pub(super) fn routes() -> Routes {
+    Routes::default().post(Permission::Administer, "/drover/backups/run", run).post(
+        Permission::Administer,
+        "/drover/backups/verify",
+        verify,
+    )
+}
+
+async fn run(app: App, query: Query) -> RouteResult {
+    configured(&current_view(&app).await?)?;
+    let (control, backups, stack) = (app.control()?, app.backend.backups()?, stack(&query));
+    // Only the wait is cancelled: the leader executes the run.
+    Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
+        let report = move |step: Step| reporter.report(progress(step));
+        let outcomes = backups.run(&control, stack.as_deref(), &report).await?;
+        succeeded("backup", outcomes)
+    }))
+}
+
+async fn verify(app: App, query: Query) -> RouteResult {
+    configured(&current_view(&app).await?)?;
+    let (control, backups, stack) = (app.control()?, app.backend.backups()?, stack(&query));
+    Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
+        let report = move |step: Step| reporter.report(progress(step));
+        let outcomes = backups.verify(&control, stack.as_deref(), &report).await?;
+        succeeded("verification", outcomes)
+    }))
+}
+
+fn stack(query: &Query) -> Option<String> {
+    Some(query.text("stack").to_owned()).filter(|stack| !stack.is_empty())
+}
+
+fn progress(step: Step) -> OperationProgress {
+    let Step { subject, action, done_bytes, total_bytes } = step;
+    OperationProgress { subject, action, done_bytes, total_bytes }
+}
+
+/// Returns the subjects if all have succeeded, so that no client takes a partial result for a success.
+fn succeeded(operation: &str, outcomes: Vec<Outcome>) -> Result<Vec<String>, ApiError> {
+    if outcomes.is_empty() {
+        return Err(ApiError::not_found(format!(
+            "there is nothing for a {operation}: see `drover backup ls`"
+        )));
+    }
+    let failure = |outcome: &Outcome| Some(format!("\n  {}: {}", outcome.subject, outcome.error.as_ref()?));
+    let failures: Vec<String> = outcomes.iter().filter_map(failure).collect();
+    if failures.is_empty() {
+        return Ok(outcomes.into_iter().map(|outcome| outcome.subject).collect());
+    }
+    let (failed, total) = (failures.len(), outcomes.len());
+    Err(ApiError::internal(format!("the {operation} failed for {failed} of {total}:{}", failures.concat())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_failed_subject_fails_the_operation() {
+        let saved = || Outcome { subject: "a".into(), error: None };
+        let failed = Outcome { subject: "b".into(), error: Some("full".into()) };
+
+        assert_eq!(succeeded("backup", vec![saved()]).unwrap(), ["a"]);
+        assert_eq!(
+            succeeded("backup", vec![saved(), failed]).unwrap_err().message,
+            "the backup failed for 1 of 2:\n  b: full"
+        );
+        assert!(succeeded("verification", Vec::new()).is_err());
+    }
+}

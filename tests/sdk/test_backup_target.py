@@ -1,0 +1,41 @@
+"""The target of backups, and their lists."""
+
+import json
+import tempfile
+
+from requests import HTTPError
+
+from lab import TestCase, manager, running_tasks, send
+
+ROUTE = "/drover/backups"
+PASSPHRASE = "confidential passphrase"
+STACK = {"stack": "saved"}
+
+
+class BackupTarget(TestCase):
+    def test_target_is_tried_first_and_its_passphrase_stays_secret(self) -> None:
+        directory = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
+        self.addCleanup(directory.cleanup)
+        target = {"Location": directory.name, "Passphrase": PASSPHRASE}
+        labels = {"com.docker.stack.namespace": "saved"}
+        running_tasks(self.create_service("saved_idle", labels=labels), 1)
+
+        with self.assertRaises(HTTPError):
+            send(manager, "POST", f"{ROUTE}/target", json={"Target": {**target, "Location": f"{directory.name}/a/b"}})
+        self.assertNotIn("Target", send(manager, "GET", ROUTE).json())
+        send(manager, "POST", f"{ROUTE}/target", json={"Target": target, "Keep": "30d"})
+        self.addCleanup(send, manager, "DELETE", f"{ROUTE}/target")
+        with self.assertRaises(HTTPError):
+            send(manager, "POST", f"{ROUTE}/target", json={"Target": {**target, "Passphrase": "another passphrase"}})
+        stored = send(manager, "POST", f"{ROUTE}/target", json={"Target": target}).json()
+        self.assertEqual((stored["Keep"], stored["ReadOnly"]), ("30d", False))
+
+        # The stack leaves out the volumes of other tests.
+        for verb, query in (("run", STACK), ("verify", {})):
+            lines = send(manager, "POST", f"{ROUTE}/{verb}", params=query).text.splitlines()
+            self.assertIn("Result", json.loads(lines[-1]))
+        history = send(manager, "GET", f"{ROUTE}/history").json()
+        self.assertIn("(state and images)", [entry["Name"] for entry in history])
+        send(manager, "POST", f"{ROUTE}/resume")
+        for path in (ROUTE, "/swarm", "/info", "/drover/audit"):
+            self.assertNotIn(PASSPHRASE, send(manager, "GET", path).text)
