@@ -72,7 +72,8 @@ pub(crate) fn plan(
     inputs: &OrderInputs,
     suggestions: &Suggestions,
 ) -> Plan {
-    let Some(settings) = view.acme_settings() else { return Plan::default() };
+    // A rehearsal has the account, the certificates and the DNS credentials of production.
+    let Some(settings) = view.acme_settings().filter(|_| !view.is_rehearsal()) else { return Plan::default() };
     let (settings, sources) = (Arc::new(settings.clone()), CertificateSources::new(view, now));
     let idle = || view.certificates().filter(|certificate| !in_progress.contains(&certificate.host));
     let mut jobs: Vec<(Timestamp, Job)> = idle().flat_map(|certificate| revocations(certificate)).collect();

@@ -50,6 +50,7 @@ mod one_off;
 mod project_archive;
 mod proxy_subnet;
 mod rebalance;
+mod recovery;
 mod registry_auth;
 mod registry_login;
 mod release;
@@ -107,10 +108,11 @@ pub use network::is_used;
 pub use node_drain::{Quorum, check_drain_mode};
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
+pub use recovery::{PlacedCopy, restore_destination, unmet_constraints};
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
 pub use release::{ReleaseRequest, check_release_format, find_release, release_wait_reason};
-pub use restore::{NewManager, restored_view};
+pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
     OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, removal_risks, risk_warnings,
     risks,

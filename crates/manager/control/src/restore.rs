@@ -1,6 +1,6 @@
 //! The state with which a cluster continues after a restore from a backup.
 
-use model::{Availability, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Role, Timestamp};
+use model::{Availability, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Role, Timestamp, BackupSubject, BackupTarget, RunState, SavedBackup, Service, SkipReason, StopReason, TargetAccess};
 use store::{Change, Conflict, View};
 
 use crate::cluster::admitted_node;
@@ -14,7 +14,44 @@ pub struct NewManager {
     pub description: Option<NodeDescription>,
 }
 
-/// Returns the state of a backup with a new manager. Only nodes, the list of revoked ones and the epoch of tunnels change.
+/// The origin of a state that was read from a target.
+#[derive(Debug, Clone)]
+pub struct StateOrigin {
+    /// Its location and passphrase replace the stored ones.
+    pub target: BackupTarget,
+    pub backup: SavedBackup,
+    /// Replaces the name of the cluster.
+    pub name: Option<String>,
+}
+
+/// Prepares a state from a target for [`restored_view`]. All its nodes are lost: without their addresses and
+/// certificates, they exchange no traffic with the restored cluster even if they still run.
+pub fn view_from_target(mut view: View, origin: StateOrigin, now: Timestamp) -> Result<View, Conflict> {
+    let StateOrigin { target, backup, name } = origin;
+    let mut record = view.backup_record_or_new(&BackupSubject::State);
+    record.newest = Some(backup);
+    let mut changes = vec![Change::Put(record.into())];
+    for node in view.nodes() {
+        let mut node = revoked(node, "was a node before the cluster was restored from a backup");
+        (node.status.address, node.status.restart_deadline) = (None, None);
+        changes.push(Change::Put(node.into()));
+    }
+    if let Some(cluster) = view.cluster() {
+        let mut cluster = (**cluster).clone();
+        view.nodes().for_each(|node| cluster.record_removed_node(node.id, now));
+        let stored = cluster.backup_target.get_or_insert_with(|| target.clone());
+        (stored.location, stored.passphrase) = (target.location, target.passphrase);
+        if let Some(name) = name {
+            cluster.spec.labels.insert(label::CLUSTER_NAME.name.to_owned(), name);
+        }
+        changes.push(Change::Put(cluster.into()));
+    }
+    view.apply(view.index().saturating_add(1), now, changes)?;
+    Ok(view)
+}
+
+/// Returns the state of a backup with a new manager. Nodes, the list of revoked ones and the epoch of tunnels change. A
+/// cluster with a target becomes a rehearsal, and ends the runs of its scheduled jobs.
 ///
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
 /// down: their removal would release the copies to which replicas are bound.
@@ -29,6 +66,11 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
         let mut cluster = (**cluster).clone();
         for node in view.nodes().filter(|node| is_manager(node)) {
             cluster.record_removed_node(node.id, now);
+        }
+        if let Some(target) = &mut cluster.backup_target {
+            target.access = TargetAccess::Restored;
+            let jobs = view.services().filter_map(|service| with_ended_runs(service));
+            changes.extend(jobs.map(|service| Change::Put(service.into())));
         }
         // Nodes may have changed their phase since the backup.
         if let Some(encryption) = &mut cluster.encryption {
@@ -45,23 +87,38 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
 fn after_restore(node: &Node) -> Option<Node> {
     let status = |state, message: &str| NodeStatus { state, message: message.into(), ..node.status.clone() };
     if is_manager(node) {
-        return Some(Node {
-            role: Role::Worker,
-            spec: NodeSpec { role: Role::Worker, ..node.spec.clone() },
-            spec_based_on: node.meta.version,
-            description: node
-                .description
-                .clone()
-                .map(|description| Box::new(NodeDescription { tunnel: None, ..*description })),
-            status: status(NodeState::Down, "was a manager before the cluster was restored from a backup"),
-            ..node.clone()
-        });
+        return Some(revoked(node, "was a manager before the cluster was restored from a backup"));
     }
     // It keeps its tasks until its heartbeats are overdue, but gets no new ones.
     (node.status.state == NodeState::Ready).then(|| Node {
         status: status(NodeState::Unknown, "no heartbeat since the cluster was restored from a backup"),
         ..node.clone()
     })
+}
+
+/// Returns the entry of a node whose certificate is revoked: a worker that is down.
+fn revoked(node: &Node, message: &str) -> Node {
+    Node {
+        role: Role::Worker,
+        spec: NodeSpec { role: Role::Worker, ..node.spec.clone() },
+        spec_based_on: node.meta.version,
+        description: node.description.clone().map(|description| Box::new(NodeDescription { tunnel: None, ..*description })),
+        status: NodeStatus { state: NodeState::Down, message: message.into(), ..node.status.clone() },
+        ..node.clone()
+    }
+}
+
+/// Returns a scheduled job whose unfinished runs get no further tasks, if it has such runs.
+fn with_ended_runs(service: &Service) -> Option<Service> {
+    let mut status = service.schedule_status.clone()?;
+    for run in &mut status.runs {
+        if run.state == RunState::Queued {
+            run.state = RunState::Skipped(SkipReason::Paused);
+        } else if run.state == RunState::Running {
+            run.state = RunState::Stopping(StopReason::Replaced);
+        }
+    }
+    (service.schedule_status.as_ref() != Some(&status)).then(|| Service { schedule_status: Some(status), ..service.clone() })
 }
 
 #[cfg(test)]
@@ -111,6 +168,28 @@ mod tests {
             (progress.phase, progress.pending.len(), progress.down.len()),
             (Some(model::EncryptionPhase::Enforced), 2, 0)
         );
+    }
+
+    #[test]
+    fn state_from_a_target_is_a_rehearsal_that_knows_no_former_address() {
+        let target = |path: &str| {
+            BackupTarget::new(model::TargetLocation::Directory(path.into()), model::BackupSecret("secret".into()))
+        };
+        let mut state = testkit::encryption::cluster_in(model::EncryptionPhase::Enforced, "node a manager | node b");
+        let mut cluster = (**state.cluster().unwrap()).clone();
+        cluster.backup_target = Some(BackupTarget { owner: "production".into(), ..target("/old") });
+        state.apply_unchecked(&Change::Put(cluster.into()));
+        let backup = SavedBackup { id: "1".into(), instant: NOW, size_bytes: 1 };
+        let origin = StateOrigin { target: target("/new"), backup, name: None };
+        let manager = NewManager { id: id("new"), availability: Availability::Active, description: None };
+
+        let restored = restored_view(view_from_target(state, origin, NOW).unwrap(), manager, NOW).unwrap();
+
+        assert!(restored.is_rehearsal());
+        assert_eq!(restored.backup_target().unwrap().location, target("/new").location);
+        assert!(restored.nodes().all(|node| node.status.address.is_none() && node.tunnel().is_none()));
+        assert_eq!(restored.cluster().unwrap().removed_nodes.len(), 2);
+        assert!(encryption::progress(&restored).unwrap().down.is_empty());
     }
 
     #[test]

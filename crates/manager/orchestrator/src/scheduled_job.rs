@@ -65,8 +65,10 @@ pub(crate) fn drop_obsolete_status(draft: &mut Draft, id: ServiceId) {
 impl JobPlan<'_, '_> {
     /// Advances the unfinished runs, oldest first.
     fn advance_runs(&mut self, status: &mut ScheduleStatus) {
+        // A rehearsal records its due times as skipped, so that none is left to catch up on at its end.
+        let is_paused = self.schedule.is_paused || self.draft.view().is_rehearsal();
         for run in status.runs.iter_mut().filter(|run| run.state == RunState::Queued) {
-            if self.schedule.is_paused && !run.is_manual {
+            if is_paused && !run.is_manual {
                 run.state = RunState::Skipped(SkipReason::Paused);
             } else if self.is_late(run) {
                 run.state = RunState::Skipped(SkipReason::Deadline);

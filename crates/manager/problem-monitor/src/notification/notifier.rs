@@ -63,7 +63,9 @@ impl Sender {
     async fn step(&mut self) {
         let Some(cluster) = self.proposer.view().cluster().cloned() else { return };
         let list = self.problems.list();
-        let Some(webhook) = Webhook::of(&cluster, list.manager.clone()) else {
+        // A rehearsal has the webhook of production.
+        let is_rehearsal = self.proposer.view().is_rehearsal();
+        let Some(webhook) = Webhook::of(&cluster, list.manager.clone()).filter(|_| !is_rehearsal) else {
             self.queue = Queue::default();
             *self.notifier.quorum_outbox.lock().await = Outbox::default();
             return self.store(&Outbox::default());

@@ -1,0 +1,217 @@
+//! The replacement of lost nodes by `backup restore`: which nodes get their labels and their volumes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use model::{
+    Availability, BoundCopy, CopyState, KeptImage, Mode, Node, NodeId, NodeState, Replicas, Service,
+    VolumeBinding,
+};
+use store::{Change, View};
+
+use crate::{Control, Error, volume_release};
+
+/// A bound copy, with its place.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlacedCopy {
+    pub name: String,
+    pub node: NodeId,
+    pub bound: BoundCopy,
+}
+
+impl PlacedCopy {
+    /// Returns the bound copies of all volumes and host directories.
+    pub fn all(view: &View) -> Vec<Self> {
+        let mut copies = Vec::new();
+        for binding in view.volume_bindings() {
+            for (node, bound) in &binding.copies {
+                copies.push(Self { name: binding.name.clone(), node: *node, bound: bound.clone() });
+            }
+        }
+        copies
+    }
+
+    /// Returns `true` if it is still bound, and its node is down or no longer has it.
+    pub fn is_unavailable(&self, view: &View) -> bool {
+        let bound = view.volume_binding(&self.name).and_then(|binding| binding.copies.get(&self.node));
+        let lacks_copy =
+            |node: &Arc<Node>| node.status.state == NodeState::Down || self.bound.is_lost(&self.name, node);
+        bound.is_some_and(|bound| bound.state == self.bound.state) && view.node(self.node).is_none_or(lacks_copy)
+    }
+
+    /// Returns the existing services that use it.
+    pub fn services<'a>(&self, view: &'a View) -> Vec<&'a Arc<Service>> {
+        if model::is_host_directory(&self.name) && !view.is_directory_in_use(&self.name, &self.bound) {
+            return Vec::new();
+        }
+        self.bound.replicas.keys().filter_map(|name| view.service_by_name(name)).collect()
+    }
+
+    /// Returns `true` if one of these replicas uses it.
+    pub fn is_used_by(&self, replicas: &Replicas) -> bool {
+        let mut own = self.bound.replicas.iter();
+        own.any(|(service, slots)| replicas.get(service).is_some_and(|others| !others.is_disjoint(slots)))
+    }
+}
+
+/// Returns the node on which copies of one node are restored together, if their services accept any.
+pub fn restore_destination<'a>(view: &'a View, copies: &[PlacedCopy]) -> Option<&'a Arc<Node>> {
+    let former = view.node(copies.first()?.node);
+    if former.is_some_and(|node| node.status.state == NodeState::Ready) {
+        return former;
+    }
+    let all = PlacedCopy::all(view);
+    let services: Vec<_> = copies.iter().flat_map(|copy| copy.services(view)).collect();
+    let ranked = usable_nodes(view).filter_map(|node| {
+        let present: Vec<&PlacedCopy> = all.iter().filter(|other| other.node == node.id).collect();
+        let is_taken = present.iter().any(|other| copies.iter().any(|copy| copy.name == other.name));
+        let has_replica =
+            present.iter().any(|other| copies.iter().any(|copy| copy.is_used_by(&other.bound.replicas)));
+        let is_namesake = former.is_some_and(|former| former.name() == node.name());
+        (!is_taken && services.iter().all(|service| accepts(service, node)))
+            .then_some(((!has_replica, !is_namesake, present.len()), node))
+    });
+    ranked.min_by_key(|(rank, _)| *rank).map(|(_, node)| node)
+}
+
+/// Describes each service whose constraints no node meets, with the command that continues.
+pub fn unmet_constraints(view: &View) -> Vec<String> {
+    let describe = |service: &Arc<Service>| {
+        let needs_node =
+            !matches!(service.spec.mode, Mode::Global | Mode::GlobalJob | Mode::Replicated { replicas: 0 });
+        let (name, constraints) = (&service.spec.name, &service.spec.task.placement.as_ref()?.constraints);
+        let is_unmet = |text: &&String| !usable_nodes(view).any(|node| meets(node, text));
+        let constraint = constraints.iter().find(is_unmet).or(constraints.first())?;
+        (needs_node && !usable_nodes(view).any(|node| accepts(service, node))).then(|| {
+            format!(
+                "no node meets the constraints of service {name}: add such a node, or run `drover service update \
+                 --detach --constraint-rm '{constraint}' {name}`"
+            )
+        })
+    };
+    view.services().filter_map(describe).collect()
+}
+
+impl Control {
+    /// Moves the labels of lost nodes to new ones, and binds the copies that hosts have brought along. Returns what it
+    /// did.
+    pub async fn replace_lost_nodes(&self) -> Result<Vec<String>, Error> {
+        let mut notes = Vec::new();
+        let decide = |view: &View| {
+            notes.clear();
+            Ok::<_, Error>([move_labels(view, &mut notes), bind_surviving_copies(view, &mut notes)].concat())
+        };
+        self.proposer.update(decide).await?;
+        Ok(notes)
+    }
+
+    /// Removes the lost nodes that have neither labels nor data left.
+    pub async fn remove_replaced_nodes(&self) -> Result<(), Error> {
+        let ids: Vec<NodeId> = lost_nodes(&self.view()).iter().map(|node| node.id).collect();
+        for id in ids {
+            let decide = |view: &View| {
+                let changes = view.node(id).filter(|node| is_replaced(view, node)).map(|node| {
+                    [crate::node::removal(view, node, (self.clock)()), volume_release::release(view, node)].concat()
+                });
+                Ok::<_, Error>(changes.unwrap_or_default())
+            };
+            self.proposer.update(decide).await?;
+        }
+        Ok(())
+    }
+
+    /// Ends the backoff of all keepers, after images were restored.
+    pub async fn retry_all_keepers(&self) -> Result<(), Error> {
+        let decide = |view: &View| {
+            let changes = view.kept_images().filter_map(|stored| {
+                let mut image = KeptImage::clone(stored);
+                image.retry_failed();
+                (image != **stored).then(|| Change::Put(image.into()))
+            });
+            Ok::<_, Error>(changes.collect())
+        };
+        self.proposer.update(decide).await.map(drop)
+    }
+}
+
+/// Returns the nodes of a state that was restored from a target, which cannot return.
+fn lost_nodes(view: &View) -> Vec<&Arc<Node>> {
+    let is_revoked = |id| view.cluster().is_some_and(|cluster| cluster.removed_nodes.contains_key(&id));
+    view.nodes().filter(|node| node.status.address.is_none() && is_revoked(node.id)).collect()
+}
+
+fn is_replaced(view: &View, node: &Node) -> bool {
+    node.spec.labels.is_empty() && volume_release::describe(view, node).is_empty()
+}
+
+fn usable_nodes(view: &View) -> impl Iterator<Item = &Arc<Node>> {
+    view.nodes().filter(|node| node.status.state == NodeState::Ready && node.spec.availability == Availability::Active)
+}
+
+fn accepts(service: &Service, node: &Node) -> bool {
+    service.spec.task.placement.iter().flat_map(|placement| &placement.constraints).all(|text| meets(node, text))
+}
+
+fn meets(node: &Node, constraint: &str) -> bool {
+    constraint.parse::<model::Constraint>().is_ok_and(|constraint| constraint.matches(node))
+}
+
+/// Gives the labels of each lost node to one whose own labels do not contradict them. It prefers the same name, then
+/// the node that further services accept with these labels, then one that replaces no other.
+fn move_labels(view: &View, notes: &mut Vec<String>) -> Vec<Change> {
+    let editable = |node: &Arc<Node>| Node { spec_based_on: node.meta.version, ..Node::clone(node) };
+    let mut nodes: Vec<Node> = usable_nodes(view).map(editable).collect();
+    let mut lost = lost_nodes(view);
+    let former_names: BTreeSet<String> = lost.iter().map(|node| node.name()).collect();
+    lost.retain(|former| !former.spec.labels.is_empty());
+    lost.sort_by_key(|former| nodes.iter().all(|node| node.name() != former.name()));
+    let mut changes = Vec::new();
+    for mut former in lost.into_iter().map(editable) {
+        let (name, labels) = (former.name(), std::mem::take(&mut former.spec.labels));
+        let candidates = nodes.iter_mut().filter(|node| {
+            labels.iter().all(|(key, value)| node.spec.labels.get(key).is_none_or(|own| own == value))
+        });
+        let successor = candidates.min_by_key(|node| {
+            let mut labelled = Node::clone(node);
+            labelled.spec.labels.extend(labels.clone());
+            let gains = view.services().any(|service| accepts(service, &labelled) && !accepts(service, node));
+            (node.name() != name, !gains, former_names.contains(&node.name()), node.spec.labels.len())
+        });
+        let Some(successor) = successor else {
+            notes.push(format!("no node can take the labels of the lost node {name}"));
+            continue;
+        };
+        successor.spec.labels.extend(labels);
+        notes.push(format!("node {} has the labels of the lost node {name}", successor.name()));
+        changes.push(Change::Put(former.into()));
+    }
+    nodes.retain(|node| view.node(node.id).is_some_and(|stored| stored.spec != node.spec));
+    changes.extend(nodes.into_iter().map(|node| Change::Put(node.into())));
+    changes
+}
+
+/// Binds the copies of hosts that have survived and joined again, which are newer than any backup.
+fn bind_surviving_copies(view: &View, notes: &mut Vec<String>) -> Vec<Change> {
+    let (lost, mut changes) = (lost_nodes(view), Vec::new());
+    for stored in view.volume_bindings() {
+        let mut binding = VolumeBinding::clone(stored);
+        for former in &lost {
+            let Some(id) = stored.copies.get(&former.id).and_then(|copy| copy.state.id()) else { continue };
+            let survivor = view.nodes().find(|node| {
+                node.status.state != NodeState::Down
+                    && node.volume(&stored.name).is_some_and(|volume| volume.id == Some(id))
+            });
+            if let Some(node) = survivor {
+                binding.rebind(former.id, node.id, CopyState::Created(Some(id)));
+                notes.push(format!("node {} still has volume {}, which is used as it is", node.name(), stored.name));
+            }
+        }
+        if binding != **stored {
+            changes.push(Change::Put(binding.into()));
+        }
+    }
+    changes
+}
+
+#[cfg(test)]
+mod tests;

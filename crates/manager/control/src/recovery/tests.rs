@@ -1,0 +1,80 @@
+use testkit::notation::{NOW, id_bits, parse};
+
+use super::*;
+
+/// Returns a cluster in which the nodes that are down are lost. The node `twin` has the host name `old`.
+fn restored(text: &str) -> View {
+    let mut view = parse(text);
+    let mut cluster = model::Cluster::clone(view.cluster().unwrap());
+    for mut node in view.clone().nodes().map(|node| Node::clone(node)) {
+        if node.status.state == NodeState::Down {
+            node.status.address = None;
+            cluster.record_removed_node(node.id, NOW);
+        } else if node.id == id("twin") {
+            node.description.as_mut().unwrap().hostname = "old".to_owned();
+        }
+        view.apply_unchecked(&Change::Put(node.into()));
+    }
+    view.apply_unchecked(&Change::Put(cluster.into()));
+    view
+}
+
+fn id(name: &str) -> NodeId {
+    NodeId::from_bits(id_bits(name))
+}
+
+fn unavailable(view: &View) -> Vec<PlacedCopy> {
+    PlacedCopy::all(view).into_iter().filter(|copy| copy.is_unavailable(view)).collect()
+}
+
+#[test]
+fn labels_of_a_lost_node_move_once() {
+    for (others, owner) in [
+        ("node a | node twin", "twin"),
+        ("node a label.rack=r1 | node b", "b"),
+        ("node a | node b manager | db x1 where=node.role==manager where=node.labels.db==1", "b"),
+        ("node a label.db=2 | node b drain", "old"),
+    ] {
+        let mut view = restored(&format!("node old down label.db=1 | {others}"));
+
+        view.apply(2, NOW, move_labels(&view, &mut Vec::new())).unwrap();
+
+        let owners: Vec<_> = view.nodes().filter(|node| meets(node, "node.labels.db==1")).map(|node| node.id).collect();
+        assert_eq!(owners, [id(owner)], "{others}");
+        assert!(move_labels(&view, &mut Vec::new()).is_empty(), "{others}");
+    }
+}
+
+#[test]
+fn only_unavailable_copies_get_a_node_that_their_services_accept() {
+    for (nodes, constraint, bindings, expected) in [
+        ("node a | node twin", "", "", Some("twin")),
+        ("node a manager | node twin", "where=node.role==manager", "", Some("a")),
+        ("node a volume=log:y | node twin", "", "| bound log a:y=db.1", Some("a")),
+        ("node a | node twin volume=data:y", "", "twin:y=db.2", Some("a")),
+        ("node a", "where=node.hostname==old", "", None),
+    ] {
+        let text = format!(
+            "node old down volume=data:x | {nodes} | db x2 volume=data {constraint} | bound data old:x=db.1 {bindings}"
+        );
+        let view = restored(&text);
+
+        let copies = unavailable(&view);
+
+        assert_eq!(copies.len(), 1, "{text}");
+        assert_eq!(restore_destination(&view, &copies).map(|node| node.id), expected.map(id), "{text}");
+        assert_eq!(unmet_constraints(&view).is_empty(), expected.is_some(), "{text}");
+        assert!(!is_replaced(&view, view.node(id("old")).unwrap()), "{text}");
+    }
+}
+
+#[test]
+fn copy_of_a_surviving_host_is_not_replaced_by_a_backup() {
+    let mut view = restored("node old down volume=data:x | node a volume=data:x | db x1 volume=data | bound data old:x=db.1");
+    let planned = unavailable(&view);
+
+    view.apply(2, NOW, bind_surviving_copies(&view, &mut Vec::new())).unwrap();
+
+    assert!(unavailable(&view).is_empty() && !planned[0].is_unavailable(&view));
+    assert!(is_replaced(&view, view.node(id("old")).unwrap()));
+}
