@@ -77,6 +77,12 @@ class Swarm(TestCase):
         listed = [(route["URL"], route["Weight"], route["Problems"]) for route in routes]
         self.assertEqual(listed, [("http://shop.test/api", 3, ["no task is running"])])
 
+    def test_restore_refuses_invalid_input(self) -> None:
+        with self.assertRaisesRegex(OSError, "400"):
+            send(manager, "POST", "/drover/backups/restore-state", json={"Target": {"Location": "relative"}})
+        with self.assertRaisesRegex(OSError, "400"):
+            send(manager, "POST", "/drover/backups/restore?stack=shop&at=yesterday")
+
     def test_unknown_host_has_no_certificate(self) -> None:
         for method, suffix in [("GET", ""), ("POST", "/renew"), ("POST", "/revoke?key_compromise=true")]:
             with self.assertRaisesRegex(OSError, "404"):

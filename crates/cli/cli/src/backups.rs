@@ -2,6 +2,7 @@
 
 mod credentials;
 mod ls;
+pub(crate) mod restore;
 mod resume;
 mod run;
 mod target;
@@ -18,6 +19,8 @@ pub enum Command {
     /// List the newest backup of each volume, and what is not covered
     #[command(visible_alias = "list")]
     Ls(ls::Arguments),
+    /// Restore the volumes of a stack, or all that is lost
+    Restore(restore::Arguments),
     /// Let a restored cluster write to its target, and start its scheduled jobs
     Resume,
     /// Back up volumes, images and the cluster state now
@@ -33,6 +36,7 @@ impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
             Self::Ls(arguments) => ls::run(context, arguments).await,
+            Self::Restore(arguments) => restore::run(context, arguments).await,
             Self::Resume => resume::run(context).await,
             Self::Run(arguments) => run::run(context, arguments).await,
             Self::Target(command) => command.run(context).await,

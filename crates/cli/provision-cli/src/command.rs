@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use client::context_store::{self, ContextStore, StoredContext};
 use client::{Console, Context, DaemonHost, EngineClient, SshHost};
-use engine_json::{ClusterLabels, InitRequest, SwarmSpec};
+use engine_json::{ClusterLabels, InitRequest, StateRestoreRequest, SwarmSpec};
 use provision::{Api, Goal, Host, Membership, NamedContext, Operation, Planner, Role, is_private};
 
 use crate::binaries::Binaries;
@@ -60,20 +60,25 @@ pub enum Outcome {
     Applied,
 }
 
+/// What a cluster is created from.
+#[derive(Debug)]
+pub enum Origin {
+    Settings { spec: Box<SwarmSpec>, pools: Vec<String> },
+    Backup(Box<StateRestoreRequest>),
+}
+
 fn parse_host(text: &str) -> Result<SshHost, &'static str> {
     let host = SshHost::parse(text.strip_prefix("ssh://").unwrap_or(text));
     host.filter(|host| host.socket.is_empty()).ok_or("expected [USER@]HOST[:PORT]")
 }
 
 /// Runs `cluster create`. Afterwards, `context` is connected to the new cluster.
-pub async fn create(
-    context: &mut Context,
-    name: &str,
-    mut spec: SwarmSpec,
-    pools: Vec<String>,
-    options: &Options,
-) -> Result<Outcome> {
+pub async fn create(context: &mut Context, name: &str, origin: Origin, options: &Options) -> Result<Outcome> {
     context_store::validate_name(name)?;
+    let (mut spec, pools, mut restore) = match origin {
+        Origin::Settings { spec, pools } => (*spec, pools, None),
+        Origin::Backup(request) => (SwarmSpec::default(), Vec::new(), Some(*request)),
+    };
     let has_settings = spec != SwarmSpec::default() || !pools.is_empty();
     let mut init = InitRequest { default_addr_pool: pools, ..InitRequest::default() };
     init.address_pools().context("--default-addr-pool")?;
@@ -82,15 +87,21 @@ pub async fn create(
     // A selection would redirect the user's scripts on this node, such as those of cron.
     let keeps_local_daemon = std::path::Path::new(DaemonHost::DEFAULT_SOCKET).exists()
         && store.selection()?.is_none_or(|selected| selected == context_store::DEFAULT);
-    let stored = store.get(name)?;
+    let mut stored = store.get(name)?;
+    let console = &mut context.console;
+    let logins = login::connect(console, &options.hosts, Binaries::new(options.from.clone())).await;
+    if let Some(request) = &mut restore {
+        name.clone_into(&mut request.name);
+        request.cluster_id = stored.as_ref().and_then(|it| it.cluster_id.clone()).unwrap_or_default();
+        let hosts: Vec<&Host> = logins.iter().flatten().map(|(_, host)| host).collect();
+        stored = crate::restore::unless_lost(stored, &hosts).await?;
+    }
     let named = stored.as_ref().map_or(NamedContext::Missing, |stored| {
         stored.cluster_id.clone().map_or(NamedContext::WithoutCluster, |id| NamedContext::Cluster { id })
     });
-    let console = &mut context.console;
-    let logins = login::connect(console, &options.hosts, Binaries::new(options.from.clone())).await;
     let operation = Operation::Create { name: name.to_owned(), context: named, tunnel_port };
     let (planner, sessions) = check(operation, options, logins)?;
-    if !spec.labels.contains_key(label::PROXY_SUBNET.name) {
+    if restore.is_none() && !spec.labels.contains_key(label::PROXY_SUBNET.name) {
         let subnet =
             planner.proxy_subnet().context("no private subnet is free: name one with --proxy-subnet")?;
         spec.labels.insert(label::PROXY_SUBNET.name.to_owned(), subnet);
@@ -104,7 +115,7 @@ pub async fn create(
             "warning: the cluster exists and keeps its settings; `drover swarm update` changes them",
         );
     }
-    let mut execution = Execution { planner, sessions, init, join: None };
+    let mut execution = Execution { planner, sessions, init, restore, join: None };
     if execution.run(console, options).await? == Outcome::Planned {
         return Ok(Outcome::Planned);
     }
@@ -115,13 +126,14 @@ pub async fn create(
     let new = StoredContext { name: name.to_owned(), cluster_id, ..StoredContext::default() };
     store.save(&with_managers(stored.unwrap_or(new), managers))?;
     check_network(context, &nodes).await?;
+    let state = if execution.restore.is_some() { "has its nodes" } else { "is ready" };
     if keeps_local_daemon {
         context.console.write_line(&format!(
-            "Cluster {name} is ready. Commands still reach the daemon of this computer: use --context {name}."
+            "Cluster {name} {state}. Commands still reach the daemon of this computer: use --context {name}."
         ))?;
     } else {
         store.select(name)?;
-        context.console.write_line(&format!("Cluster {name} is ready, and is the current context."))?;
+        context.console.write_line(&format!("Cluster {name} {state}, and is the current context."))?;
     }
     print_dns_records(&mut context.console, execution.planner.hosts())?;
     Ok(Outcome::Applied)
@@ -184,7 +196,8 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
     }
     let role = if role == "manager" { Role::Manager } else { Role::Worker };
     let (planner, sessions) = check(Operation::Add { cluster, role }, &options, logins)?;
-    let mut execution = Execution { planner, sessions, init: InitRequest::default(), join: Some(join) };
+    let mut execution =
+        Execution { planner, sessions, init: InitRequest::default(), restore: None, join: Some(join) };
     if execution.run(console, &options).await? == Outcome::Planned {
         return Ok(());
     }

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use client::Console;
-use engine_json::{InitRequest, JoinRequest};
+use engine_json::{InitRequest, JoinRequest, StateRestoreRequest};
 use futures_util::future::try_join_all;
 use provision::{Action, Facts, Membership, Phase, Plan, Planner, Port, ProbeResults, Role, Step, Target};
 
@@ -31,6 +31,8 @@ pub struct Execution {
     pub sessions: Vec<Session>,
     /// The settings of a cluster that is created.
     pub init: InitRequest,
+    /// Replaces `init`.
+    pub restore: Option<StateRestoreRequest>,
     /// `None` until a manager among the hosts is asked.
     pub join: Option<JoinParameters>,
 }
@@ -113,6 +115,9 @@ impl Execution {
                 ))?;
             }
         }
+        if let Some(request) = &self.restore {
+            console.write_line(&format!("The cluster is restored from {}.", request.target.location))?;
+        }
         for warning in &plan.warnings {
             console.write_error_line(&format!("warning: {warning}"));
         }
@@ -149,11 +154,18 @@ impl Execution {
             Action::Install(api) | Action::Restart(api) => {
                 Request::Install { user: self.sessions[host].user.clone(), api }
             }
-            Action::Init { address } => Request::Init(Box::new(InitRequest {
-                listen_addr: LISTEN_ADDRESS.to_owned(),
-                advertise_addr: address.to_string(),
-                ..self.init.clone()
-            })),
+            Action::Init { address } => match self.restore.clone() {
+                Some(request) => Request::Restore(Box::new(StateRestoreRequest {
+                    listen_addr: LISTEN_ADDRESS.to_owned(),
+                    advertise_addr: address.to_string(),
+                    ..request
+                })),
+                None => Request::Init(Box::new(InitRequest {
+                    listen_addr: LISTEN_ADDRESS.to_owned(),
+                    advertise_addr: address.to_string(),
+                    ..self.init.clone()
+                })),
+            },
             Action::Join { address, role } => {
                 let JoinParameters { tokens, managers } = self.join_parameters().await?;
                 Request::Join(Box::new(JoinRequest {

@@ -84,6 +84,7 @@ async fn handle(
             engine.post_raw(Route::new("/swarm/init"), &request).await?;
             wait(TIMEOUT, || cluster::check_encryption(engine)).await?;
         }
+        Request::Restore(request) => crate::restore::restore_state(engine, &request).await?,
         Request::Join(request) => drop(engine.post_raw(Route::new("/swarm/join"), &request).await?),
     }
     Ok(Value::Null)

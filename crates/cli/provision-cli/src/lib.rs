@@ -14,7 +14,8 @@ mod login;
 mod network_check;
 mod prompt;
 mod protocol;
+mod restore;
 mod session;
 
-pub use command::{AddArguments, Options, Outcome, add, create};
+pub use command::{AddArguments, Options, Origin, Outcome, add, create};
 pub use provision::is_private;

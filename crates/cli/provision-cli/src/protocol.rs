@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use engine_json::{InitRequest, JoinRequest};
+use engine_json::{InitRequest, JoinRequest, StateRestoreRequest};
 use provision::{Api, FirewallRules, Port, Target};
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +39,7 @@ pub enum Request {
         api: Api,
     },
     Init(Box<InitRequest>),
+    Restore(Box<StateRestoreRequest>),
     /// Returns `JoinParameters`.
     JoinParameters,
     Join(Box<JoinRequest>),

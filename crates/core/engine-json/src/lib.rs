@@ -49,6 +49,7 @@ mod operation;
 mod progress;
 mod project_archive;
 mod rebalance;
+mod recovery;
 mod registry_login;
 mod release;
 mod resources;
@@ -124,6 +125,7 @@ pub use operation::{OperationLine, OperationProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use project_archive::{ProjectArchives, ProjectFile, ProjectFileKind};
 pub use rebalance::{Rebalance, TaskMove};
+pub use recovery::{RestoreReport, StateRestoreRequest};
 pub use registry_login::{RegistryLogin, RegistryLoginRequest};
 pub use release::{
     Release, ReleaseAction, ReleaseRequest, ReleaseService, ReleaseServiceRequest, ReleaseState,

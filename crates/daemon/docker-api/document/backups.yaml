@@ -28,6 +28,34 @@ paths:
           description: This host is the manager.
           content: {application/json: {schema: {$ref: '#/components/schemas/RestoredSwarm'}}}
 
+  /drover/backups/restore-state:
+    post:
+      operationId: restoreSwarmFromTarget
+      summary: Restore a cluster from a target, with this host as its only manager
+      x-drover-extension: true
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/StateRestoreRequest'}}}
+      responses:
+        '200':
+          description: Progress. The result is a `RestoredSwarm`.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
+  /drover/backups/restore:
+    post:
+      operationId: restoreBackups
+      summary: Restore the images and the unavailable volumes, or the volumes of a stack
+      x-drover-extension: true
+      parameters:
+        - {name: stack, in: query, schema: {type: string}, description: Replace all volumes of this stack.}
+        - {name: at, in: query, schema: {type: string}, description: As `At` of `StateRestoreRequest`.}
+      responses:
+        '200':
+          description: >-
+            Progress. The result has the texts `Notes` and `Remaining`, and is complete if the latter are empty.
+            `Rehearsal` is true until backups are resumed.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
 components:
   parameters:
     backupPassphrase:
@@ -38,6 +66,19 @@ components:
       description: The passphrase in UTF-8 and base64. White space around the passphrase is not part of it.
 
   schemas:
+    StateRestoreRequest:
+      type: object
+      description: A request to restore the cluster state from a target.
+      properties:
+        Target: {$ref: '#/components/schemas/BackupTarget'}
+        At: {type: string, description: 'An age, a time or the id of a backup. The default is the newest backup.'}
+        Name: {type: string, description: Replaces the name of the cluster.}
+        ClusterID: {type: string, description: The backup of another cluster is refused.}
+        ListenAddr: {type: string, description: As in `InitRequest`.}
+        AdvertiseAddr: {type: string, description: As in `InitRequest`.}
+        DataPathAddr: {type: string, description: As in `InitRequest`.}
+        Availability: {type: string, description: As in `InitRequest`.}
+
     RestoredSwarm:
       type: object
       description: The response to a restore.

@@ -43,6 +43,7 @@ mod openapi;
 mod problem;
 mod project_archive;
 mod rebalance;
+mod recovery;
 mod registry_login;
 mod release;
 mod revision;
@@ -130,6 +131,7 @@ fn all() -> Routes {
         .merge(problem::routes())
         .merge(project_archive::routes())
         .merge(rebalance::routes())
+        .merge(recovery::routes())
         .merge(release::routes())
         .merge(revision::routes())
         .merge(scaling::routes())

@@ -73,7 +73,9 @@ pub(crate) fn plan(
     suggestions: &Suggestions,
 ) -> Plan {
     // A rehearsal has the account, the certificates and the DNS credentials of production.
-    let Some(settings) = view.acme_settings().filter(|_| !view.is_rehearsal()) else { return Plan::default() };
+    let Some(settings) = view.acme_settings().filter(|_| !view.is_rehearsal()) else {
+        return Plan::default();
+    };
     let (settings, sources) = (Arc::new(settings.clone()), CertificateSources::new(view, now));
     let idle = || view.certificates().filter(|certificate| !in_progress.contains(&certificate.host));
     let mut jobs: Vec<(Timestamp, Job)> = idle().flat_map(|certificate| revocations(certificate)).collect();

@@ -36,7 +36,8 @@ impl PlacedCopy {
         let bound = view.volume_binding(&self.name).and_then(|binding| binding.copies.get(&self.node));
         let lacks_copy =
             |node: &Arc<Node>| node.status.state == NodeState::Down || self.bound.is_lost(&self.name, node);
-        bound.is_some_and(|bound| bound.state == self.bound.state) && view.node(self.node).is_none_or(lacks_copy)
+        bound.is_some_and(|bound| bound.state == self.bound.state)
+            && view.node(self.node).is_none_or(lacks_copy)
     }
 
     /// Returns the existing services that use it.
@@ -84,8 +85,9 @@ pub fn unmet_constraints(view: &View) -> Vec<String> {
         let constraint = constraints.iter().find(is_unmet).or(constraints.first())?;
         (needs_node && !usable_nodes(view).any(|node| accepts(service, node))).then(|| {
             format!(
-                "no node meets the constraints of service {name}: add such a node, or run `drover service update \
-                 --detach --constraint-rm '{constraint}' {name}`"
+                "no node meets the constraints of service {name}: add such a node, or choose the node of its data \
+                 with `drover service update --detach --constraint-rm '{constraint}' --constraint-add \
+                 node.hostname==NODE {name}`"
             )
         })
     };
@@ -111,7 +113,8 @@ impl Control {
         for id in ids {
             let decide = |view: &View| {
                 let changes = view.node(id).filter(|node| is_replaced(view, node)).map(|node| {
-                    [crate::node::removal(view, node, (self.clock)()), volume_release::release(view, node)].concat()
+                    [crate::node::removal(view, node, (self.clock)()), volume_release::release(view, node)]
+                        .concat()
                 });
                 Ok::<_, Error>(changes.unwrap_or_default())
             };
@@ -145,11 +148,19 @@ fn is_replaced(view: &View, node: &Node) -> bool {
 }
 
 fn usable_nodes(view: &View) -> impl Iterator<Item = &Arc<Node>> {
-    view.nodes().filter(|node| node.status.state == NodeState::Ready && node.spec.availability == Availability::Active)
+    view.nodes().filter(|node| {
+        node.status.state == NodeState::Ready && node.spec.availability == Availability::Active
+    })
 }
 
 fn accepts(service: &Service, node: &Node) -> bool {
-    service.spec.task.placement.iter().flat_map(|placement| &placement.constraints).all(|text| meets(node, text))
+    service
+        .spec
+        .task
+        .placement
+        .iter()
+        .flat_map(|placement| &placement.constraints)
+        .all(|text| meets(node, text))
 }
 
 fn meets(node: &Node, constraint: &str) -> bool {
@@ -203,7 +214,11 @@ fn bind_surviving_copies(view: &View, notes: &mut Vec<String>) -> Vec<Change> {
             });
             if let Some(node) = survivor {
                 binding.rebind(former.id, node.id, CopyState::Created(Some(id)));
-                notes.push(format!("node {} still has volume {}, which is used as it is", node.name(), stored.name));
+                notes.push(format!(
+                    "node {} still has volume {}, which is used as it is",
+                    node.name(),
+                    stored.name
+                ));
             }
         }
         if binding != **stored {

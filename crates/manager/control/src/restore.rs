@@ -1,6 +1,9 @@
 //! The state with which a cluster continues after a restore from a backup.
 
-use model::{Availability, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Role, Timestamp, BackupSubject, BackupTarget, RunState, SavedBackup, Service, SkipReason, StopReason, TargetAccess};
+use model::{
+    Availability, BackupSubject, BackupTarget, Node, NodeDescription, NodeId, NodeSpec, NodeState,
+    NodeStatus, Role, RunState, SavedBackup, Service, SkipReason, StopReason, TargetAccess, Timestamp,
+};
 use store::{Change, Conflict, View};
 
 use crate::cluster::admitted_node;
@@ -102,7 +105,10 @@ fn revoked(node: &Node, message: &str) -> Node {
         role: Role::Worker,
         spec: NodeSpec { role: Role::Worker, ..node.spec.clone() },
         spec_based_on: node.meta.version,
-        description: node.description.clone().map(|description| Box::new(NodeDescription { tunnel: None, ..*description })),
+        description: node
+            .description
+            .clone()
+            .map(|description| Box::new(NodeDescription { tunnel: None, ..*description })),
         status: NodeStatus { state: NodeState::Down, message: message.into(), ..node.status.clone() },
         ..node.clone()
     }
@@ -118,7 +124,8 @@ fn with_ended_runs(service: &Service) -> Option<Service> {
             run.state = RunState::Stopping(StopReason::Replaced);
         }
     }
-    (service.schedule_status.as_ref() != Some(&status)).then(|| Service { schedule_status: Some(status), ..service.clone() })
+    (service.schedule_status.as_ref() != Some(&status))
+        .then(|| Service { schedule_status: Some(status), ..service.clone() })
 }
 
 #[cfg(test)]
@@ -173,9 +180,13 @@ mod tests {
     #[test]
     fn state_from_a_target_is_a_rehearsal_that_knows_no_former_address() {
         let target = |path: &str| {
-            BackupTarget::new(model::TargetLocation::Directory(path.into()), model::BackupSecret("secret".into()))
+            BackupTarget::new(
+                model::TargetLocation::Directory(path.into()),
+                model::BackupSecret("secret".into()),
+            )
         };
-        let mut state = testkit::encryption::cluster_in(model::EncryptionPhase::Enforced, "node a manager | node b");
+        let mut state =
+            testkit::encryption::cluster_in(model::EncryptionPhase::Enforced, "node a manager | node b");
         let mut cluster = (**state.cluster().unwrap()).clone();
         cluster.backup_target = Some(BackupTarget { owner: "production".into(), ..target("/old") });
         state.apply_unchecked(&Change::Put(cluster.into()));

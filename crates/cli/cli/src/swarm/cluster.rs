@@ -2,14 +2,16 @@
 
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
-use client::Context;
 use client::context_store::ContextStore;
-use engine_json::SwarmSpec;
-use provision_cli::{Options, Outcome};
+use client::{Context, Route};
+use engine_json::{Swarm, SwarmSpec};
+use provision_cli::{Options, Origin, Outcome};
 
+use super::restore::RestoreOptions;
 use super::settings::Settings;
-use super::trusted_proxies;
+use super::{trusted_proxies, unlock_key};
 use crate::ConnectionFlags;
+use crate::backups;
 
 const PROXY_SUBNET_HELP: &str = "Private subnet from which replicas see the proxy connect [default: 10.254.0.0/16, unless a host uses it]";
 
@@ -33,6 +35,11 @@ pub struct Arguments {
     /// Address pool for overlay networks [default: 10.0.0.0/8, or a part of it that no host uses]
     #[arg(long, value_name = "SUBNET", value_delimiter = ',')]
     default_addr_pool: Vec<String>,
+    /// Restore the state, the images and the volumes from a target: `s3://BUCKET/PREFIX`, or a directory of all hosts
+    #[arg(long, value_name = "TARGET", conflicts_with = "default_addr_pool")]
+    restore: Option<String>,
+    #[command(flatten)]
+    restore_options: RestoreOptions,
     #[command(flatten, next_help_heading = "Settings of the cluster")]
     settings: Settings,
 }
@@ -40,7 +47,8 @@ pub struct Arguments {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         let Self::Create(arguments) = self;
-        let Arguments { cluster, options, default_addr_pool, settings } = *arguments;
+        let Arguments { cluster, options, default_addr_pool, restore, restore_options, settings } =
+            *arguments;
         // An interruption would leave managers whose unlock key nobody has seen.
         ensure!(
             settings.autolock != Some(true),
@@ -48,9 +56,17 @@ impl Command {
         );
         let mut spec = SwarmSpec::default();
         settings.apply(&mut spec);
-        if provision_cli::create(context, &cluster, spec.clone(), default_addr_pool, &options).await?
-            == Outcome::Planned
-        {
+        let origin = if let Some(location) = &restore {
+            ensure!(
+                spec == SwarmSpec::default(),
+                "a restored cluster has the settings of its backup; `drover swarm update` changes them"
+            );
+            Origin::Backup(Box::new(restore_options.request(&mut context.console, location).await?))
+        } else {
+            restore_options.check_unused()?;
+            Origin::Settings { spec: Box::new(spec.clone()), pools: default_addr_pool }
+        };
+        if provision_cli::create(context, &cluster, origin, &options).await? == Outcome::Planned {
             return Ok(());
         }
         let next = ConnectionFlags::default().endpoint();
@@ -59,6 +75,14 @@ impl Command {
             context.console.write_error_line(&format!(
                 "warning: a variable such as DOCKER_HOST selects another daemon; unset it, or use --context {cluster}"
             ));
+        }
+        if restore.is_some() {
+            let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
+            if swarm.spec.has_autolock() {
+                unlock_key::print_unlock_instructions(context).await?;
+            }
+            return backups::restore::run(context, backups::restore::Arguments::all(restore_options.at))
+                .await;
         }
         trusted_proxies::warn(context, settings.trusted_proxies.as_deref()).await;
         settings.webhook.send_trial(context, &spec).await;

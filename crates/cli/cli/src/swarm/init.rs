@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Args, Command, Id};
 use client::{Context, Route};
 use docker_host::SwarmPorts;
@@ -10,7 +10,7 @@ use engine_json::{InitRequest, Swarm, SwarmSpec};
 
 use super::encryption::{self, Goal, Output};
 use super::node_options::NodeOptions;
-use super::passphrase::PassphraseOptions;
+use super::restore::RestoreOptions;
 use super::settings::Settings;
 use super::{advertised_address, join_token, patch, restore, trusted_proxies, unlock_key};
 
@@ -39,20 +39,20 @@ pub struct Arguments {
     /// Create a new single-node cluster from the state of this node, keeping every object
     #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port", "hold_format"])]
     force_new_cluster: bool,
-    /// Restore the swarm and its settings from a file of `swarm backup`, or from standard input with `-`
+    /// Restore the swarm and its settings from a target (`s3://BUCKET/PREFIX`, `/DIRECTORY/`), a file of `swarm backup`, or standard input (`-`)
     #[arg(long, value_name = "FILE", conflicts_with_all = not_with_restore())]
     restore: Option<PathBuf>,
     #[command(flatten)]
-    passphrase: PassphraseOptions,
+    restore_options: RestoreOptions,
     #[command(flatten)]
     settings: Settings,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     if let Some(file) = &arguments.restore {
-        return restore::run(context, file, &arguments.passphrase, arguments.membership).await;
+        return restore::run(context, file, &arguments.restore_options, arguments.membership).await;
     }
-    ensure!(!arguments.passphrase.is_given(), "--passphrase-file needs --restore FILE");
+    arguments.restore_options.check_unused()?;
     let mut spec = SwarmSpec::default();
     arguments.settings.apply(&mut spec);
     patch::check_supported(context, &spec.labels).await?;
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn each_flag_is_used_by_a_restore_or_conflicts_with_it() {
         let init = Arguments::augment_args(Command::new("init"));
-        let used = PassphraseOptions::augment_args(NodeOptions::augment_args(Command::new("used")));
+        let used = RestoreOptions::augment_args(NodeOptions::augment_args(Command::new("used")));
         let restore = init.get_arguments().find(|flag| flag.get_id() == "restore").unwrap();
 
         let conflicts = init.get_arg_conflicts_with(restore);

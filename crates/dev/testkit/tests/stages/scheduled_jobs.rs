@@ -361,6 +361,26 @@ fn paused_job_runs_only_on_request_and_does_not_catch_up() {
 }
 
 #[test]
+fn rehearsal_starts_no_run_and_does_not_catch_up() {
+    let mut job = Job::new(".overlap=queue");
+    let target =
+        BackupTarget::new(TargetLocation::Directory("/backups".into()), BackupSecret("secret".into()));
+
+    for (access, end, tasks) in [
+        (TargetAccess::Restored, 5 * HOUR + 1, 0),
+        (TargetAccess::ReadWrite, 6 * HOUR - 1, 0),
+        (TargetAccess::ReadWrite, 6 * HOUR, 1),
+    ] {
+        let mut cluster = Cluster::clone(job.cluster.view.cluster().unwrap());
+        cluster.backup_target = Some(BackupTarget { access, ..target.clone() });
+        job.cluster.edit(|draft| draft.put(cluster));
+        job.run_until(end);
+
+        assert_eq!(job.cluster.view.tasks().count(), tasks, "{end}");
+    }
+}
+
+#[test]
 fn run_without_a_node_waits_for_its_deadline_or_a_correction() {
     let mut job = Job::new(".deadline=5m where=node.hostname==c");
 

@@ -5,13 +5,13 @@ use super::*;
 /// Returns a cluster in which the nodes that are down are lost. The node `twin` has the host name `old`.
 fn restored(text: &str) -> View {
     let mut view = parse(text);
-    let mut cluster = model::Cluster::clone(view.cluster().unwrap());
+    let mut cluster = model::Cluster::clone(view.cluster().expect("the notation creates it"));
     for mut node in view.clone().nodes().map(|node| Node::clone(node)) {
         if node.status.state == NodeState::Down {
             node.status.address = None;
             cluster.record_removed_node(node.id, NOW);
         } else if node.id == id("twin") {
-            node.description.as_mut().unwrap().hostname = "old".to_owned();
+            node.description.as_mut().expect("the node is not blank").hostname = "old".to_owned();
         }
         view.apply_unchecked(&Change::Put(node.into()));
     }
@@ -39,7 +39,8 @@ fn labels_of_a_lost_node_move_once() {
 
         view.apply(2, NOW, move_labels(&view, &mut Vec::new())).unwrap();
 
-        let owners: Vec<_> = view.nodes().filter(|node| meets(node, "node.labels.db==1")).map(|node| node.id).collect();
+        let owners: Vec<_> =
+            view.nodes().filter(|node| meets(node, "node.labels.db==1")).map(|node| node.id).collect();
         assert_eq!(owners, [id(owner)], "{others}");
         assert!(move_labels(&view, &mut Vec::new()).is_empty(), "{others}");
     }
@@ -70,7 +71,9 @@ fn only_unavailable_copies_get_a_node_that_their_services_accept() {
 
 #[test]
 fn copy_of_a_surviving_host_is_not_replaced_by_a_backup() {
-    let mut view = restored("node old down volume=data:x | node a volume=data:x | db x1 volume=data | bound data old:x=db.1");
+    let mut view = restored(
+        "node old down volume=data:x | node a volume=data:x | db x1 volume=data | bound data old:x=db.1",
+    );
     let planned = unavailable(&view);
 
     view.apply(2, NOW, bind_surviving_copies(&view, &mut Vec::new())).unwrap();

@@ -68,6 +68,17 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[
             ("Create a cluster of three managers", "drover cluster create prod ubuntu@a ubuntu@b ubuntu@c"),
             ("Check a host, and show the plan", "drover cluster create --dry-run staging root@192.0.2.10"),
+            (
+                "Restore a lost cluster on a new host",
+                "drover cluster create prod --restore s3://bucket/prod --credentials-file s3.env ubuntu@a",
+            ),
+        ],
+    },
+    Examples {
+        commands: &["backup restore"],
+        lines: &[
+            ("Restore the volumes of lost nodes", "drover backup restore --all"),
+            ("Return a stack to its data of two hours ago", "drover backup restore shop --at 2h"),
         ],
     },
     Examples { commands: &["node add"], lines: &[("Add a worker", "drover node add ubuntu@d")] },

@@ -1,0 +1,52 @@
+//! `backup restore`
+
+use anyhow::{Result, ensure};
+use clap::Args;
+use client::{Context, Route, operation};
+use engine_json::RestoreReport;
+
+const REHEARSAL: &str = "\
+Backups, scheduled jobs, certificate orders and notifications are suspended.
+If this cluster replaces the former one, run `drover backup resume`. If it is a rehearsal, do not.";
+
+/// Arguments of `backup restore`.
+#[derive(Debug, Args)]
+pub struct Arguments {
+    /// The stack whose volumes are replaced; the present copies stay under other names
+    #[arg(value_name = "STACK", required_unless_present = "all", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    stack: Option<String>,
+    /// Restore the images, and the volumes that are lost or on nodes that are down; others stay as they are
+    #[arg(long, conflicts_with = "stack")]
+    all: bool,
+    /// Use the last backups up to an age such as 2h, a time, or the id of a backup [default: the newest]
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+}
+
+impl Arguments {
+    /// Returns the arguments of `backup restore --all`.
+    pub(crate) fn all(at: Option<String>) -> Self {
+        Self { stack: None, all: true, at }
+    }
+}
+
+pub(crate) async fn run(context: &mut Context, Arguments { stack, all, at }: Arguments) -> Result<()> {
+    let route = Route::new("/drover/backups/restore")
+        .with("stack", stack.unwrap_or_default())
+        .with("at", at.unwrap_or_default());
+    let lines = context.engine.post_lines(route).await?;
+    let RestoreReport { notes, remaining, rehearsal } =
+        operation::follow(&mut context.console, lines).await?;
+    for note in notes {
+        context.console.write_line(&note)?;
+    }
+    if remaining.is_empty() {
+        context.console.write_line("The restore is complete.")?;
+    }
+    if rehearsal {
+        context.console.write_line(REHEARSAL)?;
+    }
+    let conclusion = if all { "\nThen repeat the command, which keeps what is restored." } else { "" };
+    ensure!(remaining.is_empty(), "the restore is incomplete:\n  {}{conclusion}", remaining.join("\n  "));
+    Ok(())
+}

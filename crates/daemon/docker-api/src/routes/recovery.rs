@@ -1,0 +1,145 @@
+//! Routes that restore from a target: first the cluster state, then images and volumes.
+
+mod plan;
+mod state;
+
+use backup_schedule::{At, Manifest};
+use control::{Control, CutoverStep};
+use engine_json::{OperationProgress, RestoreReport, StateRestoreRequest, Time};
+use model::BackupTarget;
+use node_client::backup::{IMAGE_REPOSITORY, Progress};
+
+use self::plan::{Group, Scope};
+use super::route_table::Routes;
+use super::volume_restore::restore_backup;
+use crate::ApiError;
+use crate::api_http::operation::{self, OnDisconnect, Reporter};
+use crate::permission::Permission;
+use crate::request::{App, Query, RouteResult};
+
+/// A restore continues after an interruption of its client. A repetition has to plan with its result.
+static RUNNING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
+pub(super) fn routes() -> Routes {
+    Routes::default().post(Permission::Administer, StateRestoreRequest::PATH, state::restore).post(
+        Permission::Administer,
+        "/drover/backups/restore",
+        restore,
+    )
+}
+
+async fn restore(app: App, query: Query) -> RouteResult {
+    let scope = match query.text("stack") {
+        "" => Scope::Unavailable,
+        stack => Scope::Stack(stack.to_owned()),
+    };
+    let (at, control) = (parse_at(query.text("at"))?, app.control()?);
+    let target = control.linearizable_view().await?.backup_target().cloned();
+    let target = target.ok_or_else(|| {
+        ApiError::bad_request("the cluster has no backup target: see `drover backup target set`")
+    })?;
+    Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+        if RUNNING.try_lock().is_err() {
+            reporter.report(OperationProgress::new("backups", "waiting for an earlier restore"));
+        }
+        let _running = RUNNING.lock().await;
+        Recovery { app, control, target, reporter }.run(&scope, at).await
+    }))
+}
+
+fn parse_at(text: &str) -> Result<At, ApiError> {
+    At::parse(text, Time::now()).ok_or_else(|| {
+        ApiError::bad_request(format!("{text:?} is not an age such as 2h, a time, or the id of a backup"))
+    })
+}
+
+/// Replaces an id by the instant of its backup, which also selects among those of other subjects.
+fn resolve_id(manifests: &[Manifest], at: At) -> Result<At, ApiError> {
+    let At::Id(id) = &at else { return Ok(at) };
+    let instant = backup_schedule::choose(manifests, &at).map(|manifest| At::Time(manifest.instant));
+    instant.ok_or_else(|| ApiError::bad_request(format!("the target has no backup {id}")))
+}
+
+/// A restore in a running cluster.
+struct Recovery {
+    app: App,
+    control: Control,
+    target: BackupTarget,
+    reporter: Reporter,
+}
+
+impl Recovery {
+    /// Continues after the failure of a part, so that one damaged backup does not delay the others.
+    async fn run(&self, scope: &Scope, at: At) -> Result<RestoreReport, ApiError> {
+        self.reporter.report(OperationProgress::new("backups", "reading the list"));
+        let manifests = self.app.backend.backups()?.list(&self.target).await?;
+        let at = resolve_id(&manifests, at)?;
+        let notes = self.control.replace_lost_nodes().await?;
+        let view = self.control.linearizable_view().await?;
+        let mut report = RestoreReport { notes, remaining: Vec::new(), rehearsal: view.is_rehearsal() };
+        if (report.rehearsal || *scope == Scope::Unavailable)
+            && let Some(manifest) = plan::state_manifest(&view, &manifests)
+        {
+            if let Err(error) = self.restore_images(manifest).await {
+                report.remaining.push(format!("images: {}", error.message));
+            }
+            let missing = manifest.state().into_iter().flat_map(|state| &state.missing_images);
+            report.notes.extend(missing.map(|image| format!("the backup lacks the image {image}")));
+        }
+        for group in plan::groups(&view, &manifests, scope, &at, &mut report) {
+            match self.restore_group(&group, scope).await {
+                Ok(notes) => report.notes.extend(notes),
+                Err(error) => report.remaining.push(format!("{}: {}", group.names(), error.message)),
+            }
+        }
+        if *scope == Scope::Unavailable {
+            self.control.remove_replaced_nodes().await?;
+            if report.rehearsal {
+                report.remaining.extend(control::unmet_constraints(&self.control.view()));
+            }
+        }
+        Ok(report)
+    }
+
+    async fn restore_images(&self, manifest: &Manifest) -> Result<(), ApiError> {
+        let Some(state) = manifest.state().filter(|state| !state.images.is_empty()) else { return Ok(()) };
+        let repository = self.app.backend.backups()?.repository(&self.target, IMAGE_REPOSITORY).await?;
+        let progress = |step: Progress| {
+            self.reporter.report(
+                OperationProgress::new(step.subject, step.action)
+                    .with_bytes(step.done_bytes, step.total_bytes),
+            );
+        };
+        let result = self
+            .app
+            .nodes
+            .restore_all_images(&self.control.view(), &repository, &state.images, &progress)
+            .await;
+        self.control.retry_all_keepers().await?;
+        result.map_err(|error| ApiError::internal(format::error_chain(&error)))
+    }
+
+    async fn restore_group(&self, group: &Group, scope: &Scope) -> Result<Vec<String>, ApiError> {
+        let view = self.control.linearizable_view().await?;
+        // Earlier groups may have taken hours.
+        if *scope == Scope::Unavailable && !group.copies.iter().all(|copy| copy.is_unavailable(&view)) {
+            return Err(ApiError::bad_request("its node has returned, or another command has restored it"));
+        }
+        let node = control::restore_destination(&view, &group.copies).map(|node| node.id.to_string());
+        let node = node.ok_or_else(|| {
+            ApiError::bad_request(
+                "each active node violates a constraint of its services, or has the copy of another replica",
+            )
+        })?;
+        let progress = |step: CutoverStep| {
+            self.reporter.report(
+                OperationProgress::new(step.subject, step.action)
+                    .with_bytes(step.done_bytes, step.total_bytes),
+            );
+        };
+        let restored = restore_backup(&self.app, &self.target, &group.manifest, &node, &progress).await?;
+        let instant = group.manifest.instant.to_fixed_width();
+        let summary = format!("restored {} on node {}, as of {instant:.19}Z", group.names(), restored.node);
+        Ok([summary].into_iter().chain(restored.notes).collect())
+    }
+}

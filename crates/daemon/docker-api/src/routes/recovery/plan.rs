@@ -1,0 +1,209 @@
+//! Which backups `backup restore` uses for which copies. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use backup_schedule::{At, Content, Manifest, SavedVolume, choose};
+use control::PlacedCopy;
+use engine_json::RestoreReport;
+use model::{BackupSubject, BoundCopy, NodeId};
+use store::View;
+
+/// The copies that are restored.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Those that replicas wait for, so that a repetition replaces no data.
+    Unavailable,
+    Stack(String),
+}
+
+/// The copies of one node that one backup has.
+pub struct Group {
+    pub copies: Vec<PlacedCopy>,
+    /// Without the volumes of other copies.
+    pub manifest: Manifest,
+}
+
+impl Group {
+    pub fn names(&self) -> String {
+        self.copies.iter().map(|copy| copy.name.as_str()).collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// Returns the backup with the images of this state. During a rehearsal, production adds newer ones.
+pub fn state_manifest<'a>(view: &View, manifests: &'a [Manifest]) -> Option<&'a Manifest> {
+    let own = view.backup_record(&BackupSubject::State).and_then(|record| record.newest.as_ref());
+    let states = manifests.iter().filter(|manifest| manifest.state().is_some());
+    states.max_by_key(|manifest| (own.is_some_and(|own| own.id == manifest.id), manifest.instant))
+}
+
+/// Returns what can be restored, and reports the rest.
+pub fn groups(
+    view: &View,
+    manifests: &[Manifest],
+    scope: &Scope,
+    at: &At,
+    report: &mut RestoreReport,
+) -> Vec<Group> {
+    let mut copies = PlacedCopy::all(view);
+    match scope {
+        Scope::Unavailable => {
+            copies.retain(|copy| copy.is_unavailable(view));
+            report.notes.extend(later_volumes(view, manifests));
+        }
+        Scope::Stack(stack) => {
+            copies = stack_copies(view, manifests, stack, copies);
+            if copies.is_empty() {
+                report.remaining.push(format!("stack {stack} has no backup: see `drover backup ls`"));
+            }
+        }
+    }
+    let mut groups = BTreeMap::<(&str, NodeId), Group>::new();
+    for copy in copies {
+        let own =
+            || manifests.iter().filter(|manifest| manifest.volumes().iter().any(|saved| is_of(saved, &copy)));
+        if let Some(manifest) = choose(own(), at) {
+            let new = || Group { copies: Vec::new(), manifest: manifest.clone() };
+            groups.entry((manifest.id.as_str(), copy.node)).or_insert_with(new).copies.push(copy);
+        } else if own().next().is_some() {
+            report
+                .remaining
+                .push(format!("volume {} has only later backups: see `drover backup ls --all`", copy.name));
+        } else if !copy.is_unavailable(view) {
+            report
+                .notes
+                .push(format!("{} has no backup, and stays as it is", model::describe_binding(&copy.name)));
+        } else if !copy.services(view).is_empty() {
+            report.remaining.push(describe_missing(view, &copy));
+        }
+    }
+    for Group { copies, manifest } in groups.values_mut() {
+        if let Content::Volumes(volumes) = &mut manifest.content {
+            volumes.retain(|saved| copies.iter().any(|copy| is_of(saved, copy)));
+        }
+    }
+    let mut groups: Vec<Group> = groups.into_values().collect();
+    // A dump needs its service to run, which may depend on other services.
+    groups.sort_by_key(|group| group.manifest.volumes().iter().any(|saved| saved.restore_command.is_some()));
+    groups
+}
+
+/// Replicas identify a copy, since a move or a restore changes its node and its id.
+fn is_of(saved: &SavedVolume, copy: &PlacedCopy) -> bool {
+    saved.name == copy.name
+        && (copy.is_used_by(&saved.replicas)
+            || copy.bound.state.id().is_some_and(|id| id.to_string() == saved.copy))
+}
+
+/// Returns the bound copies of a stack, and the saved ones of its volumes that were removed.
+fn stack_copies(
+    view: &View,
+    manifests: &[Manifest],
+    stack: &str,
+    mut copies: Vec<PlacedCopy>,
+) -> Vec<PlacedCopy> {
+    let volumes = manifests.iter().rev().flat_map(Manifest::volumes);
+    let volumes: Vec<&SavedVolume> = volumes.filter(|saved| saved.stack.as_deref() == Some(stack)).collect();
+    copies.retain(|copy| {
+        volumes.iter().any(|saved| is_of(saved, copy))
+            || copy.services(view).iter().any(|service| service.spec.stack() == Some(stack))
+    });
+    for saved in volumes.into_iter().filter(|saved| view.volume_binding(&saved.name).is_none()) {
+        if let Ok(node) = saved.node.parse::<NodeId>()
+            && !copies.iter().any(|copy| is_of(saved, copy) || (copy.name == saved.name && copy.node == node))
+        {
+            let bound = BoundCopy { replicas: saved.replicas.clone(), ..BoundCopy::default() };
+            copies.push(PlacedCopy { name: saved.name.clone(), node, bound });
+        }
+    }
+    copies
+}
+
+/// Describes the volumes that were created after a restored state was saved.
+fn later_volumes(view: &View, manifests: &[Manifest]) -> BTreeSet<String> {
+    let state = state_manifest(view, manifests).filter(|_| view.is_rehearsal());
+    let later =
+        manifests.iter().filter(|manifest| state.is_some_and(|state| manifest.instant > state.instant));
+    let names = later.flat_map(Manifest::volumes).map(|saved| &saved.name);
+    names
+        .filter(|name| view.volume_binding(name).is_none())
+        .map(|name| format!("volume {name} is newer than the cluster state: run `drover volume restore {name}` before you deploy its stack"))
+        .collect()
+}
+
+fn describe_missing(view: &View, copy: &PlacedCopy) -> String {
+    let name = &copy.name;
+    let node = control::restore_destination(view, std::slice::from_ref(copy));
+    let node = node.map_or_else(|| "NODE".to_owned(), |node| node.name());
+    let has_several = view.volume_binding(name).is_some_and(|binding| binding.copies.len() > 1);
+    let from = if has_several { format!(" --from {}", copy.node) } else { String::new() };
+    let advice = if model::is_host_directory(name) {
+        format!("put its files on {node}, and run")
+    } else {
+        "to start with an empty one, run".to_owned()
+    };
+    format!(
+        "{} of {} has no backup: {advice} `drover volume bind {name} {node}{from} --force`",
+        model::describe_binding(name),
+        copy.bound.replica_names().collect::<Vec<_>>().join(", ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use model::Timestamp;
+    use testkit::notation::{id_bits, parse};
+
+    use super::*;
+
+    /// Returns a backup of volumes of `db.1` in the stack `shop`.
+    fn manifest(seconds: i64, names: &[&str]) -> Manifest {
+        let volumes = names.iter().map(|name| SavedVolume {
+            name: (*name).to_owned(),
+            stack: Some("shop".to_owned()),
+            replicas: [("db".to_owned(), [1].into())].into(),
+            node: NodeId::from_bits(id_bits("old")).to_string(),
+            ..SavedVolume::default()
+        });
+        Manifest {
+            version: Manifest::VERSION,
+            id: format!("a{seconds}"),
+            instant: Timestamp::from_seconds(seconds).into(),
+            cluster: String::new(),
+            content: Content::Volumes(volumes.collect()),
+        }
+    }
+
+    #[test]
+    fn restored_copies_stay_and_those_without_a_backup_are_named() {
+        let manifests = [manifest(1, &["data", "log"]), manifest(2, &["data", "log"])];
+        let (all, shop) = (&Scope::Unavailable, &Scope::Stack("shop".to_owned()));
+        for (bindings, scope, seconds, expected, remaining) in [
+            ("bound data old:x=db.1 | bound log old:y=db.1", all, 9, "a2: data, log", ""),
+            ("bound data old:x=db.1", all, 1, "a1: data", ""),
+            ("bound data old:x=db.1", all, 0, "", "only later backups"),
+            ("bound data new:z=db.1 | bound log old:y=db.1", all, 9, "a2: log", ""),
+            ("bound data new:z=db.1", all, 9, "", ""),
+            ("bound data old:x=db.2", all, 9, "", "`drover volume bind data new --force`"),
+            ("bound cache old:x=gone.1", all, 9, "", ""),
+            ("bound data new:z=db.1 | bound log new:w=db.1", shop, 9, "a2: data, log", ""),
+            ("", shop, 9, "a2: data, log", ""),
+        ] {
+            let view =
+                parse(&format!("node old down | node new volume=data:z | db x2 volume=data | {bindings}"));
+            let (at, mut report) =
+                (At::Time(Timestamp::from_seconds(seconds).into()), RestoreReport::default());
+
+            let groups = groups(&view, &manifests, scope, &at, &mut report);
+
+            let texts: Vec<_> =
+                groups.iter().map(|it| format!("{}: {}", it.manifest.id, it.names())).collect();
+            assert_eq!(texts.concat(), expected, "{bindings}");
+            assert!(groups.iter().all(|it| it.manifest.volumes().len() == it.copies.len()), "{bindings}");
+            let text = report.remaining.concat();
+            assert!(
+                text.contains(remaining) && text.is_empty() == remaining.is_empty(),
+                "{bindings}: {text}"
+            );
+        }
+    }
+}

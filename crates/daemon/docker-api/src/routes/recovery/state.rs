@@ -1,0 +1,111 @@
+//! `swarm init --restore TARGET`
+
+use std::time::Duration;
+
+use backup::Restored;
+use backup_schedule::Manifest;
+use control::StateOrigin;
+use engine_json::{InitRequest, OperationProgress, StateRestoreRequest, Time};
+use model::{Availability, NodeId, NodeSpec, NodeState, SavedBackup};
+use store::View;
+
+use super::{Recovery, parse_at, resolve_id};
+use crate::ApiError;
+use crate::api_http::operation::{self, OnDisconnect};
+use crate::backend::RestoreRequest;
+use crate::request::{App, Json, RouteResult};
+use crate::routes::backup_target::to_model;
+
+/// The time for which the new manager awaits its images. It is shorter than a step of `cluster create` may be.
+const IMAGES_TIMEOUT: Duration = Duration::from_secs(150);
+
+pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) -> RouteResult {
+    let StateRestoreRequest {
+        target,
+        at,
+        name,
+        cluster_id,
+        listen_addr,
+        advertise_addr,
+        data_path_addr,
+        availability,
+    } = request;
+    let (target, at) = (to_model(target)?, parse_at(&at)?);
+    let availability = InitRequest { availability, ..Default::default() }.availability()?;
+    let name = (!name.is_empty()).then_some(name);
+    let labels: model::ClusterLabels =
+        name.iter().map(|name| (label::CLUSTER_NAME.name.to_owned(), name.clone())).collect();
+    labels.validate().map_err(|error| ApiError::bad_request(format::error_chain(&error)))?;
+    let backups = app.backend.backups()?;
+    Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+        reporter.report(OperationProgress::new("cluster state", "reading"));
+        let manifests = backups.list(&target).await?;
+        let manifest = choose_state(&manifests, at)?;
+        let backup = backups.read_state(&target, manifest).await?;
+        let summary = backup.summary();
+        if !cluster_id.is_empty() && cluster_id != summary.cluster_id {
+            return Err(ApiError::bad_request(format!(
+                "the backup is of cluster {}, but the context of this name is for {cluster_id}: choose another name",
+                summary.cluster_id
+            )));
+        }
+        let origin = StateOrigin {
+            target: target.clone(),
+            backup: SavedBackup {
+                id: manifest.id.clone(),
+                instant: manifest.instant.into(),
+                size_bytes: manifest.size_bytes(),
+            },
+            name,
+        };
+        let state = control::view_from_target(backup.state, origin, Time::now().into())
+            .map_err(|error| ApiError::internal(format!("prepare the restored state: {error}")))?;
+        // Tasks that started before their images are back would use up their restart attempts.
+        let request = RestoreRequest {
+            state,
+            listen_addr,
+            advertise_addr,
+            data_path_addr,
+            availability: Availability::Pause,
+        };
+        let node = app.backend.swarm_restore(request).await?;
+        let recovery = Recovery { control: app.control()?, app, target, reporter };
+        recovery.prepare_manager(node, manifest, availability).await?;
+        Ok(Restored { node_id: node.to_string(), backup: summary })
+    }))
+}
+
+fn choose_state(manifests: &[Manifest], at: backup_schedule::At) -> Result<&Manifest, ApiError> {
+    let states = manifests.iter().filter(|manifest| manifest.state().is_some());
+    backup_schedule::choose(states, &resolve_id(manifests, at)?).ok_or_else(|| {
+        ApiError::bad_request("the target has no backup of the cluster state, or only later ones")
+    })
+}
+
+impl Recovery {
+    /// Restores the images, and then lets the new manager accept tasks.
+    async fn prepare_manager(
+        &self,
+        id: NodeId,
+        manifest: &Manifest,
+        availability: Availability,
+    ) -> Result<(), ApiError> {
+        let is_ready = |view: &View| view.node(id).is_some_and(|node| node.status.state == NodeState::Ready);
+        let images = async {
+            let has_started = self.control.proposer().views().wait_for(is_ready).await.is_ok();
+            has_started && self.restore_images(manifest).await.is_ok()
+        };
+        if !tokio::time::timeout(IMAGES_TIMEOUT, images).await.unwrap_or(false) {
+            self.reporter.report(OperationProgress::new(
+                "images",
+                "incomplete; `drover backup restore --all` continues",
+            ));
+        }
+        let view = self.control.linearizable_view().await?;
+        let node = control::find::node(&view, &id.to_string())?;
+        Ok(self
+            .control
+            .update_node(id, node.meta.version, NodeSpec { availability, ..node.spec.clone() })
+            .await?)
+    }
+}
