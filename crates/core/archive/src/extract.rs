@@ -282,7 +282,7 @@ impl<'r> Extractor<'r> {
 
     /// Sets owner, mode and extended attributes, but not the times. The owner comes first: `chown(2)` clears set-uid
     /// bits and file capabilities.
-    fn set_metadata(&self, entry: &Entry, file: &File, display_path: &Path) -> Result<(), Error> {
+    pub(crate) fn set_metadata(&self, entry: &Entry, file: &File, display_path: &Path) -> Result<(), Error> {
         let (uid, gid) = self.target_owner(entry);
         fchown(file, Some(uid), Some(gid)).map_err(Error::from_errno("set the owner of", display_path))?;
         if self.has_default_acl.get() {
@@ -392,7 +392,7 @@ fn open_directory(parent: &OwnedFd, name: &OsStr) -> nix::Result<File> {
 }
 
 /// Removes a file or a directory tree, without following symbolic links.
-fn remove_all(parent: &OwnedFd, name: &OsStr, depth: usize) -> nix::Result<()> {
+pub(crate) fn remove_all(parent: &OwnedFd, name: &OsStr, depth: usize) -> nix::Result<()> {
     match unlinkat(parent, name, UnlinkatFlags::NoRemoveDir) {
         Err(Errno::EISDIR | Errno::EPERM) if depth <= DEPTH_MAX => {}
         result => return result,
@@ -411,7 +411,7 @@ fn to_timespec((seconds, nanoseconds): (i64, u32)) -> TimeSpec {
     TimeSpec::new(seconds, i64::from(nanoseconds))
 }
 
-fn set_times(file: impl AsFd, mtime: (i64, u32)) -> nix::Result<()> {
+pub(crate) fn set_times(file: impl AsFd, mtime: (i64, u32)) -> nix::Result<()> {
     let time = to_timespec(mtime);
     ignore_unsupported_time(futimens(file, &time, &time))
 }

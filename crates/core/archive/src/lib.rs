@@ -17,6 +17,8 @@ mod entry;
 mod error;
 mod extract;
 mod layer;
+#[cfg(target_os = "linux")]
+pub mod mirror;
 mod pack;
 #[cfg(target_os = "linux")]
 pub mod path_resolution;

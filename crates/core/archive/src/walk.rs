@@ -30,7 +30,7 @@ pub(crate) struct VisitedFile<'a> {
     pub(crate) parent: &'a OwnedFd,
     pub(crate) name: &'a OsStr,
     /// The path of an earlier hard link to the same file.
-    first_path: Option<&'a [u8]>,
+    pub(crate) first_path: Option<&'a [u8]>,
     /// The open directory, if it is one.
     pub(crate) directory: Option<&'a File>,
 }

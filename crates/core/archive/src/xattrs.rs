@@ -92,6 +92,15 @@ pub(crate) fn has_default_acl(attributes: &[(Vec<u8>, Vec<u8>)]) -> bool {
     attributes.iter().any(|(name, _)| name == DEFAULT_ACL.as_bytes())
 }
 
+/// Removes the attributes that a copy would get.
+#[cfg(target_os = "linux")]
+pub(crate) fn clear(file: &File, overlay: OverlayAttributes) -> io::Result<()> {
+    read(file, overlay)?.iter().try_for_each(|(name, _)| {
+        let removed = file.remove_xattr(OsStr::from_bytes(name));
+        removed.or_else(|error| if is_unsupported(&error) { Ok(()) } else { Err(error) })
+    })
+}
+
 /// Removes the ACLs of a file.
 pub(crate) fn remove_acls(file: &File) -> io::Result<()> {
     ["system.posix_acl_access", DEFAULT_ACL].into_iter().try_for_each(|name| {

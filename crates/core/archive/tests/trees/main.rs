@@ -4,6 +4,8 @@
 
 mod concurrent_changes;
 mod hostile;
+#[cfg(target_os = "linux")]
+mod mirror;
 mod round_trip;
 mod semantics;
 mod support;
