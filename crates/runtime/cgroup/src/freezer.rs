@@ -26,8 +26,13 @@ enum Freezer {
 impl Cgroups {
     /// Freezes all processes and waits until the kernel reports them frozen. Thaws them again if that takes too long.
     pub fn freeze(&self) -> io::Result<()> {
+        self.freeze_within(FREEZE_TIMEOUT)
+    }
+
+    /// Like [`Cgroups::freeze`], with a shorter timeout.
+    pub fn freeze_within(&self, timeout: Duration) -> io::Result<()> {
         let freezer = self.freezer()?;
-        freezer.freeze().inspect_err(|_| {
+        freezer.freeze(timeout.min(FREEZE_TIMEOUT)).inspect_err(|_| {
             // The first error is the one to report.
             let _ = freezer.thaw();
         })
@@ -67,8 +72,8 @@ impl Cgroups {
 }
 
 impl Freezer {
-    fn freeze(&self) -> io::Result<()> {
-        let end = Instant::now() + FREEZE_TIMEOUT;
+    fn freeze(&self, timeout: Duration) -> io::Result<()> {
+        let end = Instant::now() + timeout;
         match self {
             Freezer::Version1 { state } => loop {
                 write(state, "FROZEN")?;
@@ -76,14 +81,16 @@ impl Freezer {
                     return Ok(());
                 }
                 if Instant::now() >= end {
-                    return Err(timeout_error(state));
+                    return Err(timeout_error(state, timeout));
                 }
                 std::thread::sleep(RETRY_INTERVAL);
             },
             Freezer::Version2 { freeze, events } => {
                 let file = File::open(events)?;
                 write(freeze, "1")?;
-                await_event(file, "frozen 1", end)?.then_some(()).ok_or_else(|| timeout_error(events))
+                await_event(file, "frozen 1", end)?
+                    .then_some(())
+                    .ok_or_else(|| timeout_error(events, timeout))
             }
         }
     }
@@ -112,8 +119,8 @@ fn await_event(mut file: File, line: &str, end: Instant) -> io::Result<bool> {
     }
 }
 
-fn timeout_error(file: &Path) -> io::Error {
-    let seconds = FREEZE_TIMEOUT.as_secs();
+fn timeout_error(file: &Path, timeout: Duration) -> io::Error {
+    let seconds = timeout.as_secs_f64().ceil();
     io::Error::new(
         io::ErrorKind::TimedOut,
         format!("{} does not report a frozen cgroup after {seconds} s", file.display()),

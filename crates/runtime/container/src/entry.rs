@@ -39,6 +39,8 @@ pub(crate) struct ContainerEntry {
     calls: Mutex<Option<mpsc::Sender<ShimRequest>>>,
     /// Serializes the preparation of the container, so that only one shim is started. Holds the prestarted shim.
     pub prepare_lock: tokio::sync::Mutex<Option<PrestartedShim>>,
+    /// Held during a freeze, and while the container is being paused or resumed.
+    pub pause_lock: Arc<tokio::sync::Mutex<()>>,
     pub pending_attach: Mutex<PendingAttach>,
 }
 
@@ -66,6 +68,7 @@ impl ContainerEntry {
             cgroup,
             state: Arc::new(state),
             root_lock: Arc::default(),
+            pause_lock: Arc::default(),
             calls: Mutex::default(),
             prepare_lock: tokio::sync::Mutex::default(),
             pending_attach: Mutex::default(),

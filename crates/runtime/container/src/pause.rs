@@ -5,6 +5,7 @@ use std::path::Path;
 
 use blocking_task::spawn_blocking;
 use cgroup::Cgroups;
+use shim::protocol::Request;
 use shim::{Phase, Signal};
 
 use crate::entry::ContainerEntry;
@@ -14,6 +15,9 @@ impl Containers {
     /// Suspends all processes of a running container. It stays paused when the daemon exits.
     pub async fn pause(&self, id: &str) -> Result<(), Error> {
         let entry = self.entry(id)?;
+        let _guard = entry.pause_lock.lock().await;
+        // The shim thaws a freeze that was just dropped before it replies. It could otherwise end this pause.
+        let _no_freeze = entry.call(Request::Thaw).await;
         match &*entry.state.phase.borrow() {
             Phase::Running(_) => {}
             Phase::Paused(_) => return Err(Error::Paused { id: id.to_owned() }),
@@ -62,6 +66,7 @@ pub(crate) fn is_paused(cgroup: &Path) -> bool {
 }
 
 async fn resume(entry: &ContainerEntry) -> Result<(), Error> {
+    let _guard = entry.pause_lock.lock().await;
     with_cgroups(entry, Cgroups::thaw).await.map_err(Error::io("unpause container", &entry.id))?;
     entry.state.phase.send_if_modified(|phase| match phase {
         Phase::Paused(started) => {

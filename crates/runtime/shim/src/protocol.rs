@@ -43,6 +43,11 @@ pub enum Request {
     ExecSignal { id: String, signal: Signal },
     /// Lists the exec processes.
     Execs,
+    /// Freezes the container until [`Request::Thaw`], the end of this time, or the end of this connection. A shim below
+    /// format version 5 answers both requests with [`Failure::Setup`].
+    Freeze(std::time::Duration),
+    /// Ends the freeze of this connection. Fails with [`Failure::NotRunning`] if there is none, or it has ended.
+    Thaw,
 }
 
 /// A reply or an event from the shim.
