@@ -70,6 +70,20 @@ class Volumes(TestCase):
         self.assertEqual(state["ID"], parameters["id"])
         self.assertEqual(worker.volumes.list(filters={"name": "^copy$"}), [])
 
+    def test_volume_is_transferred_in_passes(self) -> None:
+        path, transfer = "/drover/volumes/sent", {"transfer": "1" * 24 + "2"}
+        source = send(manager, "POST", f"{path}/import", data=pack({"file": b"content"})).json()["ID"]
+        self.remove_later(manager.volumes.get("sent"))
+
+        for last in ["false", "true"]:
+            parameters = {**transfer, "last": last}
+            changes = send(manager, "POST", f"{path}/transfer/send", params={**parameters, "id": source}).content
+            send(worker, "POST", f"{path}/transfer/receive", params=parameters, data=changes)
+        send(worker, "DELETE", f"{path}/transfer", params=transfer)
+
+        self.remove_later(worker.volumes.get("sent"))
+        self.assertEqual(unpack([send(worker, "GET", f"{path}/export").content]), {"file": b"content"})
+
     def test_imported_files_move_with_their_volume(self) -> None:
         send(manager, "POST", "/drover/volumes/moved/import", data=pack({"file": b"content"}))
 

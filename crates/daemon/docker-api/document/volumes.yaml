@@ -81,8 +81,46 @@ paths:
           description: Without `node`, a manager that lacks the volume exports the bound copy, or the only one.
       responses:
         '200':
-          description: The files. The header `Drover-Warning` says if replicas use another copy, or can write to this one.
+          description: The files. The header `Drover-Warning` says if replicas use another copy, or if the archive may be inconsistent.
           content: {application/x-tar: {}}
+
+  /drover/volumes/{name}/transfer/send:
+    post:
+      operationId: sendVolumeChanges
+      summary: Read the changes of a volume of this node since the previous pass of a transfer
+      x-drover-extension: true
+      parameters:
+        - {name: transfer, in: query, required: true, schema: {type: string}, description: The id of the new copy.}
+        - {name: last, in: query, schema: {type: boolean}, description: 'The last pass, which allows no writers and creates the volume.'}
+        - {name: id, in: query, required: true, schema: {type: string}, description: The id of this copy.}
+      responses:
+        '200': {description: The changes in an internal format., content: {application/octet-stream: {}}}
+
+  /drover/volumes/{name}/transfer/receive:
+    post:
+      operationId: receiveVolumeChanges
+      summary: Apply a pass of a transfer on this node
+      x-drover-extension: true
+      parameters:
+        - {name: transfer, in: query, required: true, schema: {type: string}, description: The id of the new copy.}
+        - {name: last, in: query, schema: {type: boolean}, description: 'The last pass, which allows no writers and creates the volume.'}
+        - name: labels
+          in: query
+          content: {application/json: {schema: {$ref: '#/components/schemas/StringMap'}}}
+          description: The labels of the new copy.
+      requestBody: {required: true, content: {application/octet-stream: {}}}
+      responses:
+        '200': {description: It was applied., content: {application/json: {schema: {$ref: '#/components/schemas/VolumeImported'}}}}
+
+  /drover/volumes/{name}/transfer:
+    delete:
+      operationId: cancelVolumeTransfer
+      summary: Discard an unfinished transfer on this node
+      x-drover-extension: true
+      parameters:
+        - {name: transfer, in: query, required: true, schema: {type: string}, description: The id of the new copy.}
+      responses:
+        '204': {description: It was discarded.}
 
   /drover/volumes/{name}/state:
     get:

@@ -75,6 +75,7 @@ mod volume_archive;
 mod volume_binding;
 mod volume_choice;
 mod volume_move;
+mod volume_transfer;
 mod watch;
 mod web_ui;
 
@@ -158,6 +159,7 @@ fn all() -> Routes {
         .merge(exec::routes())
         .merge(volume::routes())
         .merge(volume_archive::routes())
+        .merge(volume_transfer::routes())
         .merge(cluster_volumes::routes())
         .merge(volume_binding::routes())
         .merge(volume_move::routes())

@@ -79,6 +79,10 @@ impl NodeClient {
         request: http::Result<Request<Body>>,
     ) -> Result<Incoming, Error> {
         let response = self.send(node, request.map_err(|_invalid| Error::InvalidPath)?).await?;
+        Self::successful_body(response).await
+    }
+
+    pub(crate) async fn successful_body(response: Response<Incoming>) -> Result<Incoming, Error> {
         let (status, body) = (response.status(), response.into_body());
         if status.is_success() {
             return Ok(body);

@@ -22,11 +22,13 @@ mod responses;
 mod usage;
 mod volume;
 mod volume_move;
+mod volume_transfer;
 
 pub use archived_log::ArchivedLines;
 pub use client::NodeClient;
 pub use error::Error;
 pub use load::LoadStream;
 pub use usage::USAGE_TIMEOUT;
-pub use volume::Archive;
+pub use volume::{Archive, INCONSISTENCY_HEADER};
 pub use volume_move::VolumeClient;
+pub use volume_transfer::VolumeTransfer;

@@ -20,17 +20,20 @@ use crate::{Error, NodeClient};
 /// The time within which a node reports a new volume. Volumes with mount options are not reported.
 const VOLUME_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The header of an export that says why it is not that of one instant.
+pub const INCONSISTENCY_HEADER: &str = "Drover-Inconsistency";
+
 /// The chunks of a tar archive. An incomplete archive ends with an error.
 pub type Archive = BoxStream<'static, io::Result<Bytes>>;
 
 impl NodeClient {
-    /// Exports the contents of a volume.
-    pub async fn export_volume(&self, node: NodeId, name: &str) -> Result<Archive, Error> {
-        let body = self.call(node, Method::GET, &export_path(name), Body::empty()).await?;
-        let interrupted = |error: hyper::Error| {
-            io::Error::other(Error::Interrupted { reason: format::error_chain(&error) })
-        };
-        Ok(body.into_data_stream().map_err(interrupted).boxed())
+    /// Exports the contents of a volume, with the node's warning if they may be inconsistent.
+    pub async fn export_volume(&self, node: NodeId, name: &str) -> Result<(Archive, Option<String>), Error> {
+        let request = http::Request::get(export_path(name)).body(Body::empty());
+        let response = self.send(node, request.map_err(|_invalid| Error::InvalidPath)?).await?;
+        let warning =
+            response.headers().get(INCONSISTENCY_HEADER).and_then(|it| it.to_str().ok()).map(str::to_owned);
+        Ok((to_archive(Self::successful_body(response).await?), warning))
     }
 
     /// Imports an archive, compressed or not, into a volume, which is created if it does not exist.
@@ -41,17 +44,27 @@ impl NodeClient {
         options: &ImportOptions,
         archive: Archive,
     ) -> Result<VolumeImported, Error> {
-        let dispatcher = self.dispatcher()?;
+        self.dispatcher()?;
         let imported = self.upload(node, &import_path(name, options), archive).await?;
-        // The next task with this volume is scheduled on its node.
+        self.wait_for_volume_report(node, name).await;
+        Ok(imported)
+    }
+
+    /// Waits briefly for the report of a new volume, so that its next task is scheduled on its node.
+    pub(crate) async fn wait_for_volume_report(&self, node: NodeId, name: &str) {
+        let Ok(dispatcher) = self.dispatcher() else { return };
         let mut views = dispatcher.views();
         let has_volume = |view: &View| view.node(node).is_some_and(|node| node.has_volume(name));
         let _unreported =
             tokio::time::timeout(self.timeout(VOLUME_REPORT_TIMEOUT), views.wait_for(has_volume)).await;
-        Ok(imported)
     }
 
-    async fn upload(&self, node: NodeId, path: &str, mut archive: Archive) -> Result<VolumeImported, Error> {
+    pub(crate) async fn upload(
+        &self,
+        node: NodeId,
+        path: &str,
+        mut archive: Archive,
+    ) -> Result<VolumeImported, Error> {
         if mutant::is_active("truncated-import-accepted") {
             archive = archive.take_while(|chunk| std::future::ready(chunk.is_ok())).boxed();
         }
@@ -64,6 +77,12 @@ impl NodeClient {
         let response = self.call(node, Method::POST, path, Body::from_stream(archive)).await;
         read_json(response.map_err(|error| failure.get().cloned().unwrap_or(error))?).await
     }
+}
+
+pub(crate) fn to_archive(body: hyper::body::Incoming) -> Archive {
+    let interrupted =
+        |error: hyper::Error| io::Error::other(Error::Interrupted { reason: format::error_chain(&error) });
+    body.into_data_stream().map_err(interrupted).boxed()
 }
 
 pub(crate) fn export_path(name: &str) -> String {

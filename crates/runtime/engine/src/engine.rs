@@ -18,6 +18,7 @@ use crate::exec::ExecRegistry;
 use crate::networks::ContainerDns;
 use crate::overlays::ClusterNetworks;
 use crate::record_store::RecordStore;
+use crate::start_gate::StartGate;
 use crate::table::{ContainerEntry, ContainerTable, SharedTable};
 use crate::{ContainerId, Error, NetworkService, VolumeService};
 
@@ -63,6 +64,7 @@ pub(crate) struct Inner {
     pub events: Events,
     pub execs: ExecRegistry,
     pub table: SharedTable,
+    pub start_gate: StartGate,
     records: RecordStore,
     volume_service: VolumeService,
     network_service: NetworkService,
@@ -79,6 +81,7 @@ impl Engine {
         docker_directory.redirect_devices(&dependencies.volumes);
         let inner = Inner {
             execs: ExecRegistry::default(),
+            start_gate: StartGate::default(),
             records: RecordStore::new(config.root.clone(), docker_directory, table.clone()),
             volume_service: VolumeService::new(dependencies.volumes.clone(), table.clone(), events.clone()),
             network_service: NetworkService::new(dependencies.clone(), table.clone(), events.clone()),

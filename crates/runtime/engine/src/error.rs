@@ -152,7 +152,9 @@ impl From<volume::Error> for Error {
             | volume::Error::Importing { .. }
             | volume::Error::ImportConflict { .. } => ErrorKind::Conflict,
             volume::Error::File { source, .. } if is_no_space(source) => ErrorKind::NoSpace,
+            volume::Error::NoSpaceForCopy { .. } => ErrorKind::NoSpace,
             volume::Error::Mount { .. }
+            | volume::Error::CopyInterrupted { .. }
             | volume::Error::Content { .. }
             | volume::Error::PartialImport { .. }
             | volume::Error::Unreadable { .. }

@@ -88,7 +88,8 @@ impl Engine {
                 false => Outcome { probe: probe.await, timeout: None },
             };
             // A probe that was paused together with the container may have timed out for that reason.
-            if self.is_paused(&entry.id) {
+            let was_frozen = entry.frozen_until.borrow().is_some_and(|end| end > due);
+            if self.is_paused(&entry.id) || (was_frozen && outcome.probe.code != 0) {
                 continue;
             }
             self.record_probe(entry, started, &check, outcome);

@@ -87,6 +87,7 @@ impl Engine {
         secrets: Secrets,
     ) -> Result<(), Error> {
         self.wait_for_stopping_writers(entry).await;
+        let _admitted = self.inner.start_gate.admit(entry).await;
         let record = entry.record().clone();
         let start = Box::pin(self.start_process(&record, secrets));
         let result = self.containers().with_prestarted_shim(&entry.id, start).await;

@@ -42,6 +42,8 @@ pub(crate) struct ContainerEntry {
     pub restart_interrupt: Notify,
     /// The health; written by the task that monitors the container.
     pub health: watch::Sender<Health>,
+    /// The end of the last freeze, or the deadline of the current one.
+    pub frozen_until: watch::Sender<Option<tokio::time::Instant>>,
 }
 
 impl ContainerEntry {
@@ -59,6 +61,7 @@ impl ContainerEntry {
             stop_deadline: OnceLock::new(),
             pending_restart: watch::Sender::new(None),
             restart_interrupt: Notify::new(),
+            frozen_until: watch::Sender::new(None),
             health: watch::Sender::new(Health::without_check()),
         }
     }

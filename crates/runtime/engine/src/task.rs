@@ -233,6 +233,7 @@ impl Engine {
     pub async fn start_task(&self, id: &ContainerId) -> Result<Started, Error> {
         let entry = self.entry(id)?;
         let _guard = entry.operation_lock.lock().await;
+        let _admitted = self.inner.start_gate.admit(&entry).await;
         let (engine, record) = (self.clone(), entry.record().clone());
         if entry.lifecycle().state == LifecycleState::Created && !record.mounts.is_empty() {
             // Fails if an import has begun since the container was created.

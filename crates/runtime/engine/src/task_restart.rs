@@ -83,6 +83,7 @@ impl Engine {
         run_blocking(move || engine.volume_service().acquire(&record)).await?;
         // The spec has their mounts already.
         self.containers().create_in_memory_files(id, files).await?;
+        let _admitted = self.inner.start_gate.admit(&entry).await;
         let started = self.containers().start(id).await;
         self.containers().remove_in_memory_files(id).await;
         let started = started?;

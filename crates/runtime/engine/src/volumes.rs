@@ -1,7 +1,7 @@
 //! Managing volumes, and tracking which containers use them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::PathBuf;
 
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
@@ -9,7 +9,7 @@ use engine_json::Filters;
 use engine_json::container::{
     Volume as Json, VolumeBody, VolumeImported, VolumeState, VolumeUsage, VolumesPruned,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 use volume::{
     CreateOptions, DRIVER, ImportOptions, Imported, RemovalCondition, Unreadable, Volume, VolumeId, Volumes,
 };
@@ -18,11 +18,12 @@ use crate::create::prepare_bind_source;
 use crate::decompressor::Decompressor;
 use crate::engine::{json_time, run_blocking};
 use crate::events::{Action, EventSubject, Events, PrunedObjects};
-use crate::files::{ArchiveChunks, CHUNKS_MAX, ChunkWriter};
+use crate::files::ArchiveChunks;
 use crate::inspect::DiskUsageQuery;
 use crate::record::Origin;
 use crate::record::Record;
 use crate::table::SharedTable;
+use crate::volume_transfer::stream_output;
 use crate::{Error, ErrorKind};
 
 const PRUNE_FILTERS: &[&str] = &["label", "label!", "all"];
@@ -206,21 +207,7 @@ impl VolumeService {
         let (service, name) = (self.clone(), name.to_owned());
         let (volumes, requested) = (self.volumes.clone(), name.clone());
         run_blocking(move || volumes.check_exportable(&requested)).await?;
-        let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
-        // Completes with the archive, or when the receiver is dropped.
-        tokio::task::spawn_blocking(move || {
-            let error_sender = sender.clone();
-            let mut writer = ChunkWriter::buffered(sender);
-            let exported = service.volumes.export(&name, &mut writer).map_err(Error::from);
-            let flushed = exported.and_then(|()| writer.flush().map_err(|error| Error::internal(&error)));
-            if let Err(error) = flushed {
-                // The error is the last item.
-                drop(writer);
-                // Fails if the receiver was dropped.
-                let _ = error_sender.blocking_send(Err(std::io::Error::other(error)));
-            }
-        });
-        Ok(receiver)
+        Ok(stream_output(move |writer| service.volumes.export(&name, writer).map_err(Error::from)))
     }
 
     /// Imports a tar stream, compressed or not, into a volume, which is created if it does not exist.

@@ -68,6 +68,12 @@ pub enum Error {
     /// An import that is not atomic has failed.
     #[error("import {name}: the files unpacked so far remain, because {reason}")]
     PartialImport { name: String, reason: InPlaceReason, source: archive::Error },
+    /// A staging copy or a transfer would cause disk pressure.
+    #[error("the disk of the data root has no room for a copy of volume {name}")]
+    NoSpaceForCopy { name: String, source: io::Error },
+    /// The progress function of a pass has returned [`io::ErrorKind::Interrupted`].
+    #[error("the copy of volume {name} was interrupted")]
+    CopyInterrupted { name: String },
     /// Mounting the volume's device failed.
     #[error("failed to mount local volume: mount {device}:{}", .path.display())]
     Mount { device: String, path: PathBuf, source: io::Error },

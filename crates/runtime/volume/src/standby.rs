@@ -18,7 +18,9 @@ impl Volumes {
         match action {
             StandbyAction::Check => state.check_standby(name, id),
             StandbyAction::Activate => state.activate(name, id),
-            StandbyAction::Deactivate if state.has_copy(name, id)? => state.rename_volume(name, &standby_name(name, id)),
+            StandbyAction::Deactivate if state.has_copy(name, id)? => {
+                state.rename_volume(name, &standby_name(name, id))
+            }
             StandbyAction::Deactivate => Err(Error::OtherCopy { name: name.to_owned(), id }),
         }
     }
@@ -96,7 +98,10 @@ mod tests {
                 volumes.check_bound_copy("data", bound).unwrap();
 
                 let found = Vec::from_iter(volumes.list().into_iter().map(|it| (it.name, it.id)));
-                assert_eq!(found, [("data".to_owned(), Some(bound)), (standby_name("data", other), Some(other))]);
+                assert_eq!(
+                    found,
+                    [("data".to_owned(), Some(bound)), (standby_name("data", other), Some(other))]
+                );
             }
             volumes.acquire("data", "container").unwrap();
             assert!(matches!(volumes.check_bound_copy("data", new), Err(Error::InUse { .. })));

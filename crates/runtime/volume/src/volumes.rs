@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use crate::disk::{self, Disk, NewVolume};
 use crate::inventory::{Inventory, Priority};
 use crate::tombstones::Tombstones;
+use crate::transfer::Transfers;
 use crate::usage::{Access, ResolveDevice};
 use crate::{
     ANONYMOUS_LABEL, CreateOptions, DRIVER, Error, RemovalCondition, Unreadable, Volume, VolumeState,
@@ -24,6 +25,7 @@ pub struct Volumes {
     pub(crate) device_redirect: Arc<OnceLock<(PathBuf, ResolveDevice)>>,
     /// Apart from the state, whose lock waits for the disk.
     pub(crate) unredirected: Arc<Mutex<BTreeSet<String>>>,
+    pub(crate) transfers: Arc<Mutex<Transfers>>,
 }
 
 /// What is known about the volumes, under one lock.
@@ -112,6 +114,7 @@ impl Volumes {
             state: Arc::new(Mutex::new(state)),
             device_redirect: Arc::default(),
             unredirected: Arc::default(),
+            transfers: Arc::default(),
         };
         for error in trash.iter().filter_map(|dir| volumes.empty_trash(dir).err()) {
             tracing::warn!(%error, "failed to remove a temporary volume directory");

@@ -11,13 +11,16 @@ use super::Daemon;
 
 #[async_trait]
 impl RemoteVolumes for Daemon {
-    async fn export_remote_volume(&self, volume: &RemoteVolume) -> Result<ByteStream, ApiError> {
+    async fn export_remote_volume(
+        &self,
+        volume: &RemoteVolume,
+    ) -> Result<(ByteStream, Option<String>), ApiError> {
         let RemoteVolume { name, node, .. } = volume;
         let exported = NodeClient::new(self.dispatcher()?).export_volume(*node, name).await;
-        let archive = exported.map_err(|error| remote_error(error, volume))?;
+        let (archive, warning) = exported.map_err(|error| remote_error(error, volume))?;
         let volume = volume.clone();
         let failed = move |error: std::io::Error| std::io::Error::other(describe(&error, &volume));
-        Ok(Box::pin(archive.map(move |chunk| chunk.map_err(&failed))))
+        Ok((archive.map(move |chunk| chunk.map_err(&failed)).boxed(), warning))
     }
 
     async fn import_remote_volume(

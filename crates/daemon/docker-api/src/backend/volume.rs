@@ -1,10 +1,10 @@
 //! Volumes of this host, and archives of volumes on other nodes.
 
 use async_trait::async_trait;
-use engine::{DiskUsageQuery, Error, ImportMode, ImportOptions, RemovalCondition};
-use engine_json::Filters;
+use engine::{DiskUsageQuery, Error, ImportMode, ImportOptions, RemovalCondition, TransferPass};
 use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
-use model::NodeId;
+use engine_json::{Filters, Labels};
+use model::{NodeId, VolumeId};
 
 use crate::backend::error::ApiError;
 use crate::backend::stream::{self, ByteStream};
@@ -36,8 +36,22 @@ pub trait Volumes: Send + Sync + 'static {
     /// Removes volumes that no container uses. Supports the filters `label`, `label!` and `all`.
     async fn prune_volumes(&self, filters: Filters) -> Result<VolumesPruned, Error>;
 
-    /// Exports the content of a volume.
-    async fn export_volume(&self, name: &str) -> Result<ByteStream, Error>;
+    /// Exports the content of a volume, with a warning if it may be inconsistent.
+    async fn export_volume(&self, name: &str) -> Result<(ByteStream, Option<String>), Error>;
+
+    /// Returns the changes of the copy `source` since the previous pass of a transfer.
+    async fn send_volume_changes(&self, pass: TransferPass, source: VolumeId) -> Result<ByteStream, Error>;
+
+    /// Applies such changes. The last pass creates the volume.
+    async fn receive_volume_changes(
+        &self,
+        pass: TransferPass,
+        labels: Labels,
+        changes: ByteStream,
+    ) -> Result<(), Error>;
+
+    /// Discards an unfinished transfer.
+    async fn discard_volume_transfer(&self, id: VolumeId);
 
     /// Imports an archive, compressed or not, into a volume, which is created if it does not exist.
     async fn import_volume(
@@ -80,8 +94,26 @@ impl Volumes for engine::Engine {
         self.volume_service().prune(filters).await
     }
 
-    async fn export_volume(&self, name: &str) -> Result<ByteStream, Error> {
-        Ok(stream::from_chunks(self.volume_service().export(name).await?))
+    async fn export_volume(&self, name: &str) -> Result<(ByteStream, Option<String>), Error> {
+        let (chunks, warning) = self.export_consistently(name).await?;
+        Ok((stream::from_chunks(chunks), warning))
+    }
+
+    async fn send_volume_changes(&self, pass: TransferPass, source: VolumeId) -> Result<ByteStream, Error> {
+        Ok(stream::from_chunks(self.send_transfer(pass, source).await?))
+    }
+
+    async fn receive_volume_changes(
+        &self,
+        pass: TransferPass,
+        labels: Labels,
+        changes: ByteStream,
+    ) -> Result<(), Error> {
+        self.receive_transfer(pass, labels, stream::into_reader(changes)).await
+    }
+
+    async fn discard_volume_transfer(&self, id: VolumeId) {
+        self.cancel_transfer(id).await;
     }
 
     async fn import_volume(
@@ -97,8 +129,11 @@ impl Volumes for engine::Engine {
 /// Operations on the volumes of other nodes.
 #[async_trait]
 pub trait RemoteVolumes: Send + Sync + 'static {
-    /// Exports the content of a volume.
-    async fn export_remote_volume(&self, volume: &RemoteVolume) -> Result<ByteStream, ApiError>;
+    /// Exports the content of a volume, with a warning if it may be inconsistent.
+    async fn export_remote_volume(
+        &self,
+        volume: &RemoteVolume,
+    ) -> Result<(ByteStream, Option<String>), ApiError>;
 
     /// Imports an archive, compressed or not, into a volume, which is created if it does not exist.
     async fn import_remote_volume(

@@ -19,6 +19,7 @@ use crate::respond;
 
 /// The header of an export with a warning for the user.
 const WARNING_HEADER: &str = "Drover-Warning";
+const WARNING_CHARS_MAX: usize = 1000;
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Administer, "/drover/volumes/{name}/export", export).post(
@@ -36,7 +37,7 @@ async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
     let view = membership.control.map(|control| control.view());
     let cluster = view.as_ref().zip(membership.node).filter(|_| node.is_empty());
     let mut warnings: Vec<String> = Vec::new();
-    let (archive, source) = match remote {
+    let ((archive, inconsistency), source) = match remote {
         Some(remote) => (app.backend.export_remote_volume(&remote).await?, Some(remote.node)),
         None => match (app.engine.export_volume(&name).await, cluster) {
             (Ok(archive), cluster) => {
@@ -52,12 +53,26 @@ async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
             (Err(error), _) => return Err(error.into()),
         },
     };
-    warnings.extend(
-        view.as_ref().zip(source).and_then(|(view, node)| volume_choice::writer_warning(view, &name, node)),
-    );
+    // Another node may run a release that exports live files without a warning.
+    let earlier =
+        view.as_ref().filter(|view| view.format() < model::FormatVersion::V5 && source != membership.node);
+    let inconsistency = inconsistency.or_else(|| volume_choice::writer_warning(earlier?, &name, source?));
+    // The reason may contain the name of a file, and a header with control characters would be left out.
+    let inconsistency = inconsistency.map(|text| {
+        text.chars()
+            .take(WARNING_CHARS_MAX)
+            .map(|it| if it.is_ascii_graphic() { it } else { ' ' })
+            .collect::<String>()
+    });
+    warnings.extend(inconsistency.clone());
     let mut response = respond::archive("application/x-tar", archive);
-    if let Some(value) = HeaderValue::try_from(warnings.join("; ")).ok().filter(|it| !it.is_empty()) {
-        response.headers_mut().insert(WARNING_HEADER, value);
+    for (header, text) in [
+        (WARNING_HEADER, warnings.join("; ")),
+        (node_client::INCONSISTENCY_HEADER, inconsistency.unwrap_or_default()),
+    ] {
+        if let Some(value) = HeaderValue::try_from(text).ok().filter(|it| !it.is_empty()) {
+            response.headers_mut().insert(header, value);
+        }
     }
     Ok(response)
 }
@@ -89,7 +104,7 @@ async fn import(app: App, Name(name): Name, query: Query, body: Body) -> RouteRe
     Ok(respond::ok(&imported))
 }
 
-fn parse_import_options(query: &Query) -> Result<ImportOptions, ApiError> {
+pub(super) fn parse_import_options(query: &Query) -> Result<ImportOptions, ApiError> {
     let mode = if query.flag("merge") { ImportMode::Merge } else { ImportMode::EmptyOnly };
     let labels = match query.text("labels") {
         "" => BTreeMap::new(),

@@ -76,7 +76,7 @@ async fn interrupted_export_ends_with_an_error() {
     let for_node = signal.clone();
     let api = Router::new().fallback(move || async { Body::from_stream(failing_archive(for_node)) });
     let client = start(api).await;
-    let mut archive = client.export_volume(node_id("w1"), "data").await.unwrap();
+    let (mut archive, _) = client.export_volume(node_id("w1"), "data").await.unwrap();
     assert_eq!(archive.try_next().await.unwrap().unwrap(), "first");
 
     signal.notify_one();

@@ -12,6 +12,7 @@ mod network;
 mod networks;
 mod recovery;
 mod restart;
+mod staging;
 mod tasks;
 
 use crate::host::Test;
@@ -40,6 +41,14 @@ pub const TESTS: &[Test] = &[
     ("containers_share_the_volumes_of_another", mounts::containers_share_the_volumes_of_another),
     ("host_directories_are_created_and_bind_mounted", mounts::host_directories_are_created_and_bind_mounted),
     ("volumes_are_exported_and_imported", mounts::volumes_are_exported_and_imported),
+    (
+        "staging_copy_is_of_one_instant_and_keeps_a_pause",
+        staging::staging_copy_is_of_one_instant_and_keeps_a_pause,
+    ),
+    (
+        "shim_thaws_at_the_deadline_and_without_its_client",
+        staging::shim_thaws_at_the_deadline_and_without_its_client,
+    ),
     ("image_mounts_are_read_only", mounts::image_mounts_are_read_only),
     (
         "published_ports_are_forwarded_to_the_container",

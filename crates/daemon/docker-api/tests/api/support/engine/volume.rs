@@ -3,10 +3,11 @@
 use async_trait::async_trait;
 use docker_api::ApiError;
 use docker_api::backend::{ByteStream, RemoteVolume, RemoteVolumes, Volumes};
-use engine::{Error, ImportMode, ImportOptions, RemovalCondition};
-use engine_json::Filters;
+use engine::{Error, ImportMode, ImportOptions, RemovalCondition, TransferPass};
 use engine_json::container::{Volume, VolumeBody, VolumeImported, VolumeState, VolumesPruned};
+use engine_json::{Filters, Labels};
 use futures_util::{StreamExt, stream};
+use model::VolumeId;
 
 use super::{FakeEngine, drain};
 
@@ -67,9 +68,28 @@ impl Volumes for FakeEngine {
         Ok(VolumesPruned { volumes_deleted: vec!["old".into()], space_reclaimed: 1_000 })
     }
 
-    async fn export_volume(&self, name: &str) -> Result<ByteStream, Error> {
+    async fn export_volume(&self, name: &str) -> Result<(ByteStream, Option<String>), Error> {
         self.volume(name).await?;
+        Ok((exported_tree(), None))
+    }
+
+    async fn send_volume_changes(&self, pass: TransferPass, source: VolumeId) -> Result<ByteStream, Error> {
+        self.record(format!("send {pass:?} of {source}"));
         Ok(exported_tree())
+    }
+
+    async fn receive_volume_changes(
+        &self,
+        pass: TransferPass,
+        labels: Labels,
+        changes: ByteStream,
+    ) -> Result<(), Error> {
+        self.record(format!("receive {pass:?} {labels:?}"));
+        drain(changes).await.map(drop).map_err(|error| Error::internal(&error))
+    }
+
+    async fn discard_volume_transfer(&self, id: VolumeId) {
+        self.record(format!("discard transfer {id}"));
     }
 
     async fn import_volume(
@@ -88,10 +108,13 @@ impl Volumes for FakeEngine {
 
 #[async_trait]
 impl RemoteVolumes for FakeEngine {
-    async fn export_remote_volume(&self, volume: &RemoteVolume) -> Result<ByteStream, ApiError> {
+    async fn export_remote_volume(
+        &self,
+        volume: &RemoteVolume,
+    ) -> Result<(ByteStream, Option<String>), ApiError> {
         let RemoteVolume { name, node, node_name } = volume;
         self.record(format!("export {name} of {node}, called {node_name}"));
-        Ok(exported_tree())
+        Ok((exported_tree(), None))
     }
 
     async fn import_remote_volume(
