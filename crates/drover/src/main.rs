@@ -93,6 +93,7 @@ fn main() -> ExitCode {
     match args.next().as_deref().and_then(OsStr::to_str) {
         Some("shim") => return container::shim_main(args),
         Some(provision_cli::host::SUBCOMMAND) => return exit_code(provision_host::run()),
+        Some(backup_repository::SUBCOMMAND) => backup_repository::child_main(),
         Some(log_driver::SUBCOMMAND) => return log_driver::forwarder_main(args),
         Some(dataplane::SUBCOMMAND) => {
             memory_pressure::protect_process();

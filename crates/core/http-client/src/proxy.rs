@@ -57,7 +57,7 @@ pub struct InvalidProxy;
 
 impl ProxyUrl {
     /// Returns the URL to connect to.
-    pub(crate) fn with_credentials(&self) -> Url {
+    pub fn with_credentials(&self) -> Url {
         let mut url = self.0.clone();
         // As in Go, the proxy resolves names.
         if url.scheme() == "socks5" {

@@ -1,0 +1,160 @@
+//! The files of a repository, for `rustic_core`.
+
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+use rustic_core::{BytesList, FileType, Id, ReadBackend, RusticError, RusticResult, WriteBackend};
+use sha2::{Digest, Sha256};
+
+use super::lock;
+use super::process::{fail, own_files};
+use crate::error::optional;
+use crate::storage::{ByteRange, Storage};
+use crate::{Error, ErrorKind};
+
+pub const CONFIG: &str = "config";
+
+pub struct Backend {
+    pub storage: Storage,
+    /// The snapshots without which a listing is an error.
+    pub required: OnceLock<Vec<Id>>,
+    /// Whether the index is listed as empty.
+    pub hides_index: AtomicBool,
+}
+
+pub fn path(kind: FileType, id: &Id) -> String {
+    let id = id.to_hex();
+    let id = id.as_str();
+    match kind {
+        FileType::Config => CONFIG.to_owned(),
+        FileType::Pack => format!("data/{}/{id}", &id[..2]),
+        FileType::Index | FileType::Key | FileType::Snapshot => format!("{}/{id}", kind.dirname()),
+    }
+}
+
+/// Returns the name of a file with this content.
+pub fn digest(content: &[u8]) -> String {
+    hex::encode(Sha256::digest(content))
+}
+
+impl Backend {
+    pub fn new(storage: Storage) -> Self {
+        Self { storage, required: OnceLock::new(), hides_index: AtomicBool::new(false) }
+    }
+
+    pub fn files(&self, kind: FileType) -> Result<Vec<(Id, u32)>, Error> {
+        if kind == FileType::Config {
+            let config = optional(self.storage.read(CONFIG))?;
+            return Ok(config.iter().map(|config| (Id::default(), config.len() as u32)).collect());
+        }
+        let files = self.storage.files(kind.dirname())?.into_iter();
+        let files: Vec<(Id, u32)> = files
+            .filter_map(|(path, size)| Some((path.rsplit('/').next()?.parse::<Id>().ok()?, size as u32)))
+            .collect();
+        if kind == FileType::Snapshot
+            && let Some(required) = self.required.get()
+            && let Some(missing) = required.iter().find(|id| !files.iter().any(|(listed, _)| listed == *id))
+        {
+            return Err(Error::damaged(format!(
+                "the listing of {} lacks snapshot {missing}",
+                self.storage.name()
+            )));
+        }
+        Ok(files)
+    }
+
+    /// Reads a file and compares it with its name. A second attempt rules out a faulty transfer.
+    pub fn read_verified(&self, kind: FileType, id: &Id) -> Result<Bytes, Error> {
+        let path = path(kind, id);
+        for _ in 0..2 {
+            let content = self.storage.read(&path)?;
+            if kind == FileType::Config || digest(&content) == id.to_hex().as_str() {
+                return Ok(content);
+            }
+        }
+        Err(Error::damaged(format!("{}/{path} has a wrong checksum", self.storage.name())))
+    }
+
+    fn write(&self, kind: FileType, path: String, content: Bytes) -> Result<(), Error> {
+        lock::check_held()?;
+        if kind == FileType::Config && self.storage.has(CONFIG)? {
+            return Err(Error::new(
+                ErrorKind::Locked,
+                format!("another process has just created repository {}", self.storage.name()),
+            ));
+        }
+        match kind {
+            FileType::Snapshot => self.storage.write(&path, content),
+            FileType::Pack | FileType::Key => {
+                self.storage.write(&path, content)?;
+                own_files().unreferenced.push(path);
+                Ok(())
+            }
+            FileType::Index | FileType::Config => {
+                // A write that reports an error may still have taken place.
+                own_files().unreferenced.clear();
+                self.storage.write(&path, content)
+            }
+        }
+    }
+}
+
+/// Passes on the errors that concern only this file, and ends the process for those of the target.
+fn read_result(result: Result<Bytes, Error>) -> RusticResult<Bytes> {
+    result.map_err(|error| {
+        if !matches!(error.kind, ErrorKind::NotFound | ErrorKind::Damaged) {
+            fail(error);
+        }
+        RusticError::with_source(rustic_core::ErrorKind::Backend, "cannot read a file", error)
+    })
+}
+
+impl ReadBackend for Backend {
+    fn location(&self) -> String {
+        self.storage.name().to_owned()
+    }
+
+    fn list_with_size(&self, kind: FileType) -> RusticResult<Vec<(Id, u32)>> {
+        if kind == FileType::Index && self.hides_index.load(Ordering::Relaxed) {
+            return Ok(Vec::new());
+        }
+        self.files(kind).map_err(|error| fail(error))
+    }
+
+    fn read_full(&self, kind: FileType, id: &Id) -> RusticResult<Bytes> {
+        read_result(self.read_verified(kind, id))
+    }
+
+    fn read_partial(
+        &self,
+        kind: FileType,
+        id: &Id,
+        _cacheable: bool,
+        offset: u32,
+        length: u32,
+    ) -> RusticResult<Bytes> {
+        read_result(
+            self.storage
+                .read_range(&path(kind, id), ByteRange { offset: offset.into(), length: length.into() }),
+        )
+    }
+
+    fn warmup_path(&self, kind: FileType, id: &Id) -> String {
+        path(kind, id)
+    }
+}
+
+impl WriteBackend for Backend {
+    fn write_bytes(&self, kind: FileType, id: &Id, _cacheable: bool, content: BytesList) -> RusticResult<()> {
+        let mut joined = Vec::with_capacity(content.size());
+        for part in content.into_vec() {
+            joined.extend_from_slice(&part);
+        }
+        self.write(kind, path(kind, id), joined.into()).map_err(|error| fail(error))
+    }
+
+    fn remove(&self, kind: FileType, id: &Id, _cacheable: bool) -> RusticResult<()> {
+        lock::check_held().and_then(|()| self.storage.remove(&path(kind, id))).map_err(|error| fail(error))
+    }
+}

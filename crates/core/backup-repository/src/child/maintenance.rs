@@ -1,0 +1,97 @@
+//! Removes snapshots and unused packs; finds and isolates damage.
+
+use rustic_core::{
+    CheckOptions, CheckResults, FileType, Id, PruneOptions, ReadSubsetOption, RepairIndexOptions, TreeId,
+};
+
+use super::backend::{CONFIG, path};
+use super::lock::{self, Mode};
+use super::map_concurrently;
+use super::repository::{OpenRepository, parse_id, summarize};
+use crate::error::optional;
+use crate::{Error, ErrorKind, Subset};
+
+/// Takes no lock, so that it works on a full target.
+pub fn forget(repository: &OpenRepository, snapshots: &[String]) -> Result<(), Error> {
+    snapshots.iter().try_for_each(|id| repository.storage().remove(&path(FileType::Snapshot, &parse_id(id)?)))
+}
+
+pub fn prune(repository: &OpenRepository, required: &[String]) -> Result<(), Error> {
+    let required = required.iter().map(String::as_str).map(parse_id).collect::<Result<Vec<Id>, Error>>()?;
+    repository.backend.required.get_or_init(|| required);
+    lock::acquire(repository, Mode::Exclusive)?;
+    let options = PruneOptions::default();
+    let plan = repository.rustic.prune_plan(&options)?;
+    // Interrupted writes to a directory leave these.
+    for (file, _) in repository.storage().files("data")? {
+        if file.ends_with(".tmp") {
+            repository.storage().remove(&format!("data/{file}"))?;
+        }
+    }
+    Ok(repository.rustic.prune(&options, plan)?)
+}
+
+pub fn check(repository: &OpenRepository, subset: Subset) -> Result<(), Error> {
+    // The lock only keeps a concurrent prune from looking like damage.
+    match lock::acquire(repository, Mode::Shared) {
+        Err(error) if matches!(error.kind, ErrorKind::ReadOnly | ErrorKind::Full) => {}
+        result => result?,
+    }
+    let (backend, name) = (&repository.backend, repository.storage().name());
+    // With the master key, nothing else reads them.
+    for (id, _) in backend.files(FileType::Key)? {
+        backend.read_verified(FileType::Key, &id)?;
+    }
+    let subset = ReadSubsetOption::IdSubSet((subset.index, subset.count.max(1)));
+    let options = CheckOptions::default().read_data(true).read_data_subset(subset);
+    for finding in repository.rustic.check_with_trees(options, trees(repository)?)?.0 {
+        let detail = summarize(&finding.1.to_string());
+        // The type that distinguishes warnings from errors is private.
+        if CheckResults(vec![finding]).is_ok().is_err() {
+            return Err(Error::damaged(format!("{name}: {detail}")));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the trees of all snapshots. `rustic_core` would skip damaged ones.
+fn trees(repository: &OpenRepository) -> Result<Vec<TreeId>, Error> {
+    let files = repository.backend.files(FileType::Snapshot)?;
+    let trees =
+        map_concurrently(&files, |(id, _)| optional(repository.snapshot(*id).map(|snapshot| snapshot.tree)));
+    trees.into_iter().filter_map(Result::transpose).collect()
+}
+
+pub fn repair(repository: &OpenRepository) -> Result<(), Error> {
+    lock::acquire(repository, Mode::Exclusive)?;
+    let (backend, storage, quarantine) =
+        (&repository.backend, repository.storage(), repository.quarantine_storage()?);
+    let copy = |path: &str| quarantine.write(path, storage.read(path)?);
+    let find_damaged = |kind: FileType| -> Result<Vec<String>, Error> {
+        let mut paths = Vec::new();
+        for (id, _) in backend.files(kind)? {
+            match optional(backend.read_verified(kind, &id)) {
+                Ok(_) => {}
+                Err(error) if error.kind == ErrorKind::Damaged => paths.push(path(kind, &id)),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(paths)
+    };
+    copy(CONFIG)?;
+    // The headers of the packs have the same information.
+    for path in find_damaged(FileType::Index)? {
+        storage.remove(&path)?;
+    }
+    let damaged = [find_damaged(FileType::Snapshot)?, find_damaged(FileType::Pack)?].concat();
+    if !damaged.is_empty() {
+        for (id, _) in backend.files(FileType::Index)? {
+            copy(&path(FileType::Index, &id))?;
+        }
+    }
+    for path in damaged {
+        copy(&path)?;
+        storage.remove(&path)?;
+    }
+    Ok(repository.rustic.repair_index(&RepairIndexOptions::default(), false)?)
+}

@@ -1,0 +1,194 @@
+//! Lists a directory for a snapshot.
+//!
+//! Each file is opened relative to the descriptor of its directory, so that a container that replaces a directory with a
+//! symbolic link cannot add files of the host.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, Read};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::fcntl::{OFlag, openat, readlinkat};
+use nix::sys::stat::Mode;
+use rustic_core::ReadSourceEntry;
+use rustic_core::jiff::Timestamp;
+use rustic_core::repofile::{Metadata, Node, NodeType};
+
+use super::mode;
+use super::process::fail;
+use crate::{Error, ErrorKind};
+
+/// The path of the directory in each snapshot.
+pub const ROOT: &str = "/data";
+/// Leaves room below `PATH_MAX` for the destination of a restore.
+const MAX_PATH_BYTES: usize = 3700;
+/// A file that changed so recently can change again without a new ctime.
+const CTIME_RESOLUTION_SECONDS: i64 = 2;
+
+pub type Entry = ReadSourceEntry<Content>;
+
+/// The content of a file. An error ends the process.
+pub struct Content {
+    pub path: PathBuf,
+    pub reader: Box<dyn Read + Send>,
+}
+
+impl Read for Content {
+    /// Fills the buffer: the chunker permanently shrinks it to the size of a short read.
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let mut filled = 0;
+        while filled < buffer.len() {
+            match self.reader.read(&mut buffer[filled..]) {
+                Ok(0) => break,
+                Ok(size) => filled += size,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+                Err(error) => fail_to_read(&self.path, &error),
+            }
+        }
+        Ok(filled)
+    }
+}
+
+fn fail_to_read(path: &Path, error: &io::Error) -> ! {
+    fail(Error::new(
+        ErrorKind::Source,
+        format!("read {:?}: {error}", path.strip_prefix(ROOT).unwrap_or(path)),
+    ))
+}
+
+struct OpenDirectory {
+    handle: File,
+    path: PathBuf,
+    remaining: std::vec::IntoIter<OsString>,
+}
+
+/// The entries of a directory, depth first and sorted. An error ends the process.
+pub struct Walk {
+    root: Option<PathBuf>,
+    stack: Vec<OpenDirectory>,
+}
+
+impl Walk {
+    pub fn new(root: PathBuf) -> Self {
+        Self { root: Some(root), stack: Vec::new() }
+    }
+
+    fn visit(&mut self, handle: File, path: &Path) -> io::Result<Entry> {
+        if path.as_os_str().len() > MAX_PATH_BYTES {
+            return Err(Errno::ENAMETOOLONG.into());
+        }
+        let link = PathBuf::from(format!("/proc/self/fd/{}", handle.as_raw_fd()));
+        let status = handle.metadata()?;
+        let kind = node_type(&handle, &status)?;
+        let mut metadata = metadata(&kind, &status);
+        add_attributes(&mut metadata, &link)?;
+        let mut open = None;
+        if status.is_file() {
+            open = Some(Content {
+                path: path.to_owned(),
+                reader: Box::new(File::open(&link)?.take(status.len())),
+            });
+        } else if status.is_dir() {
+            let names = fs::read_dir(&link)?.map(|entry| entry.map(|entry| entry.file_name()));
+            let mut names = names.collect::<io::Result<Vec<OsString>>>()?;
+            names.sort();
+            self.stack.push(OpenDirectory { handle, path: path.to_owned(), remaining: names.into_iter() });
+        }
+        Ok(Entry {
+            path: path.to_owned(),
+            node: Node::new_node(path.file_name().unwrap_or_default(), kind, metadata),
+            open,
+        })
+    }
+}
+
+impl Iterator for Walk {
+    type Item = Entry;
+
+    fn next(&mut self) -> Option<Entry> {
+        if let Some(root) = self.root.take() {
+            // With the dot, only a directory opens.
+            let entry = File::open(root.join(".")).and_then(|handle| self.visit(handle, Path::new(ROOT)));
+            return Some(entry.unwrap_or_else(|error| fail_to_read(&root, &error)));
+        }
+        loop {
+            let directory = self.stack.last_mut()?;
+            let Some(name) = directory.remaining.next() else {
+                self.stack.pop();
+                continue;
+            };
+            let path = directory.path.join(&name);
+            let entry = match openat(
+                &directory.handle,
+                name.as_os_str(),
+                OFlag::O_PATH | OFlag::O_NOFOLLOW,
+                Mode::empty(),
+            ) {
+                Ok(handle) => self.visit(File::from(handle), &path),
+                // It was removed from a directory that is in use.
+                Err(Errno::ENOENT) => continue,
+                Err(error) => Err(error.into()),
+            };
+            let entry = entry.unwrap_or_else(|error| fail_to_read(&path, &error));
+            if entry.node.node_type != NodeType::Socket {
+                return Some(entry);
+            }
+        }
+    }
+}
+
+fn node_type(handle: &File, status: &fs::Metadata) -> io::Result<NodeType> {
+    Ok(match status.file_type() {
+        kind if kind.is_file() => NodeType::File,
+        kind if kind.is_dir() => NodeType::Dir,
+        kind if kind.is_symlink() => NodeType::from_link(Path::new(&readlinkat(handle, "")?)),
+        kind if kind.is_block_device() => NodeType::Dev { device: status.rdev() },
+        kind if kind.is_char_device() => NodeType::Chardev { device: status.rdev() },
+        kind if kind.is_fifo() => NodeType::Fifo,
+        _ => NodeType::Socket,
+    })
+}
+
+fn metadata(kind: &NodeType, status: &fs::Metadata) -> Metadata {
+    let now = Timestamp::now();
+    let mtime = Timestamp::new(status.mtime(), status.mtime_nsec() as i32).ok();
+    let ctime = Timestamp::new(status.ctime(), status.ctime_nsec() as i32).ok();
+    let ctime = ctime.filter(|ctime| now.as_second() - ctime.as_second() > CTIME_RESOLUTION_SECONDS);
+    let links = if status.is_dir() { 0 } else { status.nlink() };
+    Metadata {
+        mode: Some(mode::encode(kind, status.mode())),
+        mtime,
+        atime: mtime,
+        // The current time matches no other snapshot, so that the next one reads the file again.
+        ctime: Some(ctime.unwrap_or(now)),
+        uid: Some(status.uid()),
+        gid: Some(status.gid()),
+        user: None,
+        group: None,
+        inode: status.ino(),
+        device_id: if links > 1 { status.dev() } else { 0 },
+        size: if status.is_file() { status.len() } else { 0 },
+        links,
+        extended_attributes: Vec::new(),
+    }
+}
+
+fn add_attributes(metadata: &mut Metadata, link: &Path) -> io::Result<()> {
+    let mut names: Vec<OsString> = match xattr::list_deref(link) {
+        Err(error) if error.raw_os_error() == Some(Errno::EOPNOTSUPP as i32) => return Ok(()),
+        names => names?.collect(),
+    };
+    // The label belongs to the policy of the host.
+    names.retain(|name| name != "security.selinux");
+    names.sort();
+    for (index, name) in names.iter().enumerate() {
+        // `rustic_core` does not export the type.
+        let attribute = serde_json::json!({ "name": name.to_string_lossy(), "value": null });
+        metadata.extended_attributes.push(serde_json::from_value(attribute)?);
+        metadata.extended_attributes[index].value = xattr::get_deref(link, name)?;
+    }
+    Ok(())
+}

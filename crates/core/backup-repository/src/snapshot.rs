@@ -1,0 +1,41 @@
+//! Snapshots, and the parameters of operations on them.
+
+use std::collections::BTreeSet;
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot {
+    pub id: String,
+    pub time: SystemTime,
+    pub tags: BTreeSet<String>,
+    /// The size of its files.
+    pub size_bytes: u64,
+    /// What it added to the repository, after compression.
+    pub added_bytes: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SaveOptions {
+    pub tags: BTreeSet<String>,
+    /// The time of the snapshot; by default the current one.
+    pub time: Option<SystemTime>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Progress {
+    pub done_bytes: u64,
+    pub total_bytes: Option<u64>,
+}
+
+/// One of `count` parts of the packs. Any `count` consecutive indexes cover all packs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Subset {
+    pub index: u32,
+    pub count: u32,
+}
+
+impl Subset {
+    pub const ALL: Self = Self { index: 0, count: 1 };
+}
