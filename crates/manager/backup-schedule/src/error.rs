@@ -1,15 +1,58 @@
-//! The reasons why a scheduled backup fails.
+//! The reasons why a backup fails.
 
 use std::path::PathBuf;
 
+/// The failure of an operation on backups.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Error {
+pub enum Error {
     #[error("read the cluster state")]
-    Read(#[from] control::Error),
+    Read(#[source] control::Error),
+    #[error(transparent)]
+    Control(#[from] control::Error),
+    #[error("store the result")]
+    Record(#[from] consensus::UpdateError),
     #[error("this manager does not know its cluster yet")]
     NoCluster,
     #[error("read the passphrase file {path}")]
     Passphrase { path: PathBuf, source: backup::PassphraseError },
+    #[error("the passphrase of the target")]
+    InvalidPassphrase(#[from] backup::PassphraseError),
     #[error(transparent)]
     Save(#[from] backup::SaveError),
+    #[error("open the saved cluster state")]
+    Open(#[from] backup::OpenError),
+    #[error(transparent)]
+    Repository(#[from] backup_repository::Error),
+    #[error("the cluster has no backup target: run `drover backup target set`")]
+    NoTarget,
+    #[error(
+        "another cluster has taken over the target: set another target, or take it back with `drover backup resume`"
+    )]
+    NotOwner,
+    #[error("the leader, the target or the volume has changed during the backup")]
+    Superseded,
+    #[error("the backup has not ended within {hours} hours")]
+    Timeout { hours: u64 },
+    #[error("node {host}")]
+    Node { host: String, source: node_client::Error },
+    #[error("save the images")]
+    Images(#[source] node_client::Error),
+    #[error("the state is saved without these images: {}", .0.join("; "))]
+    MissingImages(Vec<String>),
+    #[error("the copy of volume {volume} on node {host} is lost")]
+    LostCopy { volume: String, host: String },
+    #[error("service {service} has no running task for the backup command of volume {volume}")]
+    NoTask { service: String, volume: String },
+    #[error("the node has not saved volume {0}")]
+    NotSaved(String),
+    #[error("repository {repository} lacks snapshot {snapshot}")]
+    MissingSnapshot { repository: String, snapshot: String },
+    #[error("the manifest in snapshot {0} of the repository `cluster` cannot be read")]
+    UnreadableManifest(String),
+    #[error("the target has a manifest of version {0}: upgrade Drover")]
+    NewerManifest(u32),
+    #[error("backup {0} has no cluster state")]
+    NoState(String),
+    #[error("the target has no backup of a volume of stack {0}")]
+    NoBackup(String),
 }

@@ -1,14 +1,75 @@
-//! Scheduled backups of the cluster state.
+//! Backups of volumes, images and the cluster state: when they are made, and which of them exist and stay.
 //!
-//! [`BackupSchedule`] is a controller of each manager, and keeps its [`Status`] while the manager does not run.
+//! * [`Backups`] is the access of a host to targets, and the controller of its manager. The leader writes to the target,
+//!   and each manager to its own [`BackupFiles`], which keep their [`Status`] while the manager does not run.
+//! * A backup in a target exists if its [`Manifest`] does, which is written last and removed first.
 //!
-//! The format of backups and the names of their files belong to the crate `backup`.
+//! Repositories belong to the crate `backup-repository`, and the format of the state to `backup`. Nodes read the volumes.
 
+mod controller;
 mod encryption;
 mod error;
-mod schedule;
+mod files;
+mod group;
+mod handle;
+mod manifest;
+mod plan;
+mod request;
+mod retention;
+mod run;
+mod state;
 mod status;
+mod storage;
+mod verification;
 
 pub use encryption::Encryption;
-pub use schedule::{BackupConfig, BackupSchedule};
+pub use error::Error;
+pub use files::{BackupConfig, BackupFiles};
+pub use handle::Backups;
+pub use manifest::{At, Content, Manifest, SavedMode, SavedState, SavedVolume, choose};
+pub use node_client::backup::{OnProgress as Progress, Progress as Step, SavedImage};
+pub use request::Outcome;
 pub use status::{ManagerState, Status};
+pub use storage::Storage;
+
+#[cfg(test)]
+mod samples {
+    use engine_json::Time;
+    use model::{BackupMode, BackupPolicy, NodeId, VolumeId};
+    use store::CoveredCopy;
+
+    use super::*;
+
+    /// Parses `MONTH-DAYTHOUR`.
+    pub fn time(text: &str) -> Time {
+        format!("2026-{text}:00:00Z").parse().expect("it is a time")
+    }
+
+    /// Parses `ID TIME REPOSITORY/SNAPSHOT…`.
+    pub fn manifest(text: &str) -> Manifest {
+        let words: Vec<_> = text.split(' ').collect();
+        let volumes =
+            words.iter().filter_map(|word| word.split_once('/')).map(|(repository, snapshot)| SavedVolume {
+                name: "data".into(),
+                repository: repository.into(),
+                snapshot: snapshot.into(),
+                ..SavedVolume::default()
+            });
+        let content = Content::Volumes(volumes.collect());
+        Manifest { version: 1, id: words[0].into(), instant: time(words[1]), cluster: String::new(), content }
+    }
+
+    /// Returns the copy of a replica, with a daily schedule.
+    pub fn copy(name: &str, slot: u32) -> CoveredCopy {
+        let (schedule, keep, max_pause) = Default::default();
+        CoveredCopy {
+            name: name.into(),
+            node: NodeId::from_bits(1),
+            id: VolumeId::from_bits(slot.into()),
+            stack: None,
+            replicas: [("db".to_owned(), [slot].into())].into(),
+            policy: BackupPolicy { schedule, keep, max_pause, mode: BackupMode::Freeze },
+            is_lost: false,
+        }
+    }
+}

@@ -22,11 +22,13 @@ pub struct Status {
     pub(crate) newest: Option<Time>,
     /// The reason why the last attempt has failed, until one succeeds.
     pub(crate) error: Option<String>,
+    /// The number of failures in a row.
+    pub(crate) failures: u32,
 }
 
 impl Status {
     pub(crate) fn new(interval: Duration) -> Self {
-        Self { interval, newest: None, error: None }
+        Self { interval, newest: None, error: None, failures: 0 }
     }
 
     /// Returns a warning for `info` while backups fail.
@@ -37,7 +39,7 @@ impl Status {
 
     /// Returns the status for the report of this node.
     pub fn report(&self) -> Backups {
-        let Self { interval, newest, error } = self.clone();
+        let Self { interval, newest, error, failures: _ } = self.clone();
         Backups {
             interval_seconds: interval.as_secs(),
             newest: newest.map(|time| time.nanoseconds() / 1_000_000),

@@ -1,0 +1,188 @@
+//! The backup of a group of copies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine_json::Time;
+use model::{BackupMode, TaskState};
+use node_client::backup::{SaveGroup, SaveMethod, SaveVolume, SavedCopy, TaskCommand, VolumeSnapshot};
+use store::{BackupGroup, CoveredCopy, View};
+
+use crate::retention::Rule;
+use crate::run::Run;
+use crate::{Content, Error, Manifest, SavedMode, SavedVolume};
+
+impl Run<'_> {
+    pub async fn save_group(&self, group: &BackupGroup) -> Result<Manifest, Error> {
+        let host =
+            self.control.view().node(group.node).map_or_else(|| group.node.to_string(), |node| node.name());
+        if let Some(lost) = group.copies.iter().find(|copy| copy.is_lost) {
+            return Err(Error::LostCopy { volume: lost.name.clone(), host });
+        }
+        let request = self.request(group).await?;
+        let repositories: Vec<_> = request.volumes.iter().map(|volume| volume.repository.clone()).collect();
+        let saved = self.nodes.save_group(group.node, request, &|step| self.report(step)).await;
+        let saved = saved.map_err(|source| Error::Node { host: host.clone(), source })?;
+        let (mut volumes, mut rules) = (Vec::new(), BTreeMap::new());
+        for (copy, repository) in group.copies.iter().zip(&repositories) {
+            let result = saved.volumes.iter().find(|it| it.name == copy.name).cloned();
+            let result = result.ok_or_else(|| Error::NotSaved(copy.name.clone()))?;
+            volumes.push(describe(copy, result, &host, repository));
+            let is_used =
+                copy.replicas.keys().any(|name| self.control.view().service_by_name(name).is_some());
+            rules.insert(
+                repository.name.clone(),
+                if is_used { Rule::Periods(group.keep()) } else { Rule::Distinct },
+            );
+        }
+        // The order of backups must not depend on the clock of a node.
+        let instant =
+            saved.instant.min(Time::from(self.control.proposer().now())).max(Time::from(self.started_at));
+        let manifest = self.commit(instant, Content::Volumes(volumes)).await?;
+        self.clean_up(&manifest, &rules, &repositories).await;
+        Ok(manifest)
+    }
+
+    async fn request(&self, group: &BackupGroup) -> Result<SaveGroup, Error> {
+        let view = self.control.view();
+        let cluster = view.cluster().ok_or(Error::NoCluster)?.id.to_string();
+        let mut manifests = self.backups.list(&self.target).await?;
+        manifests.retain(|manifest| manifest.cluster == cluster);
+        let mut volumes = Vec::new();
+        for copy in &group.copies {
+            let (id, method) = (copy.id.to_string(), method(copy, &view)?);
+            let last = last_backup(copy, &manifests, &bound_ids(&copy.name, &view));
+            let name = last.map_or_else(|| new_repository(copy), |it| it.repository.clone());
+            let repository = self.open(&name).await?;
+            let was_damaged = self.repair_if_damaged(&repository).await?;
+            let reusable = last.filter(|it| !was_damaged && it.copy == id && it.mode == mode(copy).0);
+            let previous = reusable.map(|it| VolumeSnapshot {
+                id: it.snapshot.clone(),
+                size_bytes: it.size_bytes,
+                fingerprint: it.fingerprint.clone(),
+            });
+            volumes.push(SaveVolume { name: copy.name.clone(), id, repository, method, previous });
+        }
+        Ok(SaveGroup { volumes, max_pause: group.max_pause(), tags: BTreeSet::new() })
+    }
+}
+
+/// Returns `true` unless a move or a restore has replaced a copy of a group.
+pub(crate) fn is_bound(group: &BackupGroup, view: &View) -> bool {
+    group.copies.iter().all(|copy| bound_ids(&copy.name, view).contains(&copy.id.to_string()))
+}
+
+fn bound_ids(name: &str, view: &View) -> Vec<String> {
+    let copies = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.values());
+    copies.filter_map(|copy| Some(copy.state.id()?.to_string())).collect()
+}
+
+/// Returns the newest backup of a copy, or else of the copy that it has replaced, whose repository it continues.
+fn last_backup<'a>(
+    copy: &CoveredCopy,
+    manifests: &'a [Manifest],
+    bound: &[String],
+) -> Option<&'a SavedVolume> {
+    let mut repositories = BTreeSet::new();
+    let saved = manifests.iter().rev().filter_map(|manifest| manifest.volume(&copy.name));
+    let newest: Vec<_> = saved.filter(|it| repositories.insert(it.repository.clone())).collect();
+    // A replica uses one copy, so that no two continue the same repository.
+    let has_first_replica = |saved: &SavedVolume| {
+        let first = saved.replicas.iter().find_map(|(service, slots)| Some((service, slots.first()?)));
+        first.is_some_and(|(service, slot)| {
+            copy.replicas.get(service).is_some_and(|slots| slots.contains(slot))
+        })
+    };
+    let id = copy.id.to_string();
+    let own = newest.iter().find(|it| it.copy == id);
+    own.or_else(|| newest.iter().find(|it| !bound.contains(&it.copy) && has_first_replica(it))).copied()
+}
+
+/// Returns a name that a repeated attempt gets again, and that fits into the name of a file.
+fn new_repository(copy: &CoveredCopy) -> String {
+    format!("volumes/{:.200}-{:08x}", copy.name, copy.id.bits() & 0xffff_ffff)
+}
+
+fn method(copy: &CoveredCopy, view: &View) -> Result<SaveMethod, Error> {
+    let (service, command) = match &copy.policy.mode {
+        BackupMode::Freeze => return Ok(SaveMethod::StagingCopy),
+        BackupMode::Live => return Ok(SaveMethod::Live),
+        BackupMode::Command { service, command, restore_command: _ } => (service, command),
+    };
+    let id = view.service_by_name(service).map(|service| service.id);
+    let task = view.tasks_on_node(copy.node).find(|task| {
+        Some(task.service) == id
+            && copy.replicas.get(service).is_some_and(|slots| slots.contains(&task.slot))
+            && task.status.state == TaskState::Running
+            && task.desired_state == TaskState::Running
+    });
+    let task = task.ok_or_else(|| Error::NoTask { service: service.clone(), volume: copy.name.clone() })?;
+    let arguments = vec!["sh".into(), "-c".into(), command.clone()];
+    Ok(SaveMethod::Dump(TaskCommand { task: task.id.to_string(), arguments }))
+}
+
+/// Returns the mode of a copy, and its restore command.
+fn mode(copy: &CoveredCopy) -> (SavedMode, Option<String>) {
+    match copy.policy.mode.clone() {
+        BackupMode::Freeze => (SavedMode::Freeze, None),
+        BackupMode::Live => (SavedMode::Live, None),
+        BackupMode::Command { service, command: _, restore_command } => {
+            (SavedMode::Command { service }, restore_command)
+        }
+    }
+}
+
+fn describe(
+    copy: &CoveredCopy,
+    saved: SavedCopy,
+    host: &str,
+    repository: &backup_repository::Repository,
+) -> SavedVolume {
+    let (mode, restore_command) = mode(copy);
+    SavedVolume {
+        name: saved.name,
+        stack: copy.stack.clone(),
+        labels: saved.labels,
+        replicas: copy.replicas.clone(),
+        node: copy.node.to_string(),
+        host: host.to_owned(),
+        copy: copy.id.to_string(),
+        repository: repository.name.clone(),
+        snapshot: saved.snapshot.id,
+        fingerprint: saved.snapshot.fingerprint,
+        size_bytes: saved.snapshot.size_bytes,
+        mode,
+        restore_command,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::VolumeId;
+
+    use super::*;
+    use crate::samples::{copy, manifest};
+
+    #[test]
+    fn moved_copy_continues_the_repository_of_its_replica() {
+        let manifests = [1, 2].map(|slot| {
+            let CoveredCopy { name, id, replicas, .. } = copy("data", slot);
+            let saved = SavedVolume {
+                name,
+                copy: id.to_string(),
+                replicas,
+                repository: format!("r{slot}"),
+                ..Default::default()
+            };
+            Manifest { content: Content::Volumes(vec![saved]), ..manifest("a 03-01T00") }
+        });
+        let bound = [VolumeId::from_bits(2).to_string()];
+
+        for (id, slot, expected) in [(2, 2, Some("r2")), (9, 1, Some("r1")), (9, 2, None), (9, 3, None)] {
+            let copy = CoveredCopy { id: VolumeId::from_bits(id), ..copy("data", slot) };
+
+            let last = last_backup(&copy, &manifests, &bound);
+
+            assert_eq!(last.map(|it| it.repository.as_str()), expected, "{id} {slot}");
+        }
+    }
+}

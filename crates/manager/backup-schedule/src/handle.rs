@@ -1,0 +1,167 @@
+//! The access of a host to targets. It needs no cluster.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use backup::{Backup, EncryptedBackup, Passphrase};
+use backup_repository::{CLUSTER_REPOSITORY, Client, ErrorKind, Repository};
+use file_system::{FileSystem, unblock};
+use model::{BackupSubject, BackupTarget, TargetAccess};
+use serde::Deserialize;
+use store::View;
+use tokio::sync::{RwLock, watch};
+
+use crate::encryption::{Encryption, StandardEncryption};
+use crate::storage::{Storage, passphrase, read_only, writable};
+use crate::{BackupConfig, BackupFiles, Error, Manifest, Step};
+
+/// The names of the files in the snapshots of the cluster's repository, which are also their tags.
+pub(crate) const MANIFEST_FILE: &str = "manifest.json";
+pub(crate) const STATE_FILE: &str = "state.backup";
+
+/// The backups of a host. Clones share their state.
+#[derive(Clone)]
+pub struct Backups {
+    pub(crate) storage: Arc<dyn Storage>,
+    pub(crate) file_system: Arc<dyn FileSystem>,
+    pub(crate) encryption: Arc<dyn Encryption>,
+    files: Option<BackupFiles>,
+    /// The manifests of the last listing, by their snapshots, which are immutable.
+    pub(crate) cache: watch::Sender<BTreeMap<String, Manifest>>,
+    /// The current steps of the runs of this manager, by their first subjects.
+    pub(crate) steps: watch::Sender<BTreeMap<BackupSubject, Step>>,
+    /// All runs write to the cluster's repository. They wait here instead of failing on its exclusive lock.
+    pub(crate) cluster_lock: Arc<RwLock<()>>,
+}
+
+/// The manifests in a target.
+#[derive(Default)]
+pub(crate) struct Listing {
+    /// By their snapshots.
+    pub manifests: BTreeMap<String, Manifest>,
+    /// The snapshots whose manifests are damaged.
+    pub unreadable: Vec<String>,
+}
+
+impl Backups {
+    pub fn new(client: Client, files: Option<BackupConfig>) -> Self {
+        Self::with_storage(Arc::new(client), files, file_system::real(), Arc::new(StandardEncryption))
+    }
+
+    /// Creates a handle that writes to any storage and file system.
+    pub fn with_storage(
+        storage: Arc<dyn Storage>,
+        files: Option<BackupConfig>,
+        file_system: Arc<dyn FileSystem>,
+        encryption: Arc<dyn Encryption>,
+    ) -> Self {
+        let files = files.map(|config| BackupFiles::new(config, file_system.clone(), encryption.clone()));
+        let (cache, steps, cluster_lock) = Default::default();
+        Self { storage, file_system, encryption, files, cache, steps, cluster_lock }
+    }
+
+    /// Returns the backups that the settings of the daemon ask for.
+    pub fn files(&self) -> Option<&BackupFiles> {
+        self.files.as_ref()
+    }
+
+    /// Checks a target, and returns it with the owner and the access that the cluster has to store. A target without an
+    /// owner is initialized and claimed; that of another cluster is only read.
+    pub async fn prepare(&self, mut target: BackupTarget, view: &View) -> Result<BackupTarget, Error> {
+        Passphrase::parse(target.passphrase.0.as_bytes())?;
+        // A restored state has the token of the cluster that saved it.
+        let current = view.backup_target().filter(|it| !view.is_rehearsal() && !it.owner.is_empty());
+        target.owner = current.map_or_else(new_owner, |it| it.owner.clone());
+        let owner = match self.storage.owner(&read_only(&target)).await {
+            Err(error) if error.kind == ErrorKind::MissingMarker => None,
+            result => result?,
+        };
+        if owner.is_some_and(|owner| owner != target.owner) {
+            self.repository(&target, CLUSTER_REPOSITORY).await?;
+            return Ok(BackupTarget { access: TargetAccess::Foreign, ..target });
+        }
+        self.storage.initialize_target(&writable(&target), &passphrase(&target)).await?;
+        self.storage.set_owner(&writable(&target), &target.owner).await?;
+        Ok(BackupTarget { access: TargetAccess::ReadWrite, ..target })
+    }
+
+    /// Gives a target a new owner, and returns its token. The backups of the former owner fail from then on.
+    pub async fn take_over(&self, target: &BackupTarget) -> Result<String, Error> {
+        self.repository(target, CLUSTER_REPOSITORY).await?;
+        let owner = new_owner();
+        self.storage.set_owner(&writable(target), &owner).await?;
+        Ok(owner)
+    }
+
+    /// Returns a repository with its key, for reading.
+    pub async fn repository(&self, target: &BackupTarget, name: &str) -> Result<Repository, Error> {
+        Ok(self.storage.open(&read_only(target), name, &passphrase(target)).await?)
+    }
+
+    /// Returns the backups in a target, oldest first, without those whose manifests are damaged.
+    pub async fn list(&self, target: &BackupTarget) -> Result<Vec<Manifest>, Error> {
+        let mut manifests: Vec<_> = self.listing(target).await?.manifests.into_values().collect();
+        manifests.sort_by_key(|manifest| manifest.instant);
+        Ok(manifests)
+    }
+
+    /// Returns the cluster state of a backup.
+    pub async fn read_state(&self, target: &BackupTarget, manifest: &Manifest) -> Result<Backup, Error> {
+        let state = manifest.state().ok_or_else(|| Error::NoState(manifest.id.clone()))?;
+        let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
+        let bytes = self.storage.read_bytes(&repository, &state.snapshot, STATE_FILE).await?;
+        let passphrase = Passphrase::parse(target.passphrase.0.as_bytes())?;
+        let open = move || EncryptedBackup::parse(bytes).and_then(|encrypted| encrypted.open(&passphrase));
+        Ok(unblock(&*self.file_system, open).await?)
+    }
+
+    pub(crate) async fn listing(&self, target: &BackupTarget) -> Result<Listing, Error> {
+        let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
+        let (mut listing, mut unknown) = (Listing::default(), Vec::new());
+        for snapshot in self.storage.snapshots(&repository).await? {
+            if let Some(manifest) = self.cache.borrow().get(&snapshot.id) {
+                listing.manifests.insert(snapshot.id, manifest.clone());
+            } else if snapshot.tags.contains(MANIFEST_FILE) {
+                unknown.push(snapshot.id);
+            }
+        }
+        if !unknown.is_empty() {
+            let files = self.storage.read_each(&repository, &unknown, MANIFEST_FILE).await?;
+            for (snapshot, file) in unknown.into_iter().zip(files) {
+                match parse(file)? {
+                    Some(manifest) => drop(listing.manifests.insert(snapshot, manifest)),
+                    None => listing.unreadable.push(snapshot),
+                }
+            }
+        }
+        if !listing.unreadable.is_empty() {
+            // Retention may have removed them meanwhile.
+            let present = self.storage.snapshots(&repository).await?;
+            listing.unreadable.retain(|id| present.iter().any(|snapshot| snapshot.id == *id));
+        }
+        self.cache.send_replace(listing.manifests.clone());
+        Ok(listing)
+    }
+}
+
+/// Returns the manifest in a file, or `None` if the file is damaged.
+fn parse(file: Result<Vec<u8>, backup_repository::Error>) -> Result<Option<Manifest>, Error> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Header {
+        version: u32,
+    }
+
+    let bytes = match file {
+        Err(error) if matches!(error.kind, ErrorKind::Damaged | ErrorKind::NotFound) => return Ok(None),
+        file => file?,
+    };
+    match serde_json::from_slice(&bytes) {
+        Ok(Header { version }) if version > Manifest::VERSION => Err(Error::NewerManifest(version)),
+        _ => Ok(serde_json::from_slice(&bytes).ok()),
+    }
+}
+
+fn new_owner() -> String {
+    format!("{:032x}", rand::random::<u128>())
+}

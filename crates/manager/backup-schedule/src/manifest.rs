@@ -1,0 +1,221 @@
+//! The manifest, whose presence in a target makes a backup exist, and the choice among manifests.
+
+use std::collections::BTreeMap;
+
+use backup_repository::CLUSTER_REPOSITORY;
+use engine_json::Time;
+use model::Replicas;
+use node_client::backup::{IMAGE_REPOSITORY, SavedImage};
+use serde::{Deserialize, Serialize};
+
+/// The description of a complete backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Manifest {
+    pub version: u32,
+    /// 12 hexadecimal digits, of which the first is a letter, so that no prefix is a duration.
+    pub id: String,
+    pub instant: Time,
+    /// The id of the cluster that has made the backup.
+    pub cluster: String,
+    pub content: Content,
+}
+
+/// What a backup holds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Content {
+    /// The copies of a group.
+    Volumes(Vec<SavedVolume>),
+    State(SavedState),
+}
+
+/// A copy of a volume in a backup.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SavedVolume {
+    pub name: String,
+    pub stack: Option<String>,
+    pub labels: BTreeMap<String, String>,
+    pub replicas: Replicas,
+    /// The id of the node that had the copy.
+    pub node: String,
+    /// The name of that node.
+    pub host: String,
+    /// The id of the copy.
+    pub copy: String,
+    pub repository: String,
+    /// The backups of an unchanged volume share it.
+    pub snapshot: String,
+    /// The summary by which the node recognizes that no file has changed.
+    pub fingerprint: Option<String>,
+    pub size_bytes: u64,
+    pub mode: SavedMode,
+    /// The shell command that reads a dump.
+    pub restore_command: Option<String>,
+}
+
+/// The way in which a volume was read.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all_fields = "PascalCase")]
+pub enum SavedMode {
+    #[default]
+    Freeze,
+    Live,
+    /// The snapshot has a dump from a task of this service.
+    Command {
+        service: String,
+    },
+}
+
+impl SavedMode {
+    /// Returns the name of the mode in policies.
+    pub fn as_str(&self) -> &'static str {
+        match self {
+            Self::Freeze => "freeze",
+            Self::Live => "live",
+            Self::Command { .. } => "command",
+        }
+    }
+}
+
+/// The cluster state in a backup, with the images that it names.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SavedState {
+    pub snapshot: String,
+    pub size_bytes: u64,
+    pub images: Vec<SavedImage>,
+    /// The images that no reachable node had, each with the reason.
+    pub missing_images: Vec<String>,
+}
+
+impl Manifest {
+    /// The version that is written, and the highest that is read.
+    pub const VERSION: u32 = 1;
+
+    /// Returns the volumes, of which a backup of the state has none.
+    pub fn volumes(&self) -> &[SavedVolume] {
+        match &self.content {
+            Content::Volumes(volumes) => volumes,
+            Content::State(_) => &[],
+        }
+    }
+
+    pub fn volume(&self, name: &str) -> Option<&SavedVolume> {
+        self.volumes().iter().find(|volume| volume.name == name)
+    }
+
+    pub fn state(&self) -> Option<&SavedState> {
+        match &self.content {
+            Content::Volumes(_) => None,
+            Content::State(state) => Some(state),
+        }
+    }
+
+    /// Returns the size before deduplication and compression.
+    pub fn size_bytes(&self) -> u64 {
+        match &self.content {
+            Content::Volumes(volumes) => volumes.iter().map(|volume| volume.size_bytes).sum(),
+            Content::State(state) => {
+                let blobs = state.images.iter().flat_map(|image| &image.blobs);
+                let sizes: BTreeMap<_, _> = blobs.map(|blob| (&blob.snapshot, blob.size_bytes)).collect();
+                state.size_bytes + sizes.values().sum::<u64>()
+            }
+        }
+    }
+
+    /// Returns the repository and the id of each snapshot that the backup needs.
+    pub fn snapshots(&self) -> Vec<(&str, &str)> {
+        let images = self.state().into_iter().flat_map(|state| &state.images);
+        let mut snapshots = self.subjects();
+        snapshots.extend(images.flat_map(|image| image.snapshots()).map(|id| (IMAGE_REPOSITORY, id)));
+        snapshots
+    }
+
+    /// Returns the repository and the snapshot of each volume, or of the state.
+    pub(crate) fn subjects(&self) -> Vec<(&str, &str)> {
+        match &self.content {
+            Content::Volumes(volumes) => {
+                volumes.iter().map(|volume| (volume.repository.as_str(), volume.snapshot.as_str())).collect()
+            }
+            Content::State(state) => vec![(CLUSTER_REPOSITORY, state.snapshot.as_str())],
+        }
+    }
+}
+
+/// The backup that a user asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum At {
+    Newest,
+    /// The newest backup that is not later.
+    Time(Time),
+    /// The prefix of an id.
+    Id(String),
+}
+
+impl At {
+    /// Parses an age such as `2h`, a time of RFC 3339, or the prefix of an id. An empty text means the newest backup.
+    pub fn parse(text: &str, now: Time) -> Option<Self> {
+        if text.is_empty() {
+            return Some(Self::Newest);
+        }
+        if text.starts_with(char::is_alphabetic) {
+            return text.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| Self::Id(text.to_owned()));
+        }
+        let age = format::duration::parse_with_days(text).ok().filter(|age| *age >= 0);
+        let time = age.map(|age| Time::from_nanoseconds(now.nanoseconds().saturating_sub(age)));
+        time.or_else(|| text.parse().ok()).map(Self::Time)
+    }
+}
+
+/// Returns the backup that is meant. A prefix of several ids means none.
+pub fn choose<'a>(manifests: impl IntoIterator<Item = &'a Manifest>, at: &At) -> Option<&'a Manifest> {
+    let manifests = manifests.into_iter();
+    match at {
+        At::Newest => manifests.max_by_key(|it| it.instant),
+        At::Time(time) => manifests.filter(|it| it.instant <= *time).max_by_key(|it| it.instant),
+        At::Id(prefix) => {
+            let mut matches = manifests.filter(|it| it.id.starts_with(prefix.as_str()));
+            let first = matches.next()?;
+            matches.next().is_none().then_some(first)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples::{manifest, time};
+
+    #[test]
+    fn backup_is_chosen_by_age_time_or_id() {
+        let manifests =
+            [manifest("a1 03-01T00 r/1"), manifest("a2 03-03T00 r/2"), manifest("b3 03-03T11 r/3")];
+
+        for (text, expected) in [
+            ("", Some("b3")),
+            ("2h", Some("a2")),
+            ("1d", Some("a1")),
+            ("9d", None),
+            ("2026-03-03T00:00:00Z", Some("a2")),
+            ("b", Some("b3")),
+            ("a", None),
+        ] {
+            let at = At::parse(text, time("03-03T12")).unwrap();
+
+            assert_eq!(choose(&manifests, &at).map(|it| it.id.as_str()), expected, "{text}");
+        }
+        for text in ["yesterday", "-2h", "12"] {
+            assert_eq!(At::parse(text, time("03-03T12")), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn manifest_of_version_1_is_read() {
+        let text = r#"{"Version":1,"Id":"a1","Instant":"2026-03-01T00:00:00Z","Cluster":"","Content":{"Volumes":[
+            {"Name":"data","Labels":{},"Replicas":{},"Node":"","Host":"","Copy":"","Repository":"r","Snapshot":"1",
+             "SizeBytes":0,"Mode":"Freeze"}]}}"#;
+
+        assert_eq!(serde_json::from_str::<Manifest>(text).unwrap(), manifest("a1 03-01T00 r/1"));
+    }
+}

@@ -1,0 +1,184 @@
+//! The decision which manifests and snapshots are removed; pure.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use backup_repository::Snapshot;
+use engine_json::Time;
+use model::Retention;
+
+use crate::Manifest;
+use crate::handle::{Listing, MANIFEST_FILE};
+use crate::plan::HOUR;
+
+/// The age below which a snapshot may still get a manifest, also from a former leader.
+pub(crate) const GARBAGE_AGE: Duration = HOUR.saturating_mul(48);
+
+/// The ids of snapshots, by their repository.
+pub(crate) type Snapshots = BTreeMap<String, BTreeSet<String>>;
+
+/// The backups of a repository that stay, besides the newest.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Rule {
+    /// The last ones of periods, in UTC. Only periods with a backup count.
+    Periods(Retention),
+    /// The first with each content. The backups of a removed service must not displace its history.
+    Distinct,
+}
+
+/// What is removed after a backup.
+#[derive(Default)]
+pub(crate) struct Removal {
+    /// The snapshots of the expired manifests.
+    pub manifests: Vec<String>,
+    /// What any manifest names, if all are known. The data of expired backups thus stays until the next backup, for a
+    /// restore that has begun.
+    named: Option<Snapshots>,
+}
+
+impl Removal {
+    /// Returns the snapshots of a repository that are of no use.
+    pub fn garbage(&self, repository: &str, snapshots: Vec<Snapshot>, now: Time) -> Vec<String> {
+        let Some(named) = &self.named else { return Vec::new() };
+        let is_garbage = |snapshot: &Snapshot| {
+            !snapshot.tags.contains(MANIFEST_FILE)
+                && now.since(snapshot.time.into()) > GARBAGE_AGE
+                && named.get(repository).is_none_or(|ids| !ids.contains(&snapshot.id))
+        };
+        snapshots.into_iter().filter(is_garbage).map(|snapshot| snapshot.id).collect()
+    }
+}
+
+/// Returns the snapshots that backups need.
+pub(crate) fn named<'a>(manifests: impl IntoIterator<Item = &'a Manifest>) -> Snapshots {
+    let mut named = Snapshots::new();
+    for (repository, snapshot) in manifests.into_iter().flat_map(Manifest::snapshots) {
+        named.entry(repository.to_owned()).or_default().insert(snapshot.to_owned());
+    }
+    named
+}
+
+/// Returns what a new backup makes unnecessary, by the rules of its repositories. Backups stay if they are of another
+/// cluster, or have a volume that the new one lacks. A listing without the new backup is not trusted.
+pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String, Rule>) -> Removal {
+    if !listing.manifests.values().any(|manifest| manifest.id == newest.id) {
+        return Removal::default();
+    }
+    let mut own: Vec<_> = listing.manifests.iter().collect();
+    own.retain(|(_, it)| it.cluster == newest.cluster && it.instant <= newest.instant);
+    own.sort_by_key(|(_, it)| Reverse(it.instant));
+    let mut kept = BTreeSet::from([newest.id.as_str()]);
+    let is_complete = |it: &&Manifest| it.state().is_some_and(|state| state.missing_images.is_empty());
+    kept.extend(own.iter().map(|(_, it)| *it).find(is_complete).map(|it| it.id.as_str()));
+    for (repository, rule) in rules {
+        let series = own.iter().filter_map(|(_, manifest)| {
+            let (_, snapshot) =
+                manifest.subjects().into_iter().find(|(name, _)| *name == repository.as_str())?;
+            Some((snapshot, *manifest))
+        });
+        let chosen = match rule {
+            Rule::Periods(retention) => {
+                last_of_periods(&series.map(|(_, it)| it).collect::<Vec<_>>(), *retention)
+            }
+            Rule::Distinct => {
+                let mut seen = BTreeSet::new();
+                series.rev().filter(|(snapshot, _)| seen.insert(*snapshot)).map(|(_, it)| it).collect()
+            }
+        };
+        kept.extend(chosen.into_iter().map(|it| it.id.as_str()));
+    }
+    own.retain(|(_, it)| {
+        !kept.contains(it.id.as_str()) && it.subjects().iter().all(|(name, _)| rules.contains_key(*name))
+    });
+    Removal {
+        manifests: own.into_iter().map(|(snapshot, _)| snapshot.clone()).collect(),
+        named: listing.unreadable.is_empty().then(|| named(listing.manifests.values())),
+    }
+}
+
+/// Returns the backups that stay of a series, which starts with the newest.
+fn last_of_periods<'a>(series: &[&'a Manifest], retention: Retention) -> Vec<&'a Manifest> {
+    let Retention { last, hourly, daily, weekly, monthly, yearly } = retention;
+    let mut kept: Vec<_> = series.iter().copied().take(last as usize).collect();
+    for (unit, count) in [hourly, daily, weekly, monthly, yearly].into_iter().enumerate() {
+        let mut lasts = series.to_vec();
+        lasts.dedup_by_key(|it| periods(it.instant)[unit].clone());
+        kept.extend(lasts.into_iter().take(count as usize));
+    }
+    kept
+}
+
+/// Returns the names of the hour, day, week, month and year of a time.
+fn periods(time: Time) -> [String; 5] {
+    let text = time.to_fixed_width();
+    let prefix = |pattern: &str| text[..pattern.len()].to_owned();
+    // Weeks start on Monday, and 1970 did on a Thursday.
+    let week = (time.nanoseconds() / 1_000_000_000 / 86_400 + 3) / 7;
+    [prefix("YYYY-MM-DDTHH"), prefix("YYYY-MM-DD"), week.to_string(), prefix("YYYY-MM"), prefix("YYYY")]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::samples::{manifest, time};
+
+    fn listing(text: &str) -> Listing {
+        let manifests = text.split(", ").map(manifest).map(|it| (it.id.clone(), it)).collect();
+        Listing { manifests, unreadable: Vec::new() }
+    }
+
+    /// Returns the removal after the backup `n`, for the repository `r`.
+    fn removal(listing: &Listing, keep: &str) -> Removal {
+        let rule = if keep == "removed" {
+            Rule::Distinct
+        } else {
+            Rule::Periods(keep.parse().expect("it is valid"))
+        };
+        plan(listing, &manifest("n 03-10T12 r/9"), &[("r".to_owned(), rule)].into())
+    }
+
+    #[test]
+    fn periods_with_a_backup_count_and_removed_services_keep_their_history() {
+        for (keep, older, expired) in [
+            ("2", "a 03-10T10 r/1, b 03-10T11 r/2", "a"),
+            ("2d", "a 01-01T01 r/1, b 01-01T02 r/2, c 03-10T11 r/3", "c a"),
+            ("2w", "a 03-07T00 r/1, b 03-08T23 r/2, c 03-09T00 r/3", "c a"),
+            ("2h 2m", "a 02-01T00 r/1, b 02-28T00 r/2, c 03-01T00 r/3, d 03-02T00 r/4", "c a"),
+            ("1", "a 01-01T00 other/1, b 01-02T00 r/1 other/2, c 12-01T00 r/2", ""),
+            ("removed", "a 03-01T00 r/1, b 03-02T00 r/9, c 03-03T00 r/9", "c"),
+        ] {
+            let listing = listing(&format!("{older}, n 03-10T12 r/9"));
+
+            assert_eq!(removal(&listing, keep).manifests.join(" "), expired, "{keep}: {older}");
+        }
+    }
+
+    #[test]
+    fn backups_of_another_cluster_stay() {
+        let mut listing = listing("a 01-01T00 r/1, b 01-02T00 r/2, n 03-10T12 r/9");
+        listing.manifests.get_mut("a").unwrap().cluster = "other".into();
+
+        assert_eq!(removal(&listing, "1").manifests, ["b"]);
+    }
+
+    #[test]
+    fn only_old_snapshots_that_a_complete_listing_does_not_name_are_garbage() {
+        let snapshots =
+            [("1", "01-01T00"), ("2", "01-01T00"), ("3", "03-10T00"), ("9", "01-01T00")].map(|(id, at)| {
+                Snapshot {
+                    id: id.into(),
+                    time: time(at).into(),
+                    tags: BTreeSet::new(),
+                    size_bytes: 0,
+                    added_bytes: 0,
+                }
+            });
+        let garbage = |listing| removal(&listing, "1").garbage("r", snapshots.to_vec(), time("03-10T12"));
+        let complete = "a 01-01T00 r/1, n 03-10T12 r/9";
+
+        assert_eq!(garbage(listing(complete)), ["2"]);
+        assert!(garbage(listing("a 01-01T00 r/1")).is_empty());
+        assert!(garbage(Listing { unreadable: vec!["x".into()], ..listing(complete) }).is_empty());
+    }
+}

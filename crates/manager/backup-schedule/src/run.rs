@@ -1,0 +1,267 @@
+//! The execution of a job on the leader: the commit of its backup, the removal of old ones, and its record.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use backup_repository::{CLUSTER_REPOSITORY, Repository, SaveOptions, Snapshot};
+use consensus::UpdateError;
+use control::Control;
+use engine_json::Time;
+use format::error_chain;
+use model::{BackupRecord, BackupSubject, BackupTarget, SavedBackup, Timestamp};
+use node_client::NodeClient;
+use store::{Change, View};
+use tokio::time::{sleep, timeout};
+
+use crate::handle::MANIFEST_FILE;
+use crate::plan::{Job, Work};
+use crate::retention::{self, GARBAGE_AGE, Rule};
+use crate::storage::{passphrase, read_only, writable};
+use crate::{Backups, Content, Error, Manifest, Step};
+
+/// The time limit of a job, within which its snapshots do not count as garbage.
+const HOURS_MAX: u64 = GARBAGE_AGE.as_secs() / 3600 - 1;
+/// The pause after a result that could not be stored, and between two checks whether a job is superseded.
+const POLL: Duration = Duration::from_secs(1);
+
+/// An attempt of a job.
+pub(crate) struct Run<'a> {
+    pub backups: &'a Backups,
+    pub control: &'a Control,
+    pub nodes: &'a NodeClient,
+    pub target: BackupTarget,
+    /// The term in which this manager leads.
+    pub term: u64,
+    pub started_at: Timestamp,
+    pub job: Job,
+}
+
+impl Run<'_> {
+    /// Runs until the result is stored, or the leader or the target changes.
+    pub async fn execute(self) {
+        let superseded = async {
+            loop {
+                sleep(POLL).await;
+                if !self.is_current(&self.control.view()) {
+                    return;
+                }
+            }
+        };
+        tokio::select! {
+            biased;
+            () = superseded => {}
+            () = self.attempt() => {}
+        }
+        self.backups
+            .steps
+            .send_modify(|steps| steps.retain(|subject, _| !self.job.subjects.contains_key(subject)));
+    }
+
+    fn is_current(&self, view: &View) -> bool {
+        let status = self.control.proposer().status();
+        status.is_leader() && status.term == self.term && view.backup_target() == Some(&self.target)
+    }
+
+    async fn attempt(&self) {
+        let result = timeout(Duration::from_secs(HOURS_MAX * 3600), self.work()).await;
+        let (manifest, error) = match result.unwrap_or(Err(Error::Timeout { hours: HOURS_MAX })) {
+            Ok(None) => return,
+            Ok(Some(manifest)) => {
+                let missing = manifest.state().map(|state| state.missing_images.clone());
+                (Some(manifest), missing.filter(|names| !names.is_empty()).map(Error::MissingImages))
+            }
+            Err(error) => (None, Some(error)),
+        };
+        let error = error.map(|error| error_chain(&error));
+        if error.is_some() {
+            tracing::error!(subjects = ?self.job.subjects.keys(), error, "a backup has failed; retrying");
+        }
+        let record =
+            |view: &View| Ok::<_, UpdateError>(self.records(view, manifest.as_ref(), error.as_deref()));
+        while let Err(error) = self.control.proposer().update(&record).await {
+            tracing::warn!(%error, "cannot store the result of a backup; retrying");
+            sleep(POLL).await;
+        }
+    }
+
+    /// Returns the new backup. A verification stores its result itself.
+    async fn work(&self) -> Result<Option<Manifest>, Error> {
+        self.confirm().await?;
+        match &self.job.work {
+            Work::Group(group) => self.save_group(group).await.map(Some),
+            Work::State => self.save_state().await.map(Some),
+            Work::Verification => self.backups.verify_part(self.control).await.map(|()| None),
+        }
+    }
+
+    fn records(&self, view: &View, manifest: Option<&Manifest>, error: Option<&str>) -> Vec<Change> {
+        if !self.is_current(view) {
+            return Vec::new();
+        }
+        // The backoff counts from the end of an attempt.
+        let time = if error.is_some() { self.control.proposer().now() } else { self.started_at };
+        let mut changes = Vec::new();
+        for (subject, answered) in &self.job.subjects {
+            let mut record = view.backup_record_or_new(subject);
+            note_attempt(&mut record, time, error);
+            record.requested_at = record.requested_at.filter(|time| Some(*time) != *answered);
+            if let Some(manifest) = manifest {
+                let size_bytes = match subject {
+                    BackupSubject::Volume { name, .. } => manifest.volume(name).map_or(0, |it| it.size_bytes),
+                    BackupSubject::State | BackupSubject::Verification => manifest.size_bytes(),
+                };
+                record.newest = Some(SavedBackup {
+                    id: manifest.id.clone(),
+                    instant: manifest.instant.into(),
+                    size_bytes,
+                });
+            }
+            changes.push(Change::Put(record.into()));
+        }
+        changes
+    }
+
+    pub fn report(&self, step: Step) {
+        if let Some(subject) = self.job.subjects.keys().next() {
+            self.backups.steps.send_modify(|steps| drop(steps.insert(subject.clone(), step)));
+        }
+    }
+
+    /// Checks that this cluster still owns the target, and this manager still leads it. Returns the current view.
+    pub async fn confirm(&self) -> Result<View, Error> {
+        let owner = self.backups.storage.owner(&read_only(&self.target)).await?;
+        if owner.as_ref() != Some(&self.target.owner) && !mutant::is_active("target-owner-ignored") {
+            return Err(Error::NotOwner);
+        }
+        let view = self.control.linearizable_view().await.map_err(Error::Read)?;
+        if self.is_current(&view) { Ok(view) } else { Err(Error::Superseded) }
+    }
+
+    /// Returns a repository for writing.
+    pub async fn open(&self, name: &str) -> Result<Repository, Error> {
+        Ok(self
+            .backups
+            .storage
+            .open_or_create(&writable(&self.target), name, &passphrase(&self.target))
+            .await?)
+    }
+
+    /// Repairs a repository in which a verification has found damage, so that a new snapshot refers to no damaged data.
+    /// Returns `true` in that case: its former snapshots must not be reused.
+    pub async fn repair_if_damaged(&self, repository: &Repository) -> Result<bool, Error> {
+        let damaged = self.control.view().backup_record_or_new(&BackupSubject::Verification).damaged;
+        if !damaged.contains(&repository.name) {
+            return Ok(false);
+        }
+        self.report(Step { subject: repository.name.clone(), action: "repairing".into(), ..Step::default() });
+        let _exclusive = self.lock(repository).await;
+        self.backups.storage.repair(repository).await?;
+        Ok(true)
+    }
+
+    async fn lock(&self, repository: &Repository) -> Option<tokio::sync::RwLockWriteGuard<'_, ()>> {
+        if repository.name == CLUSTER_REPOSITORY {
+            Some(self.backups.cluster_lock.write().await)
+        } else {
+            None
+        }
+    }
+
+    /// Saves a file in the cluster's repository, and reads it back.
+    pub async fn save_file(&self, name: &str, content: Vec<u8>) -> Result<Snapshot, Error> {
+        let (storage, repository) = (&self.backups.storage, self.open(CLUSTER_REPOSITORY).await?);
+        let _shared = self.backups.cluster_lock.read().await;
+        let options = SaveOptions { tags: [name.to_owned()].into(), ..SaveOptions::default() };
+        let snapshot = storage.save_bytes(&repository, name, content.clone(), options).await?;
+        if storage.read_bytes(&repository, &snapshot.id, name).await? != content {
+            return Err(Error::MissingSnapshot { repository: repository.name, snapshot: snapshot.id });
+        }
+        Ok(snapshot)
+    }
+
+    /// Makes a backup exist, if this manager finds all its snapshots. A node may have mounted another directory.
+    pub async fn commit(&self, instant: Time, content: Content) -> Result<Manifest, Error> {
+        let manifest = Manifest {
+            version: Manifest::VERSION,
+            id: format!("{:x}", rand::random_range(0xa000_0000_0000_u64..=0xffff_ffff_ffff)),
+            instant,
+            cluster: self.control.view().cluster().ok_or(Error::NoCluster)?.id.to_string(),
+            content,
+        };
+        for (repository, named) in retention::named([&manifest]) {
+            let listed = self.backups.snapshot_ids(&self.open(&repository).await?).await?;
+            if let Some(snapshot) = named.difference(&listed).next().cloned()
+                && !mutant::is_active("snapshots-not-checked")
+            {
+                return Err(Error::MissingSnapshot { repository, snapshot });
+            }
+        }
+        let view = self.confirm().await?;
+        if matches!(&self.job.work, Work::Group(group) if !crate::group::is_bound(group, &view)) {
+            return Err(Error::Superseded);
+        }
+        self.save_file(MANIFEST_FILE, serde_json::to_vec(&manifest).expect("all keys are text")).await?;
+        tracing::info!(id = manifest.id, subjects = ?self.job.subjects.keys(), "backup saved in the target");
+        Ok(manifest)
+    }
+
+    /// Removes what a new backup has made unnecessary in its repositories. The next backup makes up for a failure.
+    pub async fn clean_up(
+        &self,
+        newest: &Manifest,
+        rules: &BTreeMap<String, Rule>,
+        repositories: &[Repository],
+    ) {
+        if let Err(error) = self.remove_old(newest, rules, repositories).await {
+            tracing::warn!(error = error_chain(&error), "cannot remove old backups");
+        }
+    }
+
+    async fn remove_old(
+        &self,
+        newest: &Manifest,
+        rules: &BTreeMap<String, Rule>,
+        repositories: &[Repository],
+    ) -> Result<(), Error> {
+        let storage = &self.backups.storage;
+        // In this order, nothing that a later leader or owner writes is among the candidates.
+        let mut candidates = Vec::new();
+        for repository in repositories {
+            candidates.push((repository, storage.snapshots(repository).await?));
+        }
+        let listing = self.backups.listing(&self.target).await?;
+        self.confirm().await?;
+        let removal = retention::plan(&listing, newest, rules);
+        if !removal.manifests.is_empty() {
+            let cluster = self.open(CLUSTER_REPOSITORY).await?;
+            let _exclusive = self.lock(&cluster).await;
+            storage.forget(&cluster, &removal.manifests).await?;
+        }
+        let mut required = retention::named([newest]);
+        for (repository, snapshots) in candidates {
+            let garbage = removal.garbage(&repository.name, snapshots, self.started_at.into());
+            if !garbage.is_empty() {
+                let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());
+                let _exclusive = self.lock(repository).await;
+                storage.forget(repository, &garbage).await?;
+                storage.prune(repository, &required).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Backups {
+    pub(crate) async fn snapshot_ids(&self, repository: &Repository) -> Result<BTreeSet<String>, Error> {
+        Ok(self.storage.snapshots(repository).await?.into_iter().map(|snapshot| snapshot.id).collect())
+    }
+}
+
+/// The length of an error in the log, which may have the output of a command.
+const ERROR_CHARS_MAX: usize = 2000;
+
+pub(crate) fn note_attempt(record: &mut BackupRecord, time: Timestamp, error: Option<&str>) {
+    record.attempted_at = Some(time);
+    record.failures = if error.is_some() { record.failures.saturating_add(1) } else { 0 };
+    record.error = error.map(|text| text.chars().take(ERROR_CHARS_MAX).collect());
+}

@@ -1,0 +1,56 @@
+//! The backup of the cluster state and its images in the target.
+
+use backup::{Backup, Passphrase};
+use backup_repository::{CLUSTER_REPOSITORY, Repository};
+use engine_json::Time;
+use file_system::unblock;
+use node_client::backup::IMAGE_REPOSITORY;
+
+use crate::handle::STATE_FILE;
+use crate::retention::Rule;
+use crate::run::Run;
+use crate::{Content, Error, Manifest, SavedImage, SavedState, Step};
+
+/// The name of the subject for users.
+pub(crate) const STATE: &str = "cluster state";
+
+impl Run<'_> {
+    pub async fn save_state(&self) -> Result<Manifest, Error> {
+        let (cluster, blobs) = (self.open(CLUSTER_REPOSITORY).await?, self.open(IMAGE_REPOSITORY).await?);
+        self.repair_if_damaged(&cluster).await?;
+        let previous = self.reusable_images(&blobs).await?;
+        let view = self.control.linearizable_view().await.map_err(Error::Read)?;
+        let instant = Time::from(self.control.proposer().now());
+        let saved = self.nodes.save_all_images(&view, &blobs, &previous, &|step| self.report(step)).await;
+        let saved = saved.map_err(Error::Images)?;
+
+        self.report(Step { subject: STATE.into(), action: "uploading".into(), ..Step::default() });
+        // It is the file of `swarm backup`, so that `restic dump` suffices to restore from it.
+        let passphrase = Passphrase::parse(self.target.passphrase.0.as_bytes())?;
+        let (encryption, backup) = (self.backups.encryption.clone(), Backup::new(view, instant));
+        let encrypt = move || encryption.encrypt(&backup, &passphrase).into_bytes();
+        let snapshot = self.save_file(STATE_FILE, unblock(&*self.backups.file_system, encrypt).await).await?;
+        let state = SavedState {
+            snapshot: snapshot.id,
+            size_bytes: snapshot.size_bytes,
+            images: saved.images,
+            missing_images: saved.missing,
+        };
+        let manifest = self.commit(instant, Content::State(state)).await?;
+        let rules = [(CLUSTER_REPOSITORY.to_owned(), Rule::Periods(self.target.keep))].into();
+        self.clean_up(&manifest, &rules, &[cluster, blobs]).await;
+        Ok(manifest)
+    }
+
+    /// Returns the images of the newest backup whose snapshots are intact, as far as is known.
+    async fn reusable_images(&self, repository: &Repository) -> Result<Vec<SavedImage>, Error> {
+        if self.repair_if_damaged(repository).await? {
+            return Ok(Vec::new());
+        }
+        let listed = self.backups.snapshot_ids(repository).await?;
+        let manifests = self.backups.list(&self.target).await?;
+        let images =
+            manifests.iter().rev().find_map(Manifest::state).into_iter().flat_map(|state| &state.images);
+        Ok(images.filter(|image| image.snapshots().all(|id| listed.contains(id))).cloned().collect())
+    }
+}

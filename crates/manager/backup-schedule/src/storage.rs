@@ -1,0 +1,158 @@
+//! The operations on targets, as an interface: a simulation starts no process.
+
+use async_trait::async_trait;
+use backup_repository::{
+    Access, Bucket, Client, Error, Location, OnProgress, Repository, SaveOptions, Secret, Snapshot, Subset,
+    Target,
+};
+use model::{BackupTarget, S3Location, TargetLocation};
+
+/// The methods of [`Client`] that managers use.
+#[async_trait]
+pub trait Storage: Send + Sync {
+    async fn initialize_target(&self, target: &Target, passphrase: &Secret) -> Result<(), Error>;
+    async fn owner(&self, target: &Target) -> Result<Option<String>, Error>;
+    async fn set_owner(&self, target: &Target, owner: &str) -> Result<(), Error>;
+    async fn open(&self, target: &Target, name: &str, passphrase: &Secret) -> Result<Repository, Error>;
+    async fn open_or_create(
+        &self,
+        target: &Target,
+        name: &str,
+        passphrase: &Secret,
+    ) -> Result<Repository, Error>;
+    async fn save_bytes(
+        &self,
+        repository: &Repository,
+        file_name: &str,
+        content: Vec<u8>,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error>;
+    async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error>;
+    async fn read_bytes(&self, repository: &Repository, snapshot: &str, path: &str)
+    -> Result<Vec<u8>, Error>;
+    async fn read_each(
+        &self,
+        repository: &Repository,
+        snapshots: &[String],
+        path: &str,
+    ) -> Result<Vec<Result<Vec<u8>, Error>>, Error>;
+    async fn forget(&self, repository: &Repository, snapshots: &[String]) -> Result<(), Error>;
+    async fn prune(&self, repository: &Repository, required: &[String]) -> Result<(), Error>;
+    async fn check(
+        &self,
+        repository: &Repository,
+        subset: Subset,
+        progress: OnProgress<'_>,
+    ) -> Result<(), Error>;
+    async fn repair(&self, repository: &Repository) -> Result<(), Error>;
+}
+
+#[async_trait]
+impl Storage for Client {
+    async fn initialize_target(&self, target: &Target, passphrase: &Secret) -> Result<(), Error> {
+        Client::initialize_target(self, target, passphrase).await
+    }
+
+    async fn owner(&self, target: &Target) -> Result<Option<String>, Error> {
+        Client::owner(self, target).await
+    }
+
+    async fn set_owner(&self, target: &Target, owner: &str) -> Result<(), Error> {
+        Client::set_owner(self, target, owner).await
+    }
+
+    async fn open(&self, target: &Target, name: &str, passphrase: &Secret) -> Result<Repository, Error> {
+        Client::open(self, target, name, passphrase).await
+    }
+
+    async fn open_or_create(
+        &self,
+        target: &Target,
+        name: &str,
+        passphrase: &Secret,
+    ) -> Result<Repository, Error> {
+        Client::open_or_create(self, target, name, passphrase).await
+    }
+
+    async fn save_bytes(
+        &self,
+        repository: &Repository,
+        file_name: &str,
+        content: Vec<u8>,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error> {
+        Client::save_bytes(self, repository, file_name, content.into(), options).await
+    }
+
+    async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error> {
+        Client::snapshots(self, repository).await
+    }
+
+    async fn read_bytes(
+        &self,
+        repository: &Repository,
+        snapshot: &str,
+        path: &str,
+    ) -> Result<Vec<u8>, Error> {
+        Client::read_bytes(self, repository, snapshot, path).await
+    }
+
+    async fn read_each(
+        &self,
+        repository: &Repository,
+        snapshots: &[String],
+        path: &str,
+    ) -> Result<Vec<Result<Vec<u8>, Error>>, Error> {
+        Client::read_each(self, repository, snapshots, path).await
+    }
+
+    async fn forget(&self, repository: &Repository, snapshots: &[String]) -> Result<(), Error> {
+        Client::forget(self, repository, snapshots).await
+    }
+
+    async fn prune(&self, repository: &Repository, required: &[String]) -> Result<(), Error> {
+        Client::prune(self, repository, required).await
+    }
+
+    async fn check(
+        &self,
+        repository: &Repository,
+        subset: Subset,
+        progress: OnProgress<'_>,
+    ) -> Result<(), Error> {
+        Client::check(self, repository, subset, progress).await
+    }
+
+    async fn repair(&self, repository: &Repository) -> Result<(), Error> {
+        Client::repair(self, repository).await
+    }
+}
+
+/// Returns the address of a target, through which nothing can be written.
+pub(crate) fn read_only(target: &BackupTarget) -> Target {
+    let location = match target.location.clone() {
+        TargetLocation::Directory(path) => Location::Directory(path.into()),
+        TargetLocation::S3(location) => {
+            let S3Location { bucket, prefix, endpoint, region, credentials, ca_pem } = *location;
+            Location::S3(Box::new(Bucket {
+                name: bucket,
+                prefix,
+                endpoint,
+                region,
+                access_key_id: credentials.access_key_id,
+                secret_access_key: Secret(credentials.secret_access_key.0),
+                ca_pem,
+            }))
+        }
+    };
+    Target { location, access: Access::ReadOnly }
+}
+
+/// Returns the address of a target for its owner.
+pub(crate) fn writable(target: &BackupTarget) -> Target {
+    Target { access: Access::ReadWrite, ..read_only(target) }
+}
+
+pub(crate) fn passphrase(target: &BackupTarget) -> Secret {
+    Secret(target.passphrase.0.clone())
+}
