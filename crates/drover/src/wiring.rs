@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use backup_schedule::BackupSchedule;
+use backup_schedule::Backups;
 use builder::Builder;
 use container::Containers;
 use content_exchange::{ContentExchange, ContentProvider};
@@ -170,9 +170,10 @@ fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
 }
 
 fn controller_resources(config: &Config) -> ControllerResources {
+    let client = backup_repository::Client::new("/proc/self/exe".into(), config.registries.proxies().clone());
     ControllerResources {
         acme: Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() }),
-        backups: config.backups.clone().map(BackupSchedule::new),
+        backups: Backups::new(client, config.backups.clone()),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use acme::CertificateController;
-use backup_schedule::BackupSchedule;
+use backup_schedule::Backups;
 use cluster_monitoring::StateHistory;
 use consensus::Proposer;
 use control::Control;
@@ -69,8 +69,7 @@ pub struct Controller {
 #[derive(Clone)]
 pub struct ControllerResources {
     pub acme: Arc<dyn acme::Connector>,
-    /// `None` if no backups are scheduled.
-    pub backups: Option<BackupSchedule>,
+    pub backups: Backups,
     pub state_history: Arc<StateHistory>,
     pub autoscaling: Arc<autoscaler::Statuses>,
     pub problems: Arc<ProblemState>,
@@ -122,11 +121,8 @@ fn certificates(context: &mut Context) -> Loop {
 }
 
 fn backups(context: &mut Context) -> Loop {
-    match context.resources.backups.clone() {
-        Some(schedule) => schedule.run(context.control.clone()).boxed(),
-        // `Manager::stop` takes the end of a controller for the end of the log.
-        None => std::future::pending().boxed(),
-    }
+    let client = NodeClient::new(context.dispatcher.clone());
+    context.resources.backups.clone().run_controller(context.control.clone(), client).boxed()
 }
 
 fn autoscaler(context: &mut Context) -> Loop {

@@ -218,9 +218,14 @@ impl Member {
         &self.resources.problems
     }
 
+    /// Returns the access to backup targets, which needs no cluster.
+    pub fn backups(&self) -> &backup_schedule::Backups {
+        &self.resources.backups
+    }
+
     /// Returns the status of scheduled backups, if there are any and this host is a manager.
     pub fn backup_status(&self) -> Option<backup_schedule::Status> {
-        let schedule = self.resources.backups.as_ref()?;
+        let schedule = self.resources.backups.files()?;
         let Membership { state, error, control, .. } = self.membership();
         schedule.status(match state {
             _ if control.is_some() => ManagerState::Running,

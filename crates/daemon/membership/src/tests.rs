@@ -99,9 +99,10 @@ impl TestNode {
 }
 
 fn resources() -> ControllerResources {
+    let client = backup_repository::Client::new("/bin/false".into(), Default::default());
     ControllerResources {
         acme: Arc::new(acme::HttpsConnector::default()),
-        backups: None,
+        backups: backup_schedule::Backups::new(client, None),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),

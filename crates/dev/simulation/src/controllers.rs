@@ -38,7 +38,7 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 pub fn resources(workload: Workload, disk: Arc<dyn FileSystem>) -> ControllerResources {
     ControllerResources {
         acme: Arc::new(acme_server::Connector),
-        backups: (workload == Workload::Controllers).then(|| backups::schedule(disk)),
+        backups: backups::handle(workload, disk),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),

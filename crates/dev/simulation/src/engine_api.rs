@@ -24,6 +24,7 @@ pub fn serve(host: HostId, problems: Arc<ProblemState>) -> mpsc::Sender<GrpcStre
         while let Some(stream) = connections.recv().await {
             let routes = Router::new()
                 .route("/drover/volumes/{name}/import", post(import))
+                .route(node_client::backup::PATH, post(crate::backups::target::serve_operation))
                 .route("/drover/load", post(crate::controllers::report_load))
                 .route("/drover/responses/node", post(crate::controllers::report_responses))
                 .route("/drover/problems/state", get(problem_state).with_state(problems.clone()))

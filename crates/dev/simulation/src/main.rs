@@ -6,6 +6,7 @@
 //!
 //! It runs no real containers, kernel networks or Engine API: those have tests on the real kernel.
 
+mod backups;
 mod batch;
 mod capacity;
 mod clock;
@@ -106,6 +107,8 @@ enum Workload {
     Volumes,
     /// Routes with certificates, backups, and rare operations such as the rotation of the CA
     Controllers,
+    /// Backups to a failing target while leaders are killed, a rehearsal, and a takeover of the target
+    Backups,
     /// Scheduled jobs, with one due time per operation, while leaders are killed
     Schedules,
     /// Joins, reads, writes, updates and a failover on links with 300 ms in each direction, jitter and loss
@@ -144,6 +147,7 @@ impl Workload {
             Self::Services => "services",
             Self::Volumes => "volumes",
             Self::Controllers => "controllers",
+            Self::Backups => "backups",
             Self::Schedules => "schedules",
             Self::Wan => "wan",
             Self::Maintenance => "maintenance",

@@ -81,6 +81,12 @@ const RELEASES: [(&str, &str); 3] = [
     ("release-without-queue", "a release stops a running migration"),
 ];
 
+const BACKUPS: [(&str, &str); 3] = [
+    ("snapshots-not-checked", "a backup is listed although the target lacks its snapshots"),
+    ("read-only-target-written", "a restored cluster makes backups"),
+    ("target-owner-ignored", "a cluster writes to a target that another one has taken over"),
+];
+
 const WAN: [(&str, &str); 1] = [("latency-ignored", "distant nodes have the timeouts of a LAN")];
 
 #[derive(Debug, Clone, Copy)]
@@ -118,6 +124,7 @@ pub fn all() -> Vec<Mutant> {
         .chain(CAPACITY.iter().map(of(Model::Cluster, Workload::Capacity)))
         .chain(IMAGES.iter().map(of(Model::Cluster, Workload::Images)))
         .chain(RELEASES.iter().map(of(Model::Cluster, Workload::Releases)))
+        .chain(BACKUPS.iter().map(of(Model::Cluster, Workload::Backups)))
         .chain(wan)
         .chain(controllers)
         .collect()

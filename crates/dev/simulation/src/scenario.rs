@@ -65,6 +65,7 @@ pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count:
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Maintenance => maintenance::run(&mut cluster, operation_count / 3),
         Workload::Releases => releases::run(&mut cluster, seed, operation_count / 6),
+        Workload::Backups => crate::backups::run(&mut cluster),
         Workload::Capacity => capacity::run(&mut cluster, seed),
         Workload::Endpoints => endpoints::run(&mut cluster),
         Workload::Images => images::run(&mut cluster),
@@ -93,6 +94,7 @@ fn form(cluster: &mut Cluster, workload: Workload) {
         Workload::Schedules
             | Workload::Maintenance
             | Workload::Capacity
+            | Workload::Backups
             | Workload::Releases
             | Workload::Images
             | Workload::ImageLoss

@@ -63,6 +63,11 @@ fn endpoints_serve_only_while_they_listen_and_overload_keeps_the_capacity() {
 }
 
 #[test]
+fn listed_backups_are_complete_and_only_the_owner_changes_a_target() {
+    assert_seeds_pass(1, &["--model=cluster", "--workload=backups"]);
+}
+
+#[test]
 fn releases_queue_and_have_final_outcomes() {
     assert_seeds_pass(2, &["--model=cluster", "--workload=releases"]);
 }

@@ -43,8 +43,6 @@ pub enum Error {
     LostCopy { volume: String, host: String },
     #[error("service {service} has no running task for the backup command of volume {volume}")]
     NoTask { service: String, volume: String },
-    #[error("the node has not saved volume {0}")]
-    NotSaved(String),
     #[error("repository {repository} lacks snapshot {snapshot}")]
     MissingSnapshot { repository: String, snapshot: String },
     #[error("the manifest in snapshot {0} of the repository `cluster` cannot be read")]

@@ -23,9 +23,7 @@ impl Run<'_> {
         let saved = self.nodes.save_group(group.node, request, &|step| self.report(step)).await;
         let saved = saved.map_err(|source| Error::Node { host: host.clone(), source })?;
         let (mut volumes, mut rules) = (Vec::new(), BTreeMap::new());
-        for (copy, repository) in group.copies.iter().zip(&repositories) {
-            let result = saved.volumes.iter().find(|it| it.name == copy.name).cloned();
-            let result = result.ok_or_else(|| Error::NotSaved(copy.name.clone()))?;
+        for ((copy, repository), result) in group.copies.iter().zip(&repositories).zip(saved.volumes) {
             volumes.push(describe(copy, result, &host, repository));
             let is_used =
                 copy.replicas.keys().any(|name| self.control.view().service_by_name(name).is_some());

@@ -6,7 +6,7 @@ use std::time::Duration;
 use backup::time_until_due;
 use engine_json::Time;
 use model::{BackupRecord, BackupSchedule, BackupSubject, BackupTarget, NodeId, Timestamp};
-use store::{BackupGroup, Coverage, CoveredCopy, View};
+use store::{BackupGroup, CoveredCopy, View};
 
 /// The shortest pause between two files, also after a backup that took longer than the interval.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -91,7 +91,7 @@ pub(crate) fn plan(view: &View, local: &Local, now: Timestamp) -> Plan {
     let mut plan = Plan { is_file_due: false, jobs: Vec::new(), pause: PAUSE_MAX };
     plan.is_file_due = local.file_due_in.is_some_and(|pause| plan.has_come(now.plus(pause), now));
     if let Some(target) = writable_target(view).filter(|_| local.is_leader) {
-        let groups = Coverage::of(view).groups;
+        let groups = BackupGroup::all(view);
         let planner = Planner { view, target, groups: &groups, running: &local.running, now };
         planner.add_groups(&mut plan);
         planner.add_state(&mut plan);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use control::Control;
 use model::BackupSubject;
-use store::{Coverage, CoveredCopy, View};
+use store::{BackupGroup, CoveredCopy, View};
 use tokio::time::{Instant, sleep};
 
 use crate::state::STATE;
@@ -66,7 +66,7 @@ impl Backups {
 
 /// Removes the subjects whose requests are answered, or never will be, and returns their outcomes.
 fn take_ended(pending: &mut Vec<BackupSubject>, view: &View) -> Vec<Outcome> {
-    let groups = Coverage::of(view).groups;
+    let groups = BackupGroup::all(view);
     let copies = groups.iter().flat_map(|group| &group.copies).map(CoveredCopy::subject);
     let covered: BTreeSet<_> = copies.chain([BackupSubject::State]).collect();
     let mut outcomes = Vec::new();

@@ -6,24 +6,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backup::{Backup, EncryptedBackup, Passphrase, PassphraseError};
-use backup_schedule::{BackupConfig, BackupSchedule, Encryption};
+use backup_schedule::{BackupConfig, Backups, Encryption};
 use file_system::FileSystem;
 
 use crate::convergence::require;
-use crate::history;
 use crate::host::Host;
+use crate::{Workload, history};
 
 const DIR: &str = "/data/backups";
 const KEEP: NonZeroUsize = NonZeroUsize::new(2).expect("2 is not 0");
 
-pub fn schedule(disk: Arc<dyn FileSystem>) -> BackupSchedule {
+pub fn handle(workload: Workload, disk: Arc<dyn FileSystem>) -> Backups {
     let config = BackupConfig {
         dir: DIR.into(),
         passphrase_file: PathBuf::new(),
         interval: Duration::from_secs(1),
         keep: KEEP,
     };
-    BackupSchedule::with_storage(config, disk, Arc::new(WeakEncryption))
+    let files = (workload == Workload::Controllers).then_some(config);
+    Backups::with_storage(Arc::new(crate::backups::target::Client), files, disk, Arc::new(WeakEncryption))
 }
 
 struct WeakEncryption;

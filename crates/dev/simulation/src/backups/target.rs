@@ -1,0 +1,195 @@
+//! A target in memory, which checks after each change that all its backups are complete.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, UNIX_EPOCH};
+
+use axum::Json;
+use backup_repository::{
+    Access, Error, ErrorKind, OnProgress, Repository, SaveOptions, Secret, Snapshot, Subset, Target,
+};
+use backup_schedule::{Manifest, Storage};
+use engine_json::Time;
+use node_client::backup::{Operation, Record, SaveGroup, SavedCopy, SavedGroup, VolumeSnapshot};
+use tonic::async_trait;
+
+thread_local! {
+    static TARGET: RefCell<State> = RefCell::default();
+}
+
+pub fn with<T>(function: impl FnOnce(&mut State) -> T) -> T {
+    TARGET.with_borrow_mut(function)
+}
+
+#[derive(Default)]
+pub struct State {
+    pub owner: Option<String>,
+    /// Set while operations may fail, also after their effect.
+    pub is_failing: bool,
+    /// Set while nodes write to another directory than managers.
+    pub is_misplaced: bool,
+    /// Set while the cluster must change nothing.
+    pub is_protected: bool,
+    /// By their snapshots.
+    pub manifests: BTreeMap<String, Manifest>,
+    /// The repository and the content of each snapshot.
+    snapshots: BTreeMap<String, (String, Snapshot, Vec<u8>)>,
+}
+
+impl State {
+    fn content(&self, snapshot: &str) -> Result<Vec<u8>, Error> {
+        let content = self.snapshots.get(snapshot).map(|(_, _, content)| content.clone());
+        content.ok_or_else(|| Error::new(ErrorKind::NotFound, snapshot))
+    }
+
+    fn check(&self) {
+        for manifest in self.manifests.values() {
+            let contents: Result<BTreeSet<_>, _> =
+                manifest.snapshots().into_iter().map(|(_, id)| self.content(id)).collect();
+            let contents = contents.unwrap_or_else(|error| panic!("{manifest:?} lacks snapshot {error}"));
+            assert_eq!(contents.len(), 1, "{manifest:?} is not of one instant");
+        }
+    }
+}
+
+/// Takes the time of a message, which may be lost.
+async fn transmit() -> Result<(), Error> {
+    tokio::time::sleep(Duration::from_millis(rand::random_range(1..20))).await;
+    if with(|state| state.is_failing) && rand::random_ratio(1, 30) {
+        return Err(Error::new(ErrorKind::Unreachable, "connection reset"));
+    }
+    Ok(())
+}
+
+async fn write(target: &Target, change: impl FnOnce(&mut State)) -> Result<(), Error> {
+    transmit().await?;
+    with(|state| {
+        assert!(target.access == Access::ReadWrite && !state.is_protected, "a read-only target is changed");
+        change(state);
+        state.check();
+    });
+    transmit().await
+}
+
+pub struct Client;
+
+#[async_trait]
+impl Storage for Client {
+    async fn initialize_target(&self, target: &Target, _: &Secret) -> Result<(), Error> {
+        write(target, |_| {}).await
+    }
+
+    async fn owner(&self, _: &Target) -> Result<Option<String>, Error> {
+        transmit().await?;
+        Ok(with(|state| state.owner.clone()))
+    }
+
+    async fn set_owner(&self, target: &Target, owner: &str) -> Result<(), Error> {
+        write(target, |state| state.owner = Some(owner.to_owned())).await
+    }
+
+    async fn open(&self, target: &Target, name: &str, key: &Secret) -> Result<Repository, Error> {
+        Ok(Repository { target: target.clone(), name: name.to_owned(), key: key.clone() })
+    }
+
+    async fn open_or_create(&self, target: &Target, name: &str, key: &Secret) -> Result<Repository, Error> {
+        self.open(target, name, key).await
+    }
+
+    async fn save_bytes(
+        &self,
+        repository: &Repository,
+        _: &str,
+        content: Vec<u8>,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error> {
+        // With this age, only a manifest protects a snapshot.
+        let (id, time) = (rand::random::<u64>().to_string(), UNIX_EPOCH);
+        let snapshot = Snapshot { id: id.clone(), time, tags: options.tags, size_bytes: 0, added_bytes: 0 };
+        let add = |state: &mut State| {
+            if let Ok(manifest) = serde_json::from_slice(&content) {
+                state.manifests.insert(id.clone(), manifest);
+            }
+            state.snapshots.insert(id, (repository.name.clone(), snapshot.clone(), content));
+        };
+        write(&repository.target, add).await?;
+        Ok(snapshot)
+    }
+
+    async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error> {
+        transmit().await?;
+        Ok(with(|state| {
+            let own = state.snapshots.values().filter(|(name, ..)| *name == repository.name);
+            own.map(|(_, snapshot, _)| snapshot.clone()).collect()
+        }))
+    }
+
+    async fn read_bytes(&self, _: &Repository, snapshot: &str, _: &str) -> Result<Vec<u8>, Error> {
+        transmit().await?;
+        with(|state| state.content(snapshot))
+    }
+
+    async fn read_each(
+        &self,
+        _: &Repository,
+        snapshots: &[String],
+        _: &str,
+    ) -> Result<Vec<Result<Vec<u8>, Error>>, Error> {
+        transmit().await?;
+        Ok(with(|state| snapshots.iter().map(|id| state.content(id)).collect()))
+    }
+
+    async fn forget(&self, repository: &Repository, snapshots: &[String]) -> Result<(), Error> {
+        for id in snapshots {
+            let remove = |state: &mut State| {
+                state.manifests.remove(id);
+                state.snapshots.remove(id);
+            };
+            write(&repository.target, remove).await?;
+        }
+        Ok(())
+    }
+
+    async fn prune(&self, repository: &Repository, _: &[String]) -> Result<(), Error> {
+        write(&repository.target, |_| {}).await
+    }
+
+    async fn check(&self, _: &Repository, _: Subset, _: OnProgress<'_>) -> Result<(), Error> {
+        transmit().await
+    }
+
+    async fn repair(&self, repository: &Repository) -> Result<(), Error> {
+        write(&repository.target, |_| {}).await
+    }
+}
+
+/// Answers the call of a manager to a node.
+pub async fn serve_operation(Json(operation): Json<Operation>) -> String {
+    let Operation::SaveGroup(group) = operation else {
+        panic!("the cluster has no images, and restores nothing")
+    };
+    let record = match save_group(group).await {
+        Ok(saved) => Record::Done(saved),
+        Err(error) => Record::Failed { status: 500, message: error.message },
+    };
+    serde_json::to_string(&record).expect("all keys are text") + "\n"
+}
+
+/// Saves the instant as the content of each volume.
+async fn save_group(group: SaveGroup) -> Result<SavedGroup, Error> {
+    let is_unchanged = group.volumes.iter().all(|it| it.previous.is_some()) && rand::random_ratio(1, 3);
+    let (instant, mut volumes) = (Time::now(), Vec::new());
+    for volume in group.volumes {
+        let id = match volume.previous {
+            _ if with(|state| state.is_misplaced) => "elsewhere".to_owned(),
+            Some(previous) if is_unchanged => previous.id,
+            _ => {
+                let content = instant.to_string().into_bytes();
+                Client.save_bytes(&volume.repository, "data", content, SaveOptions::default()).await?.id
+            }
+        };
+        let snapshot = VolumeSnapshot { id, size_bytes: 0, fingerprint: None };
+        volumes.push(SavedCopy { name: volume.name, labels: BTreeMap::new(), snapshot, added_bytes: 0 });
+    }
+    Ok(SavedGroup { instant, pause: Duration::ZERO, volumes })
+}
