@@ -69,8 +69,10 @@ pub fn restore_destination<'a>(view: &'a View, copies: &[PlacedCopy]) -> Option<
         let has_replica =
             present.iter().any(|other| copies.iter().any(|copy| copy.is_used_by(&other.bound.replicas)));
         let is_namesake = former.is_some_and(|former| former.name() == node.name());
-        (!is_taken && services.iter().all(|service| accepts(service, node)))
-            .then_some(((!has_replica, !is_namesake, present.len()), node))
+        (!is_taken && services.iter().all(|service| accepts(service, node))).then_some((
+            (!has_replica, !is_namesake, present.len(), view.tasks_on_node(node.id).count()),
+            node,
+        ))
     });
     ranked.min_by_key(|(rank, _)| *rank).map(|(_, node)| node)
 }
@@ -144,7 +146,10 @@ fn lost_nodes(view: &View) -> Vec<&Arc<Node>> {
 }
 
 fn is_replaced(view: &View, node: &Node) -> bool {
-    node.spec.labels.is_empty() && volume_release::describe(view, node).is_empty()
+    // A cutover that fails binds the replicas to their former node again.
+    view.volume_bindings().all(|binding| binding.cutover.is_none())
+        && node.spec.labels.is_empty()
+        && volume_release::describe(view, node).is_empty()
 }
 
 fn usable_nodes(view: &View) -> impl Iterator<Item = &Arc<Node>> {

@@ -38,7 +38,12 @@ async fn restore(app: App, query: Query) -> RouteResult {
     let target = target.ok_or_else(|| {
         ApiError::bad_request("the cluster has no backup target: see `drover backup target set`")
     })?;
-    Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+    let on_disconnect = match scope {
+        Scope::Unavailable => OnDisconnect::Continue,
+        // A user who has chosen the wrong stack can interrupt the command.
+        Scope::Stack(_) => OnDisconnect::Cancel,
+    };
+    Ok(operation::respond(on_disconnect, move |reporter| async move {
         if RUNNING.try_lock().is_err() {
             reporter.report(OperationProgress::new("backups", "waiting for an earlier restore"));
         }
@@ -86,12 +91,14 @@ impl Recovery {
             let missing = manifest.state().into_iter().flat_map(|state| &state.missing_images);
             report.notes.extend(missing.map(|image| format!("the backup lacks the image {image}")));
         }
-        for group in plan::groups(&view, &manifests, scope, &at, &mut report) {
+        for group in plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default()) {
             match self.restore_group(&group, scope).await {
                 Ok(notes) => report.notes.extend(notes),
                 Err(error) => report.remaining.push(format!("{}: {}", group.names(), error.message)),
             }
         }
+        // What lacks a backup has to go to the nodes that were just chosen, unless it was created there.
+        plan::groups(&self.control.linearizable_view().await?, &manifests, scope, &at, &mut report);
         if *scope == Scope::Unavailable {
             self.control.remove_replaced_nodes().await?;
             if report.rehearsal {

@@ -49,6 +49,11 @@ pub fn groups(
         Scope::Unavailable => {
             copies.retain(|copy| copy.is_unavailable(view));
             report.notes.extend(later_volumes(view, manifests));
+            for binding in view.volume_bindings().filter(|binding| binding.cutover.is_some()) {
+                report
+                    .remaining
+                    .push(format!("wait until the move or restore of volume {} has ended", binding.name));
+            }
         }
         Scope::Stack(stack) => {
             copies = stack_copies(view, manifests, stack, copies);
