@@ -1,5 +1,6 @@
 //! Conversion of a project to the objects of a stack, as the docker CLI does it.
 
+mod backup;
 mod build;
 mod container;
 mod dependency;
@@ -271,6 +272,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     labels.insert(IMAGE_LABEL.into(), image.to_owned());
     labels.extend(port_labels);
     labels::add_deploy_keys(&mut labels, deploy)?;
+    backup::add_labels(&mut labels, key, node, namespace)?;
     routes::add_labels(&mut labels, node, namespace)?;
     labels.extend(
         dependency::label(node, namespace)?

@@ -1,5 +1,6 @@
 //! The keys of the Compose Specification, and how each is supported: no key is ignored silently.
 
+mod backup;
 mod build;
 mod deploy;
 mod object;

@@ -18,6 +18,13 @@ pub(crate) fn path(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax
     Ok(vec![Node::map([("path", Node::text(text, at))], at)])
 }
 
+/// `true` or `false`, for a backup policy
+pub(crate) fn backup(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
+    let enabled = Node::text(text, at);
+    enabled.boolean()?;
+    Ok(vec![Node::map([("enabled", enabled)], at)])
+}
+
 /// `CONTEXT`
 pub(crate) fn build(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("context", Node::text(text, at))], at)])

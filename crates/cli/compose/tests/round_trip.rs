@@ -143,6 +143,7 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
     // Labels are exported without regard to their names.
     let is_label = |key| {
         label::CATALOGUE.iter().any(|it| it.compose_key.and_then(|path| path.rsplit('.').next()) == Some(key))
+            || ["backup", "x-drover-backup", "service"].contains(&key)
     };
     let documentation = compose::documentation();
 

@@ -23,6 +23,12 @@ const DEPLOY_KEYS: &[Key] = &[
         "`vip` for a virtual IP, `dnsrr` for the addresses of all tasks",
     ),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels of the service"),
+    supported(
+        "backup",
+        ValueSyntax::Mapping(&super::backup::OF_SERVICE),
+        "false",
+        "the backup policy of all its volumes, including project and slot volumes; `docker` needs the labels",
+    ),
     supported("placement", ValueSyntax::Mapping(&PLACEMENT), "", "placement constraints and preferences"),
     supported("resources", ValueSyntax::Mapping(&RESOURCES), "", "resource limits and reservations"),
     supported("restart_policy", ValueSyntax::Mapping(&RESTART), "", "the restart policy"),

@@ -78,6 +78,18 @@ const VOLUME_KEYS: &[Key] = &[
     ),
     supported("driver", ValueSyntax::Scalar, "local", "the driver"),
     supported("driver_opts", ValueSyntax::KeyValues, "{type: nfs}", "options of the driver"),
+    supported(
+        "backup",
+        ValueSyntax::Mapping(&super::backup::OF_VOLUME),
+        "false",
+        "its backup policy; a change replaces no task",
+    ),
+    supported(
+        "x-drover-backup",
+        ValueSyntax::Mapping(&super::backup::OF_VOLUME),
+        "false",
+        "the same, in a form that `docker` accepts and ignores",
+    ),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels"),
 ];
 

@@ -42,6 +42,9 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("networks.web.ipam.config", _) => (&[("subnet", "10.9.0.0/24")], &[]),
         ("services.web.deploy.resources.reservations.devices", _) => (&[("capabilities", "[x]")], &[]),
         ("services.web", _) => (&[("image", "x")], &[]),
+        ("volumes.web.backup" | "volumes.web.x-drover-backup", "service") => {
+            (&[("command", "x"), ("service", "db")], &[])
+        }
         ("include", "path") => (&[("path", "third.yaml")], &[]),
         ("include", _) => (&[("path", "other.yaml")], &[]),
         ("secrets.web" | "configs.web", "file" | "environment" | "external") => (&[], &[]),
