@@ -32,6 +32,8 @@ macro_rules! kinds {
 kinds! {
     AcmeContactRefused = "acme-contact-refused",
     BackupFailing = "backup-failing",
+    BackupSuspended = "backup-suspended",
+    BackupVerificationFailed = "backup-verification-failed",
     CertificateExpiring = "certificate-expiring",
     CertificateInvalid = "certificate-invalid",
     CertificateOrderFailed = "certificate-order-failed",

@@ -38,6 +38,11 @@ impl View {
             .map_or_else(|| BackupRecord::new(subject.clone()), |it| BackupRecord::clone(it))
     }
 
+    /// Returns the newest backup of the copy of a volume on a node.
+    pub fn newest_backup(&self, volume: &str, node: model::NodeId) -> Option<&model::SavedBackup> {
+        self.backup_record(&BackupSubject::Volume { name: volume.to_owned(), node })?.newest.as_ref()
+    }
+
     pub fn backup_records(&self) -> impl Iterator<Item = &Arc<BackupRecord>> {
         self.backup_records.rows()
     }

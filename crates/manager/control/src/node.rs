@@ -95,6 +95,10 @@ fn check_removal(view: &View, node: &Node, volumes: &[String]) -> Result<(), Err
              move NAME NODE` and stop the daemon first, or remove the node with --force"
         ),
         (true, None) => format!("{not_down}: stop its daemon first, or remove it with --force"),
+        (false, _) if has_volumes && view.backup_target().is_some() => format!(
+            "the removal of node {name} would leave data behind: {volumes}. The replicas return with the node. If it \
+             is lost, restore each volume with `drover volume restore NAME`, or remove the node with --force"
+        ),
         (false, _) if has_volumes => format!(
             "the removal of node {name} would leave data behind: {volumes}. The replicas return with the node. If it \
              is lost, restore each volume with `drover volume import` and `drover volume bind`, or remove the node \

@@ -47,10 +47,11 @@ fn advice(&Input { view, reports, now, .. }: &Input<'_>) -> Option<Detected> {
             "it has two managers, and loses its quorum if either fails",
             "promote a third node, or demote one manager",
         ),
+        _ if view.backup_target().is_some() => return None,
         [only] if is_in_use && reports.get(&only.id).is_none_or(|it| it.host.backups.is_none()) => (
             Kind::NoBackup,
             "its only manager has no scheduled backup of the services and secrets",
-            "set backup-dir in its daemon.json (docs/operate/backup-and-recovery.md)",
+            "run `drover backup target set`, or set backup-dir in its daemon.json (docs/operate/backup-and-recovery.md)",
         ),
         _ => return None,
     };

@@ -38,6 +38,7 @@ const RULES: &[Rule] = &[
     // Each has to be cheap while nothing is wrong.
     |input| host::problems(input.view, input.reports, input.now),
     cluster::problems,
+    |input| crate::backup::problems(input.view, input.now),
     |input| Vec::from_iter(crate::registry::advice(input)),
     network::problems,
     crate::observations::problems,

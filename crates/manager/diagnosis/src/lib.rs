@@ -7,6 +7,7 @@
 //!
 //! All functions are pure: `problem-monitor` collects their input, and tracks problems over time.
 
+mod backup;
 mod capacity;
 mod cluster;
 mod command_gate;

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use engine_json::Finding;
-use model::{Availability, Mode, Node, NodeId, NodeState, Service, Task, VolumeBinding, VolumeContent};
+use model::{
+    Availability, Mode, Node, NodeId, NodeState, Service, Task, Timestamp, VolumeBinding, VolumeContent,
+};
 use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity};
 use store::View;
 
@@ -21,15 +23,38 @@ struct UnavailableCopy<'a> {
     is_lost: bool,
 }
 
+impl UnavailableCopy<'_> {
+    /// Returns the way to its backup, unless its node is only drained or paused.
+    fn restore_advice(&self, view: &View, now: Timestamp) -> Option<String> {
+        let may_be_lost = self.is_lost || self.node.status.state != NodeState::Ready;
+        crate::backup::restore_advice(view, &self.volume, self.node.id, now).filter(|_| may_be_lost)
+    }
+}
+
+/// Returns a finding for the first waiting task whose volume can be restored.
+pub(crate) fn restorable(replicas: &Replicas<'_>, waiting: &[&Task], now: Timestamp) -> Option<Finding> {
+    waiting.iter().find_map(|task| {
+        let copy = unavailable_copy(replicas, task)?;
+        let help = format!("if that copy is lost, {}", copy.restore_advice(replicas.view, now)?);
+        let reason =
+            format!("volume {} on {} is unavailable, and has a backup", copy.volume, copy.node.name());
+        Some(finding("volume unavailable", task.status.at, &reason, &help))
+    })
+}
+
 /// Removes the tasks that wait for their volume, and returns a problem for each node with such volumes.
-pub(crate) fn extract_unavailable(replicas: &Replicas<'_>, waiting: &mut Vec<&Task>) -> Vec<Detected> {
+pub(crate) fn extract_unavailable(
+    replicas: &Replicas<'_>,
+    waiting: &mut Vec<&Task>,
+    now: Timestamp,
+) -> Vec<Detected> {
     let mut by_node: BTreeMap<NodeId, (UnavailableCopy<'_>, Vec<&Task>)> = BTreeMap::new();
     waiting.retain(|task| {
         let Some(copy) = unavailable_copy(replicas, task) else { return true };
         by_node.entry(copy.node.id).or_insert((copy, Vec::new())).1.push(*task);
         false
     });
-    by_node.values().map(|(copy, tasks)| problem(replicas, copy, tasks)).collect()
+    by_node.values().map(|(copy, tasks)| problem(replicas, copy, tasks, now)).collect()
 }
 
 fn unavailable_copy<'a>(replicas: &Replicas<'a>, task: &Task) -> Option<UnavailableCopy<'a>> {
@@ -43,7 +68,7 @@ fn unavailable_copy<'a>(replicas: &Replicas<'a>, task: &Task) -> Option<Unavaila
     })
 }
 
-fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task]) -> Detected {
+fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task], now: Timestamp) -> Detected {
     let (UnavailableCopy { volume, node, is_lost }, name) = (copy, copy.node.name());
     let (cause, mut remedy) = match restore_node(node).filter(|_| !is_lost) {
         Some(remedy) => (
@@ -60,7 +85,10 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task])
         ),
     };
     remedy.text += "; the replica then returns with its data";
-    if remedy.command.is_none() {
+    if let Some(advice) = copy.restore_advice(replicas.view, now) {
+        remedy.text += &format!(". If that is lost, {advice}");
+        remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
+    } else if remedy.command.is_none() {
         let restore = match model::is_host_directory(volume) {
             true => "restore the directory on another node",
             false => "restore a backup with `drover volume import`",

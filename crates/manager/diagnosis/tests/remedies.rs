@@ -4,6 +4,8 @@
 
 #[path = "remedies/audit.rs"]
 mod audit;
+#[path = "remedies/backups.rs"]
+mod backups;
 
 use std::sync::Arc;
 use std::time::Duration;

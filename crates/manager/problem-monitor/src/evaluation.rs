@@ -80,7 +80,10 @@ impl Observation {
 
     fn last_backup(&self) -> Option<i64> {
         let managers = self.view.managers().filter(|node| node.role == Role::Manager);
-        managers.filter_map(|node| self.nodes.reports.get(&node.id)?.host.backups.as_ref()?.newest).max()
+        let files =
+            managers.filter_map(|node| self.nodes.reports.get(&node.id)?.host.backups.as_ref()?.newest);
+        let saved = self.view.backup_record(&model::BackupSubject::State).and_then(|it| it.newest.as_ref());
+        files.chain(saved.map(|it| milliseconds(it.instant))).max()
     }
 }
 

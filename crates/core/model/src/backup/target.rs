@@ -1,7 +1,6 @@
 //! The target of backups: a prefix in an S3 bucket, or a directory.
 
 use std::fmt;
-use std::str::FromStr;
 
 use crate::{BackupSchedule, Invalid, Retention, Timestamp};
 
@@ -193,37 +192,6 @@ fn is_word(text: &str) -> bool {
 fn is_endpoint(url: &str) -> bool {
     let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
     rest.is_some_and(|rest| is_word(rest) && !rest.starts_with('/') && !rest.contains(['@', '?', '#']))
-}
-
-impl FromStr for S3Credentials {
-    type Err = Invalid;
-
-    /// Parses a credentials file of AWS with one profile, or a file of environment variables.
-    fn from_str(text: &str) -> Result<Self, Invalid> {
-        if !values_of(text, "AWS_SESSION_TOKEN").is_empty() {
-            return Err(Invalid::because(
-                "the credentials have a session token, so they expire: use a permanent access key",
-            ));
-        }
-        let value = |name: &str| match values_of(text, name)[..] {
-            [value] => Ok(value.to_owned()),
-            [] => Err(Invalid::because(format!("the credentials need a line {name}=VALUE"))),
-            [..] => Err(Invalid::because(format!("the credentials have several values of {name}: keep one"))),
-        };
-        Ok(Self {
-            access_key_id: value("AWS_ACCESS_KEY_ID")?,
-            secret_access_key: BackupSecret(value("AWS_SECRET_ACCESS_KEY")?),
-        })
-    }
-}
-
-fn values_of<'t>(text: &'t str, name: &str) -> Vec<&'t str> {
-    text.lines()
-        .filter_map(|line| line.trim().trim_start_matches("export ").split_once('='))
-        .filter(|(key, _)| key.trim().eq_ignore_ascii_case(name))
-        .map(|(_, value)| value.trim().trim_matches(['"', '\'']))
-        .filter(|value| !value.is_empty())
-        .collect()
 }
 
 impl fmt::Display for TargetLocation {

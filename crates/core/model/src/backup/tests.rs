@@ -6,10 +6,9 @@ use crate::{
     Timestamp,
 };
 
-const KEY: &str = "AWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=hidden\n";
-
 fn location(address: &str, endpoint: Option<&str>) -> Option<TargetLocation> {
-    let credentials = KEY.parse::<S3Credentials>().ok().filter(|_| address.starts_with("s3:"));
+    let key = S3Credentials { access_key_id: "id".into(), secret_access_key: BackupSecret("hidden".into()) };
+    let credentials = address.starts_with("s3:").then_some(key);
     let options = S3Options { credentials, endpoint: endpoint.map(Into::into), ..S3Options::default() };
     TargetLocation::parse(address, options).ok()
 }
@@ -45,13 +44,6 @@ fn target_hides_its_secrets_and_has_a_limited_size() {
 }
 
 #[test]
-fn incomplete_ambiguous_and_temporary_credentials_are_refused() {
-    for text in ["id:hidden".to_owned(), KEY.repeat(2), format!("{KEY}aws_session_token = hidden")] {
-        assert!(!text.parse::<S3Credentials>().unwrap_err().0.contains("hidden"));
-    }
-}
-
-#[test]
 fn retention_needs_counts_within_the_limit() {
     for text in ["", "0", "0d", "7d 7d", "1001", "-1", "d", "7 days", "7D", "1d2w"] {
         assert!(text.parse::<Retention>().is_err(), "{text}");
@@ -74,15 +66,6 @@ proptest! {
         if let Some(parsed) = location(&address, None) {
             prop_assert_eq!(location(&parsed.to_string(), None), Some(parsed));
         }
-    }
-
-    #[test]
-    fn both_forms_of_credentials_give_the_key(id in "[A-Z0-9]{1,20}", key in "[a-z/+=]{1,40}") {
-        let profile = format!("[default]\r\naws_access_key_id = {id}\r\naws_secret_access_key = {key}\r\n");
-        let variables = format!("#AWS_ACCESS_KEY_ID=x\nexport AWS_ACCESS_KEY_ID={id}\nAWS_SECRET_ACCESS_KEY='{key}'");
-        let expected = S3Credentials { access_key_id: id, secret_access_key: BackupSecret(key) };
-        prop_assert_eq!(profile.parse::<S3Credentials>(), Ok(expected.clone()));
-        prop_assert_eq!(variables.parse::<S3Credentials>(), Ok(expected));
     }
 
     #[test]

@@ -97,6 +97,11 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
                 (true, true) => {
                     format!("{bind} leaves the data on {owners} behind, and starts here on {substitute}")
                 }
+                (false, _) if nodes.iter().any(|id| view.newest_backup(name, *id).is_some()) => {
+                    format!(
+                        "wait for {owners}; if it is lost for good, use `drover volume restore` with --node {here}"
+                    )
+                }
                 (false, _) => format!(
                     "wait for {owners}; if it is lost for good, first restore a backup here with `drover volume import`: \
                      {bind} gives up its data, and starts here on {substitute}"

@@ -1,0 +1,113 @@
+//! Backups to the target that fail or are overdue, failed verifications, and a target that is read-only.
+
+use engine_json::Time;
+use model::{BackupSchedule, BackupSubject, BackupTarget, NodeId, TargetAccess, Timestamp};
+use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, command_line, name_some};
+use store::{BackupGroup, View};
+
+pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
+    let Some(target) = view.backup_target() else { return Vec::new() };
+    let mut found = Vec::from_iter(verification(view));
+    if let Some(suspended) = suspended(target) {
+        found.push(suspended);
+        return found;
+    }
+    found.extend(failing(view, &BackupSubject::State, &target.schedule, Object::cluster(), now));
+    // The copies of a group fail together.
+    for group in BackupGroup::all(view) {
+        let first = group.copies.iter().find_map(|copy| {
+            let stack = copy.stack.clone().unwrap_or_default();
+            let object = Object { stack, ..Object::new(ObjectKind::Volume, &copy.name, &copy.name) };
+            failing(view, &copy.subject(), &copy.policy.schedule, object, now)
+        });
+        let Some(detected) = first else { continue };
+        let names = name_some(group.copies.iter().map(|copy| &copy.name));
+        let place =
+            view.node(group.node).map(|node| format!("it is the backup of {names} on {}", node.name()));
+        found.push(detected.key(group.node).evidence(place));
+    }
+    found
+}
+
+fn failing(
+    view: &View,
+    subject: &BackupSubject,
+    schedule: &BackupSchedule,
+    object: Object,
+    now: Timestamp,
+) -> Option<Detected> {
+    let record = view.backup_record(subject);
+    let due = view.backup_overdue_since(subject, schedule, now);
+    let cause = match record.and_then(|record| record.error.as_ref()) {
+        Some(error) => format!("its backup fails: {error}"),
+        None => format!("its backup is overdue since {}", Time::from(due?)),
+    };
+    let newest = match record.and_then(|record| record.newest.as_ref()) {
+        Some(newest) => format!("the newest backup is of {}", Time::from(newest.instant)),
+        None => "no earlier backup is known".to_owned(),
+    };
+    let remedy = Remedy::advice(
+        "check that the managers and the nodes with data reach the target, and that it and their disks have free space; \
+         `drover backup run` tries again at once",
+    );
+    Some(Detected::new(Kind::BackupFailing, Severity::Warning, object, cause, remedy).evidence([newest]))
+}
+
+fn verification(view: &View) -> Option<Detected> {
+    let record = view.backup_record(&BackupSubject::Verification)?;
+    let (severity, cause, text) = if record.damaged.is_empty() {
+        (
+            Severity::Warning,
+            format!("its backups could not be verified: {}", record.error.as_ref()?),
+            "check that the managers reach the target, then run `drover backup verify`",
+        )
+    } else {
+        (
+            Severity::Critical,
+            format!("its backups are damaged in {}", name_some(&record.damaged)),
+            "new backups can refer to the damaged data too: keep this target, choose a new one with `drover backup \
+             target set`, and run `drover backup run`. Or bring back the damaged files, and run `drover backup verify`",
+        )
+    };
+    let detected = Detected::new(
+        Kind::BackupVerificationFailed,
+        severity,
+        Object::cluster(),
+        cause,
+        Remedy::advice(text),
+    );
+    Some(detected.evidence(record.error.as_ref().filter(|_| !record.damaged.is_empty())))
+}
+
+fn suspended(target: &BackupTarget) -> Option<Detected> {
+    let (cause, text) = match target.access {
+        TargetAccess::ReadWrite => return None,
+        TargetAccess::Foreign => (
+            "it makes no backups, because its target belongs to another cluster",
+            "choose another target with `drover backup target set`, or take this one over with `drover backup resume`",
+        ),
+        TargetAccess::Restored => (
+            "it was restored and not resumed: it makes no backups, and starts no scheduled job",
+            "if the hosts of its volumes are lost, run `drover backup restore --all`. Unless this is a rehearsal, then run \
+             `drover backup resume`",
+        ),
+    };
+    let risk =
+        "once resumed, this cluster adds and deletes backups in the target: the former cluster must be gone";
+    Some(Detected::new(
+        Kind::BackupSuspended,
+        Severity::Warning,
+        Object::cluster(),
+        cause,
+        Remedy::new(text, risk),
+    ))
+}
+
+/// Returns the command that restores a copy, with the age of its newest backup.
+pub(crate) fn restore_advice(view: &View, volume: &str, node: NodeId, now: Timestamp) -> Option<String> {
+    let newest = view.newest_backup(volume, node)?;
+    // The newest backup of the name may be that of another replica.
+    let command = command_line(["drover", "volume", "restore", volume, "--at", newest.id.as_str()]);
+    let age = format::duration::human(now.duration_since(newest.instant)).to_lowercase();
+    Some(format!("`{command}` restores its backup of {age} ago"))
+}
