@@ -58,8 +58,7 @@ fn tasks_follow_their_volume() {
 
 fn move_volume(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
     let command = format!("volume move data {to}");
-    lab.drover("m1", &command).fails_with(&["volume data is in use on node", "db.1.", "service scale"]);
-    lab.drover("m1", "service scale --detach db=0").success();
+    lab.drover("m1", "volume move data m1").fails_with(&["service db cannot run on node m1"]);
     lab.drover("m1", "volume move nothing w1").fails_with(&["nothing: no such volume"]);
     lab.docker("m1", "volume create --opt type=tmpfs --opt device=tmpfs mounted").success();
     lab.drover("m1", "volume move mounted w1 --from m1").fails_with(&["has mount options"]);

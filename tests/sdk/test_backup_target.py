@@ -36,6 +36,7 @@ class BackupTarget(TestCase):
             self.assertIn("Result", json.loads(lines[-1]))
         history = send(manager, "GET", f"{ROUTE}/history").json()
         self.assertIn("(state and images)", [entry["Name"] for entry in history])
+        self.assertIn("has no such backup", send(manager, "POST", "/drover/volumes/unsaved/restore").text)
         send(manager, "POST", f"{ROUTE}/resume")
         for path in (ROUTE, "/swarm", "/info", "/drover/audit"):
             self.assertNotIn(PASSPHRASE, send(manager, "GET", path).text)

@@ -64,6 +64,8 @@ class Volumes(TestCase):
         send(worker, "POST", "/drover/volumes/copy/import", params=parameters, data=pack({"file": b"content"}))
         self.assertEqual(worker.volumes.get("copy").attrs["Labels"], {"tier": "db"})
 
+        for action in ("deactivate", "check", "activate"):
+            send(worker, "POST", "/drover/volumes/copy/standby", params={"id": parameters["id"], "action": action})
         state = send(worker, "GET", "/drover/volumes/copy/state").json()
         send(worker, "DELETE", "/drover/volumes/copy", params={"id": state["ID"], "generation": state["Generation"]})
 

@@ -34,6 +34,8 @@ pub enum Command {
     Move(Move),
     /// Remove unused volumes
     Prune(Prune),
+    /// Restore a volume from a backup, and keep its former copy
+    Restore(volume_binding::Restore),
     /// Remove volumes
     #[command(visible_alias = "remove")]
     Rm(Rm),
@@ -51,6 +53,7 @@ impl Command {
             Self::Ls(arguments) => volume_list::list(context, arguments).await,
             Self::Move(arguments) => volume_binding::move_volume(context, arguments).await,
             Self::Prune(arguments) => prune_volumes(context, arguments).await,
+            Self::Restore(arguments) => volume_binding::restore(context, arguments).await,
             Self::Rm(arguments) => remove(context, arguments).await,
         }
     }

@@ -1,8 +1,8 @@
-//! `volume move` and `volume bind`: the commands that change which copy of a volume replicas use.
+//! `volume move`, `restore` and `bind`: the commands that change which copy of a volume replicas use.
 
 use anyhow::Result;
 use clap::Args;
-use client::{Context, Route, percent_encode};
+use client::{Context, Route, operation, percent_encode};
 use serde_json::Value;
 
 /// Arguments of `volume move`.
@@ -32,9 +32,46 @@ pub struct Bind {
     force: bool,
 }
 
+/// Arguments of `volume restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    /// The volume; those that were saved with it are restored too
+    volume: String,
+    /// The backup: its id, or the newest before a time or an age such as 2h; by default, the newest
+    #[arg(long, value_name = "TIME")]
+    at: Option<String>,
+    /// The node that gets the volume; by default, its present node, or one that accepts its replicas
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    /// The node whose copy was saved, if there are several
+    #[arg(long, value_name = "NODE")]
+    from: Option<String>,
+    /// Create a volume of this name instead, and leave the replicas as they are
+    #[arg(long = "as", value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    new_name: Option<String>,
+}
+
+pub(crate) async fn restore(context: &mut Context, arguments: Restore) -> Result<()> {
+    let Restore { volume, at, node, from, new_name } = arguments;
+    let route = route(&volume, "restore", &node.unwrap_or_default(), from)
+        .with("at", at.unwrap_or_default())
+        .with("as", new_name.unwrap_or_default());
+    let lines = context.engine.post_lines(route).await?;
+    let messages: Vec<String> = operation::follow(&mut context.console, lines).await?;
+    for message in messages {
+        context.console.write_line(&message)?;
+    }
+    Ok(())
+}
+
 pub(crate) async fn move_volume(context: &mut Context, arguments: Move) -> Result<()> {
     let Move { volume, node, from } = arguments;
-    context.engine.post_empty(route(&volume, "move", &node, from)).await?;
+    let mut lines =
+        context.engine.post_lines(route(&volume, "move", &node, from).with_flag("progress", true)).await?;
+    // An earlier daemon responds after the move, without a body.
+    if !lines.is_at_end().await? {
+        operation::follow::<()>(&mut context.console, lines).await?;
+    }
     Ok(context.console.write_line(&volume)?)
 }
 

@@ -17,6 +17,7 @@ mod certificate;
 mod cluster;
 mod confidential_label;
 mod container;
+mod cutover;
 mod daemon_ports;
 mod docker_path;
 mod encryption;
@@ -70,7 +71,6 @@ mod unsupported;
 mod update;
 mod user;
 mod volume;
-mod cutover;
 mod volume_binding;
 mod volume_import;
 
@@ -92,6 +92,7 @@ pub use cluster::{
 };
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
+pub use cutover::{Cutover, CutoverPhase, FormerCopy, StandbyAction, standby_name};
 pub use daemon_ports::DaemonPorts;
 pub use docker_path::DockerPath;
 pub use encryption::{
@@ -179,6 +180,5 @@ pub use tuning::Tuning;
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 pub use user::{PreviousCertificate, User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
-pub use cutover::{Cutover, CutoverPhase, FormerCopy, StandbyAction, standby_name};
 pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Cutover, standby_name, Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId};
+use crate::{Cutover, Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId, standby_name};
 
 /// Slots by the name of their service. All tasks of a job count as slot 0.
 pub type Replicas = BTreeMap<String, BTreeSet<u32>>;
@@ -43,7 +43,7 @@ impl VolumeBinding {
             last_task: None,
             obsolete: BTreeMap::new(),
             displaced: Replicas::new(),
-cutover: None,
+            cutover: None,
         }
     }
 
@@ -104,7 +104,7 @@ impl BoundCopy {
     pub fn is_lost(&self, name: &str, node: &Node) -> bool {
         let Some(id) = self.state.id() else { return false };
         node.volume(name).is_none_or(|volume| volume.id.is_some_and(|reported| reported != id))
-&& node.volume(&standby_name(name, id)).is_none_or(|standby| standby.id != Some(id))
+            && node.volume(&standby_name(name, id)).is_none_or(|standby| standby.id != Some(id))
     }
 
     /// Returns the names of the replicas, such as `db.1`.

@@ -171,8 +171,35 @@ paths:
       parameters:
         - {name: node, in: query, required: true, schema: {type: string}, description: The destination.}
         - {name: from, in: query, schema: {type: string}, description: 'The source; by default, the node with the bound copy or the only one.'}
+        - {name: progress, in: query, schema: {type: boolean}, description: 'Respond at once, with lines of progress and then the outcome.'}
       responses:
-        '200': {description: It was moved.}
+        '200': {description: 'It was moved, with the other volumes of its replicas. With `progress`, the body has an `OperationLine` per line instead.'}
+
+  /drover/volumes/{name}/restore:
+    post:
+      operationId: restoreVolume
+      summary: Restore a volume, and those that were saved with it
+      x-drover-extension: true
+      parameters:
+        - {name: at, in: query, schema: {type: string}, description: 'An age, a time or the id of a backup; by default, the newest.'}
+        - {name: node, in: query, schema: {type: string}, description: The destination.}
+        - {name: from, in: query, schema: {type: string}, description: The node whose copy was saved.}
+        - {name: as, in: query, schema: {type: string}, description: 'The name of a new volume, which no replica uses.'}
+      responses:
+        '200':
+          description: The progress. The result is a list of messages. A disconnect cancels the restore.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
+  /drover/volumes/{name}/standby:
+    post:
+      operationId: changeStandbyCopy
+      summary: Rename a copy of a volume on this host, as a step of a restore
+      x-drover-extension: true
+      parameters:
+        - {name: id, in: query, required: true, schema: {type: string}, description: The id of the copy.}
+        - {name: action, in: query, required: true, schema: {type: string, enum: [check, activate, deactivate]}, description: Only the active copy has the name of the volume.}
+      responses:
+        '204': {description: It was done.}
 
   /drover/volumes/{name}/bind:
     post:

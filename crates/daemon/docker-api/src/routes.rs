@@ -75,6 +75,7 @@ mod volume_archive;
 mod volume_binding;
 mod volume_choice;
 mod volume_move;
+mod volume_restore;
 mod volume_transfer;
 mod watch;
 mod web_ui;
@@ -163,6 +164,7 @@ fn all() -> Routes {
         .merge(cluster_volumes::routes())
         .merge(volume_binding::routes())
         .merge(volume_move::routes())
+        .merge(volume_restore::routes())
         .merge(host_paths::routes())
         .merge(user::routes())
         .merge(registry_login::routes())

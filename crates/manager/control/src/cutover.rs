@@ -17,8 +17,8 @@ mod tests;
 use std::time::Duration;
 
 use model::{Cutover, NodeId, StandbyAction, VolumeId};
-pub(crate) use record::check_idle;
 use record::Records;
+pub(crate) use record::check_idle;
 pub use restore::{BackupContent, Restored};
 pub use restore_plan::{VolumeBackup, VolumeRestore};
 use store::View;
@@ -68,18 +68,33 @@ pub enum TransferRound {
 #[async_trait::async_trait]
 pub trait CutoverNodes: NodeVolumes {
     /// Runs a round of a transfer.
-    async fn transfer(&self, transfer: &CopyTransfer, round: TransferRound, progress: CutoverProgress<'_>) -> Result<(), Error>;
+    async fn transfer(
+        &self,
+        transfer: &CopyTransfer,
+        round: TransferRound,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error>;
 
     /// Discards the files of an unfinished transfer, if its nodes respond.
     async fn cancel_transfer(&self, transfer: &CopyTransfer);
 
     /// Applies an action to the copy of a volume with this id.
-    async fn change_standby(&self, node: NodeId, name: &str, id: VolumeId, action: StandbyAction) -> Result<(), Error>;
+    async fn change_standby(
+        &self,
+        node: NodeId,
+        name: &str,
+        id: VolumeId,
+        action: StandbyAction,
+    ) -> Result<(), Error>;
 }
 
 impl Control {
     /// Renews the records of a cutover during `work`, which is cancelled if they are gone.
-    async fn during_cutover<T>(&self, records: &Records, work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    async fn during_cutover<T>(
+        &self,
+        records: &Records,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         tokio::select! {
             biased;
             result = work => result,
@@ -99,19 +114,26 @@ impl Control {
 
     /// Undoes a cutover now, unless it has been committed. After an error, its deadline does so.
     async fn abort_cutover(&self, records: &Records) -> Result<View, Error> {
-        self.linearizable_view().await?;
         self.proposer.update(|view: &View| Ok(records.abort(view))).await
     }
 
     /// Waits until the planner has stopped the users of the copies, and they have ended.
-    async fn wait_until_stopped(&self, records: &Records, progress: CutoverProgress<'_>) -> Result<(), Error> {
+    async fn wait_until_stopped(
+        &self,
+        records: &Records,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
         progress(CutoverStep::new(&records.names.join(", "), "stopping the replicas"));
         let limit = records.stop_timeout(&self.view());
         self.poll_view(limit, |view| records.check_stopped(view)).await
     }
 
     /// Waits until a check succeeds, or returns its last error.
-    async fn poll_view<T>(&self, limit: Duration, check: impl Fn(&View) -> Result<T, Error>) -> Result<T, Error> {
+    async fn poll_view<T>(
+        &self,
+        limit: Duration,
+        check: impl Fn(&View) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let mut views = self.proposer.views();
         let _is_late = tokio::time::timeout(limit, views.wait_for(|view| check(view).is_ok())).await.is_err();
         check(&self.view())
@@ -119,7 +141,12 @@ impl Control {
 }
 
 /// Refuses a copy with a running container that no cutover stops.
-async fn check_containers(nodes: &dyn CutoverNodes, view: &View, name: &str, node: NodeId) -> Result<(), Error> {
+async fn check_containers(
+    nodes: &dyn CutoverNodes,
+    view: &View,
+    name: &str,
+    node: NodeId,
+) -> Result<(), Error> {
     for container in nodes.containers(node, name).await? {
         let stays = container.task.is_none_or(|id| {
             let task = view.task(id).filter(|task| task.is_live());

@@ -30,6 +30,7 @@ mod certificate;
 mod certificate_source;
 mod cluster;
 mod control;
+mod cutover;
 mod data_path;
 mod dry_run;
 mod ended_version;
@@ -79,7 +80,6 @@ mod upgrade_lock;
 mod used_images;
 mod user;
 mod version_check;
-mod cutover;
 mod volume_binding;
 mod volume_copy;
 mod volume_move;
@@ -98,6 +98,10 @@ pub use ca_rotation::tls_info;
 pub use certificate_source::{CertificateSource, CertificateSources};
 pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
+pub use cutover::{
+    BackupContent, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Restored, TransferRound,
+    VolumeBackup, VolumeRestore,
+};
 pub use dry_run::DryRun;
 pub use entry_points::entry_points;
 pub use error::{Error, ErrorKind};
@@ -125,7 +129,6 @@ pub use service::spec_warnings;
 pub use stack_record::{abandon_paths, record_paths, stack_record};
 pub use stack_writes::{StackWrites, WriteProgress};
 pub use user::{NewUserCredentials, UserRenewal};
-pub use cutover::{BackupContent, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Restored, TransferRound, VolumeBackup, VolumeRestore};
 pub use volume_binding::BindRequest;
 pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
 pub use volume_move::MoveRequest;

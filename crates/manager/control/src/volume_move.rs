@@ -61,12 +61,12 @@ impl MoveOperation<'_> {
         if !leftover.as_ref().is_none_or(is_leftover) {
             return Err(self.namesake_error());
         }
-Ok(leftover)
-}
+        Ok(leftover)
+    }
 
-async fn run(&self, view: &View) -> Result<(), Error> {
-let Self { name, route, .. } = *self;
-let leftover = self.check_nodes(view).await?;
+    async fn run(&self, view: &View) -> Result<(), Error> {
+        let Self { name, route, .. } = *self;
+        let leftover = self.check_nodes(view).await?;
         let original = self.wait_until_unused().await?;
         let attempt = Attempt { name, route, original: original.id };
         match self.begin(attempt, leftover.as_ref()).await? {
@@ -150,12 +150,12 @@ let leftover = self.check_nodes(view).await?;
             let _remains = self.abort(attempt, record.new_id).await;
             return Err(error);
         }
-self.finish(record.new_id, original).await
-}
+        self.finish(record.new_id, original).await
+    }
 
-/// Removes the original after the commit.
-pub(crate) async fn finish(&self, new_id: VolumeId, original: &CopyStatus) -> Result<(), Error> {
-let Self { name, route: Transfer { source, target }, .. } = *self;
+    /// Removes the original after the commit.
+    pub(crate) async fn finish(&self, new_id: VolumeId, original: &CopyStatus) -> Result<(), Error> {
+        let Self { name, route: Transfer { source, target }, .. } = *self;
         let removal = self.remove_original(original).await?;
         self.control.wait_for_report(name, target, Some(new_id)).await;
         // A refused original is forgotten too: it may have newer data, which no repetition must remove.

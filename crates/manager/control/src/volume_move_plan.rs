@@ -142,7 +142,7 @@ impl Attempt<'_> {
     /// Returns the binding with the id of the new copy, or `None` if no replica would use the source.
     pub(crate) fn begin(&self, view: &View) -> Result<Option<(VolumeBinding, Record)>, Error> {
         let Self { name, route: Transfer { source, target }, original } = *self;
-crate::cutover::check_idle(view, name)?;
+        crate::cutover::check_idle(view, name)?;
         Users::of(view, name, source, &[]).check(view, name, source)?;
         let mut binding =
             view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());

@@ -1,33 +1,45 @@
 //! The calls with which `control` moves and binds volumes.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::body::Body;
-use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
+use control::{
+    CopyRemoval, CopyStatus, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Error, ErrorKind,
+    NodeVolumes, Transfer, TransferRound, VolumeContainer,
+};
 use engine_json::Filters;
 use engine_json::container::{Summary, TASK_LABEL, Volume, VolumeState};
+use futures_util::FutureExt;
 use http::Method;
 use hyper::body::Incoming;
-use model::{ImportMode, ImportOptions, NodeId, VolumeId};
+use model::{ImportMode, ImportOptions, NodeId, StandbyAction, VolumeId};
 use serde::de::DeserializeOwned;
 
-use crate::NodeClient;
 use crate::client::encode;
 use crate::volume::{export_path, import_path};
+use crate::{NodeClient, VolumeTransfer};
 
 /// The deadline of requests whose duration does not depend on the size of a volume.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A client for the volumes of all nodes. Its errors name the node.
 pub struct VolumeClient(pub NodeClient);
 
 impl VolumeClient {
     async fn read<T: DeserializeOwned>(&self, node: NodeId, path: &str) -> Result<T, Error> {
-        self.0.get(node, path, READ_TIMEOUT).await.map_err(|error| self.error(node, kind_of(&error), error))
+        self.0.get(node, path, READ_TIMEOUT).await.map_err(|error| self.call_error(node, &error))
     }
 
     async fn send(&self, node: NodeId, method: Method, path: &str, body: Body) -> Result<Incoming, Error> {
-        self.0.call(node, method, path, body).await.map_err(|error| self.error(node, kind_of(&error), error))
+        self.0.call(node, method, path, body).await.map_err(|error| self.call_error(node, &error))
+    }
+
+    /// Converts the error of a call to a node.
+    pub fn call_error(&self, node: NodeId, error: &crate::Error) -> Error {
+        self.error(node, kind_of(error), error)
     }
 
     fn error(&self, node: NodeId, kind: ErrorKind, cause: impl ToString) -> Error {
@@ -88,6 +100,69 @@ impl NodeVolumes for VolumeClient {
             Err(error) if error.kind == ErrorKind::FailedPrecondition => Ok(CopyRemoval::Refused),
             Err(error) => Err(error),
         }
+    }
+}
+
+#[async_trait::async_trait]
+impl CutoverNodes for VolumeClient {
+    async fn transfer(
+        &self,
+        transfer: &CopyTransfer,
+        round: TransferRound,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        let volume: Volume = self.read(transfer.route.source, &path(&transfer.name)).await?;
+        let transfer = VolumeTransfer { labels: volume.labels, ..node_transfer(transfer) };
+        let (name, sent) = (&transfer.name, Arc::new(AtomicU64::new(0)));
+        let (action, mut call) = match round {
+            TransferRound::Precopy => ("copying", self.0.precopy_volume(&transfer, sent.clone()).boxed()),
+            TransferRound::Last => {
+                ("copying the last changes", self.0.finish_volume_transfer(&transfer, sent.clone()).boxed())
+            }
+        };
+        loop {
+            progress(CutoverStep {
+                done_bytes: sent.load(Ordering::Relaxed),
+                ..CutoverStep::new(name, action)
+            });
+            if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut call).await {
+                return result.map_err(|error| {
+                    Error::new(
+                        kind_of(&error),
+                        format!("volume {name} was not copied, and stays on its node: {error}"),
+                    )
+                });
+            }
+        }
+    }
+
+    async fn cancel_transfer(&self, transfer: &CopyTransfer) {
+        self.0.cancel_volume_transfer(&node_transfer(transfer)).await;
+    }
+
+    async fn change_standby(
+        &self,
+        node: NodeId,
+        name: &str,
+        id: VolumeId,
+        action: StandbyAction,
+    ) -> Result<(), Error> {
+        let path = format!("/drover{}/standby?id={id}&action={}", path(name), action.as_str());
+        let response =
+            tokio::time::timeout(READ_TIMEOUT, self.send(node, Method::POST, &path, Body::empty())).await;
+        response.map_err(|_elapsed| self.error(node, ErrorKind::Unavailable, "no response"))?.map(drop)
+    }
+}
+
+fn node_transfer(transfer: &CopyTransfer) -> VolumeTransfer {
+    let CopyTransfer { name, route: Transfer { source, target }, original, new_id } = transfer.clone();
+    VolumeTransfer {
+        name,
+        source,
+        source_id: original,
+        destination: target,
+        id: new_id,
+        labels: Default::default(),
     }
 }
 

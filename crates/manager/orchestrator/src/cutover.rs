@@ -10,7 +10,8 @@ use crate::service_plan::ServicePlan;
 
 /// Returns the services whose tasks were replaced.
 pub(crate) fn plan(draft: &mut Draft, env: &mut Env<'_>) -> BTreeSet<ServiceId> {
-    let bindings: Vec<_> = draft.view().volume_bindings().filter(|it| it.cutover.is_some()).cloned().collect();
+    let bindings: Vec<_> =
+        draft.view().volume_bindings().filter(|it| it.cutover.is_some()).cloned().collect();
     let mut services = BTreeSet::new();
     for stored in bindings {
         let mut binding = VolumeBinding::clone(&stored);

@@ -68,10 +68,11 @@ pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     let stopped = cutover::plan(draft, env);
     let excess_tasks = overcommit::find_excess_tasks(draft.view(), touched);
     let mut services = affected_services(draft.view(), touched);
-services.extend(&stopped);
+    services.extend(&stopped);
     let waiting = dependencies::affected_waiting_services(draft.view(), &services);
     for id in services.difference(&waiting) {
-        let scope = touched.only_slots(*id).filter(|_| !stopped.contains(id)).map_or(Scope::All, Scope::Changed);
+        let scope =
+            touched.only_slots(*id).filter(|_| !stopped.contains(id)).map_or(Scope::All, Scope::Changed);
         plan_service(draft, *id, scope, &excess_tasks, env);
     }
     // Services that wait for dependencies come last, since the plans of other services may let them start.

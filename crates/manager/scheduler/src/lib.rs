@@ -40,9 +40,9 @@ use store::{Draft, Env, Touched};
 
 pub use crate::keepers::{adjust_keepers, reconcile_images};
 pub use crate::provisional_stop::has_returned;
-pub use crate::refusal::{destination_refusals, NodeRefusal, refusals};
+pub use crate::refusal::{NodeRefusal, destination_refusals, refusals};
 pub use crate::surplus::{is_available, surplus_tasks};
-pub use crate::volume::{users_of_copy, binding_names, bound_volume_names, reconcile_bindings};
+pub use crate::volume::{binding_names, bound_volume_names, reconcile_bindings, users_of_copy};
 
 /// Assigns a node to every pending task for which there is one, and writes the reason to all others.
 ///

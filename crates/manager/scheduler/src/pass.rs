@@ -14,7 +14,7 @@ use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
 use crate::node_set::{Claim, NodeSet};
 use crate::request::{competes_for_room, parse_constraints};
-use crate::volume::{awaited_cutover, Bindings, Location, Replica, bound_volume_names, is_single_replica};
+use crate::volume::{Bindings, Location, Replica, awaited_cutover, bound_volume_names, is_single_replica};
 use crate::{fencing, provisional_stop};
 
 /// The message of a task to which a node was assigned, as in Swarm.

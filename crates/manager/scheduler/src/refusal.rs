@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{TaskTemplate, NodeId, TaskTemplateId, Timestamp};
+use model::{NodeId, TaskTemplate, TaskTemplateId, Timestamp};
 use store::View;
 
 use crate::group::TaskGroup;
@@ -28,11 +28,22 @@ pub fn refusals(view: &View, spec: TaskTemplateId, slot: u32, now: Timestamp) ->
 }
 
 /// Returns the nodes that would refuse a task even if they had its volumes.
-pub fn destination_refusals(view: &View, spec: &Arc<TaskTemplate>, slot: u32, now: Timestamp) -> Vec<NodeRefusal> {
+pub fn destination_refusals(
+    view: &View,
+    spec: &Arc<TaskTemplate>,
+    slot: u32,
+    now: Timestamp,
+) -> Vec<NodeRefusal> {
     refusals_with(view, spec, slot, Vec::new(), now)
 }
 
-fn refusals_with(view: &View, spec: &Arc<TaskTemplate>, slot: u32, volumes: Vec<VolumeRequirement>, now: Timestamp) -> Vec<NodeRefusal> {
+fn refusals_with(
+    view: &View,
+    spec: &Arc<TaskTemplate>,
+    slot: u32,
+    volumes: Vec<VolumeRequirement>,
+    now: Timestamp,
+) -> Vec<NodeRefusal> {
     let mut node_set = NodeSet::new(view);
     // The places of its own predecessors are free for a task. Slot 0 stands for all slots.
     let mut tasks: Vec<_> = match slot {

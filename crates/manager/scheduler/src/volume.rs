@@ -8,9 +8,9 @@ mod names;
 mod reconciliation;
 
 pub(crate) use bindings::Bindings;
+pub(crate) use cutover::awaited_cutover;
+pub use cutover::users_of_copy;
 pub(crate) use location::{Location, VolumeRequirement, requirements};
 pub(crate) use names::{Replica, is_single_replica};
 pub use names::{binding_names, bound_volume_names};
 pub use reconciliation::reconcile_bindings;
-pub(crate) use cutover::awaited_cutover;
-pub use cutover::users_of_copy;

@@ -137,7 +137,12 @@ impl VolumeService {
     }
 
     /// Applies an action to the copy of a volume with this id.
-    pub async fn change_standby(&self, name: &str, id: VolumeId, action: volume::StandbyAction) -> Result<(), Error> {
+    pub async fn change_standby(
+        &self,
+        name: &str,
+        id: VolumeId,
+        action: volume::StandbyAction,
+    ) -> Result<(), Error> {
         let (volumes, name) = (self.volumes.clone(), name.to_owned());
         Ok(run_blocking(move || volumes.change_standby(&name, id, action)).await?)
     }

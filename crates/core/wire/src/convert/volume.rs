@@ -1,7 +1,8 @@
 //! Conversion of volumes and their bindings.
 
-use model::{Cutover, CutoverPhase, FormerCopy, Timestamp,
-    BoundCopy, CopyState, NodeId, NodeVolume, Replicas, TaskVolume, VolumeBinding, VolumeContent, VolumeId,
+use model::{
+    BoundCopy, CopyState, Cutover, CutoverPhase, FormerCopy, NodeId, NodeVolume, Replicas, TaskVolume,
+    Timestamp, VolumeBinding, VolumeContent, VolumeId,
 };
 
 use crate::field::convert_required;
@@ -65,7 +66,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             last_task: last_task.map(Into::into),
             obsolete: obsolete.collect(),
             displaced: replicas_to_messages(displaced),
-cutover: cutover.map(cutover_to_message),
+            cutover: cutover.map(cutover_to_message),
         }
     }
 }
@@ -83,7 +84,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             last_task: last_task.map(Into::into),
             obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
             displaced: convert_replicas(displaced),
-cutover: cutover.map(convert_cutover).transpose()?,
+            cutover: cutover.map(convert_cutover).transpose()?,
         })
     }
 }
@@ -95,7 +96,8 @@ fn cutover_to_message(cutover: Cutover) -> pb::Cutover {
         CutoverPhase::Loading(former) => (Some(former), false),
         CutoverPhase::Reverting(former) => (Some(former), true),
     };
-    let former = former.map(|FormerCopy { node, id }| pb::ObsoleteCopy { node: Some(node.into()), id: Some(id.into()) });
+    let former = former
+        .map(|FormerCopy { node, id }| pb::ObsoleteCopy { node: Some(node.into()), id: Some(id.into()) });
     pb::Cutover { id: Some(id.into()), node: Some(node.into()), deadline: deadline.0, former, is_reverting }
 }
 
@@ -106,7 +108,12 @@ fn convert_cutover(cutover: pb::Cutover) -> Result<Cutover, Error> {
         Some((node, id)) if is_reverting => CutoverPhase::Reverting(FormerCopy { node, id }),
         Some((node, id)) => CutoverPhase::Loading(FormerCopy { node, id }),
     };
-    Ok(Cutover { id: convert_required(id, "cutover.id")?, node: convert_required(node, "cutover.node")?, deadline: Timestamp(deadline), phase })
+    Ok(Cutover {
+        id: convert_required(id, "cutover.id")?,
+        node: convert_required(node, "cutover.node")?,
+        deadline: Timestamp(deadline),
+        phase,
+    })
 }
 
 fn copy_to_message((node, copy): (&NodeId, &BoundCopy)) -> pb::BoundCopy {

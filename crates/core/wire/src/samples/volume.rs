@@ -23,8 +23,14 @@ pub(super) fn task_volume() -> impl Strategy<Value = TaskVolume> {
 
 fn cutover() -> BoxedStrategy<Cutover> {
     let former = || (node_id(), volume_id()).prop_map(|(node, id)| FormerCopy { node, id });
-    let phase = prop_oneof![Just(CutoverPhase::Stopping), former().prop_map(CutoverPhase::Loading), former().prop_map(CutoverPhase::Reverting)];
-    (volume_id(), node_id(), time(), phase).prop_map(|(id, node, deadline, phase)| Cutover { id, node, deadline, phase }).boxed()
+    let phase = prop_oneof![
+        Just(CutoverPhase::Stopping),
+        former().prop_map(CutoverPhase::Loading),
+        former().prop_map(CutoverPhase::Reverting)
+    ];
+    (volume_id(), node_id(), time(), phase)
+        .prop_map(|(id, node, deadline, phase)| Cutover { id, node, deadline, phase })
+        .boxed()
 }
 
 pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
@@ -41,7 +47,7 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
             last_task,
             obsolete,
             displaced,
-cutover,
+            cutover,
         })
         .boxed()
 }

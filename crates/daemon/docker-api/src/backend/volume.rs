@@ -28,7 +28,12 @@ pub trait Volumes: Send + Sync + 'static {
     async fn state_of_volume(&self, name: &str) -> Result<VolumeState, Error>;
 
     /// Applies an action to the copy of a volume with this id.
-    async fn change_standby_copy(&self, name: &str, id: model::VolumeId, action: model::StandbyAction) -> Result<(), Error>;
+    async fn change_standby_copy(
+        &self,
+        name: &str,
+        id: model::VolumeId,
+        action: model::StandbyAction,
+    ) -> Result<(), Error>;
 
     /// Removes a volume if it meets a condition.
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error>;
@@ -84,7 +89,14 @@ impl Volumes for engine::Engine {
         self.volume_service().state(name).await
     }
 
-    async fn change_standby_copy(&self, name: &str, id: model::VolumeId, action: model::StandbyAction) -> Result<(), Error>{ self.volume_service().change_standby(name, id, action).await }
+    async fn change_standby_copy(
+        &self,
+        name: &str,
+        id: model::VolumeId,
+        action: model::StandbyAction,
+    ) -> Result<(), Error> {
+        self.volume_service().change_standby(name, id, action).await
+    }
 
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
         self.volume_service().remove_if(name, condition).await

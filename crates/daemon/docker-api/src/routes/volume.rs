@@ -24,7 +24,7 @@ pub(super) fn routes() -> Routes {
         .delete(Permission::Administer, "/volumes/{name}", remove)
         // Extensions to Docker's API.
         .get(Permission::Inspect, "/drover/volumes/{name}/state", state)
-.post(Permission::Administer, "/drover/volumes/{name}/standby", change_standby)
+        .post(Permission::Administer, "/drover/volumes/{name}/standby", change_standby)
         .delete(Permission::Administer, "/drover/volumes/{name}", remove_copy)
 }
 
@@ -81,7 +81,8 @@ async fn state(app: App, Name(name): Name) -> RouteResult {
 async fn change_standby(app: App, Name(name): Name, query: Query) -> RouteResult {
     let id = parse_id(&query)?.ok_or_else(|| ApiError::bad_request("the parameter id is required"))?;
     let action = StandbyAction::ALL.into_iter().find(|action| action.as_str() == query.text("action"));
-    let action = action.ok_or_else(|| ApiError::bad_request("the parameter action is check, activate or deactivate"))?;
+    let action = action
+        .ok_or_else(|| ApiError::bad_request("the parameter action is check, activate or deactivate"))?;
     app.engine.change_standby_copy(&name, id, action).await?;
     Ok(respond::no_content())
 }

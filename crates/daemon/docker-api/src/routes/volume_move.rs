@@ -1,9 +1,11 @@
 //! Moving a volume to another node of the cluster.
 
-use control::{Error, ErrorKind, MoveRequest};
+use control::{CutoverStep, Error, ErrorKind, MoveRequest};
+use engine_json::OperationProgress;
 use node_client::VolumeClient;
 
 use super::route_table::Routes;
+use crate::api_http::operation::{self, OnDisconnect};
 use crate::forward::node_client;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
@@ -20,9 +22,20 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let request =
         MoveRequest { name, node: query.text("node").to_owned(), from: query.text("from").to_owned() };
     // It is completed even if the client disconnects, so that no leftover remains.
-    let moved = tokio::spawn(async move { control.move_volume(&nodes, &request).await });
+    if query.flag("progress") {
+        return Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+            let report = move |step: CutoverStep| reporter.report(to_progress(step));
+            control.move_volume_group(&nodes, &request, &report).await.map_err(api_error)
+        }));
+    }
+    let moved = tokio::spawn(async move { control.move_volume_group(&nodes, &request, &|_| {}).await });
     moved.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(api_error)?;
     Ok(respond::empty())
+}
+
+pub(super) fn to_progress(step: CutoverStep) -> OperationProgress {
+    let CutoverStep { subject, action, done_bytes, total_bytes } = step;
+    OperationProgress { subject, action, done_bytes, total_bytes }
 }
 
 /// Converts the error of a volume command. Like those of Docker's volume routes, it has no prefix of gRPC.

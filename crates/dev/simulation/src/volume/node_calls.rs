@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
-use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
-use model::{NodeId, VolumeId};
+use control::{
+    CopyRemoval, CopyStatus, CopyTransfer, CutoverNodes, CutoverProgress, Error, ErrorKind, NodeVolumes,
+    Transfer, TransferRound, VolumeContainer,
+};
+use model::{NodeId, StandbyAction, VolumeId};
 use rand::Rng;
 
 use super::copies::VolumeCopy;
@@ -85,6 +88,33 @@ impl NodeVolumes for NodeCalls {
             Ok(CopyRemoval::Removed)
         })
         .await
+    }
+}
+
+#[tonic::async_trait]
+impl CutoverNodes for NodeCalls {
+    async fn transfer(
+        &self,
+        transfer: &CopyTransfer,
+        round: TransferRound,
+        _progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        match round {
+            TransferRound::Precopy => call(transfer.route.target, |_, _| Ok(())).await,
+            TransferRound::Last => self.copy(&transfer.name, transfer.route, transfer.new_id).await,
+        }
+    }
+
+    async fn cancel_transfer(&self, _transfer: &CopyTransfer) {}
+
+    async fn change_standby(
+        &self,
+        _node: NodeId,
+        name: &str,
+        _id: VolumeId,
+        _action: StandbyAction,
+    ) -> Result<(), Error> {
+        Err(Error::not_found("standby copy of volume", name))
     }
 }
 

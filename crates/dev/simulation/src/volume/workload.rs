@@ -62,7 +62,7 @@ pub fn start_operation(cluster: &mut Cluster) {
     let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
     let (spec, pause) = (service_spec(notation), cluster.millis(0..400));
     let replicas = cluster.rng.random_range(1..=replicas_max.max(1));
-    match cluster.rng.random_range(0..20) {
+    match cluster.rng.random_range(0..23) {
         0..2 => cluster.on_manager(|control| create(control, spec)),
         2..5 => cluster.on_manager(|control| async move {
             update(control.clone(), spec.name.clone(), |spec| scale(spec, 0)).await;
@@ -81,6 +81,7 @@ pub fn start_operation(cluster: &mut Cluster) {
         10..12 => create_empty(cluster, volume),
         12 => remove(cluster, volume),
         13..15 => start_import(cluster, volume, node),
+        15..18 => start_cutover(cluster, &view, volume, node),
         _ => start_move(cluster, &view, (volume, users), node),
     }
 }
@@ -172,12 +173,26 @@ fn start_import(cluster: &mut Cluster, name: &'static str, node: NodeId) {
     });
 }
 
+fn move_request(cluster: &mut Cluster, view: &View, name: &str, node: NodeId) -> MoveRequest {
+    let bound = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
+    let from = bound.choose(&mut cluster.rng).map(ToString::to_string).unwrap_or_default();
+    MoveRequest { name: name.into(), node: node.to_string(), from }
+}
+
+/// Moves a volume while its replicas run. The command may be killed at any step, and nobody repeats it.
+fn start_cutover(cluster: &mut Cluster, view: &View, name: &str, node: NodeId) {
+    let (request, time_limit) = (move_request(cluster, view, name, node), cluster.millis(0..4000));
+    cluster.on_manager(|control| async move {
+        let result =
+            tokio::time::timeout(time_limit, control.move_volume_group(&NodeCalls, &request, &|_| {})).await;
+        tracing::info!(?request, ?result, "simulation: volume move with a cutover");
+    });
+}
+
 /// Scales the users of a volume to 0, moves it, and scales them back, often while it is being copied. The command
 /// may be killed at any step, and is repeated once after a failure.
 fn start_move(cluster: &mut Cluster, view: &View, (name, users): (&str, &'static [&str]), node: NodeId) {
-    let bound = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.keys());
-    let from = bound.choose(&mut cluster.rng).map(ToString::to_string).unwrap_or_default();
-    let request = MoveRequest { name: name.into(), node: node.to_string(), from };
+    let request = move_request(cluster, view, name, node);
     let (time_limit, pause) = (cluster.millis(0..2000), cluster.millis(0..800));
     cluster.on_manager(|control| async move {
         let scale_users = async |count| {

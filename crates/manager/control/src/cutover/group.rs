@@ -48,13 +48,17 @@ impl Group {
 
     /// Returns the nodes on which a replica could not run, with the reasons.
     pub(super) fn refusals(&self, view: &View, now: Timestamp) -> BTreeMap<NodeId, String> {
-        let slots: BTreeMap<&str, u32> = self.replicas.iter().map(|(name, slot)| (name.as_str(), *slot)).collect();
+        let slots: BTreeMap<&str, u32> =
+            self.replicas.iter().map(|(name, slot)| (name.as_str(), *slot)).collect();
         let mut reasons = BTreeMap::new();
         for (service, slot) in slots {
             let Some((_, spec)) = find_service(view, service) else { continue };
             for refused in scheduler::destination_refusals(view, spec, slot, now) {
                 let (node, reason, help) = (node_name(view, refused.node), refused.reason, refused.help);
-                reasons.insert(refused.node, format!("service {service} cannot run on node {node}, which {reason}: {help}"));
+                reasons.insert(
+                    refused.node,
+                    format!("service {service} cannot run on node {node}, which {reason}: {help}"),
+                );
             }
         }
         reasons

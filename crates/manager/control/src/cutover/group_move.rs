@@ -7,7 +7,9 @@ use store::{Change, View};
 
 use super::group::Group;
 use super::record::{self, Records};
-use super::{CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, TransferRound, check_containers, in_use_error};
+use super::{
+    CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, TransferRound, check_containers, in_use_error,
+};
 use crate::volume_binding::{node_name, refusal};
 use crate::volume_move::MoveOperation;
 use crate::volume_move_plan::{self, Attempt, Record};
@@ -42,7 +44,10 @@ pub(super) fn plan(view: &View, name: &str, route: Transfer, now: Timestamp) -> 
     }
     let (directories, names): (Vec<String>, Vec<String>) =
         group.names.iter().cloned().partition(|name| model::is_host_directory(name));
-    let is_running = names.iter().flat_map(|name| scheduler::users_of_copy(view, name, route.source)).any(|task| task.is_live());
+    let is_running = names
+        .iter()
+        .flat_map(|name| scheduler::users_of_copy(view, name, route.source))
+        .any(|task| task.is_live());
     if route.source == route.target || !is_running && names.len() <= 1 {
         return Ok(MovePlan::Offline);
     }
@@ -62,7 +67,12 @@ pub(super) fn plan(view: &View, name: &str, route: Transfer, now: Timestamp) -> 
 }
 
 /// Records the cutover, and the new copies as obsolete.
-pub(super) fn begin(view: &View, records: &Records, transfers: &[CopyTransfer], now: Timestamp) -> Result<Vec<Change>, Error> {
+pub(super) fn begin(
+    view: &View,
+    records: &Records,
+    transfers: &[CopyTransfer],
+    now: Timestamp,
+) -> Result<Vec<Change>, Error> {
     let mut changes = Vec::new();
     for CopyTransfer { name, route, original, new_id } in transfers {
         let is_same_group = match plan(view, name, *route, now)? {
@@ -85,7 +95,11 @@ pub(super) fn begin(view: &View, records: &Records, transfers: &[CopyTransfer], 
 }
 
 /// Binds the replicas to the new copies, and records the originals as obsolete.
-pub(super) fn commit(view: &View, records: &Records, transfers: &[CopyTransfer]) -> Result<Vec<Change>, Error> {
+pub(super) fn commit(
+    view: &View,
+    records: &Records,
+    transfers: &[CopyTransfer],
+) -> Result<Vec<Change>, Error> {
     records.check_stopped(view)?;
     let mut changes = Vec::new();
     for transfer in transfers {
@@ -104,7 +118,12 @@ fn attempt(transfer: &CopyTransfer) -> Attempt<'_> {
 impl Control {
     /// Moves a volume and the other volumes of its replicas, which are stopped for the last differences only. Below
     /// format 5, this is [`Control::move_volume`].
-    pub async fn move_volume_group(&self, nodes: &dyn CutoverNodes, request: &MoveRequest, progress: CutoverProgress<'_>) -> Result<(), Error> {
+    pub async fn move_volume_group(
+        &self,
+        nodes: &dyn CutoverNodes,
+        request: &MoveRequest,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
         let view = self.linearizable_view().await?;
         let target = find::node(&view, &request.node)?.id;
         let source = volume_move_plan::find_source(&view, &request.name, &request.from, target)?;
@@ -118,7 +137,9 @@ impl Control {
                 Ok(())
             }
             MovePlan::Cutover(names) => {
-                group.run(&view, &Records { id: volume_move_plan::random_id(), names, destination: target }).await
+                group
+                    .run(&view, &Records { id: volume_move_plan::random_id(), names, destination: target })
+                    .await
             }
         }
     }
@@ -149,7 +170,8 @@ impl GroupMove<'_> {
                 let _expires = self.control.abort_cutover(records).await;
                 for transfer in &transfers {
                     self.nodes.cancel_transfer(transfer).await;
-                    let _remains = self.volume(&transfer.name).abort(attempt(transfer), transfer.new_id).await;
+                    let _remains =
+                        self.volume(&transfer.name).abort(attempt(transfer), transfer.new_id).await;
                 }
                 return Err(error);
             }
@@ -180,11 +202,20 @@ impl GroupMove<'_> {
         if let Some(recorded) = binding.obsolete.get(&target) {
             volume.remove_leftover(target, *recorded, leftover).await?;
         }
-        Ok(CopyTransfer { name: name.to_owned(), route: self.route, original, new_id: volume_move_plan::random_id() })
+        Ok(CopyTransfer {
+            name: name.to_owned(),
+            route: self.route,
+            original,
+            new_id: volume_move_plan::random_id(),
+        })
     }
 
     /// Returns the statuses with which the originals were copied.
-    async fn copy_and_commit(&self, records: &Records, transfers: &[CopyTransfer]) -> Result<Vec<CopyStatus>, Error> {
+    async fn copy_and_commit(
+        &self,
+        records: &Records,
+        transfers: &[CopyTransfer],
+    ) -> Result<Vec<CopyStatus>, Error> {
         for _ in 0..PRECOPY_ROUNDS {
             for transfer in transfers {
                 self.nodes.transfer(transfer, TransferRound::Precopy, self.progress).await?;
@@ -197,7 +228,11 @@ impl GroupMove<'_> {
         Ok(originals)
     }
 
-    async fn copy_stopped(&self, records: &Records, transfers: &[CopyTransfer]) -> Result<Vec<CopyStatus>, Error> {
+    async fn copy_stopped(
+        &self,
+        records: &Records,
+        transfers: &[CopyTransfer],
+    ) -> Result<Vec<CopyStatus>, Error> {
         self.control.wait_until_stopped(records, self.progress).await?;
         let mut originals = Vec::new();
         for transfer in transfers {

@@ -34,7 +34,13 @@ pub(super) fn check_stoppable(view: &View, name: &str, node: NodeId) -> Result<(
     check_idle(view, name)?;
     for task in scheduler::users_of_copy(view, name, node) {
         if task.is_live() && view.service(task.service).is_none_or(|it| it.spec.replicas().is_none()) {
-            return Err(in_use_error(view, name, node, &task_name(view, &task), "try again when that task has ended"));
+            return Err(in_use_error(
+                view,
+                name,
+                node,
+                &task_name(view, &task),
+                "try again when that task has ended",
+            ));
         }
     }
     Ok(())
@@ -51,9 +57,16 @@ pub(super) fn changed_error(name: &str) -> Error {
 
 impl Records {
     /// Returns a binding with the record that stops the users of a node's copy.
-    pub(super) fn begin(&self, view: &View, name: &str, node: NodeId, now: Timestamp) -> Result<VolumeBinding, Error> {
+    pub(super) fn begin(
+        &self,
+        view: &View,
+        name: &str,
+        node: NodeId,
+        now: Timestamp,
+    ) -> Result<VolumeBinding, Error> {
         check_stoppable(view, name, node)?;
-        let mut binding = view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
+        let mut binding =
+            view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
         let deadline = now.plus(Cutover::TIME_TO_LIVE);
         binding.cutover = Some(Cutover { id: self.id, node, deadline, phase: CutoverPhase::Stopping });
         Ok(binding)
@@ -88,7 +101,10 @@ impl Records {
     }
 
     fn replace(&self, view: &View, next: impl Fn(Cutover) -> Option<Cutover>) -> Result<Vec<Change>, Error> {
-        self.names.iter().map(|name| self.get(view, name).map(|(binding, it)| write(binding, next(it)))).collect()
+        self.names
+            .iter()
+            .map(|name| self.get(view, name).map(|(binding, it)| write(binding, next(it))))
+            .collect()
     }
 
     /// Fails while a task may use a former copy, except on a node that is gone.
@@ -98,7 +114,13 @@ impl Records {
             if let Some(task) = scheduler::users_of_copy(view, name, node).first()
                 && !is_gone(view, node)
             {
-                return Err(in_use_error(view, name, node, &task_name(view, task), "it has not stopped in time"));
+                return Err(in_use_error(
+                    view,
+                    name,
+                    node,
+                    &task_name(view, task),
+                    "it has not stopped in time",
+                ));
             }
         }
         Ok(())
@@ -107,7 +129,10 @@ impl Records {
     /// Returns the longest time that the users may need to stop.
     pub(super) fn stop_timeout(&self, view: &View) -> Duration {
         let found = self.names.iter().filter_map(|name| self.find(view, name));
-        found.map(|(binding, it)| Users::of(view, &binding.name, it.node, &[]).stop_timeout).max().unwrap_or_default()
+        found
+            .map(|(binding, it)| Users::of(view, &binding.name, it.node, &[]).stop_timeout)
+            .max()
+            .unwrap_or_default()
     }
 }
 

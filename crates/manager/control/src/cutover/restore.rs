@@ -40,10 +40,16 @@ pub struct Restored {
 
 impl Control {
     /// Binds replicas to new copies with the content of a backup. Their former copies are kept.
-    pub async fn restore_volumes(&self, nodes: &dyn CutoverNodes, content: &dyn BackupContent, request: &VolumeRestore, progress: CutoverProgress<'_>) -> Result<Restored, Error> {
+    pub async fn restore_volumes(
+        &self,
+        nodes: &dyn CutoverNodes,
+        content: &dyn BackupContent,
+        request: &VolumeRestore,
+        progress: CutoverProgress<'_>,
+    ) -> Result<Restored, Error> {
         let view = self.linearizable_view().await?;
         let destination = request.destination(&view, self.proposer.now())?;
-        let (request, mut notes) = request.with_unsaved(&view, destination)?;
+        let (request, mut notes) = request.with_unsaved(&view, destination);
         let names: Vec<String> = request.volumes.iter().map(|volume| volume.name.clone()).collect();
         let ids = names.iter().map(|_| random_id()).collect();
         let records = Records { id: random_id(), names, destination };
@@ -59,12 +65,20 @@ impl Control {
     }
 
     /// Creates a volume of another name with the content of volume `name` in a backup. No replica is concerned.
-    pub async fn restore_volume_as(&self, name: &str, content: &dyn BackupContent, request: &VolumeRestore, new_name: &str) -> Result<Restored, Error> {
+    pub async fn restore_volume_as(
+        &self,
+        name: &str,
+        content: &dyn BackupContent,
+        request: &VolumeRestore,
+        new_name: &str,
+    ) -> Result<Restored, Error> {
         let view = self.linearizable_view().await?;
-        if view.volume_binding(new_name).is_some() || view.nodes().any(|node| node.volume(new_name).is_some()) {
+        if view.volume_binding(new_name).is_some() || view.nodes().any(|node| node.volume(new_name).is_some())
+        {
             return Err(refusal(format!("a volume {new_name} exists: choose another name")));
         }
-        let node = VolumeRestore { volumes: Vec::new(), ..request.clone() }.destination(&view, self.proposer.now())?;
+        let node = VolumeRestore { volumes: Vec::new(), ..request.clone() }
+            .destination(&view, self.proposer.now())?;
         let id = random_id();
         content.create(name, node, id, new_name).await?;
         self.wait_for_report(new_name, node, Some(id)).await;
@@ -115,7 +129,10 @@ impl RestoreOperation<'_> {
         for (name, id) in self.records.names.iter().zip(&self.ids) {
             while let Err(error) = self.nodes.change_standby(node, name, *id, StandbyAction::Check).await {
                 if error.kind != ErrorKind::FailedPrecondition || start.elapsed() > RELEASE_TIMEOUT {
-                    return Err(Error::new(error.kind, format!("volume {name} cannot be replaced: {}", error.message)));
+                    return Err(Error::new(
+                        error.kind,
+                        format!("volume {name} cannot be replaced: {}", error.message),
+                    ));
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
@@ -142,20 +159,27 @@ impl RestoreOperation<'_> {
             match self.nodes.change_standby(destination, name, *id, StandbyAction::Activate).await {
                 Ok(()) => self.control.wait_for_report(name, destination, Some(*id)).await,
                 Err(error) => notes.push(format!(
-                    "volume {name} is named {} until a task uses it: {}", standby_name(name, *id), error.message
+                    "volume {name} is named {} until a task uses it: {}",
+                    standby_name(name, *id),
+                    error.message
                 )),
             }
             let mut kept = Vec::new();
             let replaced = before.node(destination).and_then(|node| node.volume(name)?.id);
             kept.extend(replaced.map(|id| (destination, standby_name(name, id))));
-            let former = volume.former_copy(before).filter(|it| it.node != destination && before.node(it.node).is_some());
+            let former = volume
+                .former_copy(before)
+                .filter(|it| it.node != destination && before.node(it.node).is_some());
             if let Some(FormerCopy { node, id }) = former {
                 let is_renamed = !is_gone(before, node)
                     && self.nodes.change_standby(node, name, id, StandbyAction::Deactivate).await.is_ok();
                 kept.push((node, if is_renamed { standby_name(name, id) } else { name.clone() }));
             }
             for (node, kept) in kept {
-                notes.push(format!("the former copy of volume {name} stays on node {} as {kept}", node_name(before, node)));
+                notes.push(format!(
+                    "the former copy of volume {name} stays on node {} as {kept}",
+                    node_name(before, node)
+                ));
             }
         }
         notes
@@ -167,7 +191,9 @@ impl RestoreOperation<'_> {
         for (name, id) in self.records.names.iter().zip(&self.ids) {
             let bound = view.volume_binding(name).and_then(|binding| binding.copies.get(&node)?.state.id());
             let standby = standby_name(name, *id);
-            if bound != Some(*id) && let Some(copy) = self.nodes.status(node, &standby).await? {
+            if bound != Some(*id)
+                && let Some(copy) = self.nodes.status(node, &standby).await?
+            {
                 self.nodes.remove(node, &standby, &copy).await?;
             }
         }
@@ -178,6 +204,9 @@ impl RestoreOperation<'_> {
 /// Returns a ready task of a service that uses the copy with this id.
 fn ready_task(view: &View, service: &str, id: VolumeId) -> Result<TaskId, Error> {
     let mut tasks = view.tasks_of_service(find::service(view, service)?.id);
-    let ready = tasks.find(|task| task.is_live() && task.is_ready() && task.volumes.iter().any(|it| it.id == Some(id)));
-    ready.map(|task| task.id).ok_or_else(|| refusal(format!("service {service} has not become ready on an empty volume")))
+    let ready = tasks
+        .find(|task| task.is_live() && task.is_ready() && task.volumes.iter().any(|it| it.id == Some(id)));
+    ready
+        .map(|task| task.id)
+        .ok_or_else(|| refusal(format!("service {service} has not become ready on an empty volume")))
 }

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use model::{Availability, CopyState, Cutover, CutoverPhase, FormerCopy, Node, NodeId, NodeState, Replicas, Timestamp, VolumeId};
-use store::{Change, View};
+use model::{
+    Availability, CopyState, Cutover, CutoverPhase, FormerCopy, Node, NodeId, NodeState, Replicas, Timestamp,
+    VolumeId,
+};
+use store::{Change, Coverage, UncoveredReason, View};
 
 use super::group::Group;
 use super::record::{self, Records, is_gone};
@@ -35,7 +38,10 @@ impl VolumeBackup {
     /// Returns the node of the bound copy that the backup replaces.
     pub(super) fn former_node(&self, view: &View) -> Option<NodeId> {
         let binding = view.volume_binding(&self.name)?;
-        let own = self.replicas.iter().find_map(|(service, slots)| slots.iter().find_map(|slot| binding.node_of(service, *slot)));
+        let own = self
+            .replicas
+            .iter()
+            .find_map(|(service, slots)| slots.iter().find_map(|slot| binding.node_of(service, *slot)));
         // The service may have been renamed. The copy of another replica is separate data.
         let only = binding.copies.first_key_value().filter(|(_, copy)| {
             binding.copies.len() == 1 && self.replicas.keys().all(|it| !copy.replicas.contains_key(it))
@@ -59,9 +65,11 @@ impl VolumeRestore {
             let tasks = view.tasks_on_node(node.id).filter(|task| task.is_live()).count();
             (node.status.state != NodeState::Ready, is_inactive, node.name() != self.host, tasks)
         });
-        let present = self.volumes.iter().filter_map(|it| it.former_node(view)).find(|it| !is_gone(view, *it));
+        let present =
+            self.volumes.iter().filter_map(|it| it.former_node(view)).find(|it| !is_gone(view, *it));
         let requested = if self.node.is_empty() { present } else { Some(find::node(view, &self.node)?.id) };
-        let accepting = || nodes.iter().map(|node| node.id).find(|id| self.check(view, *id, &refusals).is_ok());
+        let accepting =
+            || nodes.iter().map(|node| node.id).find(|id| self.check(view, *id, &refusals).is_ok());
         let chosen = requested.or_else(accepting).or(nodes.first().map(|node| node.id));
         let chosen = chosen.ok_or_else(|| refusal("the cluster has no node".to_owned()))?;
         self.check(view, chosen, &refusals).map(|()| chosen)
@@ -80,7 +88,9 @@ impl VolumeRestore {
 
     fn check(&self, view: &View, id: NodeId, refusals: &BTreeMap<NodeId, String>) -> Result<(), Error> {
         let node = view.node(id).filter(|node| node.status.state == NodeState::Ready);
-        let node = node.ok_or_else(|| refusal(format!("node {} is not ready: choose another one with --node", node_name(view, id))))?;
+        let node = node.ok_or_else(|| {
+            refusal(format!("node {} is not ready: choose another one with --node", node_name(view, id)))
+        })?;
         for volume in &self.volumes {
             let (name, former) = (&volume.name, volume.former_node(view));
             record::check_stoppable(view, name, former.unwrap_or(id))?;
@@ -98,7 +108,9 @@ impl VolumeRestore {
                 )));
             }
         }
-        if let Some((name, other)) = self.left_behind(view, id).into_iter().find(|(_, it)| !is_gone(view, *it)) {
+        if let Some((name, other)) =
+            self.left_behind(view, id).into_iter().find(|(_, it)| !is_gone(view, *it))
+        {
             return Err(refusal(format!(
                 "the replicas also use {} on node {}, which is not in the backup: restore there, and then use `drover volume move`",
                 model::describe_binding(&name),
@@ -111,7 +123,7 @@ impl VolumeRestore {
     }
 
     /// Returns the bindings of the replicas that are neither in the backup nor on the destination, with their nodes.
-    pub(super) fn left_behind(&self, view: &View, destination: NodeId) -> BTreeMap<String, NodeId> {
+    fn left_behind(&self, view: &View, destination: NodeId) -> BTreeMap<String, NodeId> {
         let mut others = BTreeMap::new();
         for volume in &self.volumes {
             if let Some(node) = volume.former_node(view).filter(|node| *node != destination) {
@@ -120,6 +132,29 @@ impl VolumeRestore {
         }
         others.retain(|name, _| self.volumes.iter().all(|volume| volume.name != *name));
         others
+    }
+
+    /// Adds the volumes of lost nodes whose backup is disabled, which start empty. Returns notes on these, and on all
+    /// other data for which the replicas go on waiting.
+    pub(super) fn with_unsaved(&self, view: &View, destination: NodeId) -> (Self, Vec<String>) {
+        let (mut request, mut notes, uncovered) = (self.clone(), Vec::new(), Coverage::of(view).uncovered);
+        for (name, node) in self.left_behind(view, destination) {
+            let is_disabled =
+                uncovered.iter().any(|it| it.name == name && it.reason == UncoveredReason::Disabled);
+            match view.volume_binding(&name).and_then(|binding| binding.copies.get(&node)).filter(|_| is_disabled) {
+                Some(copy) => {
+                    notes.push(format!("volume {name} starts empty, since its backup is disabled"));
+                    request.volumes.push(VolumeBackup { name, replicas: copy.replicas.clone(), dump_service: None });
+                }
+                None => notes.push(format!(
+                    "the replicas still wait for {}, which is not in this backup: restore it on node {target} too, or give \
+                     up its data with `drover volume bind {name} {target} --force`",
+                    model::describe_binding(&name),
+                    target = node_name(view, destination)
+                )),
+            }
+        }
+        (request, notes)
     }
 
     pub(super) fn has_dump(&self) -> bool {
@@ -138,13 +173,20 @@ impl VolumeRestore {
     }
 
     /// Binds the replicas to the copies with these ids. With a dump, the records stay until it is loaded.
-    pub(super) fn commit(&self, view: &View, records: &Records, ids: &[VolumeId]) -> Result<Vec<Change>, Error> {
+    pub(super) fn commit(
+        &self,
+        view: &View,
+        records: &Records,
+        ids: &[VolumeId],
+    ) -> Result<Vec<Change>, Error> {
         records.check_stopped(view)?;
         let (node, mut changes) = (records.destination, Vec::new());
         for (volume, id) in self.volumes.iter().zip(ids) {
             let (mut binding, cutover) = records.get(view, &volume.name)?;
             let former = volume.former_node(view);
-            if former.unwrap_or(node) != cutover.node || former != Some(node) && binding.copies.contains_key(&node) {
+            if former.unwrap_or(node) != cutover.node
+                || former != Some(node) && binding.copies.contains_key(&node)
+            {
                 return Err(record::changed_error(&volume.name));
             }
             binding.rebind(cutover.node, node, CopyState::Created(Some(*id)));
@@ -155,7 +197,8 @@ impl VolumeRestore {
             binding.obsolete.clear();
             let missing = FormerCopy { node: cutover.node, id: records.id };
             let phase = CutoverPhase::Loading(volume.former_copy(view).unwrap_or(missing));
-            changes.push(record::write(binding, self.has_dump().then_some(Cutover { node, phase, ..cutover })));
+            changes
+                .push(record::write(binding, self.has_dump().then_some(Cutover { node, phase, ..cutover })));
         }
         Ok(changes)
     }

@@ -1,0 +1,167 @@
+//! The decisions of moves and restores, together with the planner.
+
+use model::{TaskState, standby_name};
+use store::{Change, Touched};
+use testkit::TestCluster;
+use testkit::notation::{NOW, id_bits, name_from_id_bits, parse};
+
+use super::*;
+
+const NODES: &str = "node a volume=data:x volume=log:y | node b | node c";
+const BOUND: &str = "bound data a:x=db.1 | bound log a:y=db.1";
+const DATABASE: &str = "db x1 volume=data volume=log restart=none : 1→a running";
+
+fn node(name: &str) -> NodeId {
+    NodeId::from_bits(id_bits(name))
+}
+
+fn copy(name: &str) -> VolumeId {
+    VolumeId::from_bits(id_bits(name))
+}
+
+fn route(target: &str) -> Transfer {
+    Transfer { source: node("a"), target: node(target) }
+}
+
+fn request(names: &[&str], node: &str, dump_service: Option<&str>) -> VolumeRestore {
+    let volume = |name: &&str| VolumeBackup {
+        name: (*name).to_owned(),
+        replicas: [("db".to_owned(), [1].into())].into(),
+        dump_service: dump_service.map(str::to_owned),
+    };
+    VolumeRestore { volumes: names.iter().map(volume).collect(), host: "c".into(), node: node.into() }
+}
+
+/// Applies changes, and runs the planner and the nodes until nothing is left to do.
+fn apply(cluster: &mut TestCluster, changes: Vec<Change>) {
+    cluster.view.apply(cluster.view.index() + 1, cluster.now, changes).expect("the changes are current");
+    let stages: [testkit::Stage; 4] =
+        [scheduler::reconcile_bindings, orchestrator::plan, allocator::plan, scheduler::plan];
+    for _ in 0..3 {
+        cluster.advance_clock(Duration::from_millis(1));
+        let plan = cluster.plan_stages(&stages, &Touched::Everything);
+        cluster.apply(&plan);
+        cluster.change_tasks(
+            |task| task.desired_state.is_stop(),
+            |task| task.status.state = TaskState::Shutdown,
+        );
+    }
+}
+
+/// Returns the node of each live task, with the copies that it names.
+fn placement(cluster: &TestCluster) -> String {
+    let mut words = Vec::new();
+    for task in cluster.view.tasks().filter(|task| task.is_live()) {
+        words.push(task.node.map_or_else(|| "pending".to_owned(), |id| name_from_id_bits(id.bits())));
+        words.extend(
+            task.volumes.iter().filter_map(|volume| volume.id).map(|id| name_from_id_bits(id.bits())),
+        );
+    }
+    words.join(" ")
+}
+
+fn expire(cluster: &mut TestCluster) {
+    cluster.advance_clock(Cutover::TIME_TO_LIVE);
+    apply(cluster, Vec::new());
+}
+
+fn records(destination: &str) -> Records {
+    Records { id: copy("command"), names: vec!["data".into(), "log".into()], destination: node(destination) }
+}
+
+#[test]
+fn move_takes_the_volumes_of_a_replica_together_to_a_node_that_accepts_it() {
+    for (service, target, expected) in [
+        (DATABASE, "b", r#"Cutover(["data", "log"])"#),
+        (DATABASE, "a", r#"CleanUp(["data", "log"])"#),
+        ("db x0 volume=data volume=log", "b", r#"Cutover(["data", "log"])"#),
+        ("db x1 volume=data : 1→a running", "b", r#"Cutover(["data"])"#),
+        ("db x0 volume=data where=node.hostname==a", "b", "Offline"),
+        ("db x1 volume=data where=node.hostname==a : 1→a running", "b", "service db cannot run on node b"),
+        ("db job=1/1 volume=data : 1→a running to-complete", "b", "when that task has ended"),
+    ] {
+        let view = parse(&format!("{NODES} | {BOUND} | {service}"));
+
+        let plan = format!("{:?}", group_move::plan(&view, "data", route(target), NOW));
+
+        assert!(plan.contains(expected), "{service}: {plan}");
+    }
+}
+
+#[test]
+fn replica_starts_on_all_new_copies_or_after_the_deadline_on_all_originals() {
+    let nodes = NODES.replace("node b", "node b volume=data:p volume=log:q");
+    let (mut cluster, records) =
+        (TestCluster::parse(&format!("{nodes} | {BOUND} | {DATABASE}")), records("b"));
+    let transfers = [("data", "x", "p"), ("log", "y", "q")].map(|(name, old, new)| CopyTransfer {
+        name: name.into(),
+        route: route("b"),
+        original: copy(old),
+        new_id: copy(new),
+    });
+
+    let begin = group_move::begin(&cluster.view, &records, &transfers, NOW).unwrap();
+    apply(&mut cluster, begin);
+    let (mut crashed, stopped) = (cluster.clone(), placement(&cluster));
+    expire(&mut crashed);
+    let commit = group_move::commit(&cluster.view, &records, &transfers).unwrap();
+    apply(&mut cluster, commit);
+
+    assert_eq!([stopped, placement(&crashed), placement(&cluster)], ["pending", "a x y", "b p q"]);
+    assert!(group_move::commit(&crashed.view, &records, &transfers).is_err());
+}
+
+#[test]
+fn destination_of_a_restore_accepts_the_replicas() {
+    let (present, lost) = (format!("{NODES} | {BOUND}"), format!("node a down | node b | node c | {BOUND}"));
+    let (pinned, both) = ("db x1 volume=data where=node.hostname==b", "db x1 volume=data volume=log");
+    for (cluster, requested, dump, expected) in [
+        (format!("{present} | db x1 volume=data"), "", None, "=a"),
+        (format!("{present} | db x1 volume=data"), "b", None, "=b"),
+        (format!("{present} | {both}"), "b", None, "log on node a, which is not in the backup"),
+        (format!("{lost} | {both}"), "", None, "=c"),
+        (format!("{lost} | {pinned}"), "", None, "=b"),
+        (format!("{lost} | {pinned}"), "c", None, "service db cannot run on node c"),
+        (lost.clone(), "a", None, "node a is not ready"),
+        ("node b | node c".to_owned(), "", None, "=c"),
+        ("node b | node c".to_owned(), "", Some("db"), "start that service first"),
+        ("node b | node c volume=data:z | bound data c:z=db.2".to_owned(), "", None, "=b"),
+    ] {
+        let chosen = request(&["data"], requested, dump).destination(&parse(&cluster), NOW);
+
+        let text =
+            chosen.map_or_else(|error| error.message, |id| format!("={}", name_from_id_bits(id.bits())));
+        assert!(text.contains(expected), "{cluster}: {text}");
+    }
+}
+
+#[test]
+fn restore_that_dies_after_any_step_leaves_complete_data() {
+    let ids = [copy("p"), copy("q")];
+    let standby =
+        format!("volume={}:p volume={}:q", standby_name("data", ids[0]), standby_name("log", ids[1]));
+    for (destination, dump, steps, expected) in [
+        ("a", None, 1, "a x y"),
+        ("a", None, 2, "a p q"),
+        ("b", None, 2, "b p q"),
+        ("a", Some("db"), 2, "a x y"),
+        ("b", Some("db"), 2, "a x y"),
+        ("b", Some("db"), 3, "b p q"),
+    ] {
+        let nodes = NODES.replace(&format!("node {destination}"), &format!("node {destination} {standby}"));
+        let mut cluster = TestCluster::parse(&format!("{nodes} | {BOUND} | {DATABASE}"));
+        let (request, records) = (request(&["data", "log"], destination, dump), records(destination));
+
+        for step in 0..steps {
+            let changes = match step {
+                0 => request.begin(&cluster.view, &records, NOW),
+                1 => request.commit(&cluster.view, &records, &ids),
+                _ => records.end(&cluster.view),
+            };
+            apply(&mut cluster, changes.unwrap());
+        }
+        expire(&mut cluster);
+
+        assert_eq!(placement(&cluster), expected, "{destination} {dump:?} {steps}");
+    }
+}

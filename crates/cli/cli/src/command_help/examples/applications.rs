@@ -314,7 +314,14 @@ pub(super) const EXAMPLES: &[Examples] = &[
     },
     Examples {
         commands: &["volume move"],
-        lines: &[("Move a volume to w2, after its service was scaled to 0", "drover volume move data w2")],
+        lines: &[("Move a volume and its replicas to w2", "drover volume move data w2")],
+    },
+    Examples {
+        commands: &["volume restore"],
+        lines: &[(
+            "Continue on w2 with the data of two hours ago",
+            "drover volume restore data --at 2h --node w2",
+        )],
     },
     Examples {
         commands: &["volume prune"],

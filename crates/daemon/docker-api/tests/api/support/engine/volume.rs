@@ -56,7 +56,15 @@ impl Volumes for FakeEngine {
         Ok(VolumeState { id: "0".repeat(25), generation: "7".into() })
     }
 
-    async fn change_standby_copy(&self, name: &str, id: model::VolumeId, action: model::StandbyAction) -> Result<(), Error>{ self.record(format!("{} volume {name} {id}", action.as_str())); Ok(()) }
+    async fn change_standby_copy(
+        &self,
+        name: &str,
+        id: model::VolumeId,
+        action: model::StandbyAction,
+    ) -> Result<(), Error> {
+        self.record(format!("{} volume {name} {id}", action.as_str()));
+        Ok(())
+    }
 
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
         self.record(format!("remove volume {name} if {} {:?}", condition.id.bits(), condition.generation));

@@ -1,0 +1,219 @@
+//! Restoring volumes from a backup.
+
+use std::collections::BTreeMap;
+
+use backup_schedule::{At, Backups, Manifest, SavedMode, SavedVolume};
+use control::{
+    BackupContent, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup, VolumeRestore,
+};
+use engine_json::Time;
+use model::{BackupTarget, NodeId, TaskId, VolumeId};
+use node_client::VolumeClient;
+use node_client::backup::{Progress, RestoreDump, RestoreVolume, TaskCommand};
+
+use super::backup_target::{configured, current_view};
+use super::route_table::Routes;
+use super::volume_move::{api_error, to_progress};
+use crate::api_http::operation::{self, OnDisconnect};
+use crate::permission::Permission;
+use crate::request::{App, Name, Query, RouteResult};
+use crate::{ApiError, Status};
+
+pub(super) fn routes() -> Routes {
+    Routes::default().post(Permission::Administer, "/drover/volumes/{name}/restore", restore)
+}
+
+async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
+    let [at, from, node, new_name] = ["at", "from", "node", "as"].map(|key| query.text(key).to_owned());
+    let at = At::parse(&at, Time::now()).ok_or_else(|| {
+        ApiError::bad_request(format!(
+            "{at:?} is not an age such as 2h, a time of RFC 3339, or the id of a backup"
+        ))
+    })?;
+    let view = current_view(&app).await?;
+    let target = configured(&view)?.clone();
+    let has_several =
+        view.volume_binding(&name).is_some_and(|it| it.copies.len() > 1 || !it.displaced.is_empty());
+    if has_several && from.is_empty() && !matches!(at, At::Id(_)) {
+        let message = format!("volume {name} has several copies: name the node of the saved one with --from");
+        return Err(ApiError::new(Status::Conflict, message));
+    }
+    // A user who has chosen the wrong backup can interrupt the command.
+    Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
+        let report = move |step: CutoverStep| reporter.report(to_progress(step));
+        let manifests = app.backend.backups()?.list(&target).await?;
+        let (manifest, saved) = choose(&manifests, &name, &at, &from)?;
+        let source = format!(
+            "backup {} of {:.19}Z from node {}",
+            manifest.id,
+            manifest.instant.to_fixed_width(),
+            saved.host
+        );
+        report(CutoverStep::new(&name, &format!("reading {source}")));
+        let (names, restored) = if new_name.is_empty() {
+            (volume_names(manifest), restore_backup(&app, &target, manifest, &node, &report).await?)
+        } else {
+            if matches!(saved.mode, SavedMode::Command { .. }) {
+                return Err(dump_error(saved, "which only its service can load"));
+            }
+            let content = Content::new(&app, &target, manifest, &report)?;
+            let request = VolumeRestore { volumes: Vec::new(), host: saved.host.clone(), node };
+            let restored = app.control()?.restore_volume_as(&name, &content, &request, &new_name).await;
+            (new_name, restored.map_err(api_error)?)
+        };
+        let mut lines = vec![format!("restored {names} on node {}: {source}", restored.node)];
+        lines.extend(restored.notes);
+        Ok::<_, ApiError>(lines)
+    }))
+}
+
+/// Restores all volumes of a backup on one node, which is chosen if `node` is empty.
+pub(super) async fn restore_backup(
+    app: &App,
+    target: &BackupTarget,
+    manifest: &Manifest,
+    node: &str,
+    progress: CutoverProgress<'_>,
+) -> Result<Restored, ApiError> {
+    let (request, content) = (to_request(manifest, node)?, Content::new(app, target, manifest, progress)?);
+    app.control()?.restore_volumes(&content.nodes, &content, &request, progress).await.map_err(api_error)
+}
+
+fn choose<'a>(
+    manifests: &'a [Manifest],
+    name: &str,
+    at: &At,
+    from: &str,
+) -> Result<(&'a Manifest, &'a SavedVolume), ApiError> {
+    let candidates = manifests.iter().filter(|manifest| {
+        manifest.volume(name).is_some_and(|saved| from.is_empty() || saved.host == from || saved.node == from)
+    });
+    let chosen = backup_schedule::choose(candidates, at).and_then(|it| Some((it, it.volume(name)?)));
+    chosen.ok_or_else(|| {
+        ApiError::not_found(format!("volume {name} has no such backup: see `drover backup ls --all`"))
+    })
+}
+
+fn volume_names(manifest: &Manifest) -> String {
+    Vec::from_iter(manifest.volumes().iter().map(|saved| saved.name.as_str())).join(", ")
+}
+
+fn to_request(manifest: &Manifest, node: &str) -> Result<VolumeRestore, ApiError> {
+    let mut request = VolumeRestore { volumes: Vec::new(), host: String::new(), node: node.to_owned() };
+    for saved in manifest.volumes() {
+        let dump_service = match &saved.mode {
+            SavedMode::Freeze | SavedMode::Live => None,
+            SavedMode::Command { .. } if saved.restore_command.is_none() => {
+                return Err(dump_error(saved, "which has no restore command"));
+            }
+            SavedMode::Command { service } => Some(service.clone()),
+        };
+        request.host.clone_from(&saved.host);
+        request.volumes.push(VolumeBackup {
+            name: saved.name.clone(),
+            replicas: saved.replicas.clone(),
+            dump_service,
+        });
+    }
+    Ok(request)
+}
+
+fn dump_error(saved: &SavedVolume, reason: &str) -> ApiError {
+    let SavedVolume { name, snapshot, repository, .. } = saved;
+    let message = format!(
+        "the backup of volume {name} is a dump, {reason}: `restic restore {snapshot}` reads it from the repository {repository}"
+    );
+    ApiError::new(Status::Conflict, message)
+}
+
+/// The data of a backup, which nodes read from the target.
+struct Content<'a> {
+    backups: Backups,
+    nodes: VolumeClient,
+    target: &'a BackupTarget,
+    manifest: &'a Manifest,
+    progress: CutoverProgress<'a>,
+}
+
+impl<'a> Content<'a> {
+    fn new(
+        app: &App,
+        target: &'a BackupTarget,
+        manifest: &'a Manifest,
+        progress: CutoverProgress<'a>,
+    ) -> Result<Self, ApiError> {
+        Ok(Self {
+            backups: app.backend.backups()?,
+            nodes: VolumeClient(app.nodes.clone()),
+            target,
+            manifest,
+            progress,
+        })
+    }
+
+    fn report(&self, name: &str, progress: Progress) {
+        let Progress { subject: _, action, done_bytes, total_bytes } = progress;
+        (self.progress)(CutoverStep { subject: name.to_owned(), action, done_bytes, total_bytes });
+    }
+}
+
+#[async_trait::async_trait]
+impl BackupContent for Content<'_> {
+    async fn create(&self, name: &str, node: NodeId, id: VolumeId, new_name: &str) -> Result<(), Error> {
+        let saved = self.manifest.volume(name);
+        // A request names a repository even for an empty volume.
+        let source =
+            saved.or(self.manifest.volumes().first()).ok_or_else(|| Error::not_found("volume", name))?;
+        let repository = self
+            .backups
+            .repository(self.target, &source.repository)
+            .await
+            .map_err(|error| target_error(&error))?;
+        let files = saved.filter(|saved| !matches!(saved.mode, SavedMode::Command { .. }));
+        let volume = RestoreVolume {
+            name: new_name.to_owned(),
+            id: id.to_string(),
+            labels: saved.map_or_else(BTreeMap::new, |saved| saved.labels.clone()),
+            repository,
+            snapshot: files.map(|saved| saved.snapshot.clone()),
+        };
+        let report = |progress: Progress| self.report(name, progress);
+        self.nodes
+            .0
+            .restore_volume(node, volume, &report)
+            .await
+            .map_err(|error| self.nodes.call_error(node, &error))
+    }
+
+    async fn load(&self, name: &str, node: NodeId, id: VolumeId, task: TaskId) -> Result<(), Error> {
+        let saved = self.manifest.volume(name).ok_or_else(|| Error::not_found("volume", name))?;
+        let script = saved
+            .restore_command
+            .clone()
+            .ok_or_else(|| Error::not_found("restore command of volume", name))?;
+        let repository = self
+            .backups
+            .repository(self.target, &saved.repository)
+            .await
+            .map_err(|error| target_error(&error))?;
+        let command =
+            TaskCommand { task: task.to_string(), arguments: vec!["sh".into(), "-c".into(), script] };
+        let dump = RestoreDump {
+            name: name.to_owned(),
+            id: id.to_string(),
+            repository,
+            snapshot: saved.snapshot.clone(),
+            command,
+        };
+        let report = |progress: Progress| self.report(name, progress);
+        self.nodes
+            .0
+            .restore_dump(node, dump, &report)
+            .await
+            .map_err(|error| self.nodes.call_error(node, &error))
+    }
+}
+
+fn target_error(error: &backup_schedule::Error) -> Error {
+    Error::new(ErrorKind::Unavailable, format::error_chain(error))
+}
