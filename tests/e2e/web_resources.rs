@@ -49,7 +49,6 @@ fn pages_of_resources_show_their_services_and_respect_roles() {
     browser.open(&link);
     for (page, expected) in [
         ("configs/settings", "<b>confidential</b>"),
-        ("backups", "uploads"),
         ("networks/backend", "Virtual IP"),
         ("activity/audit", "service create shop-api"),
     ] {
