@@ -82,6 +82,13 @@ class System(TestCase):
 
         self.assertEqual(send(manager, "POST", "/drover/responses/node", json=query).json(), {"Services": {}})
 
+    def test_unknown_image_has_no_blobs_to_back_up(self) -> None:
+        image = {"Storage": "ImageStore", "Digest": "sha256:" + "0" * 64, "Name": "unknown", "Tags": []}
+
+        response = send(manager, "POST", "/drover/backup/node-operations", json={"ListBlobs": image})
+
+        self.assertEqual(json.loads(response.text.splitlines()[-1]), {"Done": None})
+
     def test_web_interface_is_served(self) -> None:
         self.assertIn("main.js", send(manager, "GET", "/ui").text)
         self.assertIn("javascript", send(manager, "GET", "/ui/main.js").headers["Content-Type"])

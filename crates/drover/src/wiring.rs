@@ -79,6 +79,7 @@ pub async fn assemble(config: &Config, id: String) -> anyhow::Result<Assembly> {
         registry: registry.as_ref().map(NodeRegistry::handle),
         updater: reexec::updater(config)?,
         importer: Arc::new(importer),
+        repositories: repository_client(config),
         audit_log: Arc::new(AuditLog::new(config.data_root.join("audit.log"))),
         node_metrics,
         member,
@@ -170,15 +171,18 @@ fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
 }
 
 fn controller_resources(config: &Config) -> ControllerResources {
-    let client = backup_repository::Client::new("/proc/self/exe".into(), config.registries.proxies().clone());
     ControllerResources {
         acme: Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() }),
-        backups: Backups::new(client, config.backups.clone()),
+        backups: Backups::new(repository_client(config), config.backups.clone()),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),
         notifier: Notifier::new(Arc::new(HttpTransport { proxies: config.registries.proxies().clone() })),
     }
+}
+
+fn repository_client(config: &Config) -> backup_repository::Client {
+    backup_repository::Client::new("/proc/self/exe".into(), config.registries.proxies().clone())
 }
 
 async fn open_engine(

@@ -9,6 +9,7 @@ mod image;
 mod log;
 mod monitoring;
 mod network;
+mod node_backup;
 mod registry_info;
 mod swarm;
 mod swarm_import;
@@ -53,6 +54,7 @@ pub struct Daemon {
     pub registry: Option<registry_server::Registry>,
     pub updater: crate::self_update::Updater,
     pub importer: Arc<import_node::Importer>,
+    pub repositories: backup_repository::Client,
     pub audit_log: Arc<AuditLog>,
     pub node_metrics: Arc<NodeMetrics>,
     pub reporter: problem::node_report::Reporter,
@@ -78,6 +80,7 @@ thread_safe::declare!(Daemon {
     registry,
     updater,
     importer,
+    repositories,
     audit_log,
     node_metrics,
     reporter,

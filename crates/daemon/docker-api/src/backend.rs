@@ -18,6 +18,7 @@ mod logs;
 mod monitoring;
 mod network;
 mod node;
+mod node_backup;
 mod stream;
 mod swarm;
 mod swarm_import;
@@ -39,6 +40,7 @@ pub use logs::{LogLine, LogsRequest, TaskLogs};
 pub use monitoring::Monitoring;
 pub use network::{Networks, NodeNetworks};
 pub use node::NodeConnections;
+pub use node_backup::BackupOperations;
 pub use stream::{ByteStream, Connection, Duplex, EventStream, ProgressStream};
 pub use swarm::{Backups, LocalState, Membership, RestoreRequest, Swarm};
 pub use swarm_import::SwarmImport;
@@ -64,6 +66,7 @@ pub trait Backend:
     + Builds
     + Binaries
     + SwarmImport
+    + BackupOperations
     + TaskLogs
     + Monitoring
     + NodeNetworks

@@ -30,6 +30,7 @@ const FILES: &[(&str, &str)] = files![
     "images",
     "monitoring",
     "networks",
+    "node-backups",
     "nodes",
     "planning",
     "problems",

@@ -37,6 +37,7 @@ mod network_lookup;
 mod network_status;
 mod network_usage;
 mod node;
+mod node_backup;
 mod node_drain;
 mod one_off;
 mod openapi;
@@ -128,6 +129,7 @@ fn all() -> Routes {
         .merge(node_drain::routes())
         .merge(binary::routes())
         .merge(swarm_import::routes())
+        .merge(node_backup::routes())
         .merge(service::routes())
         .merge(explanation::routes())
         .merge(problem::routes())

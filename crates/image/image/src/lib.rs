@@ -8,6 +8,7 @@
 //! Each layer is unpacked only once, verified against its digests during the transfer, and shared by all images that
 //! contain it. The crate does not mount or run anything, and is independent of containers and the cluster.
 
+mod backup;
 mod build_cache;
 mod byte_stream;
 mod cluster_tags;
@@ -51,6 +52,7 @@ mod timestamp;
 mod unpack;
 mod usage;
 
+pub use backup::{BlobReader, ImageBlobs};
 pub use build_cache::{BuildCacheUsage, CachedStep};
 pub use byte_stream::{ByteStream, Content};
 pub use commit::{LayerTransfer, PinnedLayer, StagedImage};

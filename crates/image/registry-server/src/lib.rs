@@ -13,6 +13,7 @@
 //! the caller does that with [`Registry::collect_garbage`].
 
 mod audit;
+mod backup;
 mod blob_links;
 mod blob_store;
 mod blocking;

@@ -97,7 +97,7 @@ pub(crate) fn space_monitor(directory: PathBuf) -> impl Fn(u64) -> io::Result<()
     }
 }
 
-fn check_space(directory: &Path, bytes: u64, files: u64) -> io::Result<()> {
+pub(crate) fn check_space(directory: &Path, bytes: u64, files: u64) -> io::Result<()> {
     let (space, inodes) = disk_space::headroom(directory)?;
     let reason = if space.total > 0 && space.free < bytes {
         format!("at least {} MiB more are needed", (bytes - space.free).div_ceil(1 << 20))

@@ -95,7 +95,7 @@ impl Volumes {
 }
 
 impl State {
-    fn check_receivable(&mut self, name: &str) -> Result<(), Error> {
+    pub(crate) fn check_receivable(&mut self, name: &str) -> Result<(), Error> {
         if self.find(name)?.is_some() {
             return Err(conflict(name, "the volume exists already; remove it first"));
         }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops where it fails")]
 
 mod archive;
+mod backup;
 mod certificates;
 mod cluster_tags;
 mod disk_usage;

@@ -162,3 +162,19 @@ fn directory_that_cannot_be_replaced_is_imported_into_in_place() {
         assert_eq!(files(&volumes, &volume.name).unwrap(), "dir/a=1");
     }
 }
+
+#[test]
+fn pending_volume_appears_only_when_complete_and_replaces_none() {
+    let host = Host::new();
+    let (volumes, id) = (host.open(), VolumeId::from_bits(7));
+    let (first, second) = (volumes.prepare("data", 0).unwrap(), volumes.prepare("data", 0).unwrap());
+    fs::write(first.path().join("a"), "1").unwrap();
+
+    assert_eq!(files(&volumes, "data"), None);
+    assert_eq!(volumes.complete(first, id, [].into()).unwrap().id, Some(id));
+    assert!(matches!(volumes.complete(second, id, [].into()), Err(Error::ImportConflict { .. })));
+    assert!(matches!(volumes.prepare("large", u64::MAX), Err(Error::NoSpaceForCopy { .. })));
+
+    assert_eq!(files(&volumes, "data").as_deref(), Some("a=1"));
+    assert_eq!(host.temporary_directories(), [""; 0]);
+}

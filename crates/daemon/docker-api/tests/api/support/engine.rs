@@ -7,6 +7,7 @@ mod container;
 mod image;
 mod monitoring;
 mod network;
+mod node_backup;
 mod swarm_import;
 mod system;
 mod volume;
