@@ -75,6 +75,10 @@ impl Volumes {
                 )));
             }
         }
+        // Only the first volume gets writes.
+        for mount in assignment.spec.task.container.mounts.iter().skip(1) {
+            copies.create(&mount.source);
+        }
         User::of(assignment).into_iter().for_each(|user| copies.mount(assignment.task.id, user));
         Ok(())
     }

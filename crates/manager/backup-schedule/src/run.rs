@@ -78,7 +78,7 @@ impl Run<'_> {
         }
         let record =
             |view: &View| Ok::<_, UpdateError>(self.records(view, manifest.as_ref(), error.as_deref()));
-        while let Err(error) = self.control.proposer().update(&record).await {
+        while let Err(error) = self.control.proposer().update(record).await {
             tracing::warn!(%error, "cannot store the result of a backup; retrying");
             sleep(POLL).await;
         }
@@ -234,7 +234,6 @@ impl Run<'_> {
         let removal = retention::plan(&listing, newest, rules);
         if !removal.manifests.is_empty() {
             let cluster = self.open(CLUSTER_REPOSITORY).await?;
-            let _exclusive = self.lock(&cluster).await;
             storage.forget(&cluster, &removal.manifests).await?;
         }
         let mut required = retention::named([newest]);
@@ -244,7 +243,10 @@ impl Run<'_> {
                 let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());
                 let _exclusive = self.lock(repository).await;
                 storage.forget(repository, &garbage).await?;
-                storage.prune(repository, &required).await?;
+                // A verification may hold a lock. The next pruning also removes this data.
+                if let Err(error) = storage.prune(repository, &required).await {
+                    tracing::warn!(repository = repository.name, %error, "cannot remove unused data");
+                }
             }
         }
         Ok(())

@@ -166,7 +166,8 @@ impl Storage for Client {
 /// Answers the call of a manager to a node.
 pub async fn serve_operation(Json(operation): Json<Operation>) -> String {
     let Operation::SaveGroup(group) = operation else {
-        panic!("the cluster has no images, and restores nothing")
+        assert!(matches!(operation, Operation::ListBlobs(_)), "{operation:?}");
+        return "{\"Done\":[]}\n".to_owned();
     };
     let record = match save_group(group).await {
         Ok(saved) => Record::Done(saved),
