@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: help build package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
+.PHONY: programs-backups help build package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -28,14 +28,14 @@ clean-lab: root ## Take down what `make demo` left up
 
 check: fmt clippy tidy test-pure ## What to run before a commit; no root
 
-test: root packages-test ## Run every check and test; needs root
+test: root packages-test programs-backups ## Run every check and test; needs root
 	@$(CARGO) xtask test
 
 test-clients: root packages-test packages-clients ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
 	./tests/with-programs.sh workflows actionlint examples/ci/github/*.yml
 	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/with-cadvisor.sh ./tests/current-dockerd.sh $(CARGO) xtask test --clients
 
-test-release: root test-arm64 packages-test ## Run the long tests, and those with the previous release and on arm64; needs root
+test-release: root test-arm64 packages-test programs-backups ## Run the long tests, and those with the previous release and on arm64; needs root
 	@FULL_SIZE=1 ./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
 	FULL_SIZE=1 $(CARGO) xtask test --only zero_downtime:: upgrade::upgrade_and_rollback
@@ -50,10 +50,10 @@ test-vm: root packages-vm ## Test the package in an emulated machine with system
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
 	@CARGO="$(CARGO)" ./deploy/with-toolchain.sh aarch64-unknown-linux-gnu ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
 
-test-affected: root packages-test ## Run the tests that a change in CRATE can make fail; needs root
+test-affected: root packages-test programs-backups ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
 
-bench: root packages-bench ## Compare with Docker, etcd, HAProxy, nginx and Caddy on this machine
+bench: root packages-bench programs-backups ## Compare with Docker, etcd, HAProxy, nginx and Caddy on this machine
 	@$(CARGO) xtask bench start
 	@$(CARGO) xtask bench container
 	@$(CARGO) xtask bench build
@@ -95,3 +95,7 @@ root:
 # deploy/packages.txt lists the packages of each set.
 packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench:
 	@./deploy/packages.sh $(@:packages-%=%)
+
+# Debian 12 has a restic that is too old, and an rclone without an S3 server.
+programs-backups:
+	@./tests/with-programs.sh backups true

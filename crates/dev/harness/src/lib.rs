@@ -5,10 +5,14 @@
 //!
 //! The caller creates the host and cleans it up; the harness does not know its type.
 
+mod s3_server;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
+
+pub use s3_server::S3Server;
 
 /// A test: its name and its function.
 pub type Test<Host> = (&'static str, fn(&Host));

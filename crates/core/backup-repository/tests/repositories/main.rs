@@ -1,3 +1,194 @@
-//! Repositories in a directory and on an S3 server.
+//! Repositories in a directory and on an S3 server. The program is also the child process of its client. It needs root.
 
-fn main() {}
+mod fixture;
+
+use std::io::{self, Write};
+use std::process::{ExitCode, Stdio};
+
+use backup_repository::{Access, ErrorKind, SaveOptions, Secret, Subset};
+use bytes::Bytes;
+use fixture::{Fixture, passphrase, s3_target};
+use futures_util::stream;
+use harness::S3Server;
+
+const TESTS: &[harness::Test<Fixture>] = &[
+    (
+        "restic_and_drover_restore_all_kinds_of_files_from_s3",
+        restic_and_drover_restore_all_kinds_of_files_from_s3,
+    ),
+    (
+        "new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning",
+        new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning,
+    ),
+    ("incomplete_source_leaves_no_snapshot", incomplete_source_leaves_no_snapshot),
+    ("restic_and_drover_honour_the_locks_of_each_other", restic_and_drover_honour_the_locks_of_each_other),
+    ("read_only_target_is_not_changed", read_only_target_is_not_changed),
+    (
+        "full_or_unmounted_target_is_reported_and_keeps_its_snapshots",
+        full_or_unmounted_target_is_reported_and_keeps_its_snapshots,
+    ),
+    (
+        "damage_is_reported_and_does_not_spread_after_a_repair",
+        damage_is_reported_and_does_not_spread_after_a_repair,
+    ),
+];
+
+fn main() -> ExitCode {
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    if args.first().is_some_and(|first| first == backup_repository::SUBCOMMAND) {
+        backup_repository::child_main();
+    }
+    nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNS).expect("the tests run as root");
+    Fixture::create().shell("mount --make-rprivate /");
+    harness::run(TESTS, &args, |test| test(&Fixture::create()))
+}
+
+fn restic_and_drover_restore_all_kinds_of_files_from_s3(test: &Fixture) {
+    let server = S3Server::start(&test.path(""));
+    let target = s3_target(&server, S3Server::SECRET_ACCESS_KEY);
+    test.fails(ErrorKind::MissingMarker, test.client.check_target(&target));
+    test.initialize(&target);
+    let repository = test.ok(test.client.open_or_create(&target, "volumes/a", &passphrase()));
+    test.shell(
+        r#"cd source; mkdir a a/empty; head -c 3M /dev/urandom >a/large; truncate -s 4M sparse; echo 1 >a.b; ln a.b a/link
+        touch "$(printf 'x\377"')"; ln -s /absent symlink; mkfifo fifo; chown -Rh 70:71 .; chmod 4750 a.b; chmod 1770 ."#,
+    );
+    xattr::set(test.path("source/a.b"), "user.name", b"value").expect("attributes are supported");
+
+    let snapshot = test.ok(test.save(&repository));
+    test.ok(test.restore(&repository, &snapshot, "restored"));
+    test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+    let restic = format!("restic -r s3:{}/target/prod/volumes/a", server.endpoint);
+    test.shell(&format!("{restic} check --read-data; {restic} restore latest --target by-restic"));
+
+    for copy in ["restored", "by-restic/data"] {
+        assert_eq!(test.listing(copy), test.listing("source"), "{copy}");
+        assert_eq!(
+            xattr::get(test.path(copy).join("a.b"), "user.name").ok().flatten(),
+            Some(b"value".to_vec())
+        );
+    }
+    test.shell("test $(stat -c %b restored/sparse) -lt 100");
+    assert_eq!(test.ok(test.client.list_repositories(&target, "volumes")), ["volumes/a"]);
+    test.fails(ErrorKind::Other, test.restore(&repository, &snapshot, "restored"));
+    test.fails(ErrorKind::WrongPassphrase, test.client.open(&target, "cluster", &Secret("wrong".to_owned())));
+    test.fails(ErrorKind::Denied, test.client.check_target(&s3_target(&server, "wrong")));
+}
+
+fn new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    test.shell("head -c 1M /dev/urandom >source/large; echo old >source/file; touch -d @1000 source/file");
+    let old = [test.ok(test.save(&repository)).id];
+    assert_eq!(test.ok(test.client.snapshots(&repository)).len(), 1);
+    test.shell("echo new >source/file; touch -d @1000 source/file");
+
+    let new = test.ok(test.save(&repository));
+    test.ok(test.client.forget(&repository, &old));
+    test.fails(ErrorKind::Damaged, test.client.prune(&repository, &old));
+    test.ok(test.client.prune(&repository, std::slice::from_ref(&new.id)));
+
+    assert!(new.added_bytes < 10_000, "{new:?}");
+    let files = test.ok(test.client.read_each(&repository, &[old[0].clone(), new.id.clone()], "data/file"));
+    let files: Vec<_> = files.into_iter().map(|file| file.map_err(|error| error.kind)).collect();
+    assert_eq!(files, [Err(ErrorKind::NotFound), Ok(b"new\n".to_vec())]);
+    assert_eq!(test.ok(test.client.snapshots(&repository)), [new]);
+    test.shell("restic check --read-data");
+}
+
+fn incomplete_source_leaves_no_snapshot(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    let complete =
+        test.ok(test.client.save_bytes(&repository, "dump", "rows".into(), SaveOptions::default()));
+    let failing = stream::iter([Ok(Bytes::from(vec![1; 1 << 20])), Err(io::Error::other("exit status 1"))]);
+    test.shell(&format!("mkdir -p source/{}", format!("{}/", "a".repeat(199)).repeat(19)));
+
+    test.fails(
+        ErrorKind::Source,
+        test.client.save_stream(&repository, "dump", failing, SaveOptions::default(), &|_| {}),
+    );
+    test.fails(ErrorKind::Source, test.save(&repository));
+
+    assert_eq!(test.ok(test.client.snapshots(&repository)), [complete]);
+    assert_eq!(test.shell("restic dump latest /dump"), "rows");
+}
+
+fn restic_and_drover_honour_the_locks_of_each_other(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    let endless = stream::pending::<io::Result<Bytes>>();
+    let mut save =
+        Box::pin(test.client.save_stream(&repository, "dump", endless, SaveOptions::default(), &|_| {}));
+    test.ok(async {
+        tokio::select! {
+            result = &mut save => result.map(drop),
+            result = test.wait_for_locks(1) => result,
+        }
+    });
+
+    assert_eq!(test.shell("restic prune >&2 || echo $?"), "11\n");
+    drop(save);
+    test.ok(test.wait_for_locks(0));
+    assert!(test.ok(test.client.snapshots(&repository)).is_empty());
+
+    let mut restic =
+        test.command("restic backup -q --stdin").stdin(Stdio::piped()).spawn().expect("sh starts");
+    // More than a pipe holds: restic reads only once it has the lock.
+    restic.stdin.as_mut().expect("it is piped").write_all(&vec![0; 2 << 20]).expect("restic reads");
+    test.fails(ErrorKind::Locked, test.client.prune(&repository, &[]));
+    restic.wait().expect("restic ends with its input");
+    test.ok(test.client.prune(&repository, &[]));
+}
+
+fn read_only_target_is_not_changed(test: &Fixture) {
+    let mut repository = test.initialize(&test.directory_target());
+    let snapshot = test.ok(test.save(&repository));
+    repository.target.access = Access::ReadOnly;
+    let before = test.listing("target");
+
+    test.initialize(&repository.target);
+    test.ok(test.restore(&repository, &snapshot, "restored"));
+    test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+    test.fails(ErrorKind::ReadOnly, test.save(&repository));
+    test.fails(ErrorKind::ReadOnly, test.client.forget(&repository, &[snapshot.id]));
+    test.fails(ErrorKind::ReadOnly, test.client.prune(&repository, &[]));
+    test.fails(ErrorKind::ReadOnly, test.client.repair(&repository));
+    test.fails(ErrorKind::ReadOnly, test.client.set_owner(&repository.target, "other"));
+    test.fails(ErrorKind::ReadOnly, test.client.open_or_create(&repository.target, "new", &passphrase()));
+
+    assert_eq!(test.listing("target"), before);
+}
+
+fn full_or_unmounted_target_is_reported_and_keeps_its_snapshots(test: &Fixture) {
+    test.shell("mount -t tmpfs -o size=1m tmpfs target; echo old >source/file");
+    let repository = test.initialize(&test.directory_target());
+    let old = test.ok(test.save(&repository));
+    test.shell("head -c 2M /dev/urandom >source/file");
+
+    test.fails(ErrorKind::Full, test.save(&repository));
+
+    test.shell("cat /dev/zero >target/filler || true");
+    test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+    assert_eq!(test.ok(test.client.read_bytes(&repository, &old.id, "data/file")), b"old\n");
+    assert_eq!(test.ok(test.client.snapshots(&repository)), [old]);
+    test.shell("umount target");
+    test.fails(ErrorKind::MissingMarker, test.save(&repository));
+    test.shell("rmdir target");
+    test.fails(ErrorKind::Unreachable, test.client.initialize_target(&repository.target, &passphrase()));
+}
+
+fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    test.shell("head -c 100K /dev/urandom >source/large; echo intact >source/small");
+    let old = test.ok(test.save(&repository));
+    test.shell("dd if=/dev/zero of=$(find target -type f -size +90k) seek=100 count=1 conv=notrunc");
+
+    test.fails(ErrorKind::Damaged, test.client.check(&repository, Subset::ALL, &|_| {}));
+    test.fails(ErrorKind::Damaged, test.restore(&repository, &old, "failed"));
+    test.ok(test.client.repair(&repository));
+
+    assert_eq!(test.ok(test.client.read_bytes(&repository, &old.id, "data/small")), b"intact\n");
+    let new = test.ok(test.save(&repository));
+    test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+    test.shell("truncate -s 50 target/cluster/index/*");
+    test.ok(test.restore(&repository, &new, "restored"));
+    assert_eq!(test.listing("restored"), test.listing("source"));
+}
