@@ -51,6 +51,10 @@ pub fn start() -> Result<Request, Error> {
     let _ = std::fs::write("/proc/self/oom_score_adj", "500");
     let _ = limit_cpus();
     std::panic::set_hook(Box::new(|panic| {
+        // The threads that load trees panic once their receiver has returned the error of a damaged tree.
+        if panic.location().is_some_and(|location| location.file().ends_with("src/blob/tree.rs")) {
+            return;
+        }
         let _ = send(&Message::Done(Err(Error::other(format!("the backup process {panic}")))), &[]);
         std::process::exit(1)
     }));
