@@ -29,7 +29,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No manager leads the cluster, which cannot be changed until one does
-          runbook: /usr/share/doc/drover/docs/operate/lost-quorum.md
+          runbook: /usr/share/doc/drover/docs/repair/lost-quorum.md
       - alert: SlowChanges
         expr: histogram_quantile(0.99, sum by (le) (rate(drover_raft_proposal_duration_seconds_bucket[5m]))) > 0.5
         for: 10m
@@ -67,14 +67,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The last run of {{ $labels.service }} has failed: see `drover service ps {{ $labels.service }}`"
-          runbook: /usr/share/doc/drover/docs/scheduled-jobs.md
+          runbook: /usr/share/doc/drover/docs/deploy/scheduled-jobs.md
       # A run that hangs does not fail: it is replaced, or later ones are skipped.
       - alert: ScheduledJobSkipped
         expr: max by (service, state) (increase(drover_job_runs_total{state=~"skipped|replaced"}[1h])) > 0
         labels: { severity: warning }
         annotations:
           summary: "Runs of {{ $labels.service }} were {{ $labels.state }}: see `drover service ps {{ $labels.service }}`"
-          runbook: /usr/share/doc/drover/docs/scheduled-jobs.md
+          runbook: /usr/share/doc/drover/docs/deploy/scheduled-jobs.md
       # Even a certificate of six days is renewed before this. `Problem` reports failed renewals earlier.
       - alert: CertificateExpires
         expr: (max by (host) (drover_route_certificate_expiry_timestamp_seconds > 0) - time()) / 86400 < 2
@@ -105,7 +105,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.mountpoint }} on {{ $labels.node }} has {{ $value | humanizePercentage }} free"
-          runbook: /usr/share/doc/drover/docs/operate/full-disk.md
+          runbook: /usr/share/doc/drover/docs/repair/full-disk.md
       - alert: MemoryAlmostFull
         expr: node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes < 0.1
         for: 5m

@@ -1,4 +1,4 @@
-//! `docs/tutorial.md`: runs the `console` blocks of the page in their order, and compares the output.
+//! `docs/start/tutorial.md`: runs the `console` blocks of the page in their order, and compares the output.
 //!
 //! The `sh` blocks install Drover and start a lab with access to public registries. The test starts the same lab without
 //! that access, and gives images of `tests/images` the names of the public ones. Only the client has the files of the example.
@@ -71,7 +71,7 @@ pub fn example_dir() -> PathBuf {
 
 /// Returns the lines of all code blocks of the page in one language.
 fn code_blocks(language: &str) -> String {
-    let page = fs::read_to_string(tests_dir().join("../docs/tutorial.md")).unwrap();
+    let page = fs::read_to_string(tests_dir().join("../docs/start/tutorial.md")).unwrap();
     let blocks = page.split("```").skip(1).step_by(2);
     blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }

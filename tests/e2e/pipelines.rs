@@ -1,4 +1,4 @@
-//! `docs/ci.md`: runs the `sh` blocks of the page and the workflows of `examples/ci`, with the tutorial's application.
+//! `docs/deploy/ci.md`: runs the `sh` blocks of the page and the workflows of `examples/ci`, with the tutorial's application.
 
 mod compose_examples;
 mod release_server;
@@ -22,7 +22,7 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
     prepare(&lab, project.path());
     let release_url = release_server::start();
     let runner = Runner { project: project.path(), home: home.path(), release_url: &release_url };
-    let [setup, other_commands]: [String; 2] = code_blocks("ci.md", "sh").try_into().unwrap();
+    let [setup, other_commands]: [String; 2] = code_blocks("deploy/ci.md", "sh").try_into().unwrap();
     let setup = setup.replace("m1.example.com", &lab.address("m1").to_string());
     lab.workstation("m1", home.path(), &format!("set -e\n{setup}")).success();
     compose_examples::plan_all(runner);

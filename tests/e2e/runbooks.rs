@@ -1,4 +1,4 @@
-//! The runbooks of `docs/operate`. Each test provokes the failures of a page, and runs the commands that it reads there.
+//! The runbooks of `docs/repair` and `docs/operate`. Each test provokes the failures of a page, and runs the commands that it reads there.
 
 mod changed_addresses;
 mod expired_certificates;

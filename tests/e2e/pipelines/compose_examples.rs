@@ -1,4 +1,4 @@
-//! The `yaml` blocks of `docs/*.md`, planned as the role `deploy`. A plan is authorized as its deployment is.
+//! The `yaml` blocks of the manual, planned as the role `deploy`. A plan is authorized as its deployment is.
 
 use std::fs;
 
@@ -18,12 +18,12 @@ pub fn plan_all(runner: Runner<'_>) {
     for dir in ["init", "conf"] {
         fs::create_dir(project.path().join(dir)).unwrap();
     }
-    let files = fs::read_dir(tests_dir().join("../docs")).unwrap();
-    let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+    let contents = fs::read_to_string(tests_dir().join("../docs/SUMMARY.md")).unwrap();
+    let names = contents.lines().filter_map(|line| line.split_once("](")?.1.strip_suffix(')'));
     // The file of the tutorial is deployed.
-    let pages = names.filter(|name| name.ends_with(".md") && name != "tutorial.md");
+    let pages = names.filter(|name| *name != "start/tutorial.md");
     let mut failures = Vec::new();
-    for example in pages.flat_map(|page| code_blocks(&page, "yaml")) {
+    for example in pages.flat_map(|page| code_blocks(page, "yaml")) {
         fs::write(project.path().join("compose.yaml"), complete(&example)).unwrap();
 
         let result = runner.run("production", "drover stack plan -c compose.yaml notes");

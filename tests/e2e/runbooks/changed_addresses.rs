@@ -11,7 +11,7 @@ const PORT: u16 = 8080;
 #[test]
 fn nodes_keep_their_identity_and_containers_with_other_addresses() {
     let lab = Lab::start("addresses", 3, 1);
-    let mut page = Runbook::open(&lab, "changed-addresses");
+    let mut page = Runbook::open(&lab, "repair/changed-addresses");
     let token = join_token(&lab, "worker");
     page.set("TOKEN", &token);
     let flags = "--constraint node.hostname==w1 --publish 8080:8080 drover/whoami";

@@ -7,7 +7,7 @@ use crate::support::{Lab, eventually};
 #[test]
 fn nodes_recover_from_expired_certificates() {
     let lab = Lab::start("expired", 1, 1);
-    let mut page = Runbook::open(&lab, "expired-certificates");
+    let mut page = Runbook::open(&lab, "repair/expired-certificates");
     use_known_root(&lab);
     page.set("TOKEN", join_token(&lab, "worker"));
     let worker = node_id(&lab, "w1");

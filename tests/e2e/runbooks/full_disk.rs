@@ -7,7 +7,7 @@ use crate::support::{Lab, Service, eventually, fetch};
 #[test]
 fn manager_recovers_from_a_full_disk() {
     let lab = Lab::start("full-disk", 1, 0);
-    let mut page = Runbook::open(&lab, "full-disk");
+    let mut page = Runbook::open(&lab, "repair/full-disk");
     let data = lab.host_dir("m1").join("data").display().to_string();
     stop_daemons(&lab, &["m1"]);
     // The mount exists only in the namespace of the host.

@@ -1,4 +1,4 @@
-//! Follows a page of `docs/operate` in a lab.
+//! Follows a page of `docs` in a lab.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +21,7 @@ pub struct Runbook<'a> {
 
 impl<'a> Runbook<'a> {
     pub fn open(lab: &'a Lab, page: &str) -> Self {
-        let text = std::fs::read_to_string(tests_dir().join(format!("../docs/operate/{page}.md"))).unwrap();
+        let text = std::fs::read_to_string(tests_dir().join(format!("../docs/{page}.md"))).unwrap();
         let sections = transcript::parse(&text);
         Self { lab, untested: sections.keys().cloned().collect(), sections, placeholders: BTreeMap::new() }
     }

@@ -1,4 +1,4 @@
-//! Follows `docs/migrating-from-swarm.md`.
+//! Follows `docs/swarm/migrating-from-swarm.md`.
 
 use std::fs;
 
@@ -50,7 +50,7 @@ fn commands_of_the_migration_guide_print_what_it_shows() {
     let swarm = Swarm::start_without_cluster("guide", 1, 1);
     let lab = &swarm.lab;
     deploy_stacks(&swarm);
-    let mut page = Runbook::open(lab, "../migrating-from-swarm");
+    let mut page = Runbook::open(lab, "swarm/migrating-from-swarm");
     page.set("192.0.2.11", lab.address("m1"));
     page.set("docker swarm", format!("docker -H {DOCKER_HOST} swarm"));
     page.set("shop.yaml", lab.host_dir("m1").join("exported.yaml").display());

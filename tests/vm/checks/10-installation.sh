@@ -35,7 +35,7 @@ test_package_has_its_files() {
     expect_contains "$(source /usr/share/bash-completion/completions/drover && complete -p drover)" drover
     expect_eq "$(sysctl -n net.ipv4.neigh.default.gc_thresh3)" 32768
     test -d /sys/module/vxlan
-    test -s /usr/share/doc/drover/docs/operate/installation.md
+    test -s /usr/share/doc/drover/docs/start/installation.md
 }
 
 test_only_root_and_the_group_docker_reach_the_socket() {

@@ -37,7 +37,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "5s",
-        summary: "the time without data after which a TCP connection does not [delay the stop](../scaling.md#draining) of \
+        summary: "the time without data after which a TCP connection does not [delay the stop](../deploy/scaling.md#draining) of \
                   the only replica; 200 ms by default",
     };
     FENCING_TIMEOUT = Label {
@@ -49,7 +49,7 @@ catalogue! {
         flag: Some("--fencing-timeout"),
         compose_key: None,
         example: "30s",
-        summary: "[at most one](../storage.md#fencing) task per replica, also when nodes are cut off",
+        summary: "[at most one](../deploy/storage.md#fencing) task per replica, also when nodes are cut off",
     };
     VOLUMES = Label {
         name: "drover.volumes",
@@ -60,7 +60,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "per-node",
-        summary: "replicas are not [bound](../storage.md#bindings) to their volumes, and run on any node",
+        summary: "replicas are not [bound](../deploy/storage.md#bindings) to their volumes, and run on any node",
     };
     HOST_DIRECTORIES = Label {
         name: "drover.host_directories",
@@ -71,7 +71,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "/srv/shop/data",
-        summary: "directories of bind mounts that [bind](../storage.md#host-directories) a single replica to its node",
+        summary: "directories of bind mounts that [bind](../deploy/storage.md#host-directories) a single replica to its node",
     };
     PROJECT_PATHS = Label {
         name: "drover.project_paths",
@@ -82,7 +82,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "/var/lib/db=./data",
-        summary: "set by `stack deploy`: the [relative sources](../compose.md#files-of-the-project) of mounts",
+        summary: "set by `stack deploy`: the [relative sources](compose.md#files-of-the-project) of mounts",
     };
     BACKUP_ENABLED = backup_option!("enabled", V5, Type::Boolean, "false",
         "`false` excludes its volumes from backups. `drover.backups.VOLUME.OPTION` sets any of these options for one volume");
@@ -107,11 +107,11 @@ catalogue! {
         flag: Some("--anonymous-volumes"),
         compose_key: Some("deploy.anonymous_volumes"),
         example: "slot",
-        summary: "[anonymous volumes](../storage.md#anonymous-volumes) stay with their slot, or are deleted with their task",
+        summary: "[anonymous volumes](../deploy/storage.md#anonymous-volumes) stay with their slot, or are deleted with their task",
     };
     AUTOSCALE = deploy_setting!("drover.autoscale", "--autoscale", V4,
         "autoscale", Type::Text("MIN..MAX, such as 2..20"), "2..20",
-        "the bounds for [autoscaling](../scaling.md#autoscaling)");
+        "the bounds for [autoscaling](../deploy/scaling.md#autoscaling)");
     AUTOSCALE_TARGET = deploy_setting!("drover.autoscale.target", "--autoscale-target", V4,
         "autoscale_target", Type::Text("requests=N, connections=N, cpu=CPUS, cpu=N%, memory=SIZE or memory=N%, between commas"), "cpu=0.5",
         "the load per replica that autoscaling aims at");
@@ -131,7 +131,7 @@ catalogue! {
     };
     MAX_CONCURRENCY = deploy_setting!("drover.max_concurrency", "--max-concurrency", V4,
         "max_concurrency", Type::Text("a number of requests, or 0 for no limit"), "4",
-        "the requests that each node sends to a replica at a time; further ones [wait](../scaling.md#overload)");
+        "the requests that each node sends to a replica at a time; further ones [wait](../deploy/scaling.md#overload)");
     QUEUE_LENGTH = deploy_setting!("drover.queue.length", "--queue-length", V4,
         "queue_length", Type::Text("0 to 65535"), "100",
         "the requests that may wait on each node; 2048 by default");
@@ -140,22 +140,22 @@ catalogue! {
         "how long a request may wait, at most 1 h; 30 s by default");
     RETRIES = deploy_setting!("drover.retries", "--retries", V4,
         "retries", Type::Choice(&["0", "1"]), "0",
-        "how often a request is [repeated](../scaling.md#retries) after a replica has received it; 1 by default");
+        "how often a request is [repeated](../deploy/scaling.md#retries) after a replica has received it; 1 by default");
     OUTLIER_ERRORS = deploy_setting!("drover.outlier.errors", "--outlier-errors", V4,
         "outlier_errors", Type::Text("a number of errors, or 0 for no ejection"), "10",
-        "the consecutive errors after which a replica is [ejected](../scaling.md#failing-replicas); 5 by default");
+        "the consecutive errors after which a replica is [ejected](../deploy/scaling.md#failing-replicas); 5 by default");
     BALANCE_REQUESTS = deploy_setting!("drover.balance_requests", "--balance-requests", V4,
         "balance_requests", Type::Text("at most 16 ports of the containers, between commas"), "8080",
-        "balances each HTTP or gRPC request to these ports of the [virtual IP](../scaling.md#between-services)");
+        "balances each HTTP or gRPC request to these ports of the [virtual IP](../deploy/scaling.md#between-services)");
     REBALANCE = deploy_setting!("drover.rebalance", "--rebalance", V4,
         "rebalance", Type::Boolean, "true",
-        "[moves](../scaling.md#rebalancing) surplus tasks when a node joins or returns");
+        "[moves](../deploy/scaling.md#rebalancing) surplus tasks when a node joins or returns");
     UPDATE_CHECK_REQUESTS = deploy_setting!("drover.update.check_requests", "--update-check-requests", V5,
         "update_config.check_requests", Type::Boolean, "true",
-        "fails an update whose version [answers worse](../request-checks.md); by default as set for the cluster");
+        "fails an update whose version [answers worse](../deploy/request-checks.md); by default as set for the cluster");
     UPDATE_PROBES = deploy_setting!("drover.update.probes", "--update-probes", V5,
         "update_config.probes", Type::Text("at most 8 paths that start with /, between commas"), "/,/api/items",
-        "paths that a proxy [requests](../request-checks.md#probes) from both versions during an update");
+        "paths that a proxy [requests](../deploy/request-checks.md#probes) from both versions during an update");
     ACCEPT_RISKS = Label {
         name: "drover.accept_risks",
         object: Object::Service,
@@ -165,7 +165,7 @@ catalogue! {
         flag: Some("--accept-risk"),
         compose_key: Some("deploy.accept_risks"),
         example: "two-writers",
-        summary: "the accepted [risks](../risks.md)",
+        summary: "the accepted [risks](../deploy/risks.md)",
     };
     SILENCE = Label {
         name: "drover.silence",
@@ -176,7 +176,7 @@ catalogue! {
         flag: None,
         compose_key: Some("deploy.silence"),
         example: "name-unresolved",
-        summary: "[silences](../operate/problems.md#silences) these problems of the service and its routes",
+        summary: "[silences](problems.md#silences) these problems of the service and its routes",
     };
     PORT_HOST_IP = Label {
         name: "drover.port.PORT.host_ip",
@@ -187,20 +187,20 @@ catalogue! {
         flag: Some("--publish"),
         compose_key: Some("ports.host_ip"),
         example: "127.0.0.1",
-        summary: "the [addresses of the nodes](../networks.md#host-addresses) on which the port is open",
+        summary: "the [addresses of the nodes](../traffic/networks.md#host-addresses) on which the port is open",
     };
     SCHEDULE = deploy_setting!("drover.schedule", "--schedule", V4,
         "schedule", Type::Text("a cron expression"), "@daily",
-        "the times at which a [job](../scheduled-jobs.md) runs");
+        "the times at which a [job](../deploy/scheduled-jobs.md) runs");
     SCHEDULE_TIMEZONE = deploy_setting!("drover.schedule.timezone", "--schedule-timezone", V4,
         "schedule_timezone", Type::Text("an IANA time zone"), "Europe/Berlin",
         "the time zone of the schedule; UTC by default");
     SCHEDULE_OVERLAP = deploy_setting!("drover.schedule.overlap", "--schedule-overlap", V4,
         "schedule_overlap", Type::Choice(&["skip", "queue", "replace"]), "queue",
-        "the policy for a run that is due [during another one](../scheduled-jobs.md#overlaps); `skip` by default");
+        "the policy for a run that is due [during another one](../deploy/scheduled-jobs.md#overlaps); `skip` by default");
     SCHEDULE_DEADLINE = deploy_setting!("drover.schedule.deadline", "--schedule-deadline", V4,
         "schedule_deadline", Type::Duration, "30m",
-        "how [late](../scheduled-jobs.md#late-starts) a run may start; no limit by default");
+        "how [late](../deploy/scheduled-jobs.md#late-starts) a run may start; no limit by default");
     SCHEDULE_TIMEOUT = deploy_setting!("drover.schedule.timeout", "--schedule-timeout", V4,
         "schedule_timeout", Type::Duration, "1h",
         "how long a run may take; no limit by default");
@@ -216,7 +216,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "swarm-cronjob",
-        summary: "added by managers to a job whose schedule is in the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)",
+        summary: "added by managers to a job whose schedule is in the labels of [swarm-cronjob](../deploy/scheduled-jobs.md#swarm-cronjob)",
     };
     PORT_APP_PROTOCOL = Label {
         name: "drover.port.PORT.app_protocol",
@@ -249,7 +249,7 @@ catalogue! {
         flag: Some("--publish"),
         compose_key: None,
         example: "hide",
-        summary: "whether replicas see [the address of the client](../networks.md#client-addresses)",
+        summary: "whether replicas see [the address of the client](../traffic/networks.md#client-addresses)",
     };
     PORT_CONNECT_TIMEOUT = Label {
         name: "drover.port.PORT.connect_timeout",
@@ -260,7 +260,7 @@ catalogue! {
         flag: Some("--publish"),
         compose_key: None,
         example: "10s",
-        summary: "[timeout](../networks.md#timeouts) for a replica to accept a connection",
+        summary: "[timeout](../traffic/networks.md#timeouts) for a replica to accept a connection",
     };
     PORT_HEADER_TIMEOUT = Label {
         name: "drover.port.PORT.header_timeout",
@@ -271,7 +271,7 @@ catalogue! {
         flag: Some("--publish"),
         compose_key: None,
         example: "1m",
-        summary: "[timeout](../networks.md#timeouts) for the header of an HTTP request",
+        summary: "[timeout](../traffic/networks.md#timeouts) for the header of an HTTP request",
     };
     PORT_IDLE_TIMEOUT = Label {
         name: "drover.port.PORT.idle_timeout",
@@ -282,7 +282,7 @@ catalogue! {
         flag: Some("--publish"),
         compose_key: None,
         example: "10m",
-        summary: "[timeout](../networks.md#timeouts) of idle HTTP connections and UDP flows",
+        summary: "[timeout](../traffic/networks.md#timeouts) of idle HTTP connections and UDP flows",
     };
     PORT_STREAM_IDLE_TIMEOUT = Label {
         name: "drover.port.PORT.stream_idle_timeout",
@@ -293,7 +293,7 @@ catalogue! {
         flag: Some("--publish"),
         compose_key: None,
         example: "5m",
-        summary: "[timeout](../networks.md#timeouts) of idle HTTP requests",
+        summary: "[timeout](../traffic/networks.md#timeouts) of idle HTTP requests",
     };
     ROUTE = Label {
         name: "drover.route",
@@ -304,7 +304,7 @@ catalogue! {
         flag: Some("--route"),
         compose_key: Some("routes.url"),
         example: "https://shop.example.com/api",
-        summary: "[routes](../routes.md) on ports 80 and 443",
+        summary: "[routes](../traffic/routes.md) on ports 80 and 443",
     };
     ROUTE_PORT = Label {
         flag: Some("--route-port"),
@@ -378,7 +378,7 @@ catalogue! {
         flag: Some("--device"),
         compose_key: Some("devices"),
         example: "/dev/kvm:/dev/kvm:rw",
-        summary: "devices of the node, also [CDI devices](../containers.md#gpus-and-other-devices) such as \
+        summary: "devices of the node, also [CDI devices](containers.md#gpus-and-other-devices) such as \
                   `nvidia.com/gpu=all`",
     };
     CLUSTER_NAME = cluster_setting!("drover.name", "--name", V5,
@@ -386,7 +386,7 @@ catalogue! {
         "the name of the cluster, for people who work with several");
     ACME_DIRECTORY = cluster_setting!("drover.acme.directory", "--acme-directory", V3,
         Type::Text("an https:// URL, letsencrypt, letsencrypt-staging or none"), "letsencrypt-staging",
-        "the server for [automatic certificates](../certificates.md#automatic-certificates)");
+        "the server for [automatic certificates](../traffic/certificates.md#automatic-certificates)");
     ACME_EMAIL = cluster_setting!("drover.acme.email", "--acme-email", V3,
         Type::Text("one email address"), "admin@example.com",
         "the contact address of the account");
@@ -398,31 +398,31 @@ catalogue! {
         "the only challenge for hosts without a DNS provider");
     ACME_DNS = cluster_setting!("drover.acme.dns", "--acme-dns", V4,
         Type::List("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"), "*.example.com=dns",
-        "the [DNS providers](../certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates");
+        "the [DNS providers](../traffic/certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates");
     ACME_EAB = cluster_setting!("drover.acme.eab", "--acme-eab", V4,
         Type::Text("the name of a secret"), "eab",
-        "the key for [external account binding](../certificates.md#other-authorities)");
+        "the key for [external account binding](../traffic/certificates.md#other-authorities)");
     ACME_PROFILE = cluster_setting!("drover.acme.profile", "--acme-profile", V4,
         Type::Text("the name of a profile"), "shortlived",
         "the profile of the ACME server for new orders");
     TRAEFIK_LABELS = cluster_setting!("drover.traefik_labels", "--traefik-labels", V3,
         Type::Boolean, "true",
-        "serves the [routes](../routes.md) in Traefik's labels");
+        "serves the [routes](../traffic/routes.md) in Traefik's labels");
     TRAEFIK_STRICT = cluster_setting!("drover.traefik_strict", "--traefik-strict", V4,
         Type::Boolean, "true",
-        "reads Traefik's labels [strictly](../traefik.md#strict-mode)");
+        "reads Traefik's labels [strictly](../swarm/traefik.md#strict-mode)");
     TRUSTED_PROXIES = cluster_setting!("drover.trusted_proxies", "--trusted-proxies", V4,
         Type::List("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"), "10.0.0.0/24",
-        "the [load balancers](../load-balancers.md) that may name the client of a request");
+        "the [load balancers](../traffic/load-balancers.md) that may name the client of a request");
     TRUSTED_PROXY_HEADER = cluster_setting!("drover.trusted_proxy_header", "--trusted-proxy-header", V4,
         Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
         "the header in which they do so");
     PROXY_SUBNET = cluster_setting!("drover.proxy_subnet", "--proxy-subnet", V5,
         Type::Text("a private subnet (RFC 1918) with a prefix length from 16 to 24"), "10.254.0.0/16",
-        "the [addresses of the proxies](../networks.md#proxy-subnet), as replicas see them");
+        "the [addresses of the proxies](../traffic/networks.md#proxy-subnet), as replicas see them");
     HEALTH_PORT = cluster_setting!("drover.health_port", "--health-port", V5,
         Type::Port, "8099",
-        "the TCP port on which each node answers [health checks](../load-balancers.md#health-checks)");
+        "the TCP port on which each node answers [health checks](../traffic/load-balancers.md#health-checks)");
     OPTION_SET = Label {
         name: "drover.options.NAME.OPTION",
         object: Object::Cluster,
@@ -432,20 +432,20 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "true",
-        summary: "an option of an [option set](../option-sets.md)",
+        summary: "an option of an [option set](../traffic/option-sets.md)",
     };
     CRONJOB_LABELS = cluster_setting!("drover.cronjob_labels", "--cronjob-labels", V4,
         Type::Boolean, "true",
-        "schedules the services with the labels of [swarm-cronjob](../scheduled-jobs.md#swarm-cronjob)");
+        "schedules the services with the labels of [swarm-cronjob](../deploy/scheduled-jobs.md#swarm-cronjob)");
     REFUSE_RISKS = cluster_setting!("drover.refuse_risks", "--refuse-risks", V5,
         Type::Boolean, "true",
-        "refuses changes that add a [risk](../risks.md) which is not accepted");
+        "refuses changes that add a [risk](../deploy/risks.md) which is not accepted");
     CHECK_REQUESTS = cluster_setting!("drover.check_requests", "--check-requests", V5,
         Type::Boolean, "true",
-        "fails updates whose version [answers worse](../request-checks.md), unless their service turns that off");
+        "fails updates whose version [answers worse](../deploy/request-checks.md), unless their service turns that off");
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
         Type::Credential("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
-        "receives [notifications](../operate/problems.md#notifications) of problems");
+        "receives [notifications](problems.md#notifications) of problems");
     WEBHOOK_FORMAT = cluster_setting!("drover.webhook.format", "--webhook-format", V5,
         Type::Choice(&["json", "slack", "discord", "ntfy", "alertmanager"]), "slack",
         "the format of notifications; `json` by default");
@@ -461,14 +461,14 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "2030-01-01T00:00:00Z backup-failing/cluster",
-        summary: "the [silences](../operate/problems.md#silences) that `drover why silence` stores",
+        summary: "the [silences](problems.md#silences) that `drover why silence` stores",
     };
     RELEASE_FAILURE_ACTION = cluster_setting!("drover.release.failure_action", "--release-failure-action", V5,
         Type::Choice(&["pause", "rollback"]), "rollback",
-        "what happens to a stack whose [release](../releases.md) fails");
+        "what happens to a stack whose [release](../deploy/releases.md) fails");
     DATA_PATH_ENCRYPTION = cluster_setting!("drover.data_path.encryption", "--data-path-encryption", V4,
         Type::Boolean, "true",
-        "[encrypts](../encryption.md) the traffic between nodes");
+        "[encrypts](../operate/encryption.md) the traffic between nodes");
     DATA_PATH_ENCRYPTION_PORT = cluster_setting!("drover.data_path.encryption_port", "--data-path-encryption-port", V4,
         Type::Port, "4790",
         "the UDP port of the tunnel, by default the data path port + 1; an update without the label keeps it");
@@ -492,7 +492,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "empty",
-        summary: "on a [project volume](../storage.md#project-volumes): its initial content",
+        summary: "on a [project volume](../deploy/storage.md#project-volumes): its initial content",
     };
     IMPORT_ID = Label {
         name: "drover.import.id",
@@ -536,6 +536,6 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "true",
-        summary: "the node [runs the builds](../builds.md#builder-nodes) of stacks",
+        summary: "the node [runs the builds](../deploy/builds.md#builder-nodes) of stacks",
     };
 }

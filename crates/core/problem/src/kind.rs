@@ -2,7 +2,7 @@
 
 macro_rules! kinds {
     ($($variant:ident = $name:literal,)*) => {
-        /// The kind of a problem. `docs/operate/problems.md` describes each.
+        /// The kind of a problem. `docs/reference/problems.md` describes each.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Kind {
             $($variant,)*

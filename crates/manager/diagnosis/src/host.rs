@@ -42,7 +42,7 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
         false => (Kind::DiskLow, Severity::Warning, "its disk is almost full"),
     };
     let remedy = Remedy::new(
-        "free disk space, or enlarge the file system. The command shows what takes it, and `drover system prune` deletes what is unused (docs/operate/full-disk.md)",
+        "free disk space, or enlarge the file system. The command shows what takes it, and `drover system prune` deletes what is unused (docs/repair/full-disk.md)",
         "pruning deletes stopped containers with their files and logs",
     );
     let remedy = remedy.command(["drover", "system", "df"]).on_node(node.name());

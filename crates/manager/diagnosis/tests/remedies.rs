@@ -67,7 +67,7 @@ fn revision(service: &Service, number: u32, action: RevisionAction) -> Revision 
 
 #[test]
 fn manual_has_a_remedy_for_each_kind() {
-    let manual = include_str!("../../../../docs/operate/problems.md");
+    let manual = include_str!("../../../../docs/reference/problems.md");
 
     for kind in Kind::ALL {
         assert!(manual.contains(&format!("\n| `{}` |", kind.as_str())), "{kind:?}");

@@ -61,7 +61,7 @@ const SERVICE_KEYS: &[Key] = &[
         "routes",
         ValueSyntax::MappingList(&super::route::ROUTE),
         "[\"https://shop.example.com\"]",
-        "URLs that every node serves ([routes](routes.md)); an extension that `docker` rejects",
+        "URLs that every node serves ([routes](../traffic/routes.md)); an extension that `docker` rejects",
     ),
     supported(
         "expose",
@@ -303,7 +303,7 @@ const PORT_KEYS: &[Key] = &[
         "host_ip",
         ValueSyntax::Scalar,
         "127.0.0.1",
-        "the [address](networks.md#host-addresses) on which the port is open; by default, all",
+        "the [address](../traffic/networks.md#host-addresses) on which the port is open; by default, all",
     ),
 ];
 

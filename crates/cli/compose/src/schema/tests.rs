@@ -205,7 +205,7 @@ fn every_key_is_handled_as_the_schema_declares() {
 #[test]
 fn documentation_lists_every_key() {
     const MARK: &str = "<!-- What follows is written by the tests of the crate `compose`. -->\n";
-    let path = Path::new("../../../docs/compose.md");
+    let path = Path::new("../../../docs/reference/compose.md");
     let text = std::fs::read_to_string(path).unwrap();
     let (by_hand, _) = text.split_once(MARK).expect("the mark is there");
 
@@ -214,7 +214,7 @@ fn documentation_lists_every_key() {
     if text != expected {
         std::fs::write(path, expected).unwrap();
         panic!(
-            "docs/compose.md did not say what the code does, and has been written anew: look at it, and commit it"
+            "docs/reference/compose.md did not say what the code does, and has been written anew: look at it, and commit it"
         );
     }
 }

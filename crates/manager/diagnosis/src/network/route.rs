@@ -76,7 +76,7 @@ fn route_problem(
         }
         RouteFault::Unsafe => {
             let remedy = Remedy::new(
-                "give all routes of this URL the same restrictions (docs/route-options.md, docs/traefik.md)",
+                "give all routes of this URL the same restrictions (docs/traffic/route-options.md, docs/swarm/traefik.md)",
                 "clients that rely on the missing protection are refused",
             );
             Detected::new(Kind::RouteUnsafe, Severity::Warning, route, text, remedy)

@@ -53,7 +53,7 @@ fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
         managers.iter().filter(|manager| !manager.is_reachable).map(|manager| &manager.name).collect();
     let mut remedy = Remedy::new(
         "start the other managers, and check the network between them. Only if they are lost for good, \
-         run `drover swarm init --force-new-cluster` on one manager (docs/operate/lost-quorum.md)",
+         run `drover swarm init --force-new-cluster` on one manager (docs/repair/lost-quorum.md)",
         "a forced new cluster loses the changes that only they have, and is a second cluster if they still run",
     );
     if let Some(first) = silent.first() {
