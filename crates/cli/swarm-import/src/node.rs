@@ -90,7 +90,8 @@ fn counterpart<'a>(
 
 /// Applies what has changed in Swarm since the last import, so that changes in Drover are kept.
 fn merge(source: &crate::swarm_state::Object, present: &Value, cluster: &Cluster) -> Value {
-    let (wanted, imported) = (source.json.object_view().spec().json(), import_state(present));
+    let (wanted, imported) =
+        (source.json.object_view().spec().json(), import_state::<Value>(present).unwrap_or_default());
     let mut spec = present.clone();
     // Changing a label in Swarm must not move the tasks of Drover.
     let needs_update = |name: &str| {

@@ -4,7 +4,7 @@ use image_reference::Digest;
 use serde_json::{Value, json};
 
 use crate::edit;
-use crate::json::import_state;
+use crate::json::{import_state, switch_record};
 use crate::service::{is_desired_running_or_ready, is_job};
 use crate::task::Task;
 use crate::view::View;
@@ -16,10 +16,10 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], s
     if is_job(source.object_view().spec().json()) {
         return;
     }
-    let record = import_state(source.object_view().spec().json());
-    service.is_stopped = !record.is_null() && !tasks.iter().any(|task| is_desired_running_or_ready(task));
+    let record = switch_record(source);
+    service.is_stopped = record.is_some() && !tasks.iter().any(|task| is_desired_running_or_ready(task));
     let problem = match imported {
-        None if record.is_null() => return,
+        None if record.is_none() => return,
         None if service.is_stopped => &format!(
             "it runs in neither cluster, after a removal from Drover or an interruption: if it is not needed, run \
              'docker service rm {}'; otherwise switch or revert it",
@@ -29,8 +29,11 @@ pub(crate) fn check(source: &Value, imported: Option<&Value>, tasks: &[&Task], s
         Some(_) if !service.is_stopped => "it is in Drover, but not stopped in Swarm",
         Some(imported) => {
             let running = imported.object_view().service_status().running_tasks();
-            let expected =
-                imported.object_view().service_status().desired_tasks().min(record.record_view().running());
+            let expected = imported
+                .object_view()
+                .service_status()
+                .desired_tasks()
+                .min(record.map_or(0, |it| it.running));
             if running < expected {
                 service
                     .findings
@@ -50,7 +53,9 @@ pub(crate) fn track_spec(source: &Value, imported: Option<&Value>, service: &mut
     remove_empty(&mut spec);
     let state = json!({"Source": Digest::of(spec.to_string().as_bytes()).hex()});
     edit::Spec(&mut service.spec).set_label(label::IMPORT_STATE.name, &state.to_string());
-    if !service.is_stopped && imported.is_some_and(|it| import_state(it.object_view().spec().json()) != state)
+    if !service.is_stopped
+        && imported
+            .is_some_and(|it| import_state::<Value>(it.object_view().spec().json()).as_ref() != Some(&state))
     {
         let message = "its spec in Swarm is not the one that was imported, and Drover keeps its own: after an unfinished \
                        --overlap, revert the group first; otherwise make the changes that you need in Drover";

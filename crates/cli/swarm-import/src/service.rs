@@ -11,7 +11,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::{import_id, import_state};
+use crate::json::{import_id, switch_record};
 use crate::task::{Task, TaskState};
 use crate::volume::{self, Inventory, Storage};
 use crate::{
@@ -175,7 +175,7 @@ impl Converter<'_> {
         } else if service.id.is_none()
             && service.spec.spec_view().mode().replicated().replicas() != Some(0)
             // After a stop, the record decides for how many tasks a switch waits.
-            && import_state(source.json.object_view().spec().json()).record_view().running() == 0
+            && switch_record(&source.json).is_none_or(|record| record.running == 0)
             && !tasks.iter().any(|task| is_running(task))
             && has_failed(&source.json, tasks)
         {

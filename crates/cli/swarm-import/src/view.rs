@@ -88,20 +88,13 @@ view! {"The attachment to a network.", Attachment<'a> {
     target: &'a str = "Target" => text,
 }}
 
-view! {"What a switch has recorded about a service.", Record<'a> {
-    running: u64 = "Running" => number,
-    volumes: &'a [Value] = "Volumes" => list,
-}}
-
-view! {"A volume in the record of a switch.", RecordedVolume<'a> {
-    name: &'a str = "Name" => text,
-    node: &'a str = "Node" => text,
-    replicas: Vec<Replica<'a>> = "Replicas" => replicas,
-}}
-
-view! {"A replica that uses a volume.", Replica<'a> {
-    service: &'a str = "Service" => text,
-    slot: u64 = "Slot" => number,
+view! {"The settings of a swarm.", Settings<'a> {
+    autolock: Option<bool> = "Spec" "EncryptionConfig" "AutoLockManagers" => Value::as_bool,
+    task_history_limit: Option<i64> = "Spec" "Orchestration" "TaskHistoryRetentionLimit" => Value::as_i64,
+    certificate_expiry: Option<i64> = "Spec" "CAConfig" "NodeCertExpiry" => Value::as_i64,
+    log_driver: Option<&'a str> = "Spec" "TaskDefaults" "LogDriver" "Name" => Value::as_str,
+    address_pool: Option<Vec<&'a str>> = "DefaultAddrPool" => texts,
+    subnet_size: Option<u64> = "SubnetSize" => Value::as_u64,
 }}
 
 view! {"The reference to a secret or config.", Reference<'a> {
@@ -180,9 +173,8 @@ pub trait View {
     fn mount_view(&self) -> Mount<'_>;
     fn port_view(&self) -> Port<'_>;
     fn attachment_view(&self) -> Attachment<'_>;
-    fn record_view(&self) -> Record<'_>;
+    fn settings_view(&self) -> Settings<'_>;
     fn reference_view(&self) -> Reference<'_>;
-    fn recorded_volume_view(&self) -> RecordedVolume<'_>;
 }
 
 impl View for Value {
@@ -210,16 +202,12 @@ impl View for Value {
         Attachment(self)
     }
 
-    fn record_view(&self) -> Record<'_> {
-        Record(self)
+    fn settings_view(&self) -> Settings<'_> {
+        Settings(self)
     }
 
     fn reference_view(&self) -> Reference<'_> {
         Reference(self)
-    }
-
-    fn recorded_volume_view(&self) -> RecordedVolume<'_> {
-        RecordedVolume(self)
     }
 }
 
@@ -240,8 +228,8 @@ fn references(value: &Value) -> Vec<Reference<'_>> {
     list(value).iter().map(Reference).collect()
 }
 
-fn replicas(value: &Value) -> Vec<Replica<'_>> {
-    list(value).iter().map(Replica).collect()
+fn texts(value: &Value) -> Option<Vec<&str>> {
+    Some(value.as_array()?.iter().map(text).collect())
 }
 
 fn list(value: &Value) -> &[Value] {

@@ -17,12 +17,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::finding::Findings;
-use crate::json::import_state;
+use crate::json::switch_record;
 use crate::placement::{self, Candidate};
 use crate::service::{DOCKER_SOCKETS, DROVER_SOCKET, push_new};
 use crate::slot::Slots;
 use crate::template::{OTHER_ID, PlaceholderIds, placeholders};
-use crate::view::View;
 use crate::{Backing, Cluster, Daemon, Level, Node, Plan, Risk, Service};
 use other_copies::CopyIndex;
 
@@ -105,10 +104,10 @@ pub(crate) fn locate(
     service: &mut Service,
 ) -> Storage {
     let Inventory { plan, candidates, copies } = inventory;
-    let record = import_state(source.object_view().spec().json());
+    let record = switch_record(source);
     let mut locator = Locator {
         slots,
-        is_recorded: !record.is_null(),
+        is_recorded: record.is_some(),
         is_imported: service.id.is_some(),
         spec,
         plan,
@@ -134,19 +133,8 @@ pub(crate) fn locate(
     storage.allowed_nodes.extend(locator.candidates.iter().filter_map(|it| Some(it.node?.swarm_id.clone())));
     // Swarm deletes the tasks of a stopped service, so that `switch` records their volumes.
     // A task that someone has started since then may have an empty namesake.
-    storage.copies.retain(|copy| {
-        record.record_view().volumes().iter().all(|it| it.recorded_volume_view().name() != copy.name)
-    });
-    for recorded in record.record_view().volumes() {
-        let recorded = recorded.recorded_volume_view();
-        let replicas = recorded.replicas().into_iter();
-        let replicas = replicas.map(|it| Replica { service: it.service().into(), slot: it.slot() }).collect();
-        storage.recorded.push(Volume {
-            name: recorded.name().into(),
-            node: recorded.node().into(),
-            replicas,
-        });
-    }
+    storage.recorded = record.unwrap_or_default().volumes;
+    storage.copies.retain(|copy| storage.recorded.iter().all(|it| it.name != copy.name));
     storage.copies.extend_from_slice(&storage.recorded);
     storage
 }
