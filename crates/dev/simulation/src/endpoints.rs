@@ -1,4 +1,4 @@
-//! Scaling, updates, failed health checks and overload of a service that listens late, on a port that nothing declares.
+//! Scaling, updates, restarts, failed health checks and overload of a service that listens late, on a port that nothing declares.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -35,7 +35,14 @@ struct State {
 }
 
 impl Programs {
-    pub fn listeners(assignment: &TaskAssignment) -> Option<Listeners> {
+    pub fn stop_listening(&self, task: TaskId) {
+        self.0.send_modify(|state| _ = state.listening.remove(&task));
+    }
+
+    pub fn listeners(&self, assignment: &TaskAssignment) -> Option<Listeners> {
+        if self.0.borrow().listening.contains(&assignment.task.id) {
+            return Some(Listeners { open: PortSet::from_iter([PORT]), closed: PortSet::default() });
+        }
         let ports =
             assignment.task.expected_ports.as_ref().filter(|_| assignment.spec.service_name == SERVICE)?;
         Some(Listeners { open: PortSet::default(), closed: ports.common.clone() })
@@ -66,7 +73,7 @@ impl Programs {
     }
 }
 
-/// Runs each event once, in a random order, and returns the duration of the last one.
+/// Runs each event once, in a random order, and then the restarts. Returns the duration of the last of these.
 pub fn run(cluster: &mut Cluster) -> Duration {
     history::with(|history| history.has_overload = true);
     cluster.on_manager(|control| async move {
@@ -78,14 +85,61 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     cluster.run_for(Duration::from_secs(4));
     let mut events: [fn(&mut Cluster); 6] = [scale, update, fail_check, hang, overload, recover];
     events.shuffle(&mut cluster.rng);
-    let mut started_at = clock::now();
     for event in events {
         let cache_time = if cluster.rng.random() { cluster.millis(0..3000) } else { Duration::ZERO };
         change(cluster, |state| state.cache_time = cache_time);
-        started_at = clock::now();
         event(cluster);
     }
+    restart(cluster);
+    let started_at = clock::now();
+    roll_back_during_restart(cluster);
     clock::now() - started_at
+}
+
+fn restart(cluster: &mut Cluster) {
+    let old = running(cluster);
+    start_restart(cluster, &old);
+    settle(cluster, 2..=3, |running| *running == old);
+}
+
+/// The rollback must not stop the only updated replica while another one restarts.
+fn roll_back_during_restart(cluster: &mut Cluster) {
+    let old = running(cluster);
+    cluster.on_manager(|control| {
+        workload::update(control, SERVICE.into(), |spec| {
+            spec.task.force_update += 1;
+            spec.update.as_mut().expect("the notation sets the monitoring period").delay = LIMIT / 4;
+        })
+    });
+    cluster.run_until(LIMIT, |cluster| {
+        let (running, backends) = (running(cluster), history::with(|history| history.backends.clone()));
+        let is_routed = backends.values().all(|tasks| tasks.is_empty() || *tasks == running);
+        require!(running.len() == 3 && running != old && is_routed, "no updated replica serves");
+        Ok(())
+    });
+    let kept = &running(cluster) & &old;
+    start_restart(cluster, &kept);
+    cluster.on_manager(|control| async move {
+        let view = workload::read(&control).await.expect("the cluster has a leader");
+        let service = view.service_by_name(SERVICE).expect("the service exists");
+        control.rollback_service(service.id, service.meta.version).await.expect("the service was updated");
+    });
+    settle(cluster, 2..=3, |running| running.is_superset(&kept));
+}
+
+/// Restarts the container of one of these tasks, and waits until managers know of it.
+fn start_restart(cluster: &mut Cluster, tasks: &BTreeSet<TaskId>) {
+    let task = *tasks.iter().choose(&mut cluster.rng).expect("the service runs");
+    // A task that has never listened would not wait for its port.
+    cluster.run_for(Duration::from_secs(2));
+    let id = cluster.choose(|host| host.runtime.running_tasks().contains(&task)).expect("the task runs");
+    cluster.host(id).runtime.request_restart(task);
+    cluster.host(id).wake();
+    cluster.run_until(LIMIT, |_| {
+        let view = history::with(|history| history.latest_view());
+        require!(view.task(task).is_some_and(|task| task.is_restarting()), "{task} does not restart");
+        Ok(())
+    });
 }
 
 fn scale(cluster: &mut Cluster) {
@@ -198,6 +252,7 @@ fn settle(
                 );
             }
         }
+        require!(!view.tasks().any(|task| task.is_restarting()), "a container restarts");
         require!(is_expected(&running), "the containers are {running:?}");
         convergence::check(cluster)
     });

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use agent::{
-    Agent, ContainerPhase, Exit, LogOptions, LogStream, NetworkChange, NetworkState, RuntimeError,
-    StartedContainer, TaskAssignment, TaskContainer,
+    Agent, ContainerPhase, Exit, LogOptions, LogStream, NetworkChange, NetworkState, RestartOptions,
+    RestartRequest, Restarter, RuntimeError, StartedContainer, TaskAssignment, TaskContainer,
 };
 use identity::{GrpcStream, Tls};
 use membership::{BackgroundWork, DataPathAddress, Disconnect, EnvironmentError, WorkerEnvironment};
@@ -30,6 +30,7 @@ pub struct FakeRuntime {
     host: HostId,
     state: Mutex<State>,
     exited: Notify,
+    restart_requested: Notify,
     pub programs: Programs,
 }
 
@@ -38,6 +39,7 @@ struct State {
     containers: BTreeMap<TaskId, ContainerPhase>,
     /// The tasks whose containers exit by themselves.
     jobs: BTreeSet<TaskId>,
+    restart_requests: BTreeSet<TaskId>,
     /// The identity with which the latest worker was started.
     tls: Option<Tls>,
     rejected_service: Option<&'static str>,
@@ -50,7 +52,13 @@ struct State {
 
 impl FakeRuntime {
     pub fn new(host: HostId) -> Self {
-        Self { host, state: Mutex::default(), exited: Notify::new(), programs: Programs::default() }
+        Self {
+            host,
+            state: Mutex::default(),
+            exited: Notify::new(),
+            restart_requested: Notify::new(),
+            programs: Programs::default(),
+        }
     }
 
     /// Returns the tasks whose containers run.
@@ -80,6 +88,12 @@ impl FakeRuntime {
     /// Lets the program of a container exit.
     pub fn exit(&self, task: TaskId, code: i32) -> Exit {
         self.end(task, Exit { code, cause: Some(EndCause::Exit) })
+    }
+
+    /// Does what `restart` does for the container of a task without volumes.
+    pub fn request_restart(&self, task: TaskId) {
+        self.state().restart_requests.insert(task);
+        self.restart_requested.notify_waiters();
     }
 
     /// Stops all containers as the shutdown of a host does. Their programs exit with 0.
@@ -126,7 +140,37 @@ pub async fn delay(millis_max: u64) {
 }
 
 #[tonic::async_trait]
+impl Restarter for FakeRuntime {
+    async fn next_request(&self, task: TaskId) -> RestartRequest {
+        loop {
+            let requested = self.restart_requested.notified();
+            if self.state().restart_requests.remove(&task) {
+                return RestartRequest { options: RestartOptions::default(), reply: Box::new(|_| {}) };
+            }
+            requested.await;
+        }
+    }
+
+    async fn stop_for_restart(&self, task: TaskId, _options: RestartOptions) -> Result<(), RuntimeError> {
+        let exit = Exit { code: 143, cause: Some(EndCause::User) };
+        self.state().containers.insert(task, ContainerPhase::Exited(exit));
+        self.programs.stop_listening(task);
+        Ok(())
+    }
+
+    async fn start_again(&self, assignment: &TaskAssignment) -> Result<u32, RuntimeError> {
+        delay(500).await;
+        self.state().containers.insert(assignment.task.id, ContainerPhase::Running(2));
+        Ok(2)
+    }
+}
+
+#[tonic::async_trait]
 impl agent::Runtime for FakeRuntime {
+    fn restarter(&self) -> Option<&dyn Restarter> {
+        Some(self)
+    }
+
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         delay(50).await;
         self.images().pull_for_task(&assignment.spec.task.container.image).await?;
@@ -170,7 +214,7 @@ impl agent::Runtime for FakeRuntime {
     }
 
     async fn listeners(&self, assignment: &TaskAssignment) -> Option<Listeners> {
-        Programs::listeners(assignment)
+        self.programs.listeners(assignment)
     }
 
     async fn wait_for_listener(&self, assignment: &TaskAssignment, last: &Listeners) -> Option<Listeners> {
