@@ -76,6 +76,19 @@ async fn imported_digest_is_no_evidence_of_a_push() {
 }
 
 #[tokio::test]
+async fn imported_image_has_only_the_digests_that_dockerd_reports() {
+    let store = TestStore::open().await;
+    store.load(two_layers("web:1")).await.unwrap();
+    let id = store.images.inspect("web:1").unwrap().id;
+    let tag = named("registry.example", "web:1");
+    let reported = tag.by_digest(Digest::of("index".as_bytes()));
+
+    store.images.record_digests(id, vec![tag.by_digest(id), tag, reported.clone()]).await.unwrap();
+
+    assert_eq!(store.images.inspect("web:1").unwrap().repo_digests, [reported.familiar()]);
+}
+
+#[tokio::test]
 async fn image_round_trips_through_push_and_pull() {
     let (registry, store) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let name = named(&registry.address, "team/web:1");
