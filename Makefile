@@ -6,7 +6,7 @@ NAME ?= lab
 
 .NOTPARALLEL:
 
-.PHONY: programs-backups help build package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
+.PHONY: programs-backups help build docs package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -19,6 +19,9 @@ package: packages-package ## Build the Debian package and the container image, a
 
 release: packages-arm64 ## Build the binaries and packages of all platforms with an install script, and print their directory
 	@$(CARGO) xtask release
+
+docs: ## Build the manual as a site, with python3 and mdBook from the PATH or conda-forge, and print its path
+	@./tests/with-programs.sh docs ./deploy/build-manual.py
 
 demo: root packages-demo ## Show a cluster of five hosts on this machine, and leave it up; with EGRESS=1 it can pull public images
 	@$(CARGO) xtask demo --name $(NAME) $(if $(filter-out 0,$(EGRESS)),--egress)

@@ -18,6 +18,7 @@ mod output;
 mod pure_core;
 mod repository;
 mod source;
+mod summary;
 mod type_names;
 mod typed_errors;
 mod unfinished;
@@ -62,6 +63,7 @@ const RULES: &[Rule] = &[
     unused_dependencies::RULE,
     guarantees::RULE,
     links::RULE,
+    summary::RULE,
 ];
 
 /// A violation of a rule.
@@ -135,6 +137,7 @@ mod tests {
         files.push(("crates/core/model/src/lib.rs".into(), "//! Words.\n".into()));
         files.push(("Cargo.lock".into(), String::new()));
         files.push((guarantees::PAGE.into(), String::new()));
+        files.push((summary::PAGE.into(), "- [A](dev/guarantees.md)\n".into()));
         files.retain(|(known, _)| known != Path::new(path));
         files.push((path.into(), text.replace("MANIFEST ", &manifest("model"))));
         (rule.check)(&Repository::of(files))
@@ -175,6 +178,7 @@ mod tests {
             (versions::RULE, "crates/core/model/Cargo.toml", "MANIFEST a = \"1\"", 4),
             (duplicates::RULE, "Cargo.lock", lock, 0),
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),
+            (summary::RULE, "docs/guarantees.md", "# A\n", 0),
             (links::RULE, "README.md", "# A\n[b](#b)\n", 2),
             (guarantees::RULE, guarantees::PAGE, "# A\n| a | b | `tests/a.rs::removed` |\n", 2),
         ];
