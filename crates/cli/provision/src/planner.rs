@@ -13,7 +13,7 @@ const CLOCK_DIFFERENCE_MAX_SECONDS: u64 = 60;
 #[derive(Debug, Clone)]
 pub struct Goal {
     pub operation: Operation,
-    /// [`Api::Closed`] leaves existing managers as they are, and new ones inherit their API.
+    /// [`Api::Closed`] leaves existing nodes as they are, and new ones inherit the API of the managers.
     pub api: Api,
     /// A new host that has one of these addresses advertises it.
     pub advertised: Vec<IpAddr>,
@@ -107,12 +107,13 @@ impl Planner {
         self.wants_api(index) && self.hosts[index].facts.api == Api::Closed
     }
 
-    /// Returns `true` if a host is to accept users.
+    /// Returns `true` if a host is to accept users whenever it is a manager. A worker refuses their connections.
     pub(crate) fn wants_api(&self, index: usize) -> bool {
-        let inherits = self.node(index).is_none()
-            && !self.hosts[index].facts.system.has_custom_api
-            && self.cluster_has_api();
-        self.role(index) == Role::Manager && (self.goal.api == Api::Open || inherits)
+        let is_requested = self.goal.api == Api::Open;
+        if self.hosts[index].facts.system.has_custom_api {
+            return is_requested && self.role(index) == Role::Manager;
+        }
+        is_requested || (self.node(index).is_none() && self.cluster_has_api())
     }
 
     /// Returns `true` if an existing manager among the hosts accepts users.

@@ -110,7 +110,8 @@ fn second_manager_gets_warnings_and_inherits_the_api_of_a_known_manager() {
         (Api::Open, 1, Role::Manager, Api::Open, vec![Reason::TwoManagers, Reason::EarlierBundles]),
         (Api::Open, 0, Role::Manager, Api::Closed, vec![Reason::TwoManagers, Reason::UnknownApi]),
         (Api::Closed, 1, Role::Manager, Api::Closed, vec![Reason::TwoManagers]),
-        (Api::Open, 1, Role::Worker, Api::Closed, vec![]),
+        (Api::Open, 1, Role::Worker, Api::Open, vec![]),
+        (Api::Closed, 1, Role::Worker, Api::Closed, vec![]),
     ] {
         let mut world = World { api, ..World::new(1) };
         world.complete();
@@ -126,6 +127,16 @@ fn second_manager_gets_warnings_and_inherits_the_api_of_a_known_manager() {
         assert_eq!(world.hosts[known].facts.api, expected);
         assert_eq!(warnings.into_iter().map(|it| it.reason).collect::<Vec<_>>(), reasons);
     }
+}
+
+#[test]
+fn worker_gets_the_api_for_its_promotion_unless_it_has_its_own_settings() {
+    let mut world = World { api: Api::Open, ..World::new(5) };
+    world.hosts[4].facts.system.has_custom_api = true;
+
+    world.complete();
+
+    assert_eq!([3, 4].map(|index| world.hosts[index].facts.api), [Api::Open, Api::Closed]);
 }
 
 #[test]
