@@ -234,6 +234,8 @@ fn check_bundle(lab: &Lab) {
     run(&second, "service logs job_a").success();
     issue("service rm other");
     lab.drover("m1", "user ls -f name=job").prints(&["RESTRICT READS", "true"]);
+    issue("user renew job --bundle --address m1.test");
+    lab.sh("m1", "drover user renew job --bundle 2>&1").prints(&["connect to m1.test:2376,"]);
     lab.drover("m1", "user renew job --bundle --days 0").fails_with(&["--days"]);
     run(&second, "service update -d --constraint-add node.hostname==none --replicas 1 job_a").success();
     issue("user update job --grant-rm secret=granted");

@@ -117,7 +117,11 @@ impl Command {
             Self::Create(arguments) => create(context, arguments).await,
             Self::Ls(arguments) => list(context, arguments).await,
             Self::Renew { name, revoke, credentials } => {
-                let body = UserRenew { revoke, validity_seconds: credentials.validity_seconds() };
+                let body = UserRenew {
+                    revoke,
+                    validity_seconds: credentials.validity_seconds(),
+                    addresses: credentials.addresses.clone(),
+                };
                 renew(context, &name, &credentials, body).await
             }
             Self::Update(arguments) => update(context, arguments).await,
@@ -140,8 +144,13 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
         Role::Deploy => "deploy",
         Role::Admin => "admin",
     };
-    let body =
-        UserCreate { name, role: role.to_owned(), stacks, validity_seconds: credentials.validity_seconds() };
+    let body = UserCreate {
+        name,
+        role: role.to_owned(),
+        stacks,
+        validity_seconds: credentials.validity_seconds(),
+        addresses: credentials.addresses.clone(),
+    };
     let user: UserCreated = context.engine.post(Route::new("/drover/users/create"), &body).await?;
     // An older daemon refuses this request, whereas it would ignore a field of the first.
     let body = UserUpdate {
@@ -195,11 +204,12 @@ async fn list(context: &mut Context, arguments: Ls) -> Result<()> {
     }
     let mut users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
     users.retain(|user| filters.is_prefix("name", &user.name) && filters.is_exactly("role", &user.role));
-    let rows =
-        users.iter().map(|User { name, role, stacks, grants, restrict_reads, created_at, expires_at }| {
+    let rows = users.iter().map(
+        |User { name, role, stacks, grants, restrict_reads, created_at, expires_at, .. }| {
             json!({"Name": name, "Role": role, "Stacks": stacks.join(","), "Grants": grants.join(","),
             "RestrictReads": restrict_reads.to_string(), "CreatedAt": created_at, "ExpiresAt": expires_at})
-        });
+        },
+    );
     let listing = Listing {
         columns: &[
             ("Name", "NAME"),

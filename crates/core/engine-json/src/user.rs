@@ -15,6 +15,9 @@ pub struct UserCreate {
     pub stacks: Vec<String>,
     /// The validity of the certificate in seconds; 0 selects the default.
     pub validity_seconds: u64,
+    /// The addresses to store for later bundles; empty changes nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<String>,
 }
 
 /// A request to replace the certificate of a user.
@@ -25,6 +28,9 @@ pub struct UserRenew {
     pub revoke: bool,
     /// The validity of the certificate in seconds; 0 selects the default.
     pub validity_seconds: u64,
+    /// The addresses to store for later bundles; empty changes nothing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<String>,
 }
 
 /// A request to change the stacks and grants of a user. A grant is `KIND=VALUE`.
@@ -79,6 +85,8 @@ pub struct User {
     pub grants: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub restrict_reads: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub addresses: Vec<String>,
     pub created_at: Time,
     pub expires_at: Time,
 }
@@ -90,6 +98,7 @@ impl From<(&String, &model::User)> for User {
             stacks,
             grants,
             has_restricted_reads,
+            addresses,
             certificate_digest: _,
             previous_certificates: _,
             created_at,
@@ -101,6 +110,7 @@ impl From<(&String, &model::User)> for User {
             stacks: stacks.clone(),
             grants: grants.iter().map(ToString::to_string).collect(),
             restrict_reads: *has_restricted_reads,
+            addresses: addresses.clone(),
             created_at: (*created_at).into(),
             expires_at: (*expires_at).into(),
         }

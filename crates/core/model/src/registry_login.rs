@@ -165,6 +165,7 @@ mod tests {
                 stacks: stacks.split_whitespace().map(Into::into).collect(),
                 grants: Vec::new(),
                 has_restricted_reads: false,
+                addresses: Vec::new(),
                 certificate_digest: Vec::new(),
                 previous_certificates: Vec::new(),
                 created_at: Timestamp(0),

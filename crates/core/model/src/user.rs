@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use crate::{Grant, GrantKind, Invalid, Timestamp, check_name};
 
+const ADDRESSES_MAX: usize = 16;
+const ADDRESS_BYTES_MAX: usize = 260;
 const GRANTS_MAX: usize = 100;
 /// The time for which a renewal leaves the previous certificate valid.
 const RENEWAL_OVERLAP: Duration = Duration::from_secs(24 * 3600);
@@ -19,6 +21,8 @@ pub struct User {
     pub grants: Vec<Grant>,
     /// Whether the logs and commands of other stacks are withheld.
     pub has_restricted_reads: bool,
+    /// The `HOST:PORT` addresses for the user's bundles; empty means those of the managers.
+    pub addresses: Vec<String>,
     /// The SHA-256 digest of the client certificate.
     pub certificate_digest: Vec<u8>,
     pub previous_certificates: Vec<PreviousCertificate>,
@@ -105,6 +109,17 @@ impl User {
         Ok(Self { stacks, grants, has_restricted_reads, ..self.clone() })
     }
 
+    /// Replaces the addresses for bundles.
+    pub fn set_addresses(&mut self, addresses: &[String]) -> Result<(), Invalid> {
+        if addresses.len() > ADDRESSES_MAX || addresses.iter().any(|it| it.len() > ADDRESS_BYTES_MAX) {
+            return Err(Invalid::because(format!(
+                "a user has at most {ADDRESSES_MAX} addresses of {ADDRESS_BYTES_MAX} bytes"
+            )));
+        }
+        self.addresses = addresses.to_vec();
+        Ok(())
+    }
+
     /// Adds the current certificate to the previous ones, before it is replaced.
     pub fn keep_certificate(&mut self, now: Timestamp) -> Result<(), Invalid> {
         self.previous_certificates.retain(|it| now < it.accepted_until);
@@ -188,6 +203,7 @@ mod tests {
             stacks: stacks.iter().map(|stack| (*stack).to_owned()).collect(),
             grants: Vec::new(),
             has_restricted_reads: false,
+            addresses: Vec::new(),
             certificate_digest: Vec::new(),
             previous_certificates: Vec::new(),
             created_at: Timestamp(0),

@@ -68,6 +68,7 @@ components:
           type: array
           items: {type: string}
           description: The stacks that the user may change, as patterns with `*`; empty means all.
+        Addresses: {type: array, items: {type: string}, description: The addresses to store for later bundles; empty changes nothing.}
         ValiditySeconds:
           type: integer
           description: The validity of the certificate in seconds; 0 selects the default.
@@ -77,6 +78,7 @@ components:
       description: A request to replace the certificate of a user.
       properties:
         Revoke: {type: boolean, description: Refuses all previous certificates at once instead of after a day.}
+        Addresses: {type: array, items: {type: string}, description: The addresses to store for later bundles; empty changes nothing.}
         ValiditySeconds:
           type: integer
           description: The validity of the certificate in seconds; 0 selects the default.
@@ -110,6 +112,7 @@ components:
         Role: {type: string}
         Stacks: {type: array, items: {type: string}}
         RestrictReads: {type: boolean, description: Withholds the logs and commands of other stacks.}
+        Addresses: {type: array, items: {type: string}, description: The addresses for bundles.}
         Grants: {type: array, items: {type: string}}
         CreatedAt: {type: string, format: date-time}
         ExpiresAt: {type: string, format: date-time}

@@ -307,6 +307,7 @@ mod tests {
             stacks: vec!["own".into()],
             grants: Vec::new(),
             has_restricted_reads: false,
+            addresses: Vec::new(),
             certificate_digest: Vec::new(),
             previous_certificates: Vec::new(),
             created_at: model::Timestamp(0),

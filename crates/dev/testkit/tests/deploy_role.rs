@@ -43,6 +43,7 @@ impl Deployment {
             stacks: vec!["shop".into()],
             grants,
             has_restricted_reads: false,
+            addresses: Vec::new(),
             certificate_digest: Vec::new(),
             previous_certificates: Vec::new(),
             created_at: Timestamp(0),

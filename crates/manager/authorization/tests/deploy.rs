@@ -17,6 +17,7 @@ fn user(role: UserRole, stacks: &[&str]) -> User {
         stacks,
         grants: Vec::new(),
         has_restricted_reads: false,
+        addresses: Vec::new(),
         certificate_digest: Vec::new(),
         previous_certificates: Vec::new(),
         created_at: Timestamp(0),

@@ -36,6 +36,7 @@ impl Control {
         role: UserRole,
         stacks: Vec<String>,
         validity: Duration,
+        addresses: &[String],
     ) -> Result<NewUserCredentials, Error> {
         User::validate(name, role, &stacks)?;
         let view = self.linearizable_view().await?;
@@ -43,16 +44,18 @@ impl Control {
         check_new(cluster, name)?;
         let now = (self.clock)();
         let credentials = issue(cluster, name, validity, now)?;
-        let user = User {
+        let mut user = User {
             role,
             stacks,
             grants: Vec::new(),
             has_restricted_reads: false,
+            addresses: Vec::new(),
             certificate_digest: credentials.digest.to_vec(),
             previous_certificates: Vec::new(),
             created_at: now,
             expires_at: now.plus(validity),
         };
+        store_addresses(&view, &mut user, addresses)?;
         let roots_pem = cluster.trusted_roots_pem();
         let inserted = self.proposer.update(|view| {
             let cluster = find_cluster(view)?;
@@ -72,6 +75,7 @@ impl Control {
         name: &str,
         validity: Duration,
         renewal: UserRenewal,
+        addresses: &[String],
     ) -> Result<NewUserCredentials, Error> {
         if renewal == UserRenewal::Revoke
             && self.proposer.principal.as_ref().is_some_and(|principal| principal.name == name)
@@ -93,6 +97,7 @@ impl Control {
                 }
                 UserRenewal::Overlap => user.keep_certificate(now)?,
             }
+            store_addresses(view, user, addresses)?;
             user.certificate_digest = digest.to_vec();
             (user.created_at, user.expires_at) = (now, now.plus(validity));
             Ok::<_, Error>(vec![Change::Put(cluster.into())])
@@ -130,6 +135,14 @@ impl Control {
         });
         removed.await.map(drop)
     }
+}
+
+/// Stores the addresses that a request names, if the active format has them.
+fn store_addresses(view: &View, user: &mut User, addresses: &[String]) -> Result<(), Error> {
+    if !addresses.is_empty() && view.format() >= FormatVersion::V5 {
+        user.set_addresses(addresses)?;
+    }
+    Ok(())
 }
 
 pub(crate) fn find_cluster(view: &View) -> Result<&Cluster, Error> {

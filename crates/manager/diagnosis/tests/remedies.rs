@@ -289,6 +289,7 @@ fn settings_and_age_of_the_cluster_decide_its_problems() {
         stacks: Vec::new(),
         grants: Vec::new(),
         has_restricted_reads: false,
+        addresses: Vec::new(),
         certificate_digest: Vec::new(),
         previous_certificates: Vec::new(),
         created_at: NOW,

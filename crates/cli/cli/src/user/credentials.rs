@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use client::{Bundle, Context, Route, TlsIdentity};
-use engine_json::{Node, UserCreated};
+use engine_json::{Node, User, UserCreated};
 
 const SECONDS_PER_DAY: u64 = 24 * 3600;
 const TLS_PORT: u16 = 2376;
@@ -26,9 +26,9 @@ pub struct CredentialFlags {
     /// Print the credentials as one value for `DROVER_CREDENTIALS`, and write no files
     #[arg(long, conflicts_with = "output")]
     bundle: bool,
-    /// An address at which the bundle's user reaches a manager; repeatable [default: those of all managers]
+    /// An address at which the bundle's user reaches a manager; repeatable [default: as last given, or those of all managers]
     #[arg(long = "address", value_name = "HOST[:PORT]", requires = "bundle", value_parser = parse_address)]
-    addresses: Vec<String>,
+    pub(super) addresses: Vec<String>,
 }
 
 /// Where credentials are written.
@@ -55,6 +55,11 @@ impl CredentialFlags {
         }
         let mut addresses = self.addresses.clone();
         if addresses.is_empty() {
+            let users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
+            addresses
+                .extend(users.into_iter().filter(|user| user.name == name).flat_map(|user| user.addresses));
+        }
+        if addresses.is_empty() {
             let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
             let managers = nodes.into_iter().filter_map(|node| node.manager_status);
             addresses.extend(
@@ -62,7 +67,7 @@ impl CredentialFlags {
             );
             if addresses.iter().any(|address| is_private(address)) {
                 context.console.write_error_line(
-"warning: the bundle gets private addresses; for a client in another network, use --address, also at each renewal");
+"warning: the bundle gets private addresses; for a client in another network, use --address");
             }
         }
         ensure!(!addresses.is_empty(), "no address of a manager is known: use --address");

@@ -192,6 +192,7 @@ impl From<(&String, &User)> for pb::User {
             stacks,
             grants,
             has_restricted_reads,
+            addresses,
             certificate_digest,
             previous_certificates,
             created_at,
@@ -204,6 +205,7 @@ impl From<(&String, &User)> for pb::User {
             grants: grants.iter().map(ToString::to_string).collect(),
             certificate_digest: certificate_digest.clone().into(),
             has_restricted_reads: *has_restricted_reads,
+            addresses: addresses.clone(),
             previous_certificates: previous_certificates
                 .iter()
                 .map(|it| pb::PreviousCertificate {
@@ -224,6 +226,7 @@ fn user(user: pb::User) -> Result<(String, User), Error> {
         stacks,
         grants,
         has_restricted_reads,
+        addresses,
         certificate_digest,
         previous_certificates,
         created_at,
@@ -236,6 +239,7 @@ fn user(user: pb::User) -> Result<(String, User), Error> {
         grants: grants.map_err(|error| Error::field("users.grants", error.0))?,
         certificate_digest: certificate_digest.into(),
         has_restricted_reads,
+        addresses,
         previous_certificates: previous_certificates
             .into_iter()
             .map(|it| model::PreviousCertificate {

@@ -75,6 +75,7 @@ fn user() -> impl Strategy<Value = User> {
                 .take(2)
                 .map(|byte| model::Grant { kind: model::GrantKind::Secret, value: byte.to_string() })
                 .collect(),
+            addresses: certificate_digest.iter().take(2).map(|byte| format!("m{byte}:2376")).collect(),
             has_restricted_reads: created_at < expires_at,
             previous_certificates: certificate_digest
                 .iter()

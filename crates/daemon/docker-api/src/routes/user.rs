@@ -33,20 +33,20 @@ async fn list(app: App) -> RouteResult {
 }
 
 async fn create(app: App, Json(body): Json<UserCreate>) -> RouteResult {
-    let UserCreate { name, role, stacks, validity_seconds } = body;
+    let UserCreate { name, role, stacks, validity_seconds, addresses } = body;
     let role = UserRole::ALL
         .into_iter()
         .find(|known| known.as_str() == role)
         .ok_or_else(|| ApiError::bad_request(format!("invalid role {role:?}: use view, deploy or admin")))?;
     let validity = validity(validity_seconds)?;
-    let credentials = app.control()?.create_user(&name, role, stacks, validity).await?;
+    let credentials = app.control()?.create_user(&name, role, stacks, validity, &addresses).await?;
     Ok(respond::json(StatusCode::CREATED, &to_json(name, credentials)))
 }
 
 async fn renew(app: App, Name(name): Name, Json(body): Json<UserRenew>) -> RouteResult {
     let validity = validity(body.validity_seconds)?;
     let renewal = if body.revoke { UserRenewal::Revoke } else { UserRenewal::Overlap };
-    let credentials = app.control()?.renew_user(&name, validity, renewal).await?;
+    let credentials = app.control()?.renew_user(&name, validity, renewal, &body.addresses).await?;
     Ok(respond::ok(&to_json(name, credentials)))
 }
 

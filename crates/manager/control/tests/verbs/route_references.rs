@@ -56,6 +56,7 @@ async fn set_deployers(cluster: &Cluster, stacks: &[&str]) {
         stacks: vec![stack.into()],
         grants: Vec::new(),
         has_restricted_reads: false,
+        addresses: Vec::new(),
         certificate_digest: Vec::new(),
         previous_certificates: Vec::new(),
         created_at: Timestamp(0),

@@ -11,7 +11,7 @@ use crate::support::{Cluster, spec};
 /// Returns the operations of a new user with the role `deploy` for the stack `shop`.
 pub async fn deployer(cluster: &Cluster) -> Control {
     let validity = Duration::from_secs(86_400);
-    cluster.control.create_user("ci", UserRole::Deploy, vec!["shop".into()], validity).await.unwrap();
+    cluster.control.create_user("ci", UserRole::Deploy, vec!["shop".into()], validity, &[]).await.unwrap();
     let certificate_digest = cluster.view().cluster().unwrap().users["ci"].certificate_digest.clone();
     cluster.control.clone().with_principal(Some(Principal { name: "ci".into(), certificate_digest }))
 }
@@ -72,7 +72,7 @@ async fn stored_credentials_do_not_follow_an_image_to_another_registry() {
 async fn cluster_has_at_most_1000_users() {
     let cluster = Cluster::new().await;
     let create =
-        |name| cluster.control.create_user(name, UserRole::View, Vec::new(), Duration::from_secs(60));
+        |name| cluster.control.create_user(name, UserRole::View, Vec::new(), Duration::from_secs(60), &[]);
     create("first").await.unwrap();
     let mut object = (**cluster.view().cluster().unwrap()).clone();
     let user = object.users["first"].clone();
@@ -109,10 +109,10 @@ async fn renewal_replaces_only_the_certificate() {
     let edit = UserEdit { add_grants: vec!["secret=db".parse().unwrap()], ..UserEdit::default() };
     let validity = Duration::from_secs(10 * 86_400);
     assert!(user.update_user("ci", &edit).await.is_err());
-    assert!(user.renew_user("ci", validity, UserRenewal::Overlap).await.is_err());
+    assert!(user.renew_user("ci", validity, UserRenewal::Overlap, &[]).await.is_err());
     cluster.control.update_user("ci", &edit).await.unwrap();
 
-    cluster.control.renew_user("ci", validity, UserRenewal::Revoke).await.unwrap();
+    cluster.control.renew_user("ci", validity, UserRenewal::Revoke, &[]).await.unwrap();
 
     let stored = cluster.view().cluster().unwrap().users["ci"].clone();
     assert_eq!((stored.grants, stored.expires_at), (edit.add_grants, stored.created_at.plus(validity)));
@@ -147,7 +147,10 @@ async fn previous_certificates_last_a_day_unless_revoked() {
     let (first, day) = (stored().certificate_digest, Duration::from_secs(86_400));
 
     for count in 1..=6 {
-        assert_eq!(cluster.control.renew_user("ci", day, UserRenewal::Overlap).await.is_ok(), count <= 5);
+        assert_eq!(
+            cluster.control.renew_user("ci", day, UserRenewal::Overlap, &[]).await.is_ok(),
+            count <= 5
+        );
     }
 
     let renewed = stored();
@@ -155,6 +158,26 @@ async fn previous_certificates_last_a_day_unless_revoked() {
     assert!(!renewed.accepts_certificate(&first, renewed.created_at.plus(day)));
     // The steps of a release are authorized in the same way.
     user.create_service(spec("web stack=shop")).await.unwrap();
-    cluster.control.renew_user("ci", day, UserRenewal::Revoke).await.unwrap();
+    cluster.control.renew_user("ci", day, UserRenewal::Revoke, &[]).await.unwrap();
     assert!(user.create_service(spec("api stack=shop")).await.is_err());
+}
+
+#[tokio::test]
+async fn renewal_keeps_or_replaces_at_most_16_addresses() {
+    let cluster = Cluster::new().await;
+    let day = Duration::from_secs(86_400);
+    let list = |count: usize, bytes: usize| vec!["a".repeat(bytes); count];
+    cluster.control.create_user("ci", UserRole::View, Vec::new(), day, &list(1, 1)).await.unwrap();
+
+    for (addresses, is_accepted, expected) in [
+        (Vec::new(), true, list(1, 1)),
+        (list(17, 1), false, list(1, 1)),
+        (list(1, 261), false, list(1, 1)),
+        (list(16, 260), true, list(16, 260)),
+    ] {
+        let result = cluster.control.renew_user("ci", day, UserRenewal::Revoke, &addresses).await;
+
+        assert_eq!(result.is_ok(), is_accepted);
+        assert_eq!(cluster.view().cluster().unwrap().users["ci"].addresses, expected);
+    }
 }
