@@ -108,7 +108,13 @@ fn check_later_tags(
     ci(&format!("tag {untagged} {own}")).success();
     ci("stack deploy --build -c compose.yaml blog").success();
     let rebuilt = ci(&format!("build -q --stack blog --label a=b -t {own} .")).success();
-    ci(&format!("tag {own} {own}-prod")).fails_with(&["on the node w1"]);
+    ci(&format!("tag {own} {own}-prod")).success();
+    ci(&format!("image inspect {own}-prod")).prints(&[&rebuilt]);
+    ci(&format!("history {own}-prod")).success();
+    ci(&format!("rmi {own}-prod")).success();
+    ci(&format!("image inspect {own}-prod")).fails_with(&["No such image"]);
     ci("stack deploy -c compose.yaml blog").success();
     admin("service inspect blog_job").prints(&[&format!("{own}@{rebuilt}")]);
+    admin("build -q --stack blog -t localhost:5000/pushed:1 .").success();
+    admin("push localhost:5000/pushed:1").success();
 }
