@@ -25,7 +25,7 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
     let [setup, other_commands]: [String; 2] = code_blocks("deploy/ci.md", "sh").try_into().unwrap();
     let setup = setup.replace("m1.example.com", &lab.address("m1").to_string());
     lab.workstation("m1", home.path(), &format!("set -e\n{setup}")).success();
-    compose_examples::plan_all(runner);
+    compose_examples::deploy_all(&lab, runner);
 
     let previews = thread::scope(|scope| {
         let github = scope.spawn(|| runner.run_github("preview", Event::Push(BRANCH)));
@@ -57,7 +57,9 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
     assert_eq!(lab.drover("m1", "stack ls --format {{.Name}}").success(), "notes");
     eventually(60, "the volumes of the previews are deleted", || {
         let volumes = lab.drover("m1", "volume ls -q").into_result()?;
-        if volumes.lines().all(|name| name.starts_with("notes_")) { Ok(()) } else { Err(volumes) }
+        let is_kept =
+            |name: &str| name.starts_with("notes_") || name.starts_with(compose_examples::STACK_PREFIX);
+        if volumes.lines().all(is_kept) { Ok(()) } else { Err(volumes) }
     });
     runner.run_github("preview", Event::Delete("never-deployed"));
 
