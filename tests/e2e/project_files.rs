@@ -63,12 +63,12 @@ fn files_follow_their_services_and_data_stays() {
     let site = Site::at(lab.address("m1"), 8080);
 
     std::os::unix::fs::symlink(second.join("site.conf"), first.join("html/link")).unwrap();
-    shop(&lab, &first, "deploy -d").fails_with(&["cannot ship ./html", "outside of the project"]);
+    shop(&lab, &first, "deploy -d").fails_with(&["cannot upload ./html", "outside of the project"]);
     assert!(!drover.run("network ls").success().contains("shop_default"));
     fs::remove_file(first.join("html/link")).unwrap();
 
     drover.run("node update --availability pause m1").success();
-    shop(&lab, &first, "plan").prints(&["./html: shipped read-only", "./data: volume shop_data-"]);
+    shop(&lab, &first, "plan").prints(&["./html: uploaded read-only", "./data: volume shop_data-"]);
     shop(&lab, &first, "deploy --detach=false").prints(&["Uploading ./html", "Uploading ./init"]);
     drover.run("node update --availability active m1").success();
     deploy_monitoring_as_a_user(&lab, &first);
@@ -111,5 +111,5 @@ fn deploy_monitoring_as_a_user(lab: &Lab, project: &Path) {
          DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=../ci drover stack deploy -d -c - monitoring < monitoring.yaml",
         lab.address("m1")
     );
-    lab.workstation("m1", project, &script).prints(&["Mounting ./prometheus: shipped read-only"]);
+    lab.workstation("m1", project, &script).prints(&["Mounting ./prometheus: uploaded read-only"]);
 }

@@ -44,7 +44,7 @@ class ProjectArchives(TestCase):
         self.assertNotEqual(after["Salt"], other["Salt"])
 
     def test_uploaded_archive_is_listed_and_mounted_on_another_node(self) -> None:
-        identifier, tar = archive(b"shipped\n")
+        identifier, tar = archive(b"uploaded\n")
         name, path = f"{REPOSITORY}@{identifier}", f"{ARCHIVES}/{identifier}"
         headers = {"Content-Type": "application/x-tar"}
 
@@ -64,7 +64,7 @@ class ProjectArchives(TestCase):
         send(manager, "POST", "/services/create", json={"Name": "files", "TaskTemplate": task})
         self.addCleanup(manager.api.remove_service, "files")
 
-        eventually("it logs", lambda: b"shipped\n" in send(manager, "GET", "/services/files/logs?stdout=1").content)
+        eventually("it logs", lambda: b"uploaded\n" in send(manager, "GET", "/services/files/logs?stdout=1").content)
         self.assertEqual(missing(), [])
-        self.assertEqual([file["Digest"] for file in send(manager, "GET", path).json()], [digest(b"shipped\n")])
+        self.assertEqual([file["Digest"] for file in send(manager, "GET", path).json()], [digest(b"uploaded\n")])
         self.assertNotIn(identifier, worker.api.images(quiet=True, all=True))

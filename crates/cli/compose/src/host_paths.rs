@@ -28,7 +28,7 @@ impl Project {
             listed.push_str(&format!(" and {} more", paths.len() - LISTED_MAX));
         }
         Some(sources.first()?.problem(format!(
-            "absolute host paths are neither shipped nor created, and a task fails on a node that lacks one: {listed}. \
+            "absolute host paths are neither uploaded nor created, and a task fails on a node that lacks one: {listed}. \
              Use a relative path for files of the project, and a named volume for new data; \
              `bind: {{create_host_path: false}}` confirms that the nodes have the path"
         )))

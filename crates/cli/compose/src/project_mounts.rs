@@ -11,7 +11,7 @@ use crate::project::Project;
 use crate::yaml::Node;
 
 /// The key of `bind` by which a file chooses. Compose ignores keys with this prefix.
-pub(crate) const SHIP_KEY: &str = "x-ship";
+pub(crate) const UPLOAD_KEY: &str = "x-ship";
 
 /// The bind mounts for which a deployment decides where their files come from. Specs have them as host paths.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -43,7 +43,7 @@ pub struct ProjectMount {
     /// Set if the mount has `create_host_path` or `propagation`.
     pub has_host_options: bool,
     /// The value of `x-ship`.
-    pub ship: Option<bool>,
+    pub upload: Option<bool>,
     pub at: Location,
 }
 
@@ -91,7 +91,7 @@ impl ProjectSources {
         let source = mount.text_of("source");
         let path = Path::new(&source);
         let is_inside = self.dir.as_ref().is_some_and(|dir| path.starts_with(dir)) && !is_of_system(path);
-        let has_choice = mount.get("bind").is_some_and(|bind| bind.get(SHIP_KEY).is_some());
+        let has_choice = mount.get("bind").is_some_and(|bind| bind.get(UPLOAD_KEY).is_some());
         mount.text_of("type") == "bind"
             && !source.contains("{{")
             && (is_inside || has_choice || self.relative.contains(&mount.at))
@@ -130,7 +130,7 @@ impl Project {
                 is_relative: self.sources.relative.contains(&mount.at),
                 home: self.sources.home.clone().filter(|_| self.sources.in_home.contains(&mount.at)),
                 has_host_options: option("create_host_path").is_some() || option("propagation").is_some(),
-                ship: option(SHIP_KEY).and_then(|ship| diagnostics.record_error(ship.boolean())),
+                upload: option(UPLOAD_KEY).and_then(|upload| diagnostics.record_error(upload.boolean())),
                 at: mount.at.clone(),
             });
         }
@@ -172,7 +172,8 @@ services:
                 .unwrap();
 
         let mounts = stack.project_mounts.mounts.iter();
-        let found: Vec<_> = mounts.map(|it| (it.source.to_str().unwrap(), it.is_relative, it.ship)).collect();
+        let found: Vec<_> =
+            mounts.map(|it| (it.source.to_str().unwrap(), it.is_relative, it.upload)).collect();
         let expected = [
             ("/p/sub/base", true, None),
             ("/out", true, None),

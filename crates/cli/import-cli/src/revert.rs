@@ -14,7 +14,7 @@ use crate::lock::Lock;
 use crate::plan;
 use crate::response::{ClusterNode, VolumeCopies, fetch};
 use crate::source::{Source, get, items};
-use crate::transfer::step::Goal;
+use crate::transfer::step::TransferMode;
 use crate::transfer::{Transfer, TransferArguments, warn};
 use check::Clusters;
 use risk::Risk;
@@ -40,7 +40,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 
 async fn revert(context: &mut Context, source: &Source, arguments: &Arguments) -> Result<()> {
     let plan = plan::load(context, &source.read().await?, Options::default()).await?;
-    let transfer = Transfer::new(source.require_docker()?, &plan, Goal::Revert, &arguments.transfer)?;
+    let transfer = Transfer::new(source.require_docker()?, &plan, TransferMode::Revert, &arguments.transfer)?;
     let services = transfer.observe(&context.engine).await?;
     let volumes = transfer.movable_volumes(context, &services).await?;
     let swarm_nodes: Vec<ClusterNode> = fetch(source.require_docker()?, Route::new("/nodes")).await?;

@@ -15,7 +15,7 @@ use swarm_import::{Finding, Group, Options, Plan, Risk};
 use crate::lock::Lock;
 use crate::source::Source;
 use crate::transfer::observation::Observation;
-use crate::transfer::step::{Goal, InSwarm, Step};
+use crate::transfer::step::{InSwarm, Step, TransferMode};
 use crate::transfer::{Transfer, TransferArguments, report};
 use crate::{plan, prepare};
 
@@ -55,14 +55,14 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -> Result<()> {
     let options =
         Options { completed_jobs: arguments.completed_jobs, refuses_risks: arguments.transfer.refuse_risks };
-    let goal = if arguments.overlap { Goal::Overlap } else { Goal::Switch };
+    let transfer_mode = if arguments.overlap { TransferMode::Overlap } else { TransferMode::Switch };
     let mut prepared = None;
     // Copying images may take minutes, in which Swarm can move tasks or be deployed to.
     retry_while_changing(&arguments.transfer.group, async || {
         let state = source.read().await?;
         let mut plan = plan::load(context, &state, options).await?;
         store_acceptances(context, &mut plan, &arguments.accept_risk).await;
-        let transfer = Transfer::new(source.require_docker()?, &plan, goal, &arguments.transfer)?;
+        let transfer = Transfer::new(source.require_docker()?, &plan, transfer_mode, &arguments.transfer)?;
         let group = transfer.group;
         if arguments.overlap {
             check_overlap(group)?;

@@ -19,7 +19,7 @@ use swarm_import::{Group, Plan, Volume};
 
 use crate::source::SourceArguments;
 use observation::{Observation, ServiceState};
-use step::{Goal, Step};
+use step::{Step, TransferMode};
 
 const POLL: Duration = Duration::from_millis(100);
 /// The number of nodes that are asked at once, and of volumes that move at once.
@@ -51,7 +51,7 @@ pub struct Transfer<'a> {
     requested: String,
     docker: &'a EngineClient,
     plan: &'a Plan,
-    goal: Goal,
+    transfer_mode: TransferMode,
     timeout: Duration,
 }
 
@@ -95,7 +95,7 @@ impl<'a> Transfer<'a> {
     pub fn new(
         docker: &'a EngineClient,
         plan: &'a Plan,
-        goal: Goal,
+        transfer_mode: TransferMode,
         arguments: &TransferArguments,
     ) -> Result<Self> {
         let name = &arguments.group;
@@ -106,7 +106,7 @@ impl<'a> Transfer<'a> {
             plan.nodes.iter().any(|node| node.dockerd.is_some()),
             "no node of the swarm is in this cluster: check DROVER_HOST and DOCKER_HOST"
         );
-        Ok(Self { group, requested: name.clone(), docker, plan, goal, timeout: arguments.timeout })
+        Ok(Self { group, requested: name.clone(), docker, plan, transfer_mode, timeout: arguments.timeout })
     }
 
     /// Takes all steps, given the services that were checked, and the result of [`Self::movable_volumes`].
@@ -124,7 +124,7 @@ impl<'a> Transfer<'a> {
     async fn advice(&self, drover: &EngineClient) -> String {
         let [switch, revert] =
             ["switch", "revert"].map(|verb| format!("`drover swarm import {verb} {}`", self.group.name));
-        if self.goal == Goal::Overlap
+        if self.transfer_mode == TransferMode::Overlap
             && let Ok(Ok(services)) = tokio::time::timeout(ADVICE_TIMEOUT, self.observe(drover)).await
             && services.iter().all(|service| service.record.is_none())
         {
@@ -149,11 +149,11 @@ impl<'a> Transfer<'a> {
         loop {
             let mut services = self.observe_with_retries(context).await?;
             let statuses: Vec<_> = services.iter().map(Observation::status).collect();
-            let Some(step) = step::next(self.goal, &statuses, has_moved_volumes) else { break };
+            let Some(step) = step::next(self.transfer_mode, &statuses, has_moved_volumes) else { break };
             if last_step.replace(step) != Some(step) {
                 wait = Wait::new();
             }
-            if self.goal != Goal::Revert {
+            if self.transfer_mode != TransferMode::Revert {
                 services
                     .iter()
                     .zip(checked)
@@ -171,7 +171,7 @@ impl<'a> Transfer<'a> {
             }
             has_moved_volumes |= step == Step::MoveVolumes;
         }
-        if self.goal == Goal::Switch {
+        if self.transfer_mode == TransferMode::Switch {
             self.await_stable(context).await?;
         }
         Ok(())
@@ -214,7 +214,7 @@ impl<'a> Transfer<'a> {
 
     /// Reports the end of the command. It has not waited for tasks that did not run before.
     pub async fn report_result(&self, context: &mut Context) -> Result<()> {
-        let is_revert = self.goal == Goal::Revert;
+        let is_revert = self.transfer_mode == TransferMode::Revert;
         let (cluster, client) = if is_revert { ("Swarm", "docker") } else { ("Drover", "drover") };
         let mut verb = "runs";
         for service in self.observe_with_retries(context).await? {

@@ -7,7 +7,7 @@ use clap::Args;
 use client::context_store::{self, ContextStore, StoredContext};
 use client::{Console, Context, DaemonHost, EngineClient, SshHost};
 use engine_json::{ClusterLabels, InitRequest, StateRestoreRequest, SwarmSpec};
-use provision::{Api, Goal, Host, Membership, NamedContext, Operation, Planner, Role, is_private};
+use provision::{Api, Host, Membership, NamedContext, Operation, PlanRequest, Planner, Role, is_private};
 
 use crate::binaries::Binaries;
 use crate::execution::{Execution, UNCHANGED, refusal};
@@ -232,13 +232,13 @@ fn check(
         }
         return Err(refusal(&failures, UNCHANGED));
     }
-    let goal = Goal {
+    let request = PlanRequest {
         operation,
         api: if options.api { Api::Open } else { Api::Closed },
         advertised: options.advertise_addr.clone(),
         allows_unreachable_workers: options.allow_unreachable_workers,
     };
-    let planner = Planner::new(goal, hosts).map_err(|refusals| refusal(&refusals, UNCHANGED))?;
+    let planner = Planner::new(request, hosts).map_err(|refusals| refusal(&refusals, UNCHANGED))?;
     Ok((planner, sessions))
 }
 

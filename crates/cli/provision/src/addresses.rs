@@ -50,7 +50,7 @@ impl Planner {
     /// Returns the candidates that the user has chosen, or else all.
     pub(crate) fn choices(&self, index: usize) -> Vec<IpAddr> {
         let (chosen, others): (Vec<IpAddr>, Vec<IpAddr>) =
-            self.candidates(index).into_iter().partition(|address| self.goal.advertised.contains(address));
+            self.candidates(index).into_iter().partition(|address| self.request.advertised.contains(address));
         if chosen.is_empty() { others } else { chosen }
     }
 

@@ -1,6 +1,6 @@
 //! Plans `cluster create` and `node add`.
 //!
-//! A [`Planner`] checks the [`Facts`] of all hosts against a [`Goal`], names the ports to probe, and derives a [`Plan`]
+//! A [`Planner`] checks the [`Facts`] of all hosts against a [`PlanRequest`], names the ports to probe, and derives a [`Plan`]
 //! from the [`ProbeResults`]. A plan depends only on the state of the hosts, so that a repetition continues an
 //! interrupted command. No [`Action`] removes anything.
 //!
@@ -20,5 +20,5 @@ pub use facts::{Api, Cluster, Daemon, Facts, Host, Membership, Node, Role, Syste
 pub use finding::{Finding, Reason};
 pub use firewall::{Firewall, FirewallRules};
 pub use plan::{Action, Phase, Plan, Step};
-pub use planner::{Goal, HOSTS_MAX, NamedContext, Operation, Planner};
+pub use planner::{HOSTS_MAX, NamedContext, Operation, PlanRequest, Planner};
 pub use probe::{Port, ProbeResults, Target};

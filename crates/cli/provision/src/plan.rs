@@ -1,4 +1,4 @@
-//! The steps that lead from the state of the hosts to the goal.
+//! The steps that lead from the state of the hosts to the request.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -113,7 +113,7 @@ impl Planner {
                 let Some(reason) = self.blocked(target, self.new_hosts(), results) else { continue };
                 if node.manager_address.is_some() {
                     refusals.push(reason.on(&node.hostname));
-                } else if self.goal.allows_unreachable_workers {
+                } else if self.request.allows_unreachable_workers {
                     warnings.push(reason.on(&node.hostname));
                 } else {
                     refusals.push(Reason::UnreachableWorker(Box::new(reason)).on(&node.hostname));

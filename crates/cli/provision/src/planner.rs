@@ -11,7 +11,7 @@ const CLOCK_DIFFERENCE_MAX_SECONDS: u64 = 60;
 
 /// What the user asks for.
 #[derive(Debug, Clone)]
-pub struct Goal {
+pub struct PlanRequest {
     pub operation: Operation,
     /// [`Api::Closed`] leaves existing nodes as they are, and new ones inherit the API of the managers.
     pub api: Api,
@@ -36,20 +36,20 @@ pub enum NamedContext {
     Cluster { id: String },
 }
 
-/// Hosts whose facts allow the goal. Methods identify a host by its index.
+/// Hosts whose facts allow the request. Methods identify a host by its index.
 #[derive(Debug)]
 pub struct Planner {
-    pub(crate) goal: Goal,
+    pub(crate) request: PlanRequest,
     pub(crate) hosts: Vec<Host>,
     pub(crate) cluster: Option<Cluster>,
 }
 
 impl Planner {
     /// Checks the facts, and returns all refusals if there are any.
-    pub fn new(goal: Goal, hosts: Vec<Host>) -> Result<Self, Vec<Finding>> {
-        let planner = Self { cluster: existing_cluster(&goal.operation, &hosts).cloned(), goal, hosts };
+    pub fn new(request: PlanRequest, hosts: Vec<Host>) -> Result<Self, Vec<Finding>> {
+        let planner = Self { cluster: existing_cluster(&request.operation, &hosts).cloned(), request, hosts };
         let mut refusals = Vec::new();
-        if let Operation::Create { name, context, .. } = &planner.goal.operation
+        if let Operation::Create { name, context, .. } = &planner.request.operation
             && *context != NamedContext::Missing
             && planner.cluster.is_none()
         {
@@ -58,7 +58,7 @@ impl Planner {
         for (index, host) in planner.hosts.iter().enumerate() {
             refusals.extend(planner.check(index).into_iter().map(|reason| reason.on(&host.name)));
         }
-        for address in &planner.goal.advertised {
+        for address in &planner.request.advertised {
             if !(0..planner.hosts.len()).any(|index| planner.candidates(index).contains(address)) {
                 refusals.push(Reason::UnknownAddress.on(&address.to_string()));
             }
@@ -89,7 +89,7 @@ impl Planner {
 
     /// Returns the role that a host has, or gets.
     pub fn role(&self, index: usize) -> Role {
-        let is_manager = match (self.node(index), &self.goal.operation) {
+        let is_manager = match (self.node(index), &self.request.operation) {
             (Some(node), _) => node.manager_address.is_some(),
             (None, Operation::Add { role, .. }) => *role == Role::Manager,
             (None, Operation::Create { .. }) => {
@@ -109,7 +109,7 @@ impl Planner {
 
     /// Returns `true` if a host is to accept users whenever it is a manager. A worker refuses their connections.
     pub(crate) fn wants_api(&self, index: usize) -> bool {
-        let is_requested = self.goal.api == Api::Open;
+        let is_requested = self.request.api == Api::Open;
         if self.hosts[index].facts.system.has_custom_api {
             return is_requested && self.role(index) == Role::Manager;
         }
@@ -132,7 +132,7 @@ impl Planner {
         let sees_manager = (0..self.hosts.len()).any(|index| self.node(index).is_some() && is_manager(index));
         let reasons = [
             (existing + added.len() == 2).then_some(Reason::TwoManagers),
-            (existing > 0 && !sees_manager && self.goal.api == Api::Closed).then_some(Reason::UnknownApi),
+            (existing > 0 && !sees_manager && self.request.api == Api::Closed).then_some(Reason::UnknownApi),
             self.cluster_has_api().then_some(Reason::EarlierBundles),
         ];
         reasons.into_iter().flatten().map(|reason| reason.on(&self.hosts[last].name)).collect()

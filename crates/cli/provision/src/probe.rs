@@ -69,7 +69,7 @@ impl Planner {
 
     /// Returns the ports that other nodes must reach on a node of this role.
     pub(crate) fn peer_ports(&self, role: Role) -> Vec<Port> {
-        let tunnel_port = match (&self.cluster, &self.goal.operation) {
+        let tunnel_port = match (&self.cluster, &self.request.operation) {
             (Some(cluster), _) | (None, Operation::Add { cluster, .. }) => cluster.tunnel_port,
             (None, Operation::Create { tunnel_port, .. }) => *tunnel_port,
         };

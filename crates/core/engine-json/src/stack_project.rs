@@ -60,7 +60,7 @@ pub struct MountFacts {
     pub path: String,
     /// What the client has there.
     pub kind: crate::PathKind,
-    /// Empty if it is shipped.
+    /// Empty if it is uploaded.
     pub location: String,
     pub is_read_only: bool,
     pub is_relative: bool,

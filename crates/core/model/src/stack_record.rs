@@ -38,7 +38,7 @@ pub struct ProjectPaths(pub BTreeMap<String, String>);
 pub struct PathMount<'a> {
     pub mount: &'a Mount,
     pub source: Option<&'a str>,
-    /// `None` for shipped files, and for others that do not outlive a task.
+    /// `None` for uploaded files, and for others that do not outlive a task.
     pub location: Option<String>,
 }
 

@@ -4,7 +4,7 @@ fn directory(entries: impl IntoIterator<Item = (String, Entry)>) -> Result<Packe
     pack("shop", "", &entries.into_iter().chain([(String::new(), Entry::Directory)]).collect())
 }
 
-/// Another digest would restart every service with shipped files.
+/// Another digest would restart every service with uploaded files.
 #[test]
 fn format_never_changes() {
     let packed = directory([

@@ -15,7 +15,7 @@ use route::{AddressRange, Host, Middleware, Route};
 use store::View;
 
 pub use change_set::{ChangeSet, ReroutedUrl};
-pub use comparison::{Bypass, Comparison, missing_in_share};
+pub use comparison::{Comparison, UnrestrictedEntryPoint, missing_in_share};
 pub use entry_point::{Address, EntryPoint, restriction_name};
 pub use history::MissingRestriction;
 

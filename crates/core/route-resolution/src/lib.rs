@@ -23,8 +23,8 @@ mod stage;
 pub use binding::bind;
 pub use dependents::{changed_definitions, dependents, dependents_of_bound_sets};
 pub use exposure::{
-    Address, Bypass, ChangeSet, Comparison, EntryPoint, Exposure, MissingRestriction, ReroutedUrl,
-    missing_in_share, restriction_name,
+    Address, ChangeSet, Comparison, EntryPoint, Exposure, MissingRestriction, ReroutedUrl,
+    UnrestrictedEntryPoint, missing_in_share, restriction_name,
 };
 pub use lookup::Unresolved;
 pub use preview::preview;

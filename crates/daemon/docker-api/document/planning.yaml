@@ -301,7 +301,7 @@ components:
         Source: {type: string, description: 'The path in the project, such as `./data`.'}
         Path: {type: string, description: 'The absolute path on the client.'}
         Kind: {type: string, enum: [unknown, missing, file, directory, other], description: 'What the client has there.'}
-        Location: {type: string, description: 'Empty if it is shipped.'}
+        Location: {type: string, description: 'Empty if it is uploaded.'}
         IsReadOnly: {type: boolean}
         IsRelative: {type: boolean}
         IsExplicit: {type: boolean, description: 'Set if the file has `x-ship`.'}

@@ -109,13 +109,16 @@ impl Deployment {
             spec.task.container.secrets.push(SecretMount { kind, id, name, target, uid: 0, gid: 0, mode: 0 });
         }
         // The client replaces these by archives and volumes of the stack.
-        for shipped in
-            stack.project_mounts.mounts.iter().filter(|it| it.service == spec.name && it.ship != Some(false))
+        for uploaded in stack
+            .project_mounts
+            .mounts
+            .iter()
+            .filter(|it| it.service == spec.name && it.upload != Some(false))
         {
             spec.task
                 .container
                 .mounts
-                .retain(|it| it.target != shipped.target || !matches!(it.kind, MountKind::Bind(_)));
+                .retain(|it| it.target != uploaded.target || !matches!(it.kind, MountKind::Bind(_)));
         }
         spec
     }

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{FormatVersion, PredefinedNetwork, Risk, Service, ServiceSpec};
 use route::Middleware;
-use route_resolution::{Address, Bypass, ChangeSet, Comparison, EntryPoint, Exposure, restriction_name};
+use route_resolution::{
+    Address, ChangeSet, Comparison, EntryPoint, Exposure, UnrestrictedEntryPoint, restriction_name,
+};
 use store::{Draft, Key, View};
 
 /// The limit of the openings that a message names.
@@ -100,7 +102,9 @@ fn removed_restrictions(views @ [before, _]: [&View; 2], specs: &Specs) -> BTree
             found.insert(describe(bypass.open, bypass.restricted, bypass.option));
         }
         // An earlier password or server may admit other users.
-        for Bypass { open, restricted, .. } in new.removed_restrictions(&old, Comparison::Values) {
+        for UnrestrictedEntryPoint { open, restricted, .. } in
+            new.removed_restrictions(&old, Comparison::Values)
+        {
             let changed = restricted.restrictions.iter().filter(|it| {
                 matches!(it, Middleware::BasicAuth(_) | Middleware::ForwardAuth(_))
                     && !open.restrictions.contains(it)

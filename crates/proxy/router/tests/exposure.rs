@@ -9,7 +9,9 @@ use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::RngSeed;
 use route::{AuthServer, Route, Scheme};
-use route_resolution::{Bypass, ChangeSet, Comparison, Exposure, Resolution, assigned_routes};
+use route_resolution::{
+    ChangeSet, Comparison, Exposure, Resolution, UnrestrictedEntryPoint, assigned_routes,
+};
 use router::{AuthError, AuthTransport, Client, RequestHead, Router};
 use store::{Draft, View};
 use testkit::encryption::change_cluster;
@@ -50,8 +52,8 @@ fn cluster(hosts: &[&str], services: Vec<Service>) -> View {
     draft.view().clone()
 }
 
-fn open(bypasses: &[Bypass<'_>]) -> String {
-    bypasses.iter().map(|bypass| bypass.open.to_string()).collect()
+fn open(unrestricted: &[UnrestrictedEntryPoint<'_>]) -> String {
+    unrestricted.iter().map(|it| it.open.to_string()).collect()
 }
 
 #[test]

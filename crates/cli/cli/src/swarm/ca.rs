@@ -10,7 +10,7 @@ use engine_json::{Node, Swarm, User};
 use format::duration;
 
 use super::Rotate;
-use super::encryption::{self, Goal, Output};
+use super::encryption::{self, DesiredState, Output};
 
 /// The polling interval.
 const POLL: Duration = Duration::from_millis(200);
@@ -76,7 +76,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         let swarm = wait(context, arguments.quiet).await?;
         if swarm.data_path_encryption.is_some() {
             let output = if arguments.quiet { Output::Quiet } else { Output::Progress };
-            encryption::wait(context, Goal::KeysReplaced, output).await?;
+            encryption::wait(context, DesiredState::KeysReplaced, output).await?;
         }
         if arguments.quiet { Ok(()) } else { show(context, &swarm) }
     })

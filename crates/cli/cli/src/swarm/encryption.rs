@@ -16,7 +16,7 @@ const NAMES_MAX: usize = 5;
 
 /// The state for which a command waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Goal {
+pub(super) enum DesiredState {
     Enabled,
     Disabled,
     KeysReplaced,
@@ -38,12 +38,12 @@ enum Status {
     Cancelled,
 }
 
-pub(super) async fn wait(context: &mut Context, goal: Goal, output: Output) -> Result<()> {
+pub(super) async fn wait(context: &mut Context, desired: DesiredState, output: Output) -> Result<()> {
     let mut last_line = String::new();
     let mut unblocked_at = Instant::now();
     let down_nodes = loop {
         let encryption = read(context).await?;
-        match status(goal, encryption.as_ref()) {
+        match status(desired, encryption.as_ref()) {
             Status::Reached => break encryption.map(|it| it.down_nodes).unwrap_or_default(),
             Status::Waiting(line) => {
                 unblocked_at = Instant::now();
@@ -68,10 +68,10 @@ pub(super) async fn wait(context: &mut Context, goal: Goal, output: Output) -> R
         ));
     }
     if output == Output::Progress {
-        context.console.write_line(match goal {
-            Goal::Enabled => "Traffic between nodes is encrypted.",
-            Goal::Disabled => "Traffic between nodes is not encrypted.",
-            Goal::KeysReplaced => "Keys replaced.",
+        context.console.write_line(match desired {
+            DesiredState::Enabled => "Traffic between nodes is encrypted.",
+            DesiredState::Disabled => "Traffic between nodes is not encrypted.",
+            DesiredState::KeysReplaced => "Keys replaced.",
         })?;
     }
     Ok(())
@@ -90,23 +90,23 @@ async fn read(context: &Context) -> Result<Option<DataPathEncryption>> {
     }
 }
 
-fn status(goal: Goal, encryption: Option<&DataPathEncryption>) -> Status {
+fn status(desired: DesiredState, encryption: Option<&DataPathEncryption>) -> Status {
     let Some(encryption) = encryption else {
-        return if goal == Goal::Enabled { Status::Cancelled } else { Status::Reached };
+        return if desired == DesiredState::Enabled { Status::Cancelled } else { Status::Reached };
     };
     let errors = encryption.errors.join("; ");
-    let step = match (goal, encryption.state) {
-        (Goal::KeysReplaced, _) if !encryption.key_rotation_in_progress => return Status::Reached,
-        (Goal::KeysReplaced, _) if errors.is_empty() => "replacing keys",
-        (Goal::KeysReplaced, _) => {
+    let step = match (desired, encryption.state) {
+        (DesiredState::KeysReplaced, _) if !encryption.key_rotation_in_progress => return Status::Reached,
+        (DesiredState::KeysReplaced, _) if errors.is_empty() => "replacing keys",
+        (DesiredState::KeysReplaced, _) => {
             return Status::Blocked(format!("the keys are not replaced yet: {errors}"));
         }
-        (Goal::Enabled, EncryptionState::Enabled) => return Status::Reached,
-        (Goal::Enabled, EncryptionState::Enabling) => match obstacle(encryption) {
+        (DesiredState::Enabled, EncryptionState::Enabled) => return Status::Reached,
+        (DesiredState::Enabled, EncryptionState::Enabling) => match obstacle(encryption) {
             Some(reason) => return Status::Blocked(reason),
             None => enabling_step(encryption.phase),
         },
-        (Goal::Disabled, EncryptionState::Disabling)
+        (DesiredState::Disabled, EncryptionState::Disabling)
             if encryption.phase == Some(EncryptionPhase::Sending) && !errors.is_empty() =>
         {
             return Status::Blocked(format!(
@@ -116,9 +116,11 @@ fn status(goal: Goal, encryption: Option<&DataPathEncryption>) -> Status {
                  'drover swarm update --data-path-encryption'"
             ));
         }
-        (Goal::Disabled, EncryptionState::Disabling) => disabling_step(encryption.phase),
-        (Goal::Enabled, EncryptionState::Disabling)
-        | (Goal::Disabled, EncryptionState::Enabling | EncryptionState::Enabled) => return Status::Cancelled,
+        (DesiredState::Disabled, EncryptionState::Disabling) => disabling_step(encryption.phase),
+        (DesiredState::Enabled, EncryptionState::Disabling)
+        | (DesiredState::Disabled, EncryptionState::Enabling | EncryptionState::Enabled) => {
+            return Status::Cancelled;
+        }
     };
     Status::Waiting(match encryption.pending_nodes.as_slice() {
         [] => step.to_owned(),
@@ -178,13 +180,13 @@ fn list(names: &[String]) -> String {
 mod tests {
     use serde_json::json;
 
-    use super::Goal::{Disabled, Enabled, KeysReplaced};
+    use super::DesiredState::{Disabled, Enabled, KeysReplaced};
     use super::*;
 
     #[test]
     fn command_succeeds_only_in_the_requested_state() {
         let many = ["a", "b", "c", "d", "e", "f", "g"];
-        for (goal, encryption, kind, text) in [
+        for (desired, encryption, kind, text) in [
             (Enabled, json!({"State": "enabled"}), "Reached", ""),
             (Enabled, json!(null), "Cancelled", ""),
             (Enabled, json!({"State": "disabling"}), "Cancelled", ""),
@@ -202,9 +204,12 @@ mod tests {
         ] {
             let encryption: Option<DataPathEncryption> = serde_json::from_value(encryption).unwrap();
 
-            let status = format!("{:?}", status(goal, encryption.as_ref()));
+            let status = format!("{:?}", status(desired, encryption.as_ref()));
 
-            assert!(status.starts_with(kind) && status.contains(text), "{goal:?} {encryption:?}: {status}");
+            assert!(
+                status.starts_with(kind) && status.contains(text),
+                "{desired:?} {encryption:?}: {status}"
+            );
         }
     }
 }

@@ -8,7 +8,7 @@ use client::{Context, Route};
 use docker_host::SwarmPorts;
 use engine_json::{InitRequest, Swarm, SwarmSpec};
 
-use super::encryption::{self, Goal, Output};
+use super::encryption::{self, DesiredState, Output};
 use super::node_options::NodeOptions;
 use super::restore::RestoreOptions;
 use super::settings::Settings;
@@ -85,7 +85,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     arguments.settings.webhook.send_trial(context, &request.spec).await;
     match arguments.settings.data_path_encryption {
-        Some(true) => encryption::wait(context, Goal::Enabled, Output::Quiet).await,
+        Some(true) => encryption::wait(context, DesiredState::Enabled, Output::Quiet).await,
         None if !arguments.force_new_cluster => recommend_encryption(context, &arguments.settings).await,
         Some(false) | None => Ok(()),
     }

@@ -5,7 +5,7 @@ use clap::Args;
 use client::{Context, Route};
 use engine_json::{Risk, Swarm, SwarmSpec};
 
-use super::encryption::{self, Goal, Output};
+use super::encryption::{self, DesiredState, Output};
 use super::settings::Settings;
 use super::{Rotate, active_format, patch, trusted_proxies, unlock_key};
 
@@ -73,11 +73,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let switch = arguments
         .settings
         .data_path_encryption
-        .map(|is_on| if is_on { Goal::Enabled } else { Goal::Disabled });
-    let rotation = arguments.rotate_data_path_keys.then_some(Goal::KeysReplaced);
-    for goal in switch.into_iter().chain(rotation).filter(|_| !arguments.detach) {
+        .map(|is_on| if is_on { DesiredState::Enabled } else { DesiredState::Disabled });
+    let rotation = arguments.rotate_data_path_keys.then_some(DesiredState::KeysReplaced);
+    for desired in switch.into_iter().chain(rotation).filter(|_| !arguments.detach) {
         service_cli::until_interrupted(context, "drover info", tokio::signal::ctrl_c(), async |context| {
-            encryption::wait(context, goal, Output::Progress).await
+            encryption::wait(context, desired, Output::Progress).await
         })
         .await?;
     }

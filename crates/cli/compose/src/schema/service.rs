@@ -345,7 +345,7 @@ const BIND_KEYS: &[Key] = &[
         "`enabled`, `disabled`, `writable` or `readonly`: how submounts are mounted",
     ),
     supported(
-        crate::project_mounts::SHIP_KEY,
+        crate::project_mounts::UPLOAD_KEY,
         ValueSyntax::Boolean,
         "true",
         "`true` sends the [files of the project](#files-of-the-project) to the cluster; `false` mounts the path of the node",

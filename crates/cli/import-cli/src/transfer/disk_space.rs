@@ -6,7 +6,7 @@ use engine_json::import::DiskSpace;
 use swarm_import::Volume;
 
 use super::observation::{Observation, ServiceState, is_unfinished};
-use super::step::{Goal, Step};
+use super::step::{Step, TransferMode};
 use super::{Transfer, report};
 use crate::node;
 
@@ -17,7 +17,7 @@ impl Transfer<'_> {
         services: &[Observation<'_>],
         volumes: &[Volume],
     ) -> Result<()> {
-        let is_revert = self.goal == Goal::Revert;
+        let is_revert = self.transfer_mode == TransferMode::Revert;
         // Once the group is stopped, an estimate would only prolong the outage.
         let stop = if is_revert { Step::RemoveFromDrover } else { Step::StopInSwarm };
         let copied: Vec<&Volume> = volumes

@@ -11,7 +11,7 @@ use swarm_import::task::{Task, TaskState};
 use swarm_import::view::View;
 use swarm_import::{Service, has_ended, is_job};
 
-use super::step::{Goal, InDrover, InSwarm, Status, Step};
+use super::step::{InDrover, InSwarm, Status, Step, TransferMode};
 use super::{CONCURRENT_REQUESTS, Transfer};
 use crate::node;
 use crate::record::{self, Record, TaskCounts};
@@ -243,7 +243,8 @@ impl<'a> Transfer<'a> {
         for planned in planned {
             let swarm = find_service(&planned.name, &swarm_services, &swarm_tasks);
             ensure!(!swarm.service.is_null(), "service {} was removed from Swarm", planned.name);
-            let mut drover = imported(planned, find_service(&planned.name, &services, &tasks), self.goal)?;
+            let mut drover =
+                imported(planned, find_service(&planned.name, &services, &tasks), self.transfer_mode)?;
             if drover.service.is_null() {
                 drover.tasks.clone_from(&stopping);
             }
@@ -255,13 +256,13 @@ impl<'a> Transfer<'a> {
 }
 
 /// Returns the service of Drover with the name of a planned one, provided that it was imported from it.
-fn imported(planned: &Service, found: ServiceState, goal: Goal) -> Result<ServiceState> {
+fn imported(planned: &Service, found: ServiceState, transfer_mode: TransferMode) -> Result<ServiceState> {
     if found.service.is_null() || planned.is_origin_of(found.spec()) {
         return Ok(found);
     }
     // A switch does not need the name of a job that it skips.
     ensure!(
-        planned.is_skipped && goal != Goal::Revert,
+        planned.is_skipped && transfer_mode != TransferMode::Revert,
         "service {}: {}",
         planned.name,
         planned.name_conflict()
@@ -297,18 +298,21 @@ mod tests {
 
     #[test]
     fn service_with_only_the_same_name_is_not_the_imported_one() {
-        for (id, is_skipped, goal, is_found) in [
-            (Some("own"), false, Goal::Revert, Some(true)),
-            (Some("other"), false, Goal::Switch, None),
-            (None, false, Goal::Switch, None),
-            (None, true, Goal::Revert, None),
-            (None, true, Goal::Switch, Some(false)),
+        for (id, is_skipped, transfer_mode, is_found) in [
+            (Some("own"), false, TransferMode::Revert, Some(true)),
+            (Some("other"), false, TransferMode::Switch, None),
+            (None, false, TransferMode::Switch, None),
+            (None, true, TransferMode::Revert, None),
+            (None, true, TransferMode::Switch, Some(false)),
         ] {
             let mut planned = Service::default();
             (planned.swarm_id, planned.is_skipped) = ("own".into(), is_skipped);
             let found = with_spec(json!({"Labels": {label::IMPORT_ID.name: id}}));
 
-            assert_eq!(imported(&planned, found, goal).ok().map(|it| it.service.is_object()), is_found);
+            assert_eq!(
+                imported(&planned, found, transfer_mode).ok().map(|it| it.service.is_object()),
+                is_found
+            );
         }
     }
 

@@ -9,7 +9,7 @@ use swarm_import::view::View;
 
 use super::monitor::{MONITOR_PERIOD, count_stable};
 use super::observation::{Observation, ServiceState};
-use super::step::{Goal, Step};
+use super::step::{Step, TransferMode};
 use super::{Transfer, awaited_start, report};
 use crate::record::{self, Record, Start};
 use crate::response::{ClusterNode, Versioned, fetch};
@@ -23,7 +23,7 @@ impl Transfer<'_> {
         context: &mut Context,
         services: &[Observation<'_>],
     ) -> Result<()> {
-        if self.goal == Goal::Overlap {
+        if self.transfer_mode == TransferMode::Overlap {
             self.hand_over(context, services).await?;
         }
         let current = self.current_volumes(context, services).await?;

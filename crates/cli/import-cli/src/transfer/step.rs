@@ -5,7 +5,7 @@
 
 /// What the user has asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Goal {
+pub enum TransferMode {
     Switch,
     /// A switch in which Drover runs the group before Swarm stops it.
     Overlap,
@@ -59,7 +59,7 @@ pub enum Step {
 
 use Step::*;
 
-impl Goal {
+impl TransferMode {
     fn steps(self) -> &'static [Step] {
         match self {
             Self::Switch => {
@@ -89,8 +89,9 @@ impl Status {
 }
 
 /// Returns the first step that a service needs, or `None` at the goal.
-pub fn next(goal: Goal, services: &[Status], has_moved_volumes: bool) -> Option<Step> {
-    let mut steps = goal.steps().iter().copied().filter(|step| !(*step == MoveVolumes && has_moved_volumes));
+pub fn next(transfer_mode: TransferMode, services: &[Status], has_moved_volumes: bool) -> Option<Step> {
+    let mut steps =
+        transfer_mode.steps().iter().copied().filter(|step| !(*step == MoveVolumes && has_moved_volumes));
     steps.find(|step| services.iter().any(|service| service.needs(*step)))
 }
 
@@ -106,17 +107,22 @@ mod tests {
         Status { swarm: InSwarm::Stopped, is_active_in_swarm: false, drover: InDrover::Ready };
 
     /// Two services, and whether Drover has their volume.
-    type World = ([Status; 2], bool);
+    type GroupState = ([Status; 2], bool);
 
     /// Returns each state that a command passes through.
-    fn run(goal: Goal, (mut services, mut is_volume_in_drover): World) -> Vec<World> {
+    fn run(
+        transfer_mode: TransferMode,
+        (mut services, mut is_volume_in_drover): GroupState,
+    ) -> Vec<GroupState> {
         let (mut states, mut has_moved) = (Vec::new(), false);
-        while let Some(step) = next(goal, &services, has_moved) {
+        while let Some(step) = next(transfer_mode, &services, has_moved) {
             let service = services.iter_mut().find(|service| service.needs(step)).unwrap();
             match step {
                 StopInSwarm => service.swarm = InSwarm::Stopped,
                 AwaitSwarmStop => service.is_active_in_swarm = false,
-                MoveVolumes => (has_moved, is_volume_in_drover) = (true, goal == Goal::Switch),
+                MoveVolumes => {
+                    (has_moved, is_volume_in_drover) = (true, transfer_mode == TransferMode::Switch)
+                }
                 CreateInDrover => service.drover = InDrover::Starting,
                 AwaitDroverStart => service.drover = InDrover::Ready,
                 RemoveFromDrover => service.drover = InDrover::Stopping,
@@ -135,14 +141,16 @@ mod tests {
     #[test]
     fn only_the_side_with_the_volume_runs_after_any_interruptions() {
         let (mut pending, mut visited) = (vec![([ORIGINAL; 2], false)], BTreeSet::new());
-        while let Some(world @ (services, is_volume_in_drover)) = pending.pop() {
+        while let Some(group_state @ (services, is_volume_in_drover)) = pending.pop() {
             for service in services {
-                assert!(!service.is_active_in_swarm || !is_volume_in_drover, "{world:?}");
-                assert!(service.drover == InDrover::Absent || is_volume_in_drover, "{world:?}");
+                assert!(!service.is_active_in_swarm || !is_volume_in_drover, "{group_state:?}");
+                assert!(service.drover == InDrover::Absent || is_volume_in_drover, "{group_state:?}");
             }
-            for (goal, end) in [(Goal::Switch, ([SWITCHED; 2], true)), (Goal::Revert, ([ORIGINAL; 2], false))]
-            {
-                let states = run(goal, world);
+            for (transfer_mode, end) in [
+                (TransferMode::Switch, ([SWITCHED; 2], true)),
+                (TransferMode::Revert, ([ORIGINAL; 2], false)),
+            ] {
+                let states = run(transfer_mode, group_state);
                 assert_eq!(states.last(), Some(&end));
                 pending.extend(states.into_iter().filter(|state| visited.insert(*state)));
             }
@@ -151,7 +159,7 @@ mod tests {
 
     #[test]
     fn overlap_stops_nothing_until_all_services_are_ready() {
-        let states = run(Goal::Overlap, ([ORIGINAL; 2], false));
+        let states = run(TransferMode::Overlap, ([ORIGINAL; 2], false));
 
         assert_eq!(states.last(), Some(&([SWITCHED; 2], false)));
         for (services, _) in states {

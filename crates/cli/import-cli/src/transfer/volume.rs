@@ -8,7 +8,7 @@ use swarm_import::view::View;
 use swarm_import::{Volume, find_stray_copy};
 
 use super::observation::Observation;
-use super::step::Goal;
+use super::step::TransferMode;
 use super::{CONCURRENT_REQUESTS, Transfer, binding, report, warn};
 use crate::node;
 use crate::response::{VolumeCopies, fetch};
@@ -32,7 +32,7 @@ impl Transfer<'_> {
                 warn(context, &format!("Drover keeps its volume {name}; the copy on {host} stays in Docker"));
             }
         }
-        if self.goal != Goal::Revert {
+        if self.transfer_mode != TransferMode::Revert {
             // Services are created after all moves. Their volumes may have been moved or bound within Drover since.
             let exists =
                 |name: &str| services.iter().any(|service| service.drover.spec().spec_view().name() == name);
@@ -68,7 +68,7 @@ impl Transfer<'_> {
     ) -> Result<Vec<Volume>> {
         let redeployed = services.iter().filter(|it| it.record.is_none() && !it.drover.service.is_null());
         let redeployed: Vec<&str> = redeployed.map(|service| service.planned.name.as_str()).collect();
-        if self.goal != Goal::Switch || redeployed.is_empty() {
+        if self.transfer_mode != TransferMode::Switch || redeployed.is_empty() {
             return Ok(self.group.volumes.clone());
         }
         let copies: VolumeCopies = fetch(&context.engine, Route::new("/drover/volumes")).await?;
@@ -90,15 +90,18 @@ impl Transfer<'_> {
     }
 
     pub(super) async fn move_volumes(&self, context: &mut Context, volumes: &[Volume]) -> Result<()> {
-        let (verb, target) =
-            if self.goal == Goal::Revert { ("revert", "Docker") } else { ("import", "Drover") };
+        let (verb, target) = if self.transfer_mode == TransferMode::Revert {
+            ("revert", "Docker")
+        } else {
+            ("import", "Drover")
+        };
         let describe = |volume: &Volume| {
             format!("volume {} on {} to {target}", volume.name, self.plan.hostname(&volume.node))
         };
         for batch in volumes.chunks(CONCURRENT_REQUESTS) {
             let mut routes = Vec::new();
             for volume in batch {
-                if self.goal != Goal::Revert || !self.was_in_docker(volume) {
+                if self.transfer_mode != TransferMode::Revert || !self.was_in_docker(volume) {
                     report(context, &format!("Moving {}", describe(volume)));
                 }
                 routes.push(node::volume_route(self.drover_node(&volume.node)?, &volume.name, verb));
@@ -109,7 +112,7 @@ impl Transfer<'_> {
                 node::print_progress(context, response.with_context(failed)?).await.with_context(failed)?;
             }
         }
-        if self.goal == Goal::Revert {
+        if self.transfer_mode == TransferMode::Revert {
             return Ok(());
         }
         // A binding waits for the report of its node, which then covers all moves.

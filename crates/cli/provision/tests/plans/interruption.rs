@@ -5,26 +5,26 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-use crate::world::{World, host};
+use crate::fixture::{Fixture, host};
 
-fn random_world(random: &mut StdRng) -> World {
-    let mut world = World::new(random.random_range(1..=5));
-    world.api = if random.random() { Api::Open } else { Api::Closed };
-    if world.hosts.len() > 1 && random.random() {
-        world.is_blocked = |target| is_private(target.address);
+fn random_fixture(random: &mut StdRng) -> Fixture {
+    let mut fixture = Fixture::new(random.random_range(1..=5));
+    fixture.api = if random.random() { Api::Open } else { Api::Closed };
+    if fixture.hosts.len() > 1 && random.random() {
+        fixture.is_blocked = |target| is_private(target.address);
     }
-    for host in &mut world.hosts {
+    for host in &mut fixture.hosts {
         host.facts.firewall = random.random_bool(0.4).then_some(Firewall::Ufw);
         host.facts.is_accessible = random.random_bool(0.2);
     }
-    world
+    fixture
 }
 
 #[test]
 fn repetition_after_any_step_gives_the_same_cluster() {
     for seed in 0..60 {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut start = random_world(&mut random);
+        let mut start = random_fixture(&mut random);
         if random.random_bool(0.3) {
             start.complete();
             start.added_role = Some(if random.random() { Role::Manager } else { Role::Worker });
@@ -34,13 +34,13 @@ fn repetition_after_any_step_gives_the_same_cluster() {
         expected.complete();
 
         for steps in 0..=expected.log.len() {
-            let mut world = start.clone();
-            world.run(steps).unwrap();
-            world.run(random.random_range(0..4)).unwrap();
-            world.complete();
+            let mut fixture = start.clone();
+            fixture.run(steps).unwrap();
+            fixture.run(random.random_range(0..4)).unwrap();
+            fixture.complete();
 
             assert_eq!(
-                (&world.cluster, &world.hosts),
+                (&fixture.cluster, &fixture.hosts),
                 (&expected.cluster, &expected.hosts),
                 "seed {seed}, {steps}"
             );
@@ -52,17 +52,17 @@ fn repetition_after_any_step_gives_the_same_cluster() {
 fn repetition_in_another_order_gives_one_cluster_with_the_same_number_of_managers() {
     for seed in 0..200 {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut world = random_world(&mut random);
+        let mut fixture = random_fixture(&mut random);
 
-        world.run(random.random_range(0..12)).unwrap();
-        world.hosts.shuffle(&mut random);
-        world.complete();
+        fixture.run(random.random_range(0..12)).unwrap();
+        fixture.hosts.shuffle(&mut random);
+        fixture.complete();
 
-        let nodes = world.cluster.unwrap().nodes;
+        let nodes = fixture.cluster.unwrap().nodes;
         let managers = nodes.iter().filter(|node| node.manager_address.is_some()).count();
         assert_eq!(
             (nodes.len(), managers),
-            (world.hosts.len(), if nodes.len() < 3 { 1 } else { 3 }),
+            (fixture.hosts.len(), if nodes.len() < 3 { 1 } else { 3 }),
             "seed {seed}"
         );
     }

@@ -1,5 +1,5 @@
 //! Plans for simulated hosts.
 
+mod fixture;
 mod interruption;
 mod table;
-mod world;

@@ -6,10 +6,10 @@ use provision::{
     Api, Cluster, Daemon, Firewall, Membership, NamedContext, Phase, Port, Reason, Role, is_private,
 };
 
-use crate::world::{World, host};
+use crate::fixture::{Fixture, host};
 
 /// A change of three empty hosts, and the expected text.
-type Case = (fn(&mut World), &'static str);
+type Case = (fn(&mut Fixture), &'static str);
 
 const REFUSALS: &[Case] = &[
     (|it| it.hosts[1].facts.system.errors.push("old kernel".into()), "h2: old kernel"),
@@ -71,36 +71,36 @@ const REFUSALS: &[Case] = &[
 ];
 
 /// Creates the cluster, and then asks for the API on its first manager.
-fn add_api(world: &mut World) -> &mut Cluster {
-    world.complete();
-    world.hosts.truncate(1);
-    world.context = NamedContext::Cluster { id: "c1".into() };
-    world.api = Api::Open;
-    world.cluster.as_mut().expect("it has been created")
+fn add_api(fixture: &mut Fixture) -> &mut Cluster {
+    fixture.complete();
+    fixture.hosts.truncate(1);
+    fixture.context = NamedContext::Cluster { id: "c1".into() };
+    fixture.api = Api::Open;
+    fixture.cluster.as_mut().expect("it has been created")
 }
 
-fn add_beside_blocked_worker(world: &mut World) {
-    world.hosts.push(host(4));
-    add(world, 5);
-    world.is_blocked = |target| target.address == IpAddr::from([10, 0, 0, 4]);
+fn add_beside_blocked_worker(fixture: &mut Fixture) {
+    fixture.hosts.push(host(4));
+    add(fixture, 5);
+    fixture.is_blocked = |target| target.address == IpAddr::from([10, 0, 0, 4]);
 }
 
-fn add(world: &mut World, number: u8) {
-    world.complete();
-    world.hosts = vec![host(number)];
-    world.added_role = Some(Role::Worker);
+fn add(fixture: &mut Fixture, number: u8) {
+    fixture.complete();
+    fixture.hosts = vec![host(number)];
+    fixture.added_role = Some(Role::Worker);
 }
 
 #[test]
 fn unsuitable_host_is_named_before_any_change() {
     for (arrange, expected) in REFUSALS {
-        let mut world = World::new(3);
-        arrange(&mut world);
+        let mut fixture = Fixture::new(3);
+        arrange(&mut fixture);
 
-        let refusals = world.run(usize::MAX).expect_err(expected);
+        let refusals = fixture.run(usize::MAX).expect_err(expected);
 
         assert!(refusals.len() == 1 && refusals[0].to_string().starts_with(expected), "{refusals:?}");
-        assert!(world.log.is_empty(), "{expected}");
+        assert!(fixture.log.is_empty(), "{expected}");
     }
 }
 
@@ -113,36 +113,36 @@ fn second_manager_gets_warnings_and_inherits_the_api_of_a_known_manager() {
         (Api::Open, 1, Role::Worker, Api::Open, vec![]),
         (Api::Closed, 1, Role::Worker, Api::Closed, vec![]),
     ] {
-        let mut world = World { api, ..World::new(1) };
-        world.complete();
-        world.hosts.truncate(known);
-        world.hosts.push(host(2));
-        world.advertised.push(IpAddr::from([10, 0, 0, 2]));
-        (world.api, world.added_role) = (Api::Closed, Some(role));
-        let planner = world.planner().unwrap();
+        let mut fixture = Fixture { api, ..Fixture::new(1) };
+        fixture.complete();
+        fixture.hosts.truncate(known);
+        fixture.hosts.push(host(2));
+        fixture.advertised.push(IpAddr::from([10, 0, 0, 2]));
+        (fixture.api, fixture.added_role) = (Api::Closed, Some(role));
+        let planner = fixture.planner().unwrap();
 
-        let warnings = planner.plan(&world.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
-        world.complete();
+        let warnings = planner.plan(&fixture.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
+        fixture.complete();
 
-        assert_eq!(world.hosts[known].facts.api, expected);
+        assert_eq!(fixture.hosts[known].facts.api, expected);
         assert_eq!(warnings.into_iter().map(|it| it.reason).collect::<Vec<_>>(), reasons);
     }
 }
 
 #[test]
 fn worker_gets_the_api_for_its_promotion_unless_it_has_its_own_settings() {
-    let mut world = World { api: Api::Open, ..World::new(5) };
-    world.hosts[4].facts.system.has_custom_api = true;
+    let mut fixture = Fixture { api: Api::Open, ..Fixture::new(5) };
+    fixture.hosts[4].facts.system.has_custom_api = true;
 
-    world.complete();
+    fixture.complete();
 
-    assert_eq!([3, 4].map(|index| world.hosts[index].facts.api), [Api::Open, Api::Closed]);
+    assert_eq!([3, 4].map(|index| fixture.hosts[index].facts.api), [Api::Open, Api::Closed]);
 }
 
 #[test]
 fn hosts_above_the_limit_are_refused() {
-    assert!(World::new(32).planner().is_ok());
-    assert_eq!(World::new(33).planner().unwrap_err()[0].reason, Reason::TooManyHosts);
+    assert!(Fixture::new(32).planner().is_ok());
+    assert_eq!(Fixture::new(33).planner().unwrap_err()[0].reason, Reason::TooManyHosts);
 }
 
 #[test]
@@ -169,39 +169,39 @@ fn last_host_gets_its_role_and_the_best_address_that_answers() {
         ),
     ];
     for (arrange, expected) in cases {
-        let mut world = World::new(3);
-        arrange(&mut world);
+        let mut fixture = Fixture::new(3);
+        arrange(&mut fixture);
 
-        world.complete();
+        fixture.complete();
 
-        assert_eq!(world.log.last().unwrap(), expected);
+        assert_eq!(fixture.log.last().unwrap(), expected);
     }
 }
 
 #[test]
 fn port_that_is_blocked_behind_a_firewall_is_named_before_the_installation() {
-    let mut world = World::new(2);
-    world.hosts[0].facts.firewall = Some(Firewall::Ufw);
-    world.is_blocked = |target| target.port == Port::MANAGER;
+    let mut fixture = Fixture::new(2);
+    fixture.hosts[0].facts.firewall = Some(Firewall::Ufw);
+    fixture.is_blocked = |target| target.port == Port::MANAGER;
 
-    let refusals = world.run(usize::MAX).unwrap_err();
+    let refusals = fixture.run(usize::MAX).unwrap_err();
 
     assert!(matches!(refusals[0].reason, Reason::Blocked { port: Port::MANAGER, .. }));
     assert_eq!(
-        world.log,
+        fixture.log,
         ["h1: open ports in ufw: 2377/tcp, 7946/tcp, 4790/udp for the nodes; 80/tcp, 443/tcp for everyone"]
     );
 }
 
 #[test]
 fn firewall_opens_the_ports_of_the_cluster_to_its_hosts_only() {
-    let mut world = World::new(2);
-    world.hosts[0].facts.firewall = Some(Firewall::Ufw);
-    world.hosts[1].facts.system.addresses.truncate(1);
+    let mut fixture = Fixture::new(2);
+    fixture.hosts[0].facts.firewall = Some(Firewall::Ufw);
+    fixture.hosts[1].facts.system.addresses.truncate(1);
 
-    world.complete();
+    fixture.complete();
 
-    let commands: Vec<String> = world.rules[0].1.commands().iter().map(|words| words.join(" ")).collect();
+    let commands: Vec<String> = fixture.rules[0].1.commands().iter().map(|words| words.join(" ")).collect();
     let expected = [
         "ufw allow from 192.0.2.2 to any port 2377 proto tcp",
         "ufw allow from 192.0.2.2 to any port 7946 proto tcp",
@@ -211,7 +211,7 @@ fn firewall_opens_the_ports_of_the_cluster_to_its_hosts_only() {
         "ufw allow in on dwg0",
     ];
     assert_eq!(commands, expected);
-    assert_eq!(world.rules.len(), 1);
+    assert_eq!(fixture.rules.len(), 1);
 }
 
 #[test]
@@ -221,21 +221,21 @@ fn proxy_subnet_avoids_the_networks_of_all_hosts() {
         ("10.254.3.1", 24, "10.253.0.0/16"),
         ("10.1.0.1", 8, "172.16.0.0/16"),
     ] {
-        let mut world = World::new(2);
-        world.hosts[1].facts.system.addresses.push((address.parse().unwrap(), prefix));
+        let mut fixture = Fixture::new(2);
+        fixture.hosts[1].facts.system.addresses.push((address.parse().unwrap(), prefix));
 
-        assert_eq!(world.planner().unwrap().proxy_subnet().unwrap(), expected);
+        assert_eq!(fixture.planner().unwrap().proxy_subnet().unwrap(), expected);
     }
 }
 
 #[test]
 fn restart_is_named_and_ends_when_the_manager_is_reachable() {
-    let mut world = World::new(3);
-    let mut cluster = add_api(&mut world).clone();
+    let mut fixture = Fixture::new(3);
+    let mut cluster = add_api(&mut fixture).clone();
 
-    world.complete();
+    fixture.complete();
 
-    assert_eq!(world.log, ["h1: restart Drover, with the API on 2376/tcp"]);
+    assert_eq!(fixture.log, ["h1: restart Drover, with the API on 2376/tcp"]);
     assert!(cluster.has_recovered("h1"));
     cluster.nodes[0].is_reachable = false;
     assert!(!cluster.has_recovered("h1"));
@@ -264,11 +264,11 @@ fn plan_warns_of_what_it_cannot_ensure() {
         ),
     ];
     for (arrange, expected) in cases {
-        let mut world = World::new(3);
-        arrange(&mut world);
-        let planner = world.planner().unwrap();
+        let mut fixture = Fixture::new(3);
+        arrange(&mut fixture);
+        let planner = fixture.planner().unwrap();
 
-        let warnings = planner.plan(&world.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
+        let warnings = planner.plan(&fixture.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
 
         assert!(warnings.len() == 1 && warnings[0].to_string().starts_with(expected), "{warnings:?}");
     }
@@ -281,11 +281,11 @@ fn pool_of_ingress_avoids_the_networks_of_all_hosts() {
         (["10.0.1.1", "10.0.0.1"], Some("10.128.0.0/9")),
         (["10.200.0.1", "10.0.0.1"], Some("10.64.0.0/10")),
     ] {
-        let mut world = World::new(2);
-        for (host, address) in world.hosts.iter_mut().zip(addresses) {
+        let mut fixture = Fixture::new(2);
+        for (host, address) in fixture.hosts.iter_mut().zip(addresses) {
             host.facts.system.addresses = vec![(address.parse().unwrap(), 24)];
         }
 
-        assert_eq!(world.planner().unwrap().address_pool().as_deref(), expected);
+        assert_eq!(fixture.planner().unwrap().address_pool().as_deref(), expected);
     }
 }

@@ -78,7 +78,7 @@ impl ProjectFiles {
             return Ok(Self::default());
         };
         let Some(facts) = gather_if_supported(context, stack, current, removed, info).await? else {
-            let text = "files of the project are not shipped before the active format of the cluster is 5, and a task \
+            let text = "files of the project are not uploaded before the active format of the cluster is 5, and a task \
                         fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
             warn(context, &[first.at.problem(text)]);
             return Ok(Self::default());
@@ -89,7 +89,7 @@ impl ProjectFiles {
         for (source, decision) in &decisions {
             if let Err(error) = converter.convert(stack, source, decision).await {
                 let name = facts.names.relative(&source.mount.source);
-                errors.insert(source.mount.at.problem(format!("cannot ship {name}: {error:#}")));
+                errors.insert(source.mount.at.problem(format!("cannot upload {name}: {error:#}")));
             }
         }
         if !errors.is_empty() {

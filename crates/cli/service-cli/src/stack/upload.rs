@@ -44,10 +44,10 @@ impl Upload {
         let mut stack = convert(context, &project, name, self)?;
         // A deployment would read their sources from this computer.
         let mounts = std::mem::take(&mut stack.project_mounts.mounts);
-        match mounts.iter().find(|mount| mount.ship == Some(true)) {
+        match mounts.iter().find(|mount| mount.upload == Some(true)) {
             Some(mount) => Err(mount
                 .at
-                .problem("the web interface ships no files: use `configs`, or `drover stack deploy`")
+                .problem("the web interface uploads no files: use `configs`, or `drover stack deploy`")
                 .into()),
             None => Ok(stack),
         }

@@ -13,7 +13,7 @@ const PROTECTED_MAX: usize = 100;
 
 /// An entry point that lacks a restriction of another one.
 #[derive(Debug)]
-pub struct Bypass<'e> {
+pub struct UnrestrictedEntryPoint<'e> {
     pub open: &'e EntryPoint,
     pub restricted: &'e EntryPoint,
     pub option: &'static str,
@@ -90,18 +90,18 @@ fn denied(restrictions: &[Middleware]) -> Vec<AddressRange> {
 
 impl Exposure<'_> {
     /// Returns the entry points that lead to the port and path of a protected one, without its protection.
-    pub fn open_entry_points(&self) -> Vec<Bypass<'_>> {
+    pub fn open_entry_points(&self) -> Vec<UnrestrictedEntryPoint<'_>> {
         let served = || self.entry_points.iter().filter(|it| !it.is_closed());
         let protected: Vec<&EntryPoint> =
             served().filter(|it| it.is_protected()).take(PROTECTED_MAX).collect();
-        let bypasses = served().filter_map(|open| {
+        let unrestricted = served().filter_map(|open| {
             protected.iter().find_map(|&restricted| {
                 let option = bypassed_option(open, restricted)?;
                 (!is_exception(open, restricted) && have_same_target([(self, open), (self, restricted)]))
-                    .then_some(Bypass { open, restricted, option })
+                    .then_some(UnrestrictedEntryPoint { open, restricted, option })
             })
         });
-        bypasses.collect()
+        unrestricted.collect()
     }
 
     /// Returns the entry points that get requests without a restriction that these had `before`.
@@ -109,10 +109,10 @@ impl Exposure<'_> {
         &'e self,
         before: &'e Exposure<'_>,
         comparison: Comparison,
-    ) -> Vec<Bypass<'e>> {
+    ) -> Vec<UnrestrictedEntryPoint<'e>> {
         let served = self.entry_points.iter().filter(|it| !it.is_closed());
         let served: Vec<(&EntryPoint, bool)> = served.map(|it| (it, !before.has_address_of(it))).collect();
-        let bypasses = before.entry_points.iter().filter_map(|restricted| {
+        let unrestricted = before.entry_points.iter().filter_map(|restricted| {
             let is_gone = !self.has_address_of(restricted);
             served.iter().find_map(|&(open, is_new)| {
                 let option = removed_option(open, restricted, comparison)?;
@@ -120,10 +120,10 @@ impl Exposure<'_> {
                 let is_successor = have_same_address(open, restricted)
                     || have_same_request(sides) && !have_same_request([(before, open), (before, restricted)])
                     || is_gone && is_new && have_same_target(sides);
-                is_successor.then_some(Bypass { open, restricted, option })
+                is_successor.then_some(UnrestrictedEntryPoint { open, restricted, option })
             })
         });
-        bypasses.collect()
+        unrestricted.collect()
     }
 
     /// Returns `true` if it has an entry point with the URL or the published port of this one.

@@ -33,15 +33,15 @@ pub(super) fn binds(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     spec.mounts().filter(|mount| matches!(mount.kind, MountKind::Bind(_)))
 }
 
-/// Reports a bind mount that replaces shipped files, as `docker stack deploy` sends it for a relative path.
+/// Reports a bind mount that replaces uploaded files, as `docker stack deploy` sends it for a relative path.
 fn replaced_archive(current: &ServiceSpec, bind: &Mount) -> Option<RiskFinding> {
     let Mount { source, target, .. } = bind;
-    let was_shipped =
+    let was_uploaded =
         current.mounts().any(|it| it.target == *target && ProjectArchive::parse(&it.source).is_some());
-    was_shipped.then(|| {
+    was_uploaded.then(|| {
         let text =
-            format!("host path {source} replaces the shipped files at {target}, and nodes may lack it");
-        let remedy = "unless all its nodes have that path, ship the files with `drover stack deploy`";
+            format!("host path {source} replaces the uploaded files at {target}, and nodes may lack it");
+        let remedy = "unless all its nodes have that path, upload the files with `drover stack deploy`";
         RiskFinding::new(Risk::MissingDirectory, text, remedy)
     })
 }

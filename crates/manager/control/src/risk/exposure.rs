@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use model::{Cluster, LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
 use route::{Middleware, Reference, Route};
 use route_resolution::{
-    Bypass, ChangeSet, Comparison, Exposure, MissingRestriction, ReroutedUrl, missing_in_share,
-    restriction_name,
+    ChangeSet, Comparison, Exposure, MissingRestriction, ReroutedUrl, UnrestrictedEntryPoint,
+    missing_in_share, restriction_name,
 };
 use store::{Draft, View};
 
@@ -257,7 +257,7 @@ fn ignored_constraint(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Option<Ris
 }
 
 fn open_entry_points(exposure: &Exposure<'_>, spec: &ServiceSpec) -> Vec<RiskFinding> {
-    let describe = |Bypass { open, restricted, option }: Bypass<'_>| {
+    let describe = |UnrestrictedEntryPoint { open, restricted, option }: UnrestrictedEntryPoint<'_>| {
         let text =
             format!("{open} leads to the same port and path as {restricted}, without its option {option}");
         let remedy = match open.route() {
@@ -285,7 +285,10 @@ fn removals(before: &Exposure<'_>, after: &Exposure<'_>, comparison: Comparison)
         Comparison::Values => "removed or changed",
     };
     let describe =
-        |Bypass { open, restricted, option }: Bypass<'_>| match open.to_string() == restricted.to_string() {
+        |UnrestrictedEntryPoint { open, restricted, option }: UnrestrictedEntryPoint<'_>| match open
+            .to_string()
+            == restricted.to_string()
+        {
             true => format!("the option {option} of {restricted} is {verb}"),
             false => format!("{open} gets requests of {restricted} without its option {option}"),
         };

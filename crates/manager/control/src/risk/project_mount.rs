@@ -27,7 +27,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) ->
             (0..facts.nodes.len()).filter(|it| mount.eligible.is_empty() || mount.eligible.contains(it));
         let check = Check { view, spec, facts, mount, eligible: eligible.collect() };
         for other in &facts.mounts {
-            let rules = [Check::inner_path, Check::shipped_data, Check::disjoint_nodes];
+            let rules = [Check::inner_path, Check::uploaded_data, Check::disjoint_nodes];
             let findings = rules.iter().filter_map(|rule| rule(&check, other));
             found.extend(
                 findings.map(|finding| OpenRisk { finding, is_new: !mount.is_running || !other.is_running }),
@@ -71,8 +71,8 @@ impl Check<'_> {
         })
     }
 
-    /// Reports a path in a written volume or host path that is shipped without a request.
-    fn shipped_data(&self, writer: &MountFacts) -> Option<RiskFinding> {
+    /// Reports a path in a written volume or host path that is uploaded without a request.
+    fn uploaded_data(&self, writer: &MountFacts) -> Option<RiskFinding> {
         if !self.mount.location.is_empty() || self.mount.is_explicit || !writes(writer) {
             return None;
         }
@@ -83,7 +83,7 @@ impl Check<'_> {
         let (path, root) = (Path::new(&self.mount.path), Path::new(&writer.path).ancestors().nth(depth)?);
         (path != root && path.starts_with(root)).then(|| {
             missing(
-                format!("{} is shipped, and does not show what services write there", self.mount.source),
+                format!("{} is uploaded, and does not show what services write there", self.mount.source),
                 "for that data, mount the written directory; for the files of this computer, set `bind: {x-ship: true}`",
             )
         })

@@ -91,7 +91,7 @@ impl<'a> MountChange<'a> {
         })
     }
 
-    /// Returns `true` if a new mount contains a path that has a location of its own, or ships a part of it.
+    /// Returns `true` if a new mount contains a path that has a location of its own, or uploads a part of it.
     fn hides(&self, path: &WrittenPath) -> bool {
         self.added.iter().any(|PathMount { mount, source, location }| {
             let Some(source) = source.filter(|_| !path.source.is_empty()) else { return false };

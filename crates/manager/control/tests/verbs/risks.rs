@@ -255,21 +255,21 @@ fn limit_per_node_does_not_separate_bound_replicas() {
 }
 
 #[tokio::test]
-async fn host_path_instead_of_shipped_files_is_a_risk_until_they_return() {
+async fn host_path_instead_of_uploaded_files_is_a_risk_until_they_return() {
     let mut bound = spec("db bind=/c stack=shop");
     bound.task.container.mounts[0].target = "/c".into();
     bound.task.container.mounts[0].read_only = true;
     let digest = format!("sha256:{}", "a".repeat(64)).parse().unwrap();
-    let mut shipped = bound.clone();
-    let mount = &mut shipped.task.container.mounts[0];
+    let mut uploaded = bound.clone();
+    let mount = &mut uploaded.task.container.mounts[0];
     mount.kind = model::MountKind::Image { subpath: model::ProjectArchive::CONTENT.into() };
     mount.source = model::ProjectArchive::new("shop", digest).reference().to_string();
     let cluster = Cluster::new().await;
-    cluster.control.create_service(shipped.clone()).await.unwrap();
+    cluster.control.create_service(uploaded.clone()).await.unwrap();
 
     update(&cluster, bound.clone()).await.unwrap();
 
-    for (next, expected) in [(bound, "missing-directory"), (shipped, "")] {
+    for (next, expected) in [(bound, "missing-directory"), (uploaded, "")] {
         let found = control::risks(&cluster.view(), &next, &RiskFacts::default());
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected);
     }

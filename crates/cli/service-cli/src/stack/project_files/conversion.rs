@@ -11,7 +11,7 @@ use image_reference::ProjectArchive;
 use model::EMPTY_PROJECT_SOURCE;
 use project_archive::{Packed, Tree};
 
-use super::decision::{Decided, Decision, has_shipped_files};
+use super::decision::{Decided, Decision, has_uploaded_files};
 use super::facts::{Facts, Running, Source};
 use super::names::FILE_NAME;
 use super::{LocalArchive, PlannedMount, ProjectFiles, report, tree};
@@ -26,7 +26,7 @@ pub(super) struct Converter<'a> {
     /// The values of the source labels, by the names of the volumes.
     volume_sources: BTreeMap<String, String>,
     /// The archives that are mounted as images.
-    shipped: Vec<ProjectArchive>,
+    uploaded: Vec<ProjectArchive>,
     files: ProjectFiles,
     warnings: Vec<Problem>,
 }
@@ -45,7 +45,7 @@ impl<'a> Converter<'a> {
             allowed,
             packed: BTreeMap::new(),
             volume_sources: BTreeMap::new(),
-            shipped: Vec::new(),
+            uploaded: Vec::new(),
             files: ProjectFiles { stack: facts.names.stack.clone(), ..ProjectFiles::default() },
             warnings: Vec::new(),
         }
@@ -53,7 +53,7 @@ impl<'a> Converter<'a> {
 
     /// Returns the result, without the archives that were only compared, and the warnings.
     pub(super) fn finish(mut self) -> (ProjectFiles, Vec<Problem>) {
-        let mut used = self.shipped;
+        let mut used = self.uploaded;
         used.extend(self.volume_sources.values().map(String::as_str).filter_map(ProjectArchive::parse));
         self.files.archives.retain(|archive, _| used.contains(archive));
         (self.files, self.warnings)
@@ -74,11 +74,11 @@ impl<'a> Converter<'a> {
                 mount.source = path.display().to_string();
                 format!("host path {}", mount.source)
             }
-            Decision::Shipped => {
-                let is_empty = source.kind == PathKind::Missing && !has_shipped_files(self.facts, source);
+            Decision::Uploaded => {
+                let is_empty = source.kind == PathKind::Missing && !has_uploaded_files(self.facts, source);
                 let path = &source.mount.source;
                 let archive = if is_empty { self.pack_tree(path, &tree::empty())? } else { self.pack(path)? };
-                if let Some(Running::Shipped(old)) = self.facts.running(source) {
+                if let Some(Running::Uploaded(old)) = self.facts.running(source) {
                     changes = self.changes(&name, old, &archive, |_| true).await;
                 }
                 *mount = Mount {
@@ -89,8 +89,8 @@ impl<'a> Converter<'a> {
                     image_options: Some(ImageOptions { subpath: ProjectArchive::CONTENT.into() }),
                     ..Mount::default()
                 };
-                self.shipped.push(archive);
-                "shipped read-only".to_owned()
+                self.uploaded.push(archive);
+                "uploaded read-only".to_owned()
             }
             Decision::Volume(root) => {
                 let subpath = source.mount.source.strip_prefix(root)?;

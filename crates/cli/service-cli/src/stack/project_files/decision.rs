@@ -16,7 +16,7 @@ pub(super) enum Decision {
     /// A bind mount of this path of the node.
     HostPath(PathBuf),
     /// A read-only copy that follows the project.
-    Shipped,
+    Uploaded,
     /// The project volume of this directory, which is the source or contains it.
     Volume(PathBuf),
     /// The project volume that has only the source, which is a file.
@@ -36,7 +36,7 @@ impl Decision {
         match self {
             Self::Volume(root) => Some(facts.names.volume(root)),
             Self::FileVolume => Some(facts.names.file_volume(&source.mount.source)),
-            Self::HostPath(_) | Self::Shipped => None,
+            Self::HostPath(_) | Self::Uploaded => None,
         }
     }
 }
@@ -44,7 +44,7 @@ impl Decision {
 pub(super) type Decided = (Source, Decision);
 
 pub(super) fn writes((source, decision): &Decided) -> bool {
-    !source.mount.is_read_only && *decision != Decision::Shipped
+    !source.mount.is_read_only && *decision != Decision::Uploaded
 }
 
 /// Returns the host path, or the name of the volume followed by the subpath.
@@ -52,7 +52,7 @@ pub(super) fn location(facts: &Facts, (source, decision): &Decided) -> Option<Pa
     let path = &source.mount.source;
     match decision {
         Decision::HostPath(host) => Some(host.clone()),
-        Decision::Shipped => None,
+        Decision::Uploaded => None,
         Decision::Volume(root) => rebase(path, root, Path::new(&facts.names.volume(root))),
         Decision::FileVolume => Some(Path::new(&facts.names.file_volume(path)).join(FILE_NAME)),
     }
@@ -70,7 +70,7 @@ pub(super) fn decide(facts: &Facts) -> Vec<Decided> {
     // Among the mounts of one path, the others follow the writer with the strongest reason.
     sources.sort_by_cached_key(|it| {
         let reasons = (
-            it.mount.ship.is_none(),
+            it.mount.upload.is_none(),
             facts.running(it).is_none(),
             !is_on_some_node(facts, it),
             !it.is_single,
@@ -112,21 +112,21 @@ fn decide_one(
     let volume = existing_volume(facts, source, writer).filter(|_| is_data);
     let is_mounted =
         |it: &Decision| it.volume(facts, source).map(Running::Volume).as_ref() == facts.running(source);
-    let may_ship = writer.is_none_or(|it| source.mount.is_read_only && matches!(it.1, Decision::Volume(_)));
+    let may_upload = writer.is_none_or(|it| source.mount.is_read_only && matches!(it.1, Decision::Volume(_)));
     let candidates = [
         running.map(Decision::HostPath),
         shared.clone().filter(|_| writer.is_some_and(|it| it.0.mount.source == *path)),
         volume.clone().filter(is_mounted),
-        (may_ship && stays_shipped(facts, source)).then_some(Decision::Shipped),
+        (may_upload && stays_uploaded(facts, source)).then_some(Decision::Uploaded),
         recorded.clone().or_else(|| shared.clone()).filter(|_| is_current),
         volume,
         shared,
         recorded,
     ];
     let mut candidates = candidates.into_iter().flatten();
-    match source.mount.ship {
+    match source.mount.upload {
         None => candidates.next().unwrap_or_else(|| first_decision(facts, source)),
-        Some(true) if source.mount.is_read_only => Decision::Shipped,
+        Some(true) if source.mount.is_read_only => Decision::Uploaded,
         Some(true) => candidates.find(|it| it.volume(facts, source).is_some()).unwrap_or_else(|| {
             if source.is_writable_directory() { Decision::Volume(path.clone()) } else { Decision::FileVolume }
         }),
@@ -147,7 +147,7 @@ fn recorded_location(facts: &Facts, source: &Source, recorded: &RecordedPath<'_>
             source.kind != PathKind::File || recorded.source == mount.source && *root != mount.source
         }
         Decision::FileVolume => source.kind != PathKind::Directory,
-        Decision::Shipped => false,
+        Decision::Uploaded => false,
     };
     let exists = location.volume(facts, source).is_none_or(|name| facts.has_volume(&name));
     (is_suitable && exists).then_some(location)
@@ -165,16 +165,16 @@ fn kept_host_path(facts: &Facts, source: &Source, earlier: &Path) -> Option<Path
     (!is_replaced && !is_unusable).then(|| earlier.to_owned())
 }
 
-fn stays_shipped(facts: &Facts, source: &Source) -> bool {
+fn stays_uploaded(facts: &Facts, source: &Source) -> bool {
     if source.kind == PathKind::Missing {
-        return has_shipped_files(facts, source);
+        return has_uploaded_files(facts, source);
     }
-    matches!(facts.running(source), Some(Running::Shipped(_))) && !source.is_writable_directory()
+    matches!(facts.running(source), Some(Running::Uploaded(_))) && !source.is_writable_directory()
 }
 
 /// If so, a missing source fails the deployment instead of replacing them with an empty directory.
-pub(super) fn has_shipped_files(facts: &Facts, source: &Source) -> bool {
-    let Some(Running::Shipped(old)) = facts.running(source) else { return false };
+pub(super) fn has_uploaded_files(facts: &Facts, source: &Source) -> bool {
+    let Some(Running::Uploaded(old)) = facts.running(source) else { return false };
     project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty())
         .is_ok_and(|empty| empty.archive != *old)
 }
@@ -218,7 +218,7 @@ fn first_decision(facts: &Facts, source: &Source) -> Decision {
     } else if source.is_writable_directory() {
         Decision::Volume(mount.source.clone())
     } else {
-        Decision::Shipped
+        Decision::Uploaded
     }
 }
 

@@ -72,7 +72,7 @@ pub(super) struct Source {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Running {
     HostPath(PathBuf),
-    Shipped(ProjectArchive),
+    Uploaded(ProjectArchive),
     Volume(String),
 }
 
@@ -251,7 +251,7 @@ pub(super) fn running_service(spec: &ServiceSpec) -> RunningService {
 fn classify(mount: &Mount) -> Option<Running> {
     match mount.kind.as_str() {
         "" | "bind" => Some(Running::HostPath(PathBuf::from(&mount.source))),
-        "image" => ProjectArchive::parse(&mount.source).map(Running::Shipped),
+        "image" => ProjectArchive::parse(&mount.source).map(Running::Uploaded),
         "volume" if !mount.source.is_empty() => Some(Running::Volume(mount.source.clone())),
         _ => None,
     }

@@ -11,7 +11,7 @@ use super::facts::{Facts, Source, lacks};
 
 /// The maximum number of files or nodes in a message.
 const LISTED_MAX: usize = 10;
-const SHIP_REMEDY: &str = "to use the files of this computer instead, set `bind: {x-ship: true}`";
+const UPLOAD_REMEDY: &str = "to use the files of this computer instead, set `bind: {x-ship: true}`";
 
 /// Returns a warning wherever a service gets other files than its author may expect.
 pub(super) fn warnings(facts: &Facts, decisions: &[Decided]) -> Vec<Problem> {
@@ -19,7 +19,7 @@ pub(super) fn warnings(facts: &Facts, decisions: &[Decided]) -> Vec<Problem> {
     for (source, decision) in decisions {
         let own = match decision {
             Decision::HostPath(path) => of_host_path(facts, source, path),
-            Decision::Shipped => of_shipped(source, decisions).map(str::to_owned),
+            Decision::Uploaded => of_uploaded(source, decisions).map(str::to_owned),
             Decision::Volume(_) | Decision::FileVolume => None,
         };
         let name = facts.names.relative(&source.mount.source);
@@ -33,17 +33,17 @@ fn of_host_path(facts: &Facts, source: &Source, path: &Path) -> Option<String> {
     if path != source.mount.source {
         return Some(format!(
             "stays the host path {shown}, which the stack has used so far, so edits here do not arrive: write an \
-             absolute path or, {SHIP_REMEDY}"
+             absolute path or, {UPLOAD_REMEDY}"
         ));
     }
     let nodes = node_names(facts.eligible(source).into_iter().filter(|node| lacks(node, path)))?;
     (!source.mount.has_host_options).then(|| format!(
         "is the host path {shown}, which is missing on {nodes}, where tasks fail: add a placement constraint for a \
-         node with the data or, {SHIP_REMEDY}"
+         node with the data or, {UPLOAD_REMEDY}"
     ))
 }
 
-fn of_shipped(source: &Source, decisions: &[Decided]) -> Option<&'static str> {
+fn of_uploaded(source: &Source, decisions: &[Decided]) -> Option<&'static str> {
     if source.kind == PathKind::Missing {
         let has_writer =
             decisions.iter().any(|it| writes(it) && it.0.mount.source.starts_with(&source.mount.source));
@@ -52,13 +52,13 @@ fn of_shipped(source: &Source, decisions: &[Decided]) -> Option<&'static str> {
     }
     let is_written =
         decisions.iter().any(|it| writes(it) && source.mount.source.starts_with(&it.0.mount.source));
-    if is_written && source.mount.ship.is_none() {
+    if is_written && source.mount.upload.is_none() {
         return Some(
-            "stays shipped, and does not show what services write there: confirm it with `bind: {x-ship: true}`",
+            "stays uploaded, and does not show what services write there: confirm it with `bind: {x-ship: true}`",
         );
     }
     (!source.mount.is_read_only).then_some(
-        "is shipped read-only: add `:ro` or, if the service writes to it, set `bind: {x-ship: true}` to keep it in a volume",
+        "is uploaded read-only: add `:ro` or, if the service writes to it, set `bind: {x-ship: true}` to keep it in a volume",
     )
 }
 

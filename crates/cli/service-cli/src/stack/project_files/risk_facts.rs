@@ -35,7 +35,7 @@ fn of_mount(facts: &Facts, decided: &Decided) -> MountFacts {
         location: location(facts, decided).unwrap_or_default().display().to_string(),
         is_read_only: mount.is_read_only,
         is_relative: mount.is_relative,
-        is_explicit: mount.ship.is_some(),
+        is_explicit: mount.upload.is_some(),
         is_single: source.is_single,
         is_running: is_running(facts, decided),
         has_newer_files: false,
@@ -72,7 +72,7 @@ fn is_running(facts: &Facts, (source, decision): &Decided) -> bool {
     named.is_none_or(|it| *it == facts.names.relative(&source.mount.source))
         && facts.running(source).is_some_and(|running| match running {
             Running::HostPath(path) => *decision == Decision::HostPath(path.clone()),
-            Running::Shipped(_) => *decision == Decision::Shipped,
+            Running::Uploaded(_) => *decision == Decision::Uploaded,
             Running::Volume(name) => decision.volume(facts, source).as_ref() == Some(name),
         })
 }

@@ -22,7 +22,7 @@ fn source(text: &str, names: &Names) -> (Source, Option<Running>) {
     let is = |word: &str| words.contains(&word);
     let value = |key: &str| words.iter().find_map(|word| word.strip_prefix(key)).map(PathBuf::from);
     let kinds = [("file", PathKind::File), ("missing", PathKind::Missing), ("socket", PathKind::Other)];
-    let shipped = is("shipped").then(|| Running::Shipped(ProjectArchive::new("s", Digest::of(b""))));
+    let uploaded = is("uploaded").then(|| Running::Uploaded(ProjectArchive::new("s", Digest::of(b""))));
     let volume = value("volume=").map(|dir| Running::Volume(names.volume(&dir)));
     let source = Source {
         mount: ProjectMount {
@@ -33,7 +33,7 @@ fn source(text: &str, names: &Names) -> (Source, Option<Running>) {
             is_relative: !is("absolute"),
             home: is("home").then(|| names.dir.clone()),
             has_host_options: is("create"),
-            ship: (is("ship") || is("no-ship")).then_some(is("ship")),
+            upload: (is("upload") || is("no-upload")).then_some(is("upload")),
             at: Location::start_of(&"compose.yaml".into()),
         },
         kind: kinds.into_iter().find(|(word, _)| is(word)).map_or(PathKind::Directory, |(_, kind)| kind),
@@ -41,7 +41,7 @@ fn source(text: &str, names: &Names) -> (Source, Option<Running>) {
         is_single: !is("global"),
         eligible: words.iter().filter_map(|word| word.strip_prefix("on-")).map(str::to_owned).collect(),
     };
-    (source, value("binds=").map(Running::HostPath).or(shipped).or(volume))
+    (source, value("binds=").map(Running::HostPath).or(uploaded).or(volume))
 }
 
 /// `cluster` has the words `NODE:PATH`, `NODE:PATH=CONTENT` and `NODE:down` for the nodes `a` and `b`, `volume:PATH`,
@@ -113,7 +113,7 @@ fn recorded(mounts: &str, cluster: &str, names: &Names) -> Vec<WrittenPath> {
         let location = match running.filter(|_| !mount.is_read_only) {
             Some(Running::HostPath(path)) => path.display().to_string(),
             Some(Running::Volume(name)) => name,
-            Some(Running::Shipped(_)) | None => continue,
+            Some(Running::Uploaded(_)) | None => continue,
         };
         let known = paths.iter().find(|it| it.location == location).cloned().unwrap_or_default();
         paths.push(WrittenPath { service: mount.service, target: mount.target, location, ..known });
@@ -141,7 +141,7 @@ fn check(cases: &[(&str, &str, &str)]) {
         let texts = decide(&facts).into_iter().map(|(_, decision)| match decision {
             Decision::HostPath(path) => format!("host {}", path.display()),
             Decision::FileVolume => "file volume".to_owned(),
-            Decision::Shipped => "shipped".to_owned(),
+            Decision::Uploaded => "uploaded".to_owned(),
             Decision::Volume(root) => format!("volume {}", root.display()),
         });
         assert_eq!(texts.collect::<Vec<_>>().join(" | "), *expected, "{mounts} with {cluster}");
@@ -151,18 +151,18 @@ fn check(cases: &[(&str, &str, &str)]) {
 #[test]
 fn new_mount_depends_on_its_kind_and_on_the_nodes() {
     check(&[
-        ("d file", "", "shipped"),
-        ("d ro", "a:/p/d", "shipped"),
+        ("d file", "", "uploaded"),
+        ("d ro", "a:/p/d", "uploaded"),
         ("d ro", "a:/p/d b:/p/d", "host /p/d"),
         ("d ro on-a", "a:/p/d", "host /p/d"),
         ("d", "", "volume /p/d"),
-        ("d missing ro", "", "shipped"),
-        ("d ro", "a:/p/d b:down", "shipped"),
-        ("d file ship", "", "file volume"),
+        ("d missing ro", "", "uploaded"),
+        ("d ro", "a:/p/d b:down", "uploaded"),
+        ("d file upload", "", "file volume"),
         ("d file", "b:/p/d=rows", "host /p/d"),
-        ("d file", "b:/p/d=local", "shipped"),
-        ("d file volume=/p/d", "volume:/p/d", "shipped"),
-        ("d ro volume=/p/d", "volume:/p/d", "shipped"),
+        ("d file", "b:/p/d=local", "uploaded"),
+        ("d file volume=/p/d", "volume:/p/d", "uploaded"),
+        ("d ro volume=/p/d", "volume:/p/d", "uploaded"),
         ("d missing create", "", "host /p/d"),
         ("d", "b:/p/d", "host /p/d"),
         ("d missing ro", "b:/p/d", "host /p/d"),
@@ -170,7 +170,7 @@ fn new_mount_depends_on_its_kind_and_on_the_nodes() {
         ("d home missing", "", "volume /p/d"),
         ("d home ro", "a:/p/d", "host /p/d"),
         ("d home create", "", "host /p/d"),
-        ("d absolute ro", "", "shipped"),
+        ("d absolute ro", "", "uploaded"),
         ("d absolute ro", "a:/p/d", "host /p/d"),
         ("d absolute missing", "", "host /p/d"),
     ]);
@@ -180,11 +180,11 @@ fn new_mount_depends_on_its_kind_and_on_the_nodes() {
 fn paths_in_a_writable_directory_share_it() {
     check(&[
         ("d/x file | d ro | d", "", "volume /p/d | volume /p/d | volume /p/d"),
-        ("d ro | d/x", "", "shipped | volume /p/d/x"),
-        ("d | dx ro", "", "volume /p/d | shipped"),
+        ("d ro | d/x", "", "uploaded | volume /p/d/x"),
+        ("d | dx ro", "", "volume /p/d | uploaded"),
         ("d on-a | d", "b:/p/d", "host /p/d | host /p/d"),
         ("d | d binds=/old/d | d/x ro", "a:/old/d", "host /old/d | host /old/d | host /old/d/x"),
-        ("d | d ro shipped", "", "volume /p/d | volume /p/d"),
+        ("d | d ro uploaded", "", "volume /p/d | volume /p/d"),
     ]);
 }
 
@@ -235,9 +235,9 @@ fn earlier_decision_stays() {
         ("d binds=/old/d", "a:/old/d a:/p/d b:/p/d", "host /old/d"),
         ("d binds=/old/d", "a:down", "host /old/d"),
         ("d ro binds=/old/d", "a:/old/d", "host /old/d"),
-        ("d ro shipped", "a:/p/d b:/p/d volume:/p/d", "shipped"),
-        ("d | d/x ro shipped", "", "volume /p/d | shipped"),
-        ("d missing shipped", "", "shipped"),
+        ("d ro uploaded", "a:/p/d b:/p/d volume:/p/d", "uploaded"),
+        ("d | d/x ro uploaded", "", "volume /p/d | uploaded"),
+        ("d missing uploaded", "", "uploaded"),
         ("d", "volume:/p/d a:/p/d b:/p/d", "volume /p/d"),
         ("d | d/x", "volume:/p/d/x", "volume /p/d | volume /p/d/x"),
         ("d/x", "volume:/p/d", "volume /p/d"),
@@ -248,13 +248,13 @@ fn earlier_decision_stays() {
 #[test]
 fn host_path_changes_if_it_has_no_data_or_the_file_says_so() {
     check(&[
-        ("d file binds=/p/d", "", "shipped"),
+        ("d file binds=/p/d", "", "uploaded"),
         ("d ro binds=/old/d", "a:/old/d a:/p/d b:/p/d", "host /p/d"),
         ("d absolute binds=/old/d", "a:/old/d", "host /p/d"),
         ("e binds=/p/d", "a:/p/d", "volume /p/e"),
-        ("d ship binds=/p/d", "a:/p/d b:/p/d", "volume /p/d"),
-        ("d ro ship volume=/p/d", "volume:/p/d", "shipped"),
-        ("d no-ship | d ro", "volume:/p/d", "host /p/d | host /p/d"),
+        ("d upload binds=/p/d", "a:/p/d b:/p/d", "volume /p/d"),
+        ("d ro upload volume=/p/d", "volume:/p/d", "uploaded"),
+        ("d no-upload | d ro", "volume:/p/d", "host /p/d | host /p/d"),
     ]);
 }
 
@@ -286,7 +286,7 @@ fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
         ("d", "a:/p/d b:down", "may have at /p/d: b"),
         ("d db", "a:/p/d b:/p/d=1 bound:/p/d", "on which it is empty"),
         ("d db | x db", "a:/p/d=1 b:/p/x=1", "on different nodes"),
-        ("d ship | d no-ship", "", "does not get what"),
+        ("d upload | d no-upload", "", "does not get what"),
         ("e volume=/p/d", "volume:/p/d", "has written to the volume s_d-"),
         ("d", "volume:/p/d/x", "mount ./d/x without"),
         ("x", "a:/old/d bound:/old/d", "has written to the host path /old/d"),
@@ -341,9 +341,9 @@ fn mount_without_all_data_of_its_path_is_a_risk() {
         ("d | d/x ro | x file", "", ""),
         ("d | d/x ro", "volume:/p/d", ""),
         ("d/x", "volume:/p/d", "has written to the volume"),
-        ("d/x | d/y ro", "volume:/p/d", "./d/y is shipped"),
-        ("d | d/x ro shipped", "", "./d/x is shipped"),
-        ("d | d/x ro shipped ship", "", ""),
+        ("d/x | d/y ro", "volume:/p/d", "./d/y is uploaded"),
+        ("d | d/x ro uploaded", "", "./d/x is uploaded"),
+        ("d | d/x ro uploaded upload", "", ""),
         ("d on-a | d on-b", "", "constraints exclude"),
         ("d on-a | d ro on-b", "a:/p/d b:/p/d", "constraints exclude"),
         ("d on-a | d on-a on-b | x on-b", "", ""),
@@ -388,7 +388,7 @@ fn reader_of_a_path_that_another_stack_has_bound_gets_its_data_or_a_risk() {
         ("d/x ro", "a:/p/d=rows", "another stack writes"),
         ("d ro", "a:/p/d=rows b:/p/d", "another stack writes"),
         ("d ro on-a", "a:/p/d=rows", ""),
-        ("d ro ship", "a:/p/d=rows", ""),
+        ("d ro upload", "a:/p/d=rows", ""),
         ("x ro", "a:/p/d=rows", ""),
     ] {
         let mut facts = facts(mounts, cluster);

@@ -22,7 +22,7 @@ pub(super) struct Manager {
     bound: Vec<String>,
 }
 
-/// Returns the mount of a location, or of shipped files.
+/// Returns the mount of a location, or of uploaded files.
 pub(super) fn mount(own: &ProjectMount, location: Option<PathBuf>) -> Value {
     let mut mount = match location.as_deref().and_then(Path::to_str) {
         None => json!({"Type": "image", "Source": ProjectArchive::new("s", Digest::of(b"")).to_string()}),

@@ -187,7 +187,7 @@ impl Random {
                 "mount" => format!(
                     "{service} {} {}",
                     self.pick(&PATHS),
-                    self.pick(&["rw", "rw", "ro", "ro", "moved", "ship"])
+                    self.pick(&["rw", "rw", "ro", "ro", "moved", "upload"])
                 ),
                 "cd" => format!("cd {}", self.pick(&CHECKOUTS)),
                 verb @ ("drop" | "rollback") => format!("{verb} {service}"),

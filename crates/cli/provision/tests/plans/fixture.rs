@@ -3,12 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 
 use provision::{
-    Action, Api, Cluster, Daemon, Finding, FirewallRules, Goal, Host, Membership, NamedContext, Node,
-    Operation, Phase, Planner, Port, ProbeResults, Role, Step, Target,
+    Action, Api, Cluster, Daemon, Finding, FirewallRules, Host, Membership, NamedContext, Node, Operation,
+    Phase, PlanRequest, Planner, Port, ProbeResults, Role, Step, Target,
 };
 
 #[derive(Clone)]
-pub struct World {
+pub struct Fixture {
     pub hosts: Vec<Host>,
     pub cluster: Option<Cluster>,
     pub context: NamedContext,
@@ -33,7 +33,7 @@ pub fn host(number: u8) -> Host {
     host
 }
 
-impl World {
+impl Fixture {
     pub fn new(size: u8) -> Self {
         Self {
             hosts: (1..=size).map(host).collect(),
@@ -65,7 +65,7 @@ impl World {
             host.facts.cluster = self.cluster.clone().filter(|cluster| cluster.nodes.iter().any(is_manager));
         }
         Planner::new(
-            Goal {
+            PlanRequest {
                 operation,
                 api: self.api,
                 advertised: self.advertised.clone(),
