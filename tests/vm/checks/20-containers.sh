@@ -57,3 +57,19 @@ test_image_of_the_daemon_runs_containers() {
     docker rm --volumes inner
     docker rmi drover
 }
+
+test_vlan_parent_exists_while_a_network_needs_it() {
+    ip link add trunk0 up type dummy
+    ip link add link trunk0 name trunk0.31 up type vlan id 31
+    docker network create --driver macvlan --subnet 192.0.2.0/25 --opt parent=trunk0.30 created
+    docker network create --driver macvlan --subnet 192.0.2.128/25 --opt parent=trunk0.31 existing
+
+    expect_contains "$(ip -details link show trunk0.30)" "802.1Q id 30"
+    expect_contains "$(docker run --rm --network created busybox ip address)" "192.0.2.2/25"
+    ip link delete trunk0.30
+    wait_for ip link show trunk0.30
+    docker network rm created existing
+    expect_failure ip link show trunk0.30
+    ip link show trunk0.31
+    ip link delete trunk0
+}

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rtnetlink::packet_route::RouteNetlinkMessage;
 use rtnetlink::packet_route::link::{InfoData, InfoVeth, LinkAttribute, LinkMessage, MacVlanMode};
 use rtnetlink::{
-    LinkBridge, LinkBridgePort, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVxlan,
+    LinkBridge, LinkBridgePort, LinkMacVlan, LinkMessageBuilder, LinkUnspec, LinkVeth, LinkVlan, LinkVxlan,
     LinkWireguard,
 };
 
@@ -262,6 +262,11 @@ pub fn vxlan_with_local(name: &str, local: IpAddr) -> LinkMessage {
 /// Returns the message for a WireGuard link that is down.
 pub fn wireguard(name: &str) -> LinkMessage {
     LinkWireguard::new(name).build()
+}
+
+/// Returns the message for an 802.1Q link on top of the link `trunk`. It is down.
+pub fn vlan(name: &str, trunk: u32, id: u16) -> LinkMessage {
+    LinkVlan::new(name, trunk, id).build()
 }
 
 /// A veth pair: one end is a bridge port, its peer is in another namespace.

@@ -7,6 +7,7 @@ pub(crate) mod overlay;
 pub(crate) mod ports;
 mod reconcile;
 pub(crate) mod record;
+mod vlan;
 
 use std::net::{IpAddr, Ipv4Addr};
 

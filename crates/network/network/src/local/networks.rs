@@ -16,6 +16,7 @@ use crate::drift::BridgeConfig;
 use crate::ipv6::pool::Ipv6Pool;
 use crate::local::ports::PortReservations;
 use crate::local::record::LocalRecord;
+use crate::local::vlan;
 use crate::namespace::{self, NamespaceHandle};
 use crate::pool::AddressPool;
 use crate::{
@@ -376,6 +377,12 @@ impl NetworkController {
             state.networks.remove(id)
         };
         let Some(entry) = entry else { return Ok(()) };
+        if let LocalDriver::Macvlan { parent } = &entry.network.driver
+            && self.locals.user_networks().iter().all(|other| other.link() != parent.as_str())
+            && let Err(error) = vlan::remove_own(&self.socket, parent)
+        {
+            tracing::warn!(network = id, %error, "cannot remove the VLAN link of a network");
+        }
         let mut batch = Batch::default();
         if let LocalDriver::Bridge { link, .. } = &entry.network.driver {
             batch.remove_link("remove the bridge", link::by_name(link));
@@ -389,7 +396,7 @@ impl NetworkController {
         removed.and(self.apply_local_rules())
     }
 
-    /// Creates or repairs the bridge of a network, or finds its parent link.
+    /// Creates or repairs the bridge of a network, or finds or creates its parent link.
     pub(crate) fn reconcile_link(
         &self,
         network: &LocalNetwork,
@@ -399,8 +406,7 @@ impl NetworkController {
         let name = match &network.driver {
             LocalDriver::Bridge { link, .. } => link,
             LocalDriver::Macvlan { parent } => {
-                let there = link::find_by_name(&links, parent).map(ParentLink::of);
-                return there.ok_or_else(|| Error::UnknownParentLink { link: parent.clone() });
+                return Ok(ParentLink::of(&vlan::find_or_create(&self.socket, &links, parent)?));
             }
         };
         let exists = link::find_by_name(&links, name).is_some();
