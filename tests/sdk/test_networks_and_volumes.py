@@ -7,6 +7,24 @@ from lab import IMAGE, TestCase, eventually, manager, pack, running_tasks, send,
 
 
 class Networks(TestCase):
+    def test_containers_reach_each_other_across_the_subnets_of_an_overlay(self) -> None:
+        # The virtual IP and the task fill the first two.
+        subnets = ["10.71.0.0/30", "10.72.0.0/30", "10.73.0.0/24"]
+        ipam = IPAMConfig(pool_configs=[IPAMPool(subnet=subnet) for subnet in subnets])
+        network = manager.networks.create("wide", driver="overlay", attachable=True, ipam=ipam)
+        self.addCleanup(eventually, "the network is pruned", lambda: "wide" in str(manager.networks.prune()))
+        script = "httpd -f -h /etc"
+        running_tasks(self.create_service("wide", script, networks=["wide"], constraints=["node.role==worker"]), 1)
+        client = manager.containers.run(IMAGE, "sleep 1000", detach=True)
+        self.addCleanup(client.remove, force=True)
+
+        network.connect(client, ipv4_address="10.73.0.9")
+
+        network.reload()
+        self.assertEqual([pool["Subnet"] for pool in network.attrs["IPAM"]["Config"]], subnets)
+        self.assertIn(b"10.73.0.9/24", client.exec_run("ip address").output)
+        eventually("the service answers", lambda: client.exec_run("timeout 5 wget -qO- wide/hosts").exit_code == 0)
+
     def test_connected_container_has_its_address_and_alias(self) -> None:
         ipam = IPAMConfig(pool_configs=[IPAMPool(subnet="10.77.0.0/24", gateway="10.77.0.1")])
         network = self.remove_later(manager.networks.create("back", ipam=ipam, labels={"a": "b"}))

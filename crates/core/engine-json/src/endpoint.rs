@@ -156,14 +156,17 @@ impl From<&PortSpec> for PortConfig {
 }
 
 impl Endpoint {
-    /// Converts an endpoint. `prefix_of` returns the prefix length of a network's subnet.
-    pub fn new(endpoint: &model::Endpoint, prefix_of: &dyn Fn(NetworkId) -> Option<u8>) -> Self {
+    /// Converts an endpoint. `prefix_of` returns the prefix length of an address on a network.
+    pub fn new(
+        endpoint: &model::Endpoint,
+        prefix_of: &dyn Fn(NetworkId, std::net::Ipv4Addr) -> Option<u8>,
+    ) -> Self {
         let model::Endpoint { spec, ports, virtual_ips } = endpoint;
         let virtual_ips = virtual_ips
             .iter()
             .map(|model::VirtualIp { network, address }| VirtualIp {
                 network_id: network.to_string(),
-                addr: match prefix_of(*network) {
+                addr: match prefix_of(*network, *address) {
                     Some(prefix) => format!("{address}/{}", model::Subnet::prefix_of(*address, prefix)),
                     None => address.to_string(),
                 },

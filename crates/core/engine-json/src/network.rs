@@ -211,12 +211,12 @@ impl Network {
             updated_at: network.meta.updated_at.into(),
             spec: NetworkSpec::from(&network.spec),
             driver_state: driver_state(network),
-            ipam_options: network.subnet.map(|subnet| IpamOptions {
+            ipam_options: network.subnet.map(|_| IpamOptions {
                 driver: Driver {
                     name: ipam_driver(&network.spec.ipam),
                     options: network.spec.ipam.options.clone(),
                 },
-                configs: vec![allocated(network, subnet)],
+                configs: network.subnets().map(|subnet| allocated(network, subnet)).collect(),
             }),
         }
     }
@@ -239,11 +239,12 @@ impl NetworkInspect {
         let state = driver_state(network);
         let on_each_node =
             ipam.pools.first().and_then(|pool| pool.subnet).filter(|_| !network.spec.is_overlay());
-        let config = network.subnet.or(on_each_node).map(|subnet| {
-            let IpamConfig { subnet, range, gateway } = allocated(network, subnet);
-            let auxiliary_addresses = ipam.pools.first().map(auxiliary).unwrap_or_default();
-            NetworkIpamConfig { subnet, ip_range: range, gateway, auxiliary_addresses }
-        });
+        let config =
+            network.subnet.or(on_each_node).into_iter().chain(network.subnets().skip(1)).map(|subnet| {
+                let IpamConfig { subnet, range, gateway } = allocated(network, subnet);
+                let auxiliary_addresses = network.pool_of(subnet).map(auxiliary).unwrap_or_default();
+                NetworkIpamConfig { subnet, ip_range: range, gateway, auxiliary_addresses }
+            });
         Self {
             name: name.clone(),
             id: network.id.to_string(),
@@ -255,7 +256,7 @@ impl NetworkInspect {
             ipam: NetworkIpam {
                 driver: ipam_driver(ipam),
                 options: (!ipam.options.is_empty()).then(|| ipam.options.clone()),
-                config: config.into_iter().collect(),
+                config: config.collect(),
             },
             internal: *internal,
             attachable: *attachable,
@@ -304,11 +305,15 @@ fn auxiliary(pool: &model::IpamPool) -> Labels {
 }
 
 fn allocated(network: &model::Network, subnet: Subnet) -> IpamConfig {
-    let range = network.spec.ipam.pools.first().and_then(|pool| pool.range);
+    let range = network.pool_of(subnet).and_then(|pool| pool.range);
     IpamConfig {
         subnet: subnet.to_string(),
         range: range.map(|range| range.to_string()).unwrap_or_default(),
-        gateway: network.gateway().map(|gateway| gateway.to_string()).unwrap_or_default(),
+        gateway: network
+            .subnet
+            .and(network.gateway_of(subnet))
+            .map(|gateway| gateway.to_string())
+            .unwrap_or_default(),
     }
 }
 

@@ -157,8 +157,11 @@ pub struct ServiceUpdated {
 }
 
 impl Service {
-    /// Converts a service. `prefix_of` returns the prefix length of a network's subnet.
-    pub fn new(service: &model::Service, prefix_of: &dyn Fn(NetworkId) -> Option<u8>) -> Self {
+    /// Converts a service. `prefix_of` returns the prefix length of an address on a network.
+    pub fn new(
+        service: &model::Service,
+        prefix_of: &dyn Fn(NetworkId, std::net::Ipv4Addr) -> Option<u8>,
+    ) -> Self {
         Self {
             id: service.id.to_string(),
             version: service.meta.version.into(),

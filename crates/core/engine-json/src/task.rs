@@ -99,7 +99,7 @@ impl Task {
     ) -> Self {
         let attachments = task.addresses.iter().filter_map(|model::TaskAddress { network, address }| {
             let network = network_of(*network)?;
-            let addresses = match network.subnet {
+            let addresses = match network.subnet_of(*address) {
                 Some(subnet) => {
                     vec![format!("{address}/{}", model::Subnet::prefix_of(*address, subnet.prefix))]
                 }

@@ -30,8 +30,28 @@ pub struct Network {
 impl Network {
     /// Returns the gateway address, once the network has a subnet: the user's, or the first address.
     pub fn gateway(&self) -> Option<Ipv4Addr> {
-        let subnet = self.subnet?;
-        let requested = self.spec.ipam.pools.first().and_then(|pool| pool.gateway);
+        self.gateway_of(self.subnet?)
+    }
+
+    /// Returns all subnets, once the first is allocated.
+    pub fn subnets(&self) -> impl Iterator<Item = Subnet> {
+        self.subnet.into_iter().chain(self.spec.additional_subnets().filter(|_| self.subnet.is_some()))
+    }
+
+    /// Returns the subnet that contains an address, or else the first.
+    pub fn subnet_of(&self, address: Ipv4Addr) -> Option<Subnet> {
+        self.subnets().find(|subnet| subnet.contains(address)).or(self.subnet)
+    }
+
+    /// Returns the user's settings for one of the subnets.
+    pub fn pool_of(&self, subnet: Subnet) -> Option<&IpamPool> {
+        let pools = &self.spec.ipam.pools;
+        pools.iter().find(|pool| pool.subnet == Some(subnet)).or(pools.first())
+    }
+
+    /// Returns the gateway address in one of the subnets.
+    pub fn gateway_of(&self, subnet: Subnet) -> Option<Ipv4Addr> {
+        let requested = self.pool_of(subnet).and_then(|pool| pool.gateway);
         requested.filter(|gateway| subnet.contains(*gateway)).or_else(|| subnet.nth(1))
     }
 }
@@ -223,11 +243,33 @@ impl NetworkSpec {
         if has_settings && !self.config_from.is_empty() {
             return Err(Invalid::because(Self::SETTINGS_BESIDE_CONFIG));
         }
-        let [pool, additional_pools @ ..] = &self.ipam.pools[..] else { return Ok(()) };
-        if !additional_pools.is_empty() {
-            return Err(Invalid::because("ipam configuration: a network of the cluster has one subnet"));
+        self.validate_pools()
+    }
+
+    fn validate_pools(&self) -> Result<(), Invalid> {
+        /// Each container has a route to each subnet.
+        const SUBNETS_MAX: usize = 64;
+        let refuse = |reason: &str| Err(Invalid::because(format!("ipam configuration: {reason}")));
+        let pools = &self.ipam.pools;
+        if pools.len() > 1 && (self.ingress || !self.is_overlay()) {
+            return refuse("an ingress, bridge or macvlan network has one subnet");
         }
-        pool.validate()
+        if pools.len() > SUBNETS_MAX {
+            return refuse(&format!("an overlay has at most {SUBNETS_MAX} subnets"));
+        }
+        pools.iter().try_for_each(IpamPool::validate)?;
+        let subnets = || pools.iter().filter_map(|pool| pool.subnet);
+        for (index, subnet) in subnets().enumerate() {
+            if let Some(other) = subnets().take(index).find(|other| other.overlaps(subnet)) {
+                return refuse(&format!("subnet {subnet} overlaps with subnet {other}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the subnets after the first.
+    pub fn additional_subnets(&self) -> impl Iterator<Item = Subnet> {
+        self.ipam.pools.iter().skip(1).filter_map(|pool| pool.subnet)
     }
 
     /// Returns `true` if the cluster allocates the addresses of the network.

@@ -84,6 +84,8 @@ pub struct AssignedNetwork {
     /// The UDP port of VXLAN.
     pub data_path_port: u16,
     pub subnet: Subnet,
+    /// The subnets after the first.
+    pub additional_subnets: Vec<Subnet>,
     /// Isolated: tasks have no default route.
     pub internal: bool,
     /// Carries the traffic of the routing mesh.
@@ -109,6 +111,7 @@ impl AssignedNetwork {
             vni,
             data_path_port: model::Cluster::DATA_PATH_PORT_DEFAULT,
             subnet,
+            additional_subnets: Vec::new(),
             internal: false,
             ingress: false,
             name: String::new(),
@@ -119,6 +122,12 @@ impl AssignedNetwork {
             labels: Labels::new(),
             options: Labels::new(),
         }
+    }
+
+    /// Returns the prefix length of an address on the network.
+    pub fn prefix_of(&self, address: Ipv4Addr) -> u8 {
+        let additional = self.additional_subnets.iter().find(|subnet| subnet.contains(address));
+        Subnet::prefix_of(address, additional.unwrap_or(&self.subnet).prefix)
     }
 }
 
@@ -462,6 +471,7 @@ mod tests {
                     id: network,
                     vni: 4097,
                     data_path_port: 7789,
+                    additional_subnets: Vec::new(),
                     subnet: "10.0.0.0/24".parse().unwrap(),
                     internal: true,
                     ingress: false,

@@ -21,7 +21,8 @@ pub(crate) struct AddressPools {
 
 #[derive(Debug)]
 struct NetworkPools {
-    own: AddressPool,
+    /// One for each subnet, starting with that of the last allocated address. Never empty.
+    own: Vec<AddressPool>,
     /// The pool of [`Subnet::INGRESS_OVERFLOW`]. Opened when it is needed.
     overflow: Option<AddressPool>,
     /// The last allocated address that is in use; stored in the network object.
@@ -51,7 +52,8 @@ impl AddressPools {
         let name = &network.spec.name;
         let pools = self.open(view, network).ok_or_else(|| WaitReason::NoSubnet { network: name.clone() })?;
         pools.allocate(view, network).ok_or_else(|| {
-            let (network, count, subnet) = (name.clone(), pools.own.capacity(), pools.own.subnet);
+            let count: u64 = pools.own.iter().map(AddressPool::capacity).sum();
+            let (network, subnet) = (name.clone(), pools.own[0].subnet);
             match &pools.overflow {
                 None => WaitReason::NoFreeAddress { network, count, subnet },
                 Some(pool) => WaitReason::NoOverflowAddress { network, count: count + pool.capacity() },
@@ -63,7 +65,7 @@ impl AddressPools {
     pub(crate) fn is_scarce(&mut self, view: &View, network: &Network, demand: usize) -> bool {
         let Some(NetworkPools { own, overflow, .. }) = self.open(view, network) else { return false };
         let is_scarce = |pool: &AddressPool| pool.free_count() <= pool.capacity() / 4 + demand as u64;
-        is_scarce(own)
+        own.iter().all(is_scarce)
             && (!network.spec.ingress
                 || is_scarce(overflow.get_or_insert_with(|| open_overflow(view, network))))
     }
@@ -73,16 +75,17 @@ impl AddressPools {
         let Some(pools) = view.network(held.network).and_then(|network| self.open(view, network)) else {
             return false;
         };
-        let free_count = pools.own.free_count();
-        pools.own.reserve(held.address);
-        pools.own.free_count() < free_count
+        pools.own.iter_mut().any(|pool| {
+            let free_count = pool.free_count();
+            pool.reserve(held.address);
+            pool.free_count() < free_count
+        })
     }
 
     /// Releases an address. A pool that does not exist yet will read it as free from the view.
     pub(crate) fn release(&mut self, network: NetworkId, address: Ipv4Addr) {
         if let Some(pools) = self.pools.get_mut(&network) {
-            pools.own.release(address);
-            pools.overflow.iter_mut().for_each(|pool| pool.release(address));
+            pools.own.iter_mut().chain(&mut pools.overflow).for_each(|pool| pool.release(address));
         }
     }
 
@@ -108,12 +111,18 @@ impl AddressPools {
 
     fn open(&mut self, view: &View, network: &Network) -> Option<&mut NetworkPools> {
         if let Entry::Vacant(entry) = self.pools.entry(network.id) {
-            let mut pool = AddressPool::new(network)?;
-            match mutant::is_active("address-reused") {
-                true => pool.last_offset = 0,
-                false => pool.read(view, network.id),
+            let current = network.last_address.map_or(network.subnet, |last| network.subnet_of(last))?;
+            let pools = network.subnets().map(|subnet| AddressPool::new(network, subnet));
+            let mut own = pools.collect::<Option<Vec<_>>>()?;
+            // A full subnet would reuse each released address at once.
+            own.sort_by_key(|pool| pool.subnet != current);
+            for pool in &mut own {
+                match mutant::is_active("address-reused") {
+                    true => pool.last_offset = 0,
+                    false => pool.read(view, network.id),
+                }
             }
-            entry.insert(NetworkPools { own: pool, overflow: None, last_confirmed: None });
+            entry.insert(NetworkPools { own, overflow: None, last_confirmed: None });
         }
         self.pools.get_mut(&network.id)
     }
@@ -122,15 +131,15 @@ impl AddressPools {
 impl NetworkPools {
     fn allocate(&mut self, view: &View, network: &Network) -> Option<Ipv4Addr> {
         if !network.spec.ingress {
-            return self.own.allocate();
+            return self.own.iter_mut().find_map(AddressPool::allocate);
         }
         // A network that has overflowed stays there: a full subnet would reuse each released address at once.
         let has_overflowed = network.last_address.is_some_and(|last| Subnet::INGRESS_OVERFLOW.contains(last));
-        if !has_overflowed && let Some(address) = self.own.allocate() {
+        if !has_overflowed && let Some(address) = self.own.iter_mut().find_map(AddressPool::allocate) {
             return Some(address);
         }
         let overflow = self.overflow.get_or_insert_with(|| open_overflow(view, network));
-        overflow.allocate().or_else(|| self.own.allocate())
+        overflow.allocate().or_else(|| self.own.iter_mut().find_map(AddressPool::allocate))
     }
 }
 
@@ -147,7 +156,7 @@ pub(crate) fn address_status(
     network: &Network,
     address: Ipv4Addr,
 ) -> Result<AddressStatus, NotInSubnet> {
-    let subnet = network.subnet.ok_or(NotInSubnet)?;
+    let subnet = network.subnet_of(address).ok_or(NotInSubnet)?;
     let mut pool = AddressPool::with_range(network, subnet, subnet).ok_or(NotInSubnet)?;
     let offset = pool.offset(address).ok_or(NotInSubnet)?;
     pool.read(view, network.id);
@@ -166,15 +175,14 @@ pub(crate) enum AddressStatus {
 pub(crate) struct NotInSubnet;
 
 impl AddressPool {
-    fn new(network: &Network) -> Option<Self> {
-        let subnet = network.subnet?;
-        let range = network.spec.ipam.pools.first().and_then(|pool| pool.range);
+    fn new(network: &Network, subnet: Subnet) -> Option<Self> {
+        let range = network.pool_of(subnet).and_then(|pool| pool.range);
         Self::with_range(network, subnet, range.filter(|range| subnet.contains(range.base)).unwrap_or(subnet))
     }
 
     /// Creates a pool for a part of a subnet of the network.
     fn with_range(network: &Network, subnet: Subnet, range: Subnet) -> Option<Self> {
-        let pool = network.spec.ipam.pools.first();
+        let pool = network.pool_of(subnet);
         let offset = |address: Ipv4Addr| u64::from(address.to_bits()) - u64::from(subnet.base.to_bits());
         // The first address is the network address, the last the broadcast address.
         let first = offset(range.base).max(1);
@@ -192,7 +200,8 @@ impl AddressPool {
             last_offset: stored_offset.unwrap_or(0),
         };
         let auxiliary = pool.into_iter().flat_map(|pool| pool.auxiliary.values().copied());
-        network.gateway().into_iter().chain(auxiliary).for_each(|address| address_pool.reserve(address));
+        let gateways = network.subnets().filter_map(|subnet| network.gateway_of(subnet));
+        gateways.chain(auxiliary).for_each(|address| address_pool.reserve(address));
         address_pool.reserved_count = address_pool.taken_count;
         network.attachments.iter().for_each(|attachment| address_pool.reserve(attachment.address));
         Some(address_pool)
@@ -293,6 +302,26 @@ impl AddressPool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_subnet_gives_addresses_and_is_taken_for_other_networks() {
+        let pool = |text: &str| model::IpamPool { subnet: text.parse().ok(), ..Default::default() };
+        let mut cluster = testkit::TestCluster::parse("net back subnet=10.9.0.0/30 vni=4097");
+        let mut network = Network::clone(cluster.view.network_by_name("back").unwrap());
+        network.spec.ipam.pools = vec![pool("10.9.0.0/30"), pool("10.8.0.0/30")];
+        cluster.edit(|draft| {
+            draft.put(network.clone());
+        });
+        let mut pools = AddressPools::default();
+
+        let all: Vec<_> = std::iter::from_fn(|| pools.allocate(&cluster.view, &network).ok()).collect();
+
+        assert_eq!(all, [Ipv4Addr::new(10, 9, 0, 2), Ipv4Addr::new(10, 8, 0, 2)]);
+        for (second, is_free) in [("10.8.0.0/24", false), ("10.6.0.0/24", true)] {
+            network.spec.ipam.pools = vec![pool("10.7.0.0/24"), pool(second)];
+            assert_eq!(crate::check_network(&cluster.view, &network.spec).is_ok(), is_free, "{second}");
+        }
+    }
 
     #[test]
     fn blocks_reserve_the_same_as_their_single_addresses() {

@@ -106,25 +106,30 @@ fn subnet_for(
     spec: &NetworkSpec,
     subnet_of: &dyn Fn(&Network) -> Option<Subnet>,
 ) -> Result<FreeSubnet, AllocationError> {
-    let occupied = || view.networks().filter_map(|other| Some((subnet_of(other)?, other)));
+    let mut occupied: Vec<(Subnet, &str)> = Vec::new();
+    for other in view.networks() {
+        let Some(first) = subnet_of(other) else { continue };
+        let subnets = [first].into_iter().chain(other.spec.additional_subnets());
+        occupied.extend(subnets.map(|subnet| (subnet, other.spec.name.as_str())));
+    }
     let proxy_subnet = view.cluster().and_then(|cluster| cluster.spec.labels.extensions().proxy_subnet);
-    if let Some(requested) = requested_subnet(spec) {
+    for requested in spec.ipam.pools.iter().filter_map(|pool| pool.subnet) {
         if let Some(subnet) = proxy_subnet.filter(|subnet| subnet.overlaps(requested)) {
             let reason = format!("cannot have subnet {requested}: the proxy subnet is {subnet}");
             return Err(AllocationError::SubnetTaken(reason));
         }
-        return match occupied().find(|(subnet, _)| subnet.overlaps(requested)) {
-            Some((subnet, other)) => Err(AllocationError::SubnetTaken(format!(
-                "cannot have subnet {requested}: network {} has {subnet}",
-                other.spec.name
-            ))),
-            None => Ok(FreeSubnet { subnet: requested, is_from_pool: false }),
-        };
+        if let Some((subnet, other)) = occupied.iter().find(|(subnet, _)| subnet.overlaps(requested)) {
+            let reason = format!("cannot have subnet {requested}: network {other} has {subnet}");
+            return Err(AllocationError::SubnetTaken(reason));
+        }
+    }
+    if let Some(subnet) = requested_subnet(spec) {
+        return Ok(FreeSubnet { subnet, is_from_pool: false });
     }
     let cluster = view.cluster().ok_or_else(|| {
         AllocationError::PoolsExhausted("has no subnet: there is no cluster to take one from".to_owned())
     })?;
-    let of_networks: Vec<Subnet> = occupied().map(|(subnet, _)| subnet).collect();
+    let of_networks: Vec<Subnet> = occupied.iter().map(|(subnet, _)| *subnet).collect();
 
     let allocate_beside = |is_avoided: &dyn Fn(&Subnet) -> bool| {
         let mut occupied: Vec<Subnet> = view.host_networks().filter(is_avoided).collect();

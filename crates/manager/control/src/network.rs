@@ -69,6 +69,10 @@ pub(crate) fn create_changes(view: &View, id: NetworkId, spec: NetworkSpec) -> R
         );
         return Err(Error::new(ErrorKind::FailedPrecondition, text));
     }
+    if spec.ipam.pools.len() > 1 && active < required {
+        let text = format!("several subnets require format {required}, and the active format is {active}");
+        return Err(Error::new(ErrorKind::FailedPrecondition, text));
+    }
     data_path::check_network(view, &spec)?;
     check_conflicts(view, &spec)?;
     let meta = Meta::default();

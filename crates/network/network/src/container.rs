@@ -216,7 +216,7 @@ impl NamespaceBuilder<'_> {
                 } else {
                     Reachability::Subnet
                 },
-                routes: settings.routes,
+                routes: settings.routes_of(endpoint.address),
                 gateway: None,
                 peer: InterfacePeer::BridgePort(BridgePortConfig {
                     bridge: settings.bridge,

@@ -111,7 +111,9 @@ impl NetworkController {
                 .then_some(crate::tunnel::SUBNET),
         );
         let overlays: Vec<_> = self.state().overlays.values().cloned().collect();
-        subnets.extend(overlays.iter().filter_map(|overlay| Some(overlay.attach_settings().ok()?.subnet)));
+        subnets.extend(
+            overlays.iter().filter_map(|overlay| overlay.attach_settings().ok()).flat_map(|it| it.subnets()),
+        );
         Ok(subnets)
     }
 

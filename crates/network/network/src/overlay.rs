@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
+use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -68,6 +69,16 @@ pub(crate) struct AttachSettings {
 }
 
 impl AttachSettings {
+    /// Returns the subnets in which containers have addresses.
+    pub(crate) fn subnets(&self) -> Vec<Ipv4Net> {
+        if self.routes.contains(&self.subnet) { self.routes.clone() } else { vec![self.subnet] }
+    }
+
+    /// Returns the routes of an interface, without that to its own subnet.
+    pub(crate) fn routes_of(&self, address: Ipv4Addr) -> Vec<Ipv4Net> {
+        self.routes.iter().copied().filter(|net| self.is_isolated || !net.contains(address)).collect()
+    }
+
     fn set(&mut self, overlay: &Overlay, underlay: &Underlay) {
         self.mtu = underlay.mtu_of(overlay);
         self.routes.clone_from(&overlay.routes);

@@ -27,7 +27,8 @@ pub struct Overlay {
     pub mtu: Option<u32>,
     /// The addresses of this host inside the overlay's namespace.
     pub node_addresses: Vec<Ipv4Net>,
-    /// Further prefixes that containers and this host reach over this network without a gateway.
+    /// Further prefixes that containers and this host reach over this network without a gateway. An overlay with
+    /// several subnets lists all of them.
     pub routes: Vec<Ipv4Net>,
     /// All endpoints of the network; those on this host are skipped.
     pub peers: Vec<Peer>,

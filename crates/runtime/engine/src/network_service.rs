@@ -236,7 +236,9 @@ fn local_endpoint(
     network: &ContainerNetwork,
     settings: &EndpointSettings,
 ) -> Result<LocalEndpoint, Error> {
-    let requested = endpoints::requested_addresses(settings, network.user_subnet())?;
+    let subnets = network.user_subnets();
+    let fitting = subnets.iter().find(|it| endpoints::requested_addresses(settings, Some(**it)).is_ok());
+    let requested = endpoints::requested_addresses(settings, fitting.or(subnets.first()).copied())?;
     if network.is_overlay() {
         endpoints::check_overlay_mac(requested.mac, &network.name)?;
     }

@@ -18,7 +18,7 @@ pub struct AttachableNetwork {
     pub name: String,
     /// Whether the network has no access to other networks.
     pub is_internal: bool,
-    /// The subnet if it was chosen by the user, which is the condition for requesting addresses in it.
+    /// The subnets that the user has chosen, separated by commas. Addresses can be requested only in these.
     pub subnet_chosen: Option<String>,
     /// Set if it is not an overlay. Such a network is not stored in records.
     #[serde(skip)]
@@ -57,8 +57,8 @@ pub trait ClusterNetworks: Send + Sync + 'static {
 }
 
 impl AttachableNetwork {
-    pub(crate) fn user_subnet(&self) -> Option<Ipv4Net> {
-        self.subnet_chosen.as_ref()?.parse().ok()
+    pub(crate) fn user_subnets(&self) -> Vec<Ipv4Net> {
+        self.subnet_chosen.iter().flat_map(|all| all.split(',')).filter_map(|it| it.parse().ok()).collect()
     }
 }
 

@@ -60,6 +60,8 @@ pub struct Overlay {
     /// The UDP port of VXLAN.
     pub data_path_port: u16,
     pub subnet: Subnet,
+    /// The subnets after the first.
+    pub additional_subnets: Vec<Subnet>,
     /// Isolated: tasks have no default route.
     pub internal: bool,
     /// The user's MTU, if set.
@@ -174,6 +176,13 @@ impl Backend {
     }
 }
 
+impl Overlay {
+    /// Returns all subnets.
+    pub fn subnets(&self) -> impl Iterator<Item = Subnet> {
+        [self.subnet].into_iter().chain(self.additional_subnets.iter().copied())
+    }
+}
+
 /// The log index of a state that was read from the journal.
 pub(crate) const JOURNAL_INDEX: u64 = 0;
 
@@ -210,6 +219,7 @@ impl NetworkState {
                 vni: network.vni,
                 data_path_port: network.data_path_port,
                 subnet: network.subnet,
+                additional_subnets: network.additional_subnets.clone(),
                 internal: network.internal,
                 mtu: network.mtu,
                 is_ingress: network.ingress,
@@ -260,7 +270,8 @@ fn nodes(items: &AssignmentItems) -> BTreeMap<NodeId, &AssignedNode> {
 fn to_model(network: &AssignedNetwork) -> model::Network {
     let AssignedNetwork { id, vni, subnet, internal, ingress, name, mtu: _, attachments, attachable, .. } =
         network;
-    let pool = IpamPool { subnet: Some(*subnet), ..IpamPool::default() };
+    let subnets = [subnet].into_iter().chain(&network.additional_subnets);
+    let pools = subnets.map(|subnet| IpamPool { subnet: Some(*subnet), ..IpamPool::default() }).collect();
     model::Network {
         id: *id,
         meta: Meta { created_at: network.created_at, updated_at: network.created_at, ..Meta::default() },
@@ -272,7 +283,7 @@ fn to_model(network: &AssignedNetwork) -> model::Network {
             internal: *internal,
             attachable: *attachable,
             ingress: *ingress,
-            ipam: Ipam { pools: vec![pool], ..Ipam::default() },
+            ipam: Ipam { pools, ..Ipam::default() },
             config_from: String::new(),
         },
         subnet: Some(*subnet),

@@ -112,7 +112,7 @@ pub fn endpoints(assignment: &TaskAssignment) -> BTreeMap<String, EndpointSettin
             // As in the verbose description of the network, which managers give.
             endpoint_id: format!("{:032x}{:032x}", assignment.task.id.bits(), network.id.bits()),
             ip_address: address.address.to_string(),
-            ip_prefix_len: model::Subnet::prefix_of(address.address, network.subnet.prefix),
+            ip_prefix_len: network.prefix_of(address.address),
             mac_address: format_mac(network::mac_of(address.address)),
             ..EndpointSettings::default()
         };

@@ -507,7 +507,7 @@ impl Runtime {
             overlays.push(OverlayAddress {
                 network_id,
                 address: address.address,
-                prefix: model::Subnet::prefix_of(address.address, network.subnet.prefix),
+                prefix: network.prefix_of(address.address),
                 mac: mac_of(address.address),
             });
         }

@@ -502,6 +502,7 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
         Ipv4Net::new(address, prefix).ok_or(NetworkError::InvalidSubnet { address, prefix })
     };
     let peers = all_peers(overlay).iter().map(peer).collect();
+    let routed = overlay.subnets().filter(|_| !overlay.additional_subnets.is_empty());
     Ok(Overlay {
         network_id: overlay.id.to_string(),
         vni: overlay.vni,
@@ -519,9 +520,9 @@ fn overlay(overlay: &agent::Overlay) -> Result<Overlay, NetworkError> {
         routes: overlay
             .is_ingress
             .then(|| net(NODE_SUBNET.0, PROXIES_PREFIX))
-            .transpose()?
             .into_iter()
-            .collect(),
+            .chain(routed.map(|subnet| net(subnet.base, subnet.prefix)))
+            .collect::<Result<_, _>>()?,
         peers,
         virtual_ips: virtual_ips(overlay),
         // Otherwise services of different networks could reach each other through the ingress network.

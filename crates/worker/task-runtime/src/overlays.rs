@@ -224,12 +224,13 @@ impl engine::ClusterNetworks for Overlays {
     async fn find(&self, name: &str) -> Result<AttachableNetwork, Error> {
         let cluster = self.cluster(name).await?;
         let network = cluster.managers.find(name).await.map_err(docker_error)?;
-        let pool = network.spec.ipam.pools.first();
+        let chosen: Vec<_> =
+            network.spec.ipam.pools.iter().filter_map(|pool| Some(pool.subnet?.to_string())).collect();
         Ok(AttachableNetwork {
             id: network.id.to_string(),
             name: network.spec.name.clone(),
             is_internal: network.spec.internal,
-            subnet_chosen: pool.and_then(|pool| pool.subnet).map(|subnet| subnet.to_string()),
+            subnet_chosen: (!chosen.is_empty()).then(|| chosen.join(",")),
             node_network: (!network.spec.is_overlay()).then(|| Box::new(network.clone())),
         })
     }

@@ -22,7 +22,9 @@ impl Default for ProxySubnets {
 impl ProxySubnets {
     /// Adds the proxy subnet of the cluster, and removes former ones that a network has taken.
     pub(crate) fn update(&mut self, overlays: &[agent::Overlay]) {
-        self.0.retain(|subnet| !overlays.iter().any(|overlay| overlay.subnet.overlaps(*subnet)));
+        self.0.retain(|subnet| {
+            !overlays.iter().flat_map(agent::Overlay::subnets).any(|it| it.overlaps(*subnet))
+        });
         self.0.extend(overlays.iter().filter_map(|overlay| overlay.proxy_subnet));
     }
 

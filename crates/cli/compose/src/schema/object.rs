@@ -49,7 +49,7 @@ const EXTERNAL_OBJECT_KEYS: &[Key] =
 static IPAM: Table = table(IPAM_KEYS);
 const IPAM_KEYS: &[Key] = &[
     supported("driver", ValueSyntax::Scalar, "default", "`default`; others are rejected"),
-    supported("config", ValueSyntax::MappingList(&POOL), "", "one subnet"),
+    supported("config", ValueSyntax::MappingList(&POOL), "", "several subnets only for overlays"),
     supported("options", ValueSyntax::KeyValues, "{a: b}", "options of the IPAM driver"),
 ];
 

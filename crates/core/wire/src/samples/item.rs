@@ -98,15 +98,17 @@ fn assigned_image() -> impl Strategy<Value = assignment::AssignedImage> {
 fn assigned_network() -> impl Strategy<Value = assignment::AssignedNetwork> {
     let network = (network_id(), any::<u32>(), subnet(), any::<[bool; 3]>(), text(), any::<Option<u32>>());
     let metadata = (vec(attachment(), 0..3), time(), labels(), labels(), any::<u16>());
-    (network, metadata).prop_map(
+    (network, metadata, vec(subnet(), 0..3)).prop_map(
         |(
             (id, vni, subnet, [internal, ingress, attachable], name, mtu),
             (attachments, created_at, labels, options, data_path_port),
+            additional_subnets,
         )| assignment::AssignedNetwork {
             id,
             vni,
             data_path_port,
             subnet,
+            additional_subnets,
             internal,
             ingress,
             name,

@@ -43,9 +43,10 @@ impl NodeNetworks for Daemon {
 /// Adds to the report of a node that an overlay overlaps with a network of its host. The node itself knows only the
 /// overlays of its containers, but those on other nodes cannot reach that network either.
 fn add_overlap(report: &mut NetworkReport, node: &Node, network: &Network) {
-    let Some(subnet) = network.subnet else { return };
     let of_host = node.description.iter().flat_map(|description| &description.host_networks);
-    let Some(other) = of_host.filter(|other| other.overlaps(subnet)).min_by_key(|other| other.prefix) else {
+    let overlaps =
+        of_host.filter_map(|other| Some((network.subnets().find(|it| other.overlaps(*it))?, other)));
+    let Some((subnet, other)) = overlaps.min_by_key(|(_, other)| other.prefix) else {
         return;
     };
     let text = format!(

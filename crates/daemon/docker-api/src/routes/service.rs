@@ -101,8 +101,8 @@ fn has_live_node(view: &View, task: &model::Task) -> bool {
     task.node.is_some_and(|node| view.is_node_up(node))
 }
 
-fn prefix_of(view: &View) -> impl Fn(NetworkId) -> Option<u8> {
-    |network| view.network(network).and_then(|network| network.subnet).map(|subnet| subnet.prefix)
+fn prefix_of(view: &View) -> impl Fn(NetworkId, std::net::Ipv4Addr) -> Option<u8> {
+    |network, address| Some(view.network(network)?.subnet_of(address)?.prefix)
 }
 
 async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {

@@ -51,6 +51,7 @@ async fn invalid_network_specs_are_refused() {
     cluster.propose_notation("net taken subnet=10.0.3.0/24 vni=4100").await;
     cluster.control.create_network(wanted("asked 10.8.0.0/16")).await.unwrap();
     let long = "a".repeat(64);
+    let many = format!("n{}", " 10.9.0.0/24".repeat(65));
     let cases = [
         ("host", ErrorKind::PermissionDenied, "host is a pre-defined network and cannot be created"),
         ("none", ErrorKind::PermissionDenied, "none is a pre-defined network and cannot be created"),
@@ -75,7 +76,9 @@ async fn invalid_network_specs_are_refused() {
         ),
         ("n 10.8.3.0/24", ErrorKind::Invalid, "network asked has 10.8.0.0/16"),
         ("n 10.9.0.0/31", ErrorKind::Invalid, "its prefix must have from 8 to 30 bits"),
-        ("n 10.9.0.0/24 10.10.0.0/24", ErrorKind::Invalid, "a network of the cluster has one subnet"),
+        ("n ingress 10.9.0.0/24 10.10.0.0/24", ErrorKind::Invalid, "network has one subnet"),
+        ("n 10.9.0.0/24 10.9.0.0/16", ErrorKind::Invalid, "overlaps with subnet 10.9.0.0/24"),
+        (&many, ErrorKind::Invalid, "an overlay has at most 64 subnets"),
         (
             "n com.docker.network.driver.overlay.vxlanid_list=4100",
             ErrorKind::Invalid,

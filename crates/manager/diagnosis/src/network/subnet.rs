@@ -21,11 +21,12 @@ pub(crate) fn problems(view: &View) -> Vec<Detected> {
             of_hosts.entry(*subnet).or_default().push(node);
         }
     }
-    view.networks().filter_map(|network| problem(network, &of_hosts)).collect()
+    view.networks()
+        .filter_map(|network| network.subnets().find_map(|subnet| problem(network, subnet, &of_hosts)))
+        .collect()
 }
 
-fn problem(network: &Network, of_hosts: &HostNetworks<'_>) -> Option<Detected> {
-    let subnet = network.subnet?;
+fn problem(network: &Network, subnet: Subnet, of_hosts: &HostNetworks<'_>) -> Option<Detected> {
     let mut supernets = (0..subnet.prefix).filter_map(|prefix| Subnet::containing(subnet.base, prefix));
     let contained = || of_hosts.range(subnet..).next().filter(|(other, _)| subnet.overlaps(**other));
     let (other, nodes) = supernets.find_map(|other| of_hosts.get_key_value(&other)).or_else(contained)?;

@@ -101,6 +101,7 @@ impl<'a> OwnItems<'a> {
             data_path_port: cluster
                 .map_or(model::Cluster::DATA_PATH_PORT_DEFAULT, |cluster| cluster.data_path_port),
             subnet,
+            additional_subnets: spec.additional_subnets().collect(),
             internal,
             ingress,
             name,

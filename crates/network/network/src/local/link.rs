@@ -97,6 +97,14 @@ impl ContainerNamespace<'_> {
         Ok(batch.send(&self.socket, &self.description())?)
     }
 
+    /// Adds routes without a gateway to an interface.
+    pub(crate) fn add_routes(&self, name: &str, routes: &[Ipv4Net]) -> Result<(), Error> {
+        let index = self.index_of(name)?;
+        let mut batch = Batch::default();
+        routes.iter().for_each(|net| batch.add_link_route(index, *net));
+        Ok(batch.send(&self.socket, &self.description())?)
+    }
+
     /// Creates a veth pair with one end in the container, and returns the name of the end on the bridge.
     fn make_pair(
         &self,

@@ -19,8 +19,9 @@ pub(crate) fn overlay_interface(
     name: String,
 ) -> Result<LocalInterface, Error> {
     let LocalEndpoint { network, address, ipv6: _, mac, name: _, options } = endpoint;
-    let subnet = overlay.attach_settings()?.subnet;
-    let address = address.filter(|address| subnet.contains(*address)).ok_or_else(|| Error::BadOverlay {
+    let subnets = overlay.attach_settings()?.subnets();
+    let subnet = subnets.into_iter().find(|subnet| address.is_some_and(|address| subnet.contains(address)));
+    let (address, subnet) = address.zip(subnet).ok_or_else(|| Error::BadOverlay {
         network: network.clone(),
         reason: "a container needs an address of its subnet".to_owned(),
     })?;
@@ -68,7 +69,8 @@ impl NetworkController {
             mtu: None,
             is_internal: true,
         };
-        container.add_interface(&outside, &network, interface)
+        container.add_interface(&outside, &network, interface)?;
+        container.add_routes(&interface.name, &settings.routes_of(interface.address))
     }
 
     /// Updates the virtual IPs in a container after it joined or left overlays, and removes overlays that are

@@ -64,16 +64,16 @@ impl NetworkController {
         let mut all = Vec::new();
         for desired in interfaces {
             let overlay = self.find_overlay(&desired.network);
-            let (mtu, peer_end) = match &overlay {
+            let ((mtu, peer_end), routes) = match &overlay {
                 Some(overlay) => {
                     let settings = overlay.attach_settings().ok()?;
                     let is_isolated = settings.is_isolated;
                     let port =
                         BridgePortConfig { bridge: settings.bridge, is_isolated, is_hairpin: !is_isolated };
-                    (settings.mtu, InterfacePeer::BridgePort(port))
+                    ((settings.mtu, InterfacePeer::BridgePort(port)), settings.routes_of(desired.address))
                 }
                 None => match self.peer_on_host(&desired.network, is_filtered) {
-                    Some(peer_end) => peer_end,
+                    Some(peer_end) => (peer_end, Vec::new()),
                     // The check of the network itself reports the reason.
                     None => continue,
                 },
@@ -91,7 +91,7 @@ impl NetworkController {
                 mtu,
                 address: Ipv4Net::new(address, prefix)?,
                 reachability: Reachability::Subnet,
-                routes: Vec::new(),
+                routes,
                 gateway: has_default_route.then_some(gateway),
                 peer: peer_end,
                 options,

@@ -96,12 +96,14 @@ impl ContainerNetwork {
         }
     }
 
-    /// Returns the subnet if it was chosen by the user, which is the condition for requesting addresses in it.
-    pub(crate) fn user_subnet(&self) -> Option<Ipv4Net> {
+    /// Returns the subnets that the user has chosen. Addresses can be requested only in these.
+    pub(crate) fn user_subnets(&self) -> Vec<Ipv4Net> {
         match &self.origin {
-            NetworkOrigin::Predefined => None,
-            NetworkOrigin::Local(definition) => definition.subnet().filter(|_| definition.has_chosen_subnet),
-            NetworkOrigin::Cluster(overlay) => overlay.user_subnet(),
+            NetworkOrigin::Predefined => Vec::new(),
+            NetworkOrigin::Local(definition) => {
+                definition.subnet().filter(|_| definition.has_chosen_subnet).into_iter().collect()
+            }
+            NetworkOrigin::Cluster(overlay) => overlay.user_subnets(),
         }
     }
 

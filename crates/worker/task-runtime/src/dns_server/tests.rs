@@ -169,6 +169,7 @@ fn state(log_index: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoi
         internal: false,
         data_path_port: 4789,
         mtu: Some(1300),
+        additional_subnets: Vec::new(),
         is_ingress: false,
         ingress_number: None,
         proxy_subnet: None,
