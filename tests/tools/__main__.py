@@ -5,6 +5,7 @@
 
 import json
 import os
+import socket
 import subprocess
 import sys
 import unittest
@@ -13,6 +14,8 @@ from pathlib import Path
 
 HERE = Path(__file__).parent
 sys.path.append(str(HERE.parent / "sdk"))
+
+from docker.errors import NotFound
 
 from contract import Json
 from lab import IMAGE, eventually, manager, pack, running_tasks, send, worker
@@ -217,6 +220,32 @@ class Tools(unittest.TestCase):
         self.assertEqual(sorted({line.split()[0] for line in objects}), kinds)
         run(PROGRAMS / "bollard-client", DOCKER_HOST=os.environ["WORKER_HOST"])
         docker("stack rm komodo")
+
+    def test_terraform_destroy(self) -> None:
+        docker("network create --driver overlay destroyed")
+        spec = app("echo", IMAGE, "exec nc -ll -p 80 -e cat", StopGracePeriod=5 * 10**9)
+        spec["TaskTemplate"]["Networks"] = [{"Target": "destroyed"}]
+        self.create(spec | {"EndpointSpec": {"Ports": [{"PublishedPort": 8082, "TargetPort": 80}]}})
+        [container] = containers("echo")
+
+        def keep_connection() -> bool:
+            try:
+                connection = socket.create_connection(("127.0.0.1", 8082), timeout=5)
+                self.addCleanup(connection.close)
+                connection.sendall(b"x")
+                return connection.recv(1) == b"x"
+            except OSError:
+                return False
+
+        eventually("a connection has carried data", keep_connection)
+
+        send(manager, "DELETE", "/services/echo", headers={"User-Agent": "Go-http-client/1.1"})
+
+        try:
+            manager.api.wait(container, condition="removed", timeout=5)
+        except NotFound as error:
+            self.assertIn("No such container", str(error))
+        docker("network rm destroyed")
 
     def test_whole_specs_get_warnings_about_autoscaling(self) -> None:
         labels = {"drover.autoscale": "1..4", "drover.autoscale.target": "cpu=0.5"}

@@ -59,6 +59,7 @@ mod service;
 mod service_image;
 mod service_logs;
 mod service_overrides;
+mod service_removal;
 mod service_routes;
 mod service_runs;
 mod silence;

@@ -13,6 +13,7 @@ use super::revision::RecordingControl;
 use super::route_table::Routes;
 use super::service_image;
 use super::service_overrides::{self, Replicas};
+use super::service_removal;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
@@ -256,10 +257,21 @@ async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
         .or_else(|| diagnosis::unreachable_maximum_warning(&view, service, now))
 }
 
-async fn remove(RecordingControl(control): RecordingControl, Name(id): Name, query: Query) -> RouteResult {
+async fn remove(
+    RecordingControl(control): RecordingControl,
+    Name(id): Name,
+    query: Query,
+    headers: http::HeaderMap,
+) -> RouteResult {
     let control = control.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
     let warnings = control.removal_warnings(&control.view(), &id);
+    let service = find::service(&control.view(), &id).ok().cloned();
     control.remove_service(&id).await?;
+    if let Some(service) = service
+        && let Some(limit) = service_removal::delay_max(&headers, &service.spec)
+    {
+        service_removal::wait_for_tasks(&control, service.id, limit).await;
+    }
     let mut response = respond::empty();
     for warning in &warnings {
         respond::add_warning(&mut response, warning);
