@@ -50,12 +50,13 @@ def random_operations(seed: int) -> Iterator[Operation]:
     for kind in BASE:
         yield from initial_objects(kind)
     choices = [(kind, verb) for kind, verbs in VERBS.items() for verb in verbs]
-    unused_pools = {"subnet", "gateway"}
+    pools = {"subnet", "gateway", "two-subnets"}
+    unused_pools = set(pools)
     for _ in range(LENGTH):
         kind, verb = random.choice(choices)
         case = random.choice(cases_of(kind, verb))
         # Swarm never allocates a network whose subnet is in use.
-        if case in ("subnet", "gateway") and case not in unused_pools:
+        if case in pools and case not in unused_pools:
             continue
         unused_pools.discard(case)
         yield Operation(kind, verb, NODE if kind == "nodes" else random.choice(OBJECTS), case)

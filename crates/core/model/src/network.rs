@@ -28,11 +28,6 @@ pub struct Network {
 }
 
 impl Network {
-    /// Returns the gateway address, once the network has a subnet: the user's, or the first address.
-    pub fn gateway(&self) -> Option<Ipv4Addr> {
-        self.gateway_of(self.subnet?)
-    }
-
     /// Returns all subnets, once the first is allocated.
     pub fn subnets(&self) -> impl Iterator<Item = Subnet> {
         self.subnet.into_iter().chain(self.spec.additional_subnets().filter(|_| self.subnet.is_some()))
@@ -49,7 +44,7 @@ impl Network {
         pools.iter().find(|pool| pool.subnet == Some(subnet)).or(pools.first())
     }
 
-    /// Returns the gateway address in one of the subnets.
+    /// Returns the gateway address in one of the subnets: the user's, or the first address.
     pub fn gateway_of(&self, subnet: Subnet) -> Option<Ipv4Addr> {
         let requested = self.pool_of(subnet).and_then(|pool| pool.gateway);
         requested.filter(|gateway| subnet.contains(*gateway)).or_else(|| subnet.nth(1))
