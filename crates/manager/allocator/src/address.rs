@@ -21,7 +21,7 @@ pub(crate) struct AddressPools {
 
 #[derive(Debug)]
 struct NetworkPools {
-    /// One for each subnet, starting with that of the last allocated address. Never empty.
+    /// One for each subnet, starting with that of the last allocated address.
     own: Vec<AddressPool>,
     /// The pool of [`Subnet::INGRESS_OVERFLOW`]. Opened when it is needed.
     overflow: Option<AddressPool>,
@@ -53,9 +53,10 @@ impl AddressPools {
         let pools = self.open(view, network).ok_or_else(|| WaitReason::NoSubnet { network: name.clone() })?;
         pools.allocate(view, network).ok_or_else(|| {
             let count: u64 = pools.own.iter().map(AddressPool::capacity).sum();
-            let (network, subnet) = (name.clone(), pools.own[0].subnet);
+            let subnets: Vec<_> = network.subnets().map(|subnet| subnet.to_string()).collect();
+            let (network, subnets) = (name.clone(), subnets.join(", "));
             match &pools.overflow {
-                None => WaitReason::NoFreeAddress { network, count, subnet },
+                None => WaitReason::NoFreeAddress { network, count, subnets },
                 Some(pool) => WaitReason::NoOverflowAddress { network, count: count + pool.capacity() },
             }
         })

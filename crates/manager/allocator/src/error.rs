@@ -1,6 +1,6 @@
 //! The reasons why services and tasks wait for ports and addresses.
 
-use model::{ErrorDetail, Protocol, PublishMode, ServiceId, Subnet};
+use model::{ErrorDetail, Protocol, PublishMode, ServiceId};
 
 use crate::network::AllocationError;
 
@@ -15,8 +15,8 @@ pub(crate) enum WaitReason {
     UnallocatedNetwork { network: String, reason: AllocationError },
     #[error("network {network} has no subnet")]
     NoSubnet { network: String },
-    #[error("network {network} has no free address: the {count} addresses of {subnet} are used up")]
-    NoFreeAddress { network: String, count: u64, subnet: Subnet },
+    #[error("network {network} has no free address: the {count} addresses of {subnets} are used up")]
+    NoFreeAddress { network: String, count: u64, subnets: String },
     #[error(
         "network {network} has no free address: the {count} addresses of its subnet and its overflow subnet are used up"
     )]
