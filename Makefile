@@ -56,7 +56,7 @@ test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu
 test-affected: root packages-test programs-backups ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
 
-bench: root packages-bench programs-backups ## Compare with Docker, etcd, HAProxy, nginx and Caddy on this machine
+bench: root packages-bench programs-backups ## Compare with Docker, etcd, HAProxy, nginx, Caddy and restic on this machine
 	@$(CARGO) xtask bench start
 	@$(CARGO) xtask bench container
 	@$(CARGO) xtask bench build
@@ -69,6 +69,7 @@ bench: root packages-bench programs-backups ## Compare with Docker, etcd, HAProx
 	@$(CARGO) xtask bench cluster
 	@$(CARGO) xtask bench scale
 	@$(CARGO) xtask bench distribution
+	@$(CARGO) xtask bench backup
 	@$(CARGO) xtask bench remote
 	@$(CARGO) xtask bench monitoring
 

@@ -6,6 +6,7 @@
 //! requests.
 
 mod api;
+mod backup;
 mod build;
 mod cgroup;
 mod cluster;
@@ -83,6 +84,8 @@ enum Bench {
     Monitoring(monitoring::Arguments),
     /// Import from Docker Swarm: the outage of a database, and the plan for 1,000 services
     Import(import::Arguments),
+    /// Compare the backup of a volume with restic, and measure the pause of a database
+    Backup(backup::Arguments),
     /// Measure planning in a cluster of ten thousand nodes and a million tasks
     Plan,
     /// Run a helper process of another benchmark
@@ -147,6 +150,7 @@ fn main() -> Result<()> {
         Bench::Remote(arguments) => remote::run(&arguments),
         Bench::Monitoring(arguments) => monitoring::run(&arguments),
         Bench::Import(arguments) => import::run(&arguments),
+        Bench::Backup(arguments) => backup::run(&arguments),
         Bench::Plan => plan(),
         Bench::Role(role) => net::play(&role),
     }
