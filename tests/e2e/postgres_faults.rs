@@ -99,7 +99,7 @@ fn postgres_keeps_every_acknowledged_row() {
     assert!(rows >= ROWS_MIN && fault_count >= FAULTS.len(), "the run is too short to show anything");
 }
 
-fn variable(name: &str, default: u64) -> u64 {
+pub fn variable(name: &str, default: u64) -> u64 {
     let parse = |value: String| value.parse().unwrap_or_else(|_| panic!("{name} is not a number: {value}"));
     std::env::var(name).map_or(default, parse)
 }

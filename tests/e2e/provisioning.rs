@@ -7,7 +7,8 @@ use std::time::Instant;
 
 use crate::manual;
 use crate::support::{
-    CommandOutput, Lab, Pebble, add_name, drover, eventually, format_duration, image_archive, tests_dir,
+    CommandOutput, Lab, Pebble, S3Target, add_name, drover, eventually, format_duration, image_archive,
+    tests_dir,
 };
 
 const WORKSTATION: &str = "w1";
@@ -88,6 +89,27 @@ fn single_server_becomes_a_cluster_and_keeps_it_at_a_repetition() {
     assert_eq!(setup.ssh("m1", "drover info --format {{.Swarm.NodeID}}").success(), node);
 }
 
+#[test]
+fn lost_server_is_replaced_with_the_tutorial_from_a_target() {
+    let setup = Setup::start();
+    servers_are_empty_and_isolated(&setup);
+    let target = S3Target::start(&setup.lab, WORKSTATION);
+    let curl = |host: &str| format!("curl -sSf -m 30 -H 'Host: notes.localhost' http://{host}");
+    setup.sh(&setup.create_command().replace(" root@m2 root@m3", "")).success();
+    deploy_application(&setup);
+    setup.wait_for_output(&curl("m1"), "Notes");
+    setup.sh(&format!("{} -d 'Buy milk'", curl("m1"))).prints(&["Saved note 1"]);
+    setup.sh(&format!("drover backup target set {}", target.arguments())).success();
+    setup.sh("drover backup run").prints(&["Saved notes_data on m1"]);
+    setup.lab.run_lab("kill", &["m1"]).success();
+
+    let restore = format!("drover cluster create --yes prod --restore {} root@m2", target.arguments());
+    setup.sh(&restore).prints(&["Cluster prod has its nodes", "The restore is complete."]);
+
+    setup.wait_for_output(&curl("m2"), "1. Buy milk");
+    assert_eq!(setup.sh("drover node ls --format {{.Hostname}}").success(), "m2");
+}
+
 /// Without this isolation, the test would install Drover on the machine.
 fn servers_are_empty_and_isolated(setup: &Setup) {
     let mut seen = Vec::from_iter(
@@ -158,17 +180,21 @@ fn interrupted_creation_is_completed(setup: &Setup) {
     setup.lab.sh("m3", "ip link show dwg0").success();
 }
 
-fn application_is_served_over_https(setup: &Setup) {
+fn deploy_application(setup: &Setup) {
     for (image, public_name) in manual::IMAGES {
         let archive = image_archive(image);
         setup
             .sh(&format!("drover load -i '{}'; drover tag {image} {public_name}", archive.display()))
             .success();
     }
-    setup.sh("sed -i s,http://notes.localhost,https://notes.test, compose.yaml").success();
     setup.sh("openssl rand -hex 16 | drover secret create db-password -").success();
-
     setup.sh("drover stack deploy --build --detach=false -c compose.yaml notes").success();
+}
+
+fn application_is_served_over_https(setup: &Setup) {
+    setup.sh("sed -i s,http://notes.localhost,https://notes.test, compose.yaml").success();
+
+    deploy_application(setup);
 
     setup.wait_for_output(&setup.curl_command("m1"), "Notes");
     setup.sh(&format!("{} -d 'Buy milk'", setup.curl_command("m1"))).prints(&["Saved note 1"]);

@@ -13,11 +13,13 @@ const DIFFERENTIAL: &str = "tests/differential::";
 /// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
 const LONG: &[&str] = &[
     "tests/backup::thousand_services",
+    "tests/backup_databases::",
     "tests/build_cache_property::",
     "tests/daemon_crashes::two_hundred_containers",
     "tests/node_drain::ten_rounds",
     "tests/planned_restart::single_manager",
     "tests/postgres_faults::",
+    "tests/provisioning::lost_server",
     "tests/provisioning::servers_become",
     "tests/release_series::thirty_judged",
     "tests/release_series::twenty_releases",

@@ -1,0 +1,224 @@
+//! Backups of volumes in a target, their failures, and `volume restore`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::thread;
+use std::time::Duration;
+
+use crate::support::{Client, CommandOutput, Lab, S3Target, Service, eventually};
+
+const IDLE: &str = "--no-resolve-image --stop-signal KILL --restart-delay 100ms busybox sleep 9999";
+const WRITE: &str = "echo first >file; chown 33:34 file; chmod 640 file; ln file hard; ln -s file soft";
+const READ: &str = r#"stat -c "%u:%g %a %h" file; readlink soft; cat hard"#;
+const FIRST_CONTENT: &str = "33:34 640 2\nfile\nfirst";
+
+#[test]
+fn volume_is_restored_and_its_backups_survive_failures() {
+    let lab = &Lab::start("backup-volumes", 1, 1);
+    start_service(lab);
+    let mut target = S3Target::start(lab, "m1");
+    full_target_keeps_its_backups(lab, &target);
+    lab.drover("m1", &format!("backup target set {} --keep 100", target.arguments())).success();
+    back_up(lab).prints(&["Saved data on m1"]);
+    let first = lab.backup_ids("data").remove(0);
+
+    unchanged_volume_is_not_uploaded(lab, &target);
+    restic_checks_and_restores(lab, &target);
+    restore_on_another_node_keeps_the_former_copy(lab);
+    failures_are_explained_and_add_no_backup(lab, &mut target);
+    container_is_thawed_when_the_daemon_dies(lab);
+    only_a_successful_dump_is_restored(lab);
+    damaged_pack_is_reported(lab, &target);
+
+    assert_has_first_content(lab, &first, "after-failures");
+}
+
+/// Starts a service with a volume on `m1`, and gives `w1` a small disk for volumes.
+fn start_service(lab: &Lab) {
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 10s").success();
+    lab.sh("w1", &format!("mount -t tmpfs -o size=64m,mode=711 tmpfs {}", small_disk(lab))).success();
+    for host in lab.hosts() {
+        Client { lab, host, program: "drover" }.load("busybox");
+    }
+    lab.drover("m1", "node update --availability pause w1").success();
+    let flags = format!("--mount source=data,target=/data --label drover.backup.max_pause=5m {IDLE}");
+    Service::create(lab, "m1", "app", &flags).wait_until_running(1);
+    lab.drover("m1", "node update --availability active w1").success();
+    in_task(lab, "app", WRITE);
+}
+
+fn small_disk(lab: &Lab) -> String {
+    format!("{}/data/volumes", lab.host_dir("w1").display())
+}
+
+fn back_up(lab: &Lab) -> CommandOutput {
+    lab.drover("m1", "backup run")
+}
+
+/// Runs a script in the volume of a service, once its task runs.
+fn in_task(lab: &Lab, service: &str, script: &str) -> String {
+    let command = format!("exec -w /data {service}.1 sh -ec '{script}'");
+    eventually(60, &command, || lab.drover("m1", &command).into_result()).0
+}
+
+fn in_volume(lab: &Lab, volume: &str, script: &str) -> String {
+    lab.drover("m1", &format!("run --rm --network none -v {volume}:/data -w /data busybox sh -ec '{script}'"))
+        .success()
+}
+
+fn assert_has_first_content(lab: &Lab, backup: &str, new_volume: &str) {
+    lab.drover("m1", &format!("volume restore data --at {backup} --node m1 --as {new_volume}")).success();
+    assert_eq!(in_volume(lab, new_volume, READ), FIRST_CONTENT);
+}
+
+/// This target is a directory, since rclone reports a full disk as an internal error.
+fn full_target_keeps_its_backups(lab: &Lab, target: &S3Target<'_>) {
+    let (dir, passphrase) = (format!("{}/target", lab.host_dir("m1").display()), target.passphrase_file());
+    lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=16m tmpfs {dir}")).success();
+    lab.drover("m1", &format!("backup target set {dir} --passphrase-file {passphrase} --keep 100")).success();
+    back_up(lab).success();
+    let before = lab.backup_ids("data");
+    in_task(lab, "app", "head -c 100000 /dev/urandom >large");
+    lab.sh("m1", &format!("head -c 17M /dev/zero >{dir}/filler")).fails_with(&[]);
+
+    back_up(lab).fails_with(&["the backup target is full"]);
+
+    assert_eq!(lab.backup_ids("data"), before);
+    assert_has_first_content(lab, &before[0], "from-full-target");
+    in_task(lab, "app", "rm large");
+}
+
+fn unchanged_volume_is_not_uploaded(lab: &Lab, target: &S3Target<'_>) {
+    let repository = target.repository("data");
+    let objects = || ["data", "snapshots"].map(|folder| target.contents(&format!("{repository}/{folder}")));
+    // A volume that was written just before its last backup is read once more.
+    eventually(60, "a backup adds no pack and no snapshot", || {
+        let (before, count) = (objects(), lab.backup_ids("data").len());
+        back_up(lab).success();
+        assert!(lab.backup_ids("data").len() > count);
+        if objects() == before { Ok(()) } else { Err(format!("{before:#?} became {:#?}", objects())) }
+    });
+}
+
+fn restic_checks_and_restores(lab: &Lab, target: &S3Target<'_>) {
+    let (repository, dir) = (target.repository("data"), tempfile::tempdir().unwrap());
+    for name in ["cluster", "images/blobs", &repository] {
+        target.restic(name, "check --read-data").prints(&["no errors were found"]);
+    }
+
+    target.restic(&repository, &format!("restore latest:/data --target {}", dir.path().display())).success();
+
+    assert_eq!(lab.workstation("m1", dir.path(), READ).success(), FIRST_CONTENT);
+}
+
+fn restore_on_another_node_keeps_the_former_copy(lab: &Lab) {
+    in_task(lab, "app", "echo unsaved >file");
+
+    let text = lab.drover("m1", "volume restore data --node w1").prints(&["restored data on node w1"]);
+
+    let (tasks, _) = Service::named(lab, "m1", "app").wait_until_running(1);
+    assert_eq!(tasks.first().unwrap().node, "w1");
+    assert_eq!(in_task(lab, "app", READ), FIRST_CONTENT);
+    let note = "the former copy of volume data stays on node m1 as ";
+    let former = text.lines().find_map(|line| line.strip_prefix(note)).expect(&text);
+    assert_eq!(in_volume(lab, former, "cat file"), "unsaved");
+    back_up(lab).prints(&["Saved data on w1"]);
+}
+
+fn failures_are_explained_and_add_no_backup(lab: &Lab, target: &mut S3Target<'_>) {
+    let before = lab.backup_ids("data");
+
+    fs::write(format!("{}.wrong", target.passphrase_file()), "another long passphrase").unwrap();
+    let set = format!("backup target set {}.wrong", target.arguments());
+    lab.drover("m1", &set).fails_with(&["the target was not set", "wrong passphrase"]);
+
+    // The file stays until the end, so that no retry succeeds.
+    in_task(lab, "app", "dd if=/dev/zero of=large bs=1M count=40");
+    back_up(lab).fails_with(&["no room for a copy of volume data", "MiB more are needed"]);
+
+    target.kill();
+    back_up(lab).fails_with(&["the backup target is unreachable"]);
+    lab.drover("m1", "backup ls --format '{{.Name}} {{.Status}}'").prints(&["data failed"]);
+    target.serve();
+
+    assert_eq!(lab.backup_ids("data"), before);
+    in_task(lab, "app", "rm large");
+}
+
+/// Returns the files with the state of the freezer of the container on `w1`, for both versions of cgroups.
+fn freezer_files(lab: &Lab) -> Vec<PathBuf> {
+    let pid = lab.sh("w1", "drover inspect -f '{{.State.Pid}}' $(drover ps -q)").success();
+    let cgroups = fs::read_to_string(format!("/proc/{pid}/cgroup")).unwrap();
+    let mut files = Vec::new();
+    for line in cgroups.lines() {
+        if let Some(path) = line.strip_prefix("0::") {
+            files.extend(["", "/unified"].map(|mount| format!("/sys/fs/cgroup{mount}{path}/cgroup.freeze")));
+        } else if let Some((_, path)) = line.split_once(":freezer:") {
+            files.push(format!("/sys/fs/cgroup/freezer{path}/freezer.state"));
+        }
+    }
+    files.into_iter().map(PathBuf::from).filter(|file| file.exists()).collect()
+}
+
+fn container_is_thawed_when_the_daemon_dies(lab: &Lab) {
+    let (files, daemon) = (freezer_files(lab), lab.daemon_pid("w1").unwrap().to_string());
+    let is_frozen =
+        || files.iter().any(|file| matches!(fs::read_to_string(file).unwrap().trim(), "1" | "FROZEN"));
+    let signal = |name: &str| CommandOutput::run(Command::new("kill").args([name, &daemon])).success();
+    // On a tmpfs, all files are compared during the freeze.
+    in_task(lab, "app", "mkdir -p many; for name in $(seq 4000); do echo text >many/$name; done");
+
+    eventually(120, "the daemon is killed during a freeze", || {
+        thread::scope(|threads| {
+            let backup = threads.spawn(|| back_up(lab));
+            while !is_frozen() && !backup.is_finished() {
+                thread::sleep(Duration::from_millis(1));
+            }
+            // A stopped daemon cannot end the freeze between the check and its death.
+            signal("-STOP");
+            let was_frozen = is_frozen();
+            signal(if was_frozen { "-KILL" } else { "-CONT" });
+            let output = backup.join().unwrap();
+            if was_frozen { Ok(()) } else { Err(format!("{output:?}")) }
+        })
+    });
+
+    eventually(30, "the container is thawed", || if is_frozen() { Err("frozen".into()) } else { Ok(()) });
+    lab.sh("w1", &format!("rm -r {}/data/_data/many", small_disk(lab))).success();
+    lab.run_lab("start", &["w1"]).success();
+    assert_eq!(in_task(lab, "app", READ), FIRST_CONTENT);
+}
+
+fn only_a_successful_dump_is_restored(lab: &Lab) {
+    let flags = format!(
+        "--mount source=rows,target=/data --constraint node.hostname==m1 \
+         --label 'drover.backup.command=cat /data/rows && grep -q complete /data/rows' \
+         --label 'drover.backup.restore_command=cat >/data/loaded' {IDLE}"
+    );
+    Service::create(lab, "m1", "db", &flags).wait_until_running(1);
+    in_task(lab, "db", "echo complete >rows");
+    eventually(60, "backups succeed again", || back_up(lab).into_result());
+    in_task(lab, "db", "echo truncated >rows");
+    back_up(lab).fails_with(&["the command exited with status 1"]);
+
+    lab.drover("m1", "volume restore rows").prints(&["restored rows on node m1"]);
+
+    assert_eq!(in_task(lab, "db", "ls; cat loaded"), "loaded\ncomplete");
+    in_task(lab, "db", "cp loaded rows");
+}
+
+fn damaged_pack_is_reported(lab: &Lab, target: &S3Target<'_>) {
+    in_task(lab, "app", "head -c 1000000 /dev/urandom >large");
+    back_up(lab).success();
+    let packs = target.path(&target.repository("data")).join("data");
+    let overwrite = "-exec dd if=/dev/zero of={} seek=100 count=1 conv=notrunc ;";
+    lab.run_program("m1", "find", &format!("{} -type f -size +400k {overwrite}", packs.display())).success();
+    in_task(lab, "app", "echo unsaved >file");
+
+    for command in ["backup verify", "volume restore data"] {
+        lab.drover("m1", command).fails_with(&["the backup repository is damaged"]);
+    }
+
+    assert_eq!(in_task(lab, "app", "cat file"), "unsaved");
+}
