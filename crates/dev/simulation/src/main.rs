@@ -105,6 +105,10 @@ enum Workload {
     Services,
     /// Services and jobs with volumes
     Volumes,
+    /// The same, with moves of running replicas
+    Moves,
+    /// Restores of files and dumps, while commands and daemons are killed
+    Restores,
     /// Routes with certificates, backups, and rare operations such as the rotation of the CA
     Controllers,
     /// Backups to a failing target while leaders are killed, a rehearsal, and a takeover of the target
@@ -146,6 +150,8 @@ impl Workload {
         match self {
             Self::Services => "services",
             Self::Volumes => "volumes",
+            Self::Moves => "moves",
+            Self::Restores => "restores",
             Self::Controllers => "controllers",
             Self::Backups => "backups",
             Self::Schedules => "schedules",

@@ -62,6 +62,11 @@ pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count:
             volume::workload::create_services(&mut cluster);
             run_with_faults(&mut cluster, operation_count, start_volume_step)
         }
+        Workload::Moves => {
+            volume::workload::create_services(&mut cluster);
+            run_with_faults(&mut cluster, operation_count, start_move_step)
+        }
+        Workload::Restores => volume::restores::run(&mut cluster),
         Workload::Schedules => schedules::run(&mut cluster, operation_count),
         Workload::Maintenance => maintenance::run(&mut cluster, operation_count / 3),
         Workload::Releases => releases::run(&mut cluster, seed, operation_count / 6),
@@ -196,6 +201,13 @@ fn start_volume_step(cluster: &mut Cluster) {
         13..15 => operator::start_operation(cluster),
         15 => faults::inject(cluster),
         _ => volume::faults::inject(cluster),
+    }
+}
+
+fn start_move_step(cluster: &mut Cluster) {
+    match cluster.rng.random_range(0..5) {
+        0 => volume::workload::start_cutover(cluster),
+        _ => start_volume_step(cluster),
     }
 }
 

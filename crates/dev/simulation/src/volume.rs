@@ -6,6 +6,7 @@ mod copies;
 pub mod faults;
 mod invariants;
 mod node_calls;
+pub mod restores;
 pub mod workload;
 
 use std::cell::RefCell;
@@ -13,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use agent::{RuntimeError, TaskAssignment};
-use model::{NodeId, TaskId};
+use model::{NodeId, StandbyAction, TaskId};
 use node_client::Archive;
 use tokio_stream::StreamExt;
 
@@ -68,7 +69,7 @@ impl Volumes {
     pub fn prepare(&mut self, host: HostId, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         let copies = self.host(host);
         for volume in &assignment.task.volumes {
-            if volume.id.is_some() && volume.id != copies.get(&volume.name).map(|copy| copy.id) {
+            if volume.id.is_some_and(|id| !copies.change_standby(&volume.name, id, StandbyAction::Activate)) {
                 return Err(RuntimeError::new(format!(
                     "the bound copy of volume {} is missing",
                     volume.name

@@ -68,6 +68,16 @@ fn listed_backups_are_complete_and_only_the_owner_changes_a_target() {
 }
 
 #[test]
+fn moves_of_running_replicas_lose_no_write() {
+    assert_seeds_pass(1, &["--model=cluster", "--workload=moves"]);
+}
+
+#[test]
+fn restores_are_complete_or_undone_and_delete_nothing() {
+    assert_seeds_pass(1, &["--model=cluster", "--workload=restores"]);
+}
+
+#[test]
 fn releases_queue_and_have_final_outcomes() {
     assert_seeds_pass(2, &["--model=cluster", "--workload=releases"]);
 }

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use agent::{TaskAssignment, VolumeUser};
-use model::{NodeId, NodeVolume, TaskId, VolumeContent, VolumeId, VolumeInventory};
+use model::{
+    NodeId, NodeVolume, StandbyAction, TaskId, VolumeContent, VolumeId, VolumeInventory, standby_name,
+};
 use tokio::sync::watch;
 
 use super::workload::SHARED_FILE_SYSTEM;
@@ -128,6 +130,29 @@ impl Copies {
     pub(super) fn append(&mut self, name: &str, writes: &[Write]) {
         self.copies.get_mut(name).expect("a volume in use is not removed").writes.extend(writes);
         self.publish();
+    }
+
+    /// Applies an action to the copy with this id. Returns `false` if it is missing, or a container runs on the volume.
+    pub(super) fn change_standby(&mut self, name: &str, id: VolumeId, action: StandbyAction) -> bool {
+        let (standby, is_active) = (standby_name(name, id), self.get(name).is_some_and(|copy| copy.id == id));
+        let exists = match action {
+            StandbyAction::Activate if is_active => return true,
+            StandbyAction::Check | StandbyAction::Activate => self.get(&standby).is_some(),
+            StandbyAction::Deactivate => is_active,
+        };
+        let is_possible = exists && self.users_of(name).all(|(_, user)| !user.is_running);
+        if is_possible && action != StandbyAction::Check {
+            let (former, next) = (self.copies.remove(name), self.copies.remove(&standby));
+            self.copies.extend(former.map(|copy| (standby_name(name, copy.id), copy)));
+            self.copies.extend(next.map(|copy| (name.to_owned(), copy)));
+            self.publish();
+        }
+        is_possible
+    }
+
+    /// Returns the copy with this id, under any name.
+    pub(super) fn find(&self, id: VolumeId) -> Option<&VolumeCopy> {
+        self.copies.values().find(|copy| copy.id == id)
     }
 
     /// Removes a volume as a command does, with a tombstone.

@@ -101,7 +101,8 @@ impl Volumes {
     /// Returns the history that a container continues. A removed node no longer takes part in any.
     pub(super) fn history_of(&self, user: &User) -> Option<WriteHistory> {
         let slot = (user.volume == SPREAD_VOLUME).then_some(user.slot);
-        (user.volume != SHARED_FILE_SYSTEM && !self.removed_nodes.contains(&user.node))
+        let has_history = user.volume != SHARED_FILE_SYSTEM && user.volume != super::restores::TABLES;
+        (has_history && !self.removed_nodes.contains(&user.node))
             .then(|| WriteHistory { volume: user.volume.clone(), slot })
     }
 

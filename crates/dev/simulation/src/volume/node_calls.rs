@@ -109,12 +109,16 @@ impl CutoverNodes for NodeCalls {
 
     async fn change_standby(
         &self,
-        _node: NodeId,
+        node: NodeId,
         name: &str,
-        _id: VolumeId,
-        _action: StandbyAction,
+        id: VolumeId,
+        action: StandbyAction,
     ) -> Result<(), Error> {
-        Err(Error::not_found("standby copy of volume", name))
+        let is_done =
+            call(node, |volumes, host| Ok(volumes.host(host).change_standby(name, id, action))).await?;
+        is_done
+            .then_some(())
+            .ok_or_else(|| Error::new(ErrorKind::FailedPrecondition, "the copy is missing or in use"))
     }
 }
 
@@ -123,7 +127,7 @@ fn status(name: &str, copy: &VolumeCopy) -> CopyStatus {
     CopyStatus { id: copy.id, generation, has_mount_options: name == SHARED_FILE_SYSTEM }
 }
 
-async fn call<T>(
+pub(super) async fn call<T>(
     node: NodeId,
     effect: impl FnOnce(&mut Volumes, HostId) -> Result<T, Error>,
 ) -> Result<T, Error> {

@@ -62,7 +62,7 @@ pub fn start_operation(cluster: &mut Cluster) {
     let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
     let (spec, pause) = (service_spec(notation), cluster.millis(0..400));
     let replicas = cluster.rng.random_range(1..=replicas_max.max(1));
-    match cluster.rng.random_range(0..23) {
+    match cluster.rng.random_range(0..20) {
         0..2 => cluster.on_manager(|control| create(control, spec)),
         2..5 => cluster.on_manager(|control| async move {
             update(control.clone(), spec.name.clone(), |spec| scale(spec, 0)).await;
@@ -81,7 +81,6 @@ pub fn start_operation(cluster: &mut Cluster) {
         10..12 => create_empty(cluster, volume),
         12 => remove(cluster, volume),
         13..15 => start_import(cluster, volume, node),
-        15..18 => start_cutover(cluster, &view, volume, node),
         _ => start_move(cluster, &view, (volume, users), node),
     }
 }
@@ -119,7 +118,7 @@ fn choose_copy(view: &View, name: &str) -> Option<(NodeId, bool)> {
     })
 }
 
-async fn create(control: Control, spec: ServiceSpec) {
+pub(super) async fn create(control: Control, spec: ServiceSpec) {
     log(&format!("create {}", spec.name), control.create_service(spec).await);
 }
 
@@ -180,8 +179,12 @@ fn move_request(cluster: &mut Cluster, view: &View, name: &str, node: NodeId) ->
 }
 
 /// Moves a volume while its replicas run. The command may be killed at any step, and nobody repeats it.
-fn start_cutover(cluster: &mut Cluster, view: &View, name: &str, node: NodeId) {
-    let (request, time_limit) = (move_request(cluster, view, name, node), cluster.millis(0..4000));
+pub fn start_cutover(cluster: &mut Cluster) {
+    let view = history::with(|history| history.latest_view());
+    let bound = VOLUMES.into_iter().filter(|(name, _)| view.volume_binding(name).is_some());
+    let Some((name, _)) = bound.choose(&mut cluster.rng) else { return };
+    let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
+    let (request, time_limit) = (move_request(cluster, &view, name, node), cluster.millis(0..4000));
     cluster.on_manager(|control| async move {
         let result =
             tokio::time::timeout(time_limit, control.move_volume_group(&NodeCalls, &request, &|_| {})).await;
@@ -221,7 +224,7 @@ fn start_move(cluster: &mut Cluster, view: &View, (name, users): (&str, &'static
     });
 }
 
-fn service_spec(notation: &str) -> ServiceSpec {
+pub(super) fn service_spec(notation: &str) -> ServiceSpec {
     let is_job = notation.starts_with(JOB);
     let update = if is_job { "" } else { "on-failure=continue monitor=0s" };
     let mut spec = testkit::notation::service(&format!("{notation} delay=0s {update}")).spec;
