@@ -22,10 +22,7 @@ pub struct JoinParameters {
 pub async fn read(engine: &EngineClient) -> Result<Cluster> {
     let swarm: Swarm = engine.get(Route::new("/swarm")).await?;
     let mut nodes: Vec<engine_json::Node> = engine.get(Route::new("/nodes")).await?;
-    // The nodes of a state that was restored from a target cannot return, and new hosts may have their names.
-    nodes.retain(|node| {
-        node.status.state != "down" || !node.status.addr.is_empty() || node.description.hostname.is_empty()
-    });
+    nodes.retain(|node| !crate::restore::is_former_node(node));
     let nodes = nodes.into_iter().map(|node| Node {
         id: node.id,
         hostname: node.description.hostname,

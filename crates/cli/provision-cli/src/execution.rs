@@ -154,18 +154,7 @@ impl Execution {
             Action::Install(api) | Action::Restart(api) => {
                 Request::Install { user: self.sessions[host].user.clone(), api }
             }
-            Action::Init { address } => match self.restore.clone() {
-                Some(request) => Request::Restore(Box::new(StateRestoreRequest {
-                    listen_addr: LISTEN_ADDRESS.to_owned(),
-                    advertise_addr: address.to_string(),
-                    ..request
-                })),
-                None => Request::Init(Box::new(InitRequest {
-                    listen_addr: LISTEN_ADDRESS.to_owned(),
-                    advertise_addr: address.to_string(),
-                    ..self.init.clone()
-                })),
-            },
+            Action::Init { address } => init_request(&self.init, self.restore.as_ref(), address.to_string()),
             Action::Join { address, role } => {
                 let JoinParameters { tokens, managers } = self.join_parameters().await?;
                 Request::Join(Box::new(JoinRequest {
@@ -215,5 +204,38 @@ impl Execution {
             session.close().await;
         }
         Ok((nodes, cluster_id))
+    }
+}
+
+/// Returns the request that makes a host the first manager.
+fn init_request(
+    init: &InitRequest,
+    restore: Option<&StateRestoreRequest>,
+    advertise_addr: String,
+) -> Request {
+    let listen_addr = LISTEN_ADDRESS.to_owned();
+    match restore.cloned() {
+        Some(request) => {
+            Request::Restore(Box::new(StateRestoreRequest { listen_addr, advertise_addr, ..request }))
+        }
+        None => Request::Init(Box::new(InitRequest { listen_addr, advertise_addr, ..init.clone() })),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restore_replaces_the_initialization_of_the_first_manager() {
+        let restore = StateRestoreRequest { at: "2h".into(), ..Default::default() };
+
+        let [created, restored] =
+            [None, Some(&restore)].map(|it| init_request(&InitRequest::default(), it, "192.0.2.1".into()));
+
+        assert!(matches!(created, Request::Init(it) if it.advertise_addr == "192.0.2.1"));
+        assert!(
+            matches!(restored, Request::Restore(it) if it.advertise_addr == "192.0.2.1" && it.at == "2h")
+        );
     }
 }

@@ -50,3 +50,31 @@ pub async fn restore_state(engine: &EngineClient, request: &StateRestoreRequest)
     }
     bail!("the daemon has sent no result")
 }
+
+/// Returns `true` for a node of a state that was restored from a target. It cannot return, so a new host may have its name.
+pub fn is_former_node(node: &engine_json::Node) -> bool {
+    node.status.state == "down" && node.status.addr.is_empty() && !node.description.hostname.is_empty()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plan_ignores_only_the_nodes_of_a_restored_state() {
+        for (state, address, name, is_former) in [
+            ("down", "", "a", true),
+            ("down", "192.0.2.1", "a", false),
+            ("down", "", "", false),
+            ("unknown", "", "a", false),
+        ] {
+            let node = serde_json::json!({"Status": {"State": state, "Addr": address}, "Description": {"Hostname": name}});
+
+            assert_eq!(
+                is_former_node(&serde_json::from_value(node).unwrap()),
+                is_former,
+                "{state} {address} {name}"
+            );
+        }
+    }
+}

@@ -83,7 +83,7 @@ impl Touched {
             }
             let (before, after) = difference.sides();
             // Each new network and each removal of a node writes the cluster object, but concerns no other service.
-            if matches!((before, after), (Some(Object::Cluster(old)), Some(Object::Cluster(new))) if old.spec == new.spec && old.format == new.format)
+            if matches!((before, after), (Some(Object::Cluster(old)), Some(Object::Cluster(new))) if is_planned_alike(old, new))
             {
                 continue;
             }
@@ -232,6 +232,12 @@ fn add_task(services: &mut BTreeMap<ServiceId, ServiceExtent>, task: &Task) {
     {
         *slots.entry(task.slot).or_default() |= task.status.state <= TaskState::Running && !task.is_ready();
     }
+}
+
+/// Returns `true` if two versions of the cluster object differ in nothing that a plan depends on.
+fn is_planned_alike(old: &model::Cluster, new: &model::Cluster) -> bool {
+    let access = |cluster: &model::Cluster| cluster.backup_target.as_ref().map(|target| target.access);
+    old.spec == new.spec && old.format == new.format && access(old) == access(new)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! Clauses are separated by `|` or line breaks, words by spaces. The first word is the kind of the clause:
 //! ```text
-//! cluster history=2 pool=10.0.0.0/16 prefix=24
+//! cluster history=2 pool=10.0.0.0/16 prefix=24 restored=60s
 //! node a cpu=4 mem=2gb gpu=2 drain graceful down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
 //! net back subnet=10.0.5.0/24 vni=4097 last=10.0.5.9 internal driver=bridge ask=10.9.0.0/24 range=10.9.0.8/29
 //! net open attachable guest=10.0.6.2→a         a standalone container, attached on node a
@@ -98,6 +98,12 @@ impl Parser {
                 ("pool", pools) => cluster.address_pools = pools.split('+').map(subnet).collect(),
                 ("prefix", length) => cluster.subnet_prefix = number(length),
                 ("last", text) => cluster.last_subnet = Some(subnet(text)),
+                ("restored", age) => {
+                    let location = model::TargetLocation::Directory("/backups".into());
+                    let mut target = model::BackupTarget::new(location, model::BackupSecret("secret".into()));
+                    (target.access, target.set_at) = (model::TargetAccess::Restored, time_before_now(age));
+                    cluster.backup_target = Some(target);
+                }
                 _ => panic!("cluster: {word}"),
             }
         }

@@ -367,4 +367,25 @@ mod tests {
         assert_eq!(early.due.iter().map(Job::host).collect::<Vec<_>>(), ["a.org"]);
         assert_eq!((early.unused.len(), late.unused.len()), (0, 1));
     }
+
+    #[test]
+    fn rehearsal_orders_no_certificate() {
+        for (notation, orders) in [("web", 1), ("cluster restored=60s | web", 0)] {
+            let mut view = testkit::notation::parse(notation);
+            let mut web = (**view.services().next().unwrap()).clone();
+            web.spec.endpoint.route_format = Some(LabelFormat::Drover);
+            web.spec.labels.insert("drover.route".into(), "https://a.org".into());
+            view.apply(view.index() + 1, Timestamp(0), [Change::Put(web.into())]).unwrap();
+
+            let plan = plan(
+                &view,
+                Timestamp::from_seconds(900),
+                &BTreeSet::new(),
+                &OrderInputs::default(),
+                &Suggestions::default(),
+            );
+
+            assert_eq!(plan.due.len(), orders, "{notation}");
+        }
+    }
 }

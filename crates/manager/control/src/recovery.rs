@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{
-    Availability, BoundCopy, CopyState, KeptImage, Mode, Node, NodeId, NodeState, Replicas, Service,
-    VolumeBinding,
+    Availability, BoundCopy, CopyState, KeptImage, Mode, Node, NodeId, NodeState, Replicas, RestartCondition,
+    Service, VolumeBinding,
 };
 use store::{Change, View};
 
@@ -94,6 +94,19 @@ pub fn unmet_constraints(view: &View) -> Vec<String> {
         })
     };
     view.services().filter_map(describe).collect()
+}
+
+/// Describes each service whose restart policy has replaced none of its lost replicas.
+pub fn unreplaced_services(view: &View) -> Vec<String> {
+    let is_unreplaced = |service: &&Arc<Service>| {
+        let tasks = || view.tasks_of_service(service.id);
+        service.spec.replicas().is_some_and(|count| count > 0)
+            && service.spec.task.restart.as_ref().is_some_and(|it| it.condition == RestartCondition::None)
+            && tasks().all(|task| !task.is_live())
+            && tasks().any(|task| !task.has_ended_by_itself())
+    };
+    let names = view.services().filter(is_unreplaced).map(|service| &service.spec.name);
+    names.map(|name| format!("service {name} has the restart condition none: `drover service update --force {name}` starts it")).collect()
 }
 
 impl Control {

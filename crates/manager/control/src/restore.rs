@@ -71,7 +71,7 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
             cluster.record_removed_node(node.id, now);
         }
         if let Some(target) = &mut cluster.backup_target {
-            target.access = TargetAccess::Restored;
+            (target.access, target.set_at) = (TargetAccess::Restored, now);
             let jobs = view.services().filter_map(|service| with_ended_runs(service));
             changes.extend(jobs.map(|service| Change::Put(service.into())));
         }

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Service, TaskId};
-use store::{Draft, Env};
+use store::{Draft, Env, View};
 
 use crate::global;
 use crate::service_plan::ServicePlan;
@@ -38,7 +38,21 @@ pub(crate) fn plan(
     }
     let desired = match is_cancelled {
         true => DesiredSlots::NONE,
-        false => DesiredSlots::of(&service, || global::eligible_nodes(service_plan.view(), &service)),
+        false => DesiredSlots::of(&service, || {
+            let mut nodes = global::eligible_nodes(service_plan.view(), &service);
+            if precedes_rehearsal(service_plan.view(), &service) {
+                nodes.retain(|node| service_plan.slots.get(SlotKey::Node(*node)).is_some());
+            }
+            nodes
+        }),
     };
     attempts::plan(&mut service_plan, &desired, excess_tasks);
+}
+
+/// Returns `true` during a rehearsal for a version from the restored state, which must not run again on the new nodes.
+fn precedes_rehearsal(view: &View, service: &Service) -> bool {
+    let target = view.backup_target().filter(|_| view.is_rehearsal());
+    target
+        .zip(view.template(service.template_id()))
+        .is_some_and(|(target, template)| template.meta.created_at < target.set_at)
 }

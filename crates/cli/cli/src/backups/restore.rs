@@ -6,7 +6,7 @@ use client::{Context, Route, operation};
 use engine_json::RestoreReport;
 
 const REHEARSAL: &str = "\
-Backups, scheduled jobs, certificate orders and notifications are suspended.
+Backups, scheduled and global jobs, certificate orders and notifications are suspended.
 If this cluster replaces the former one, run `drover backup resume`. If it is a rehearsal, do not.";
 
 /// Arguments of `backup restore`.

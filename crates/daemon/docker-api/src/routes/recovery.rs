@@ -100,6 +100,7 @@ impl Recovery {
         // What lacks a backup has to go to the nodes that were just chosen, unless it was created there.
         plan::groups(&self.control.linearizable_view().await?, &manifests, scope, &at, &mut report);
         if *scope == Scope::Unavailable {
+            report.notes.extend(control::unreplaced_services(&self.control.view()));
             self.control.remove_replaced_nodes().await?;
             if report.rehearsal {
                 report.remaining.extend(control::unmet_constraints(&self.control.view()));

@@ -381,6 +381,24 @@ fn rehearsal_starts_no_run_and_does_not_catch_up() {
 }
 
 #[test]
+fn restored_global_job_waits_for_the_end_of_a_rehearsal() {
+    // The job is two hours old.
+    for (age, tasks) in [("60s", 0), ("9000s", 1)] {
+        let mut cluster = TestCluster::parse(&format!("cluster restored={age} | node a | sweep global-job"));
+        cluster.run_stage(orchestrator::plan);
+        let rehearsal = cluster.view.clone();
+        let mut resumed = Cluster::clone(rehearsal.cluster().unwrap());
+        resumed.backup_target.as_mut().unwrap().access = TargetAccess::ReadWrite;
+
+        cluster.edit(|draft| draft.put(resumed));
+        let plan = cluster.plan_incremental(orchestrator::plan, &Touched::between(&rehearsal, &cluster.view));
+        cluster.apply(&plan);
+
+        assert_eq!((rehearsal.tasks().count(), cluster.view.tasks().count()), (tasks, 1), "{age}");
+    }
+}
+
+#[test]
 fn run_without_a_node_waits_for_its_deadline_or_a_correction() {
     let mut job = Job::new(".deadline=5m where=node.hostname==c");
 

@@ -81,3 +81,12 @@ fn copy_of_a_surviving_host_is_not_replaced_by_a_backup() {
     assert!(unavailable(&view).is_empty() && !planned[0].is_unavailable(&view));
     assert!(is_replaced(&view, view.node(id("old")).unwrap()));
 }
+
+#[test]
+fn service_that_its_restart_policy_does_not_start_again_is_named() {
+    for (task, count) in [("1→old running to-shutdown", 1), ("1→new running", 0)] {
+        let view = parse(&format!("node old down | node new | db x1 restart=none : {task}"));
+
+        assert_eq!(unreplaced_services(&view).len(), count, "{task}");
+    }
+}

@@ -139,7 +139,13 @@ impl<'a> Collector<'a> {
                     _ = self.keys.proxies.insert(ItemKey::Certificate(certificate.id))
                 }
                 Object::Cluster(_) => self.keys.has_node_settings = true,
-                Object::VolumeBinding(binding) => _ = self.changed_volumes.insert(&binding.name),
+                Object::VolumeBinding(binding) => {
+                    self.changed_volumes.insert(&binding.name);
+                    if let Some(cutover) = binding.cutover {
+                        self.services
+                            .extend(self.after.view.tasks_on_node(cutover.node).map(|task| task.service));
+                    }
+                }
                 Object::ManifestReference(_)
                 | Object::ImageTag(_)
                 | Object::StackRecord(_)

@@ -1,17 +1,44 @@
-//! Decides which ready tasks get no traffic because their version has failed its update.
+//! Decides which ready tasks get no traffic: their version has failed its update, or their data is incomplete.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{EndpointPhase, NetworkId, PortSet, ServiceId, SpecVersion, Task, TaskId, UpdateState};
+use model::{
+    CutoverPhase, EndpointPhase, NetworkId, PortSet, ServiceId, SpecVersion, Task, TaskId, UpdateState,
+};
 use store::View;
 
 pub(super) type Endpoints = BTreeSet<(NetworkId, TaskId)>;
+
+/// Returns the endpoints of ready tasks that get no traffic.
+pub fn withdrawn_endpoints(view: &View, service: ServiceId) -> Endpoints {
+    let mut withdrawn = of_failed_versions(view, service);
+    if view.service(service).is_some_and(|service| service.spec.mounts().next().is_some()) {
+        withdrawn.extend(of_unfinished_restores(view, service));
+    }
+    withdrawn
+}
+
+/// Returns the endpoints of the tasks on restored copies, until all dumps of their backup are loaded.
+fn of_unfinished_restores(view: &View, service: ServiceId) -> Endpoints {
+    let mut withdrawn = Endpoints::new();
+    for binding in view.volume_bindings() {
+        let Some(cutover) = binding.cutover.filter(|it| it.phase != CutoverPhase::Stopping) else { continue };
+        for task in view.tasks_on_node(cutover.node).filter(|task| task.service == service) {
+            if task.endpoint_phase() == EndpointPhase::Serving
+                && task.volumes.iter().any(|it| it.name == binding.name)
+            {
+                withdrawn.extend(task.addresses.iter().map(|address| (address.network, task.id)));
+            }
+        }
+    }
+    withdrawn
+}
 
 /// Returns the endpoints of failed versions whose traffic other replicas of the service take.
 ///
 /// One such replica suffices if the version answers with errors. An update also pauses for a single crash in its last
 /// batch, which must not leave the whole load to a few old replicas.
-pub fn withdrawn_endpoints(view: &View, service: ServiceId) -> Endpoints {
+fn of_failed_versions(view: &View, service: ServiceId) -> Endpoints {
     let mut withdrawn = Endpoints::new();
     let Some(service) = view.service(service) else { return withdrawn };
     let is_paused = service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused);

@@ -9,6 +9,7 @@ use crate::outbox::{Completeness, Notification, Outbox};
 use consensus::{Proposer, Status};
 use model::WebhookFormat;
 use problem::{Kind, Problem, ProblemList, Severity, milliseconds};
+use store::View;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
@@ -63,9 +64,7 @@ impl Sender {
     async fn step(&mut self) {
         let Some(cluster) = self.proposer.view().cluster().cloned() else { return };
         let list = self.problems.list();
-        // A rehearsal has the webhook of production.
-        let is_rehearsal = self.proposer.view().is_rehearsal();
-        let Some(webhook) = Webhook::of(&cluster, list.manager.clone()).filter(|_| !is_rehearsal) else {
+        let Some(webhook) = active_webhook(&self.proposer.view(), list.manager.clone()) else {
             self.queue = Queue::default();
             *self.notifier.quorum_outbox.lock().await = Outbox::default();
             return self.store(&Outbox::default());
@@ -158,6 +157,11 @@ impl Sender {
     }
 }
 
+/// Returns the webhook that is notified. That of a rehearsal belongs to production.
+fn active_webhook(view: &View, manager: String) -> Option<Webhook> {
+    Webhook::of(view.cluster()?, manager).filter(|_| !view.is_rehearsal())
+}
+
 fn is_sent_by_leader(problem: &Problem) -> bool {
     !problem.is_risk() && !problem.is(Kind::QuorumLost) && !problem.is(Kind::WebhookFailing)
 }
@@ -186,6 +190,18 @@ mod tests {
                 is_sent,
                 "{kind}"
             );
+        }
+    }
+
+    #[test]
+    fn rehearsal_notifies_no_webhook() {
+        for (notation, is_active) in [("node a", true), ("cluster restored=60s", false)] {
+            let mut view = testkit::notation::parse(notation);
+            let mut cluster = model::Cluster::clone(view.cluster().unwrap());
+            cluster.spec.labels.insert(label::WEBHOOK_URL.name.into(), "https://hooks.test/a".into());
+            view.apply_unchecked(&store::Change::Put(cluster.into()));
+
+            assert_eq!(active_webhook(&view, String::new()).is_some(), is_active, "{notation}");
         }
     }
 }

@@ -1,8 +1,11 @@
-//! The endpoints of versions that have failed their update.
+//! The endpoints of versions that have failed their update, and of replicas that load a dump.
 
 use std::sync::Arc;
 
-use model::{ExpectedPorts, SpecVersion, Verdict};
+use model::{
+    Cutover, CutoverPhase, ExpectedPorts, FormerCopy, SpecVersion, TaskVolume, Verdict, VolumeBinding,
+    VolumeId,
+};
 
 use super::*;
 
@@ -70,5 +73,34 @@ fn replica_without_the_new_target_port_is_no_substitute() {
         view.apply(view.index() + 1, Timestamp(0), [Change::Put(old.into())]).unwrap();
 
         assert_eq!(withdrawn_endpoints(&view, service_id("web")).len(), withdrawn, "{port}");
+    }
+}
+
+#[test]
+fn replica_gets_no_traffic_until_its_dump_is_loaded() {
+    let (node, id) = (node_id("a"), VolumeId::from_bits(1));
+    for network in ["ingress", "back"] {
+        let mut view = cluster(network, "v1 volume=data", None, &["a"]);
+        let mut task = Task::clone(view.tasks().next().unwrap());
+        task.volumes = [TaskVolume { name: "data".into(), id: Some(id) }].into();
+        let changes = [Change::Put(task.into()), Change::Put(VolumeBinding::new("data").into())];
+        view.apply(view.index() + 1, Timestamp(0), changes).unwrap();
+        let mut publisher = Publisher::default();
+        publisher.advance(view.clone(), ManagerAddresses::new());
+        let mut items = subscribe(&mut publisher, node);
+        for (phase, expected) in [
+            (Some(CutoverPhase::Loading(FormerCopy { node, id })), 0),
+            (None, 1),
+            (Some(CutoverPhase::Reverting(FormerCopy { node, id })), 0),
+        ] {
+            let mut binding = VolumeBinding::clone(view.volume_binding("data").unwrap());
+            binding.cutover = phase.map(|phase| Cutover { id, node, deadline: Timestamp(0), phase });
+            view.apply(view.index() + 1, Timestamp(0), [Change::Put(binding.into())]).unwrap();
+
+            let updates = publisher.advance(view.clone(), ManagerAddresses::new());
+
+            decode(&updates[&node]).apply(&mut items);
+            assert_eq!(served(&items).len(), expected, "{network}: {phase:?}");
+        }
     }
 }
