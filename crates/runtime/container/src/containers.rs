@@ -333,7 +333,9 @@ impl Containers {
     async fn recover_container(&self, launch: LaunchConfig) -> io::Result<()> {
         let (paths, cgroup) = (&launch.paths, &launch.cgroup);
         let (phase, connection) = match find_shim(paths).await {
-            ShimSearch::Connected(connection, reply) => (phase_from_reply(*reply, cgroup), Some(connection)),
+            ShimSearch::Connected(connection, reply) => {
+                (phase_from_reply(*reply, paths, cgroup), Some(connection))
+            }
             ShimSearch::Absent(_kept) => match paths.progress()? {
                 Progress::Created => (Phase::Created, None),
                 Progress::Started => (Phase::Exited(determine_exit_async(paths, cgroup).await), None),
@@ -374,7 +376,7 @@ impl Containers {
         let spec = Spec { id: id.to_owned(), ..Spec::default() };
         match find_shim(&paths).await {
             ShimSearch::Connected(connection, reply) => {
-                let phase = phase_from_reply(*reply, &cgroup);
+                let phase = phase_from_reply(*reply, &paths, &cgroup);
                 let entry = ContainerEntry::new(spec, paths, cgroup, phase);
                 entry.monitor_shim(connection);
                 entry
@@ -400,7 +402,8 @@ impl Containers {
 }
 
 /// Returns the phase of a container whose shim has replied to `Hello`.
-fn phase_from_reply(reply: Message, cgroup: &Path) -> Phase {
+fn phase_from_reply(reply: Message, paths: &ContainerPaths, cgroup: &Path) -> Phase {
+    crate::freeze::end_abandoned(paths, cgroup);
     match reply {
         Message::Started(started) if is_paused(cgroup) => Phase::Paused(started),
         Message::Started(started) => Phase::Running(started),

@@ -1,62 +1,61 @@
 //! A freeze: a suspension with a deadline, during which the container counts as running.
 //!
-//! The shim freezes and thaws. It thaws at the deadline, and when the connection of the freeze is closed, as by the
-//! death of the daemon.
+//! A process of its own, the freeze guard, freezes the container. It thaws it at the deadline, and when the daemon dies.
+//! If the guard dies, the daemon thaws it; if both die, the next daemon does.
 
-use std::sync::Arc;
+use std::io::Read;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
 use std::{fs, io};
 
+use blocking_task::spawn_blocking;
+use cgroup::Cgroups;
 use nix::fcntl::OFlag;
 use shim::Phase;
-use shim::protocol::{Failure, Message, Request};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::UnixStream;
+use shim::paths::ContainerPaths;
+use shim::protocol::FREEZE_OPTION;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
 use crate::entry::ContainerEntry;
-use crate::pause::is_paused;
 use crate::{Containers, Error};
 
 /// A frozen container. Dropping this thaws it. Meanwhile, `pause` and `unpause` wait.
 pub struct Freeze {
-    entry: Arc<ContainerEntry>,
+    cgroups: Cgroups,
     /// `None` if a user has paused the container, which stays paused.
-    connection: Option<BufReader<UnixStream>>,
-    _pause_lock: OwnedMutexGuard<()>,
+    guard: Option<Guard>,
+    pause_lock: Option<OwnedMutexGuard<()>>,
+}
+
+struct Guard {
+    process: Child,
+    connection: UnixStream,
+    marker: PathBuf,
 }
 
 impl Containers {
-    /// Returns `true` if a container is not paused, and has the shim of a release that cannot freeze it.
-    pub async fn lacks_freeze(&self, id: &str) -> bool {
-        let Ok(entry) = self.entry(id) else { return false };
-        let is_running = matches!(*entry.state.phase.borrow(), Phase::Running(_));
-        is_running && matches!(entry.call(Request::Thaw).await, Ok(Message::Failed(Failure::Setup { .. })))
-    }
-
     /// Suspends all processes of a container, at most until a deadline.
     pub async fn freeze(&self, id: &str, deadline: Instant) -> Result<Freeze, Error> {
-        let entry = self.entry(id)?;
-        let pause_lock = entry.pause_lock.clone().lock_owned().await;
-        let is_paused = matches!(*entry.state.phase.borrow(), Phase::Paused(_));
-        if is_paused {
-            return Ok(Freeze { entry, connection: None, _pause_lock: pause_lock });
-        }
-        let stream = UnixStream::connect(&entry.paths.socket).await;
-        let mut connection = BufReader::new(stream.map_err(Error::io("freeze container", id))?);
-        let request = Request::Freeze(deadline.saturating_duration_since(Instant::now()));
-        let reply = exchange(&mut connection, &request).await.map_err(Error::io("freeze container", id))?;
-        if !matches!(reply, Message::Done) {
-            return Err(entry.unexpected(reply));
-        }
-        Ok(Freeze { entry, connection: Some(connection), _pause_lock: pause_lock })
+        let (entry, command) = (self.entry(id)?, self.shared.shim_binary.own_command());
+        let pause_lock = Some(entry.pause_lock.clone().lock_owned().await);
+        let task = spawn_blocking(move || -> io::Result<Freeze> {
+            let mut freeze = Freeze { cgroups: Cgroups::find(&entry.cgroup)?, guard: None, pause_lock };
+            let is_paused = matches!(*entry.state.phase.borrow(), Phase::Paused(_));
+            if !is_paused {
+                freeze.guard.insert(Guard::start(command, &entry, deadline)?).wait_until_frozen(deadline)?;
+            }
+            Ok(freeze)
+        });
+        task.await.map_err(io::Error::other).flatten().map_err(Error::io("freeze container", id))
     }
 
     /// Returns `true` if a process of a container has opened a file for direct I/O. Blocks.
     pub fn uses_direct_io(&self, id: &str) -> bool {
         let Ok(entry) = self.entry(id) else { return false };
-        let pids =
-            cgroup::Cgroups::find(&entry.cgroup).map(|cgroups| cgroups.processes()).unwrap_or_default();
+        let pids = Cgroups::find(&entry.cgroup).map(|cgroups| cgroups.processes()).unwrap_or_default();
         let listings = pids.into_iter().filter_map(|pid| fs::read_dir(format!("/proc/{pid}/fdinfo")).ok());
         listings.flatten().filter_map(|file| fs::read_to_string(file.ok()?.path()).ok()).any(|text| {
             let flags = text
@@ -67,26 +66,65 @@ impl Containers {
     }
 }
 
+impl Guard {
+    fn start(mut command: Command, entry: &ContainerEntry, deadline: Instant) -> io::Result<Self> {
+        let (connection, other_end) = UnixStream::pair()?;
+        let marker = entry.paths.freeze_marker();
+        fs::write(&marker, "")?;
+        let limit = deadline.saturating_duration_since(Instant::now());
+        command.arg(FREEZE_OPTION).arg(&entry.cgroup).arg(limit.as_millis().to_string());
+        let process = command.env_clear().stdin(OwnedFd::from(other_end)).stdout(Stdio::null()).spawn()?;
+        Ok(Self { process, connection, marker })
+    }
+
+    fn wait_until_frozen(&mut self, deadline: Instant) -> io::Result<()> {
+        let limited =
+            self.connection.set_read_timeout(Some(deadline.saturating_duration_since(Instant::now())));
+        limited.and_then(|()| self.connection.read_exact(&mut [0])).map_err(|_no_reply| {
+            io::Error::other("it has exited, or its processes were not suspended in time")
+        })
+    }
+}
+
 impl Freeze {
     /// Ends the freeze. Returns `true` if it has lasted until now.
-    pub async fn thaw(mut self) -> bool {
-        match &mut self.connection {
-            Some(connection) => matches!(exchange(connection, &Request::Thaw).await, Ok(Message::Done)),
-            None => is_paused(&self.entry.cgroup),
+    pub fn thaw(self) -> bool {
+        self.cgroups.is_frozen()
+    }
+}
+
+impl Drop for Freeze {
+    fn drop(&mut self) {
+        let Some(Guard { mut process, connection, marker }) = self.guard.take() else { return };
+        // It is repeated below, since a guard that has not replied may still freeze the container.
+        let _ = self.cgroups.thaw();
+        drop(connection);
+        let (cgroups, pause_lock) = (self.cgroups.clone(), self.pause_lock.take());
+        let finish = move || {
+            // Until it has exited, the guard could end a later pause.
+            let _status = process.kill().and_then(|()| process.wait());
+            end(Ok(cgroups), &marker);
+            drop(pause_lock);
+        };
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) => drop(runtime.spawn_blocking(finish)),
+            Err(_no_runtime) => finish(),
         }
     }
 }
 
-/// Sends a request, and returns its reply.
-async fn exchange(connection: &mut BufReader<UnixStream>, request: &Request) -> io::Result<Message> {
-    let mut line = serde_json::to_string(request)? + "\n";
-    connection.write_all(line.as_bytes()).await?;
-    loop {
-        line.clear();
-        connection.read_line(&mut line).await?;
-        let message: Message = serde_json::from_str(&line)?;
-        if !matches!(message, Message::Exited(_) | Message::LogGrew | Message::ExecsChanged) {
-            return Ok(message);
-        }
+/// Ends a freeze that an earlier daemon has left.
+pub(crate) fn end_abandoned(paths: &ContainerPaths, cgroup: &Path) {
+    let marker = paths.freeze_marker();
+    if marker.exists() {
+        end(Cgroups::find(cgroup), &marker);
+    }
+}
+
+fn end(cgroups: io::Result<Cgroups>, marker: &Path) {
+    if let Err(error) = cgroups.and_then(|cgroups| cgroups.thaw()).and_then(|()| fs::remove_file(marker))
+        && error.kind() != io::ErrorKind::NotFound
+    {
+        tracing::warn!(%error, marker = %marker.display(), "cannot end a freeze");
     }
 }

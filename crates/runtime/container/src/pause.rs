@@ -5,7 +5,6 @@ use std::path::Path;
 
 use blocking_task::spawn_blocking;
 use cgroup::Cgroups;
-use shim::protocol::Request;
 use shim::{Phase, Signal};
 
 use crate::entry::ContainerEntry;
@@ -16,8 +15,8 @@ impl Containers {
     pub async fn pause(&self, id: &str) -> Result<(), Error> {
         let entry = self.entry(id)?;
         let _guard = entry.pause_lock.lock().await;
-        // The shim thaws a freeze that was just dropped before it replies. It could otherwise end this pause.
-        let _no_freeze = entry.call(Request::Thaw).await;
+        // With a marker that a crash has left, the next daemon would end this pause.
+        crate::freeze::end_abandoned(&entry.paths, &entry.cgroup);
         match &*entry.state.phase.borrow() {
             Phase::Running(_) => {}
             Phase::Paused(_) => return Err(Error::Paused { id: id.to_owned() }),

@@ -42,6 +42,13 @@ impl ShimBinary {
         &self.path
     }
 
+    /// Returns the command with the binary of this process, for a process that enters no container.
+    pub(crate) fn own_command(&self) -> Command {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0(&self.path).args(&self.args);
+        command
+    }
+
     /// Returns the command without the container's directory, and the mount, which must stay open until it is executed.
     ///
     /// Options are refused unless this process runs the same binary, since another version might ignore them.

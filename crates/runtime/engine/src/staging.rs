@@ -107,7 +107,6 @@ impl Engine {
     pub async fn stage_volumes(&self, request: StagingRequest) -> Result<StagedVolumes, Error> {
         let StagingRequest { volumes: sources, max_pause, copied_bytes } = request;
         let names: Vec<String> = sources.iter().map(|source| source.name.clone()).collect();
-        self.check_freezable(&names).await?;
         let shared =
             SharedCopies { list: Mutex::default(), copied_bytes, is_cancelled: AtomicBool::new(false) };
         let copies = Copies(Arc::new(shared));
@@ -139,20 +138,6 @@ impl Engine {
             attempt += 1;
             sleep(SETTLE_TIME).await;
         }
-    }
-
-    /// Nothing would thaw a container with an earlier shim if the daemon died.
-    async fn check_freezable(&self, volumes: &[String]) -> Result<(), Error> {
-        for writer in self.volume_writers(volumes) {
-            if self.containers().lacks_freeze(&writer.id).await {
-                return Err(Error::conflict(format!(
-                    "container {} was started by an earlier release, and cannot be paused with a time limit: restart \
-                     it once (`drover service update --force SERVICE`)",
-                    writer.name()
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// Completes the copies during a freeze. Returns their instant, and the length of the pause.
@@ -194,7 +179,7 @@ impl Engine {
         })
         .await?;
         for freeze in freezes {
-            if !freeze.thaw().await {
+            if !freeze.thaw() {
                 return Err(FreezeFailure::Expired);
             }
         }

@@ -16,6 +16,10 @@ impl StartGate {
     pub(crate) async fn admit(&self, entry: &ContainerEntry) -> Vec<OwnedRwLockReadGuard<()>> {
         let names =
             entry.record().mounts.iter().filter_map(|it| it.volume_name().map(str::to_owned)).collect();
+        self.admit_user_of(names).await
+    }
+
+    async fn admit_user_of(&self, names: BTreeSet<String>) -> Vec<OwnedRwLockReadGuard<()>> {
         let mut guards = Vec::new();
         for lock in self.locks(names) {
             guards.push(lock.read_owned().await);
@@ -41,5 +45,34 @@ impl StartGate {
             lock
         };
         volumes.into_iter().map(find).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::{Pin, pin};
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    fn is_ready(future: Pin<&mut impl Future>) -> bool {
+        future.poll(&mut Context::from_waker(Waker::noop())).is_ready()
+    }
+
+    #[tokio::test]
+    async fn freeze_waits_for_starts_and_holds_those_of_its_volumes() {
+        let (gate, frozen) = (StartGate::default(), ["a".to_owned(), "b".to_owned()]);
+        let start = |name: &'static str| gate.admit_user_of([name.to_owned()].into());
+        let starting = start("b").await;
+        let mut hold = pin!(gate.hold(&frozen));
+        assert!(!is_ready(hold.as_mut()));
+        drop(starting);
+        let held = hold.await;
+
+        let mut waiting = pin!(start("b"));
+        assert!(!is_ready(waiting.as_mut()));
+        assert!(is_ready(pin!(start("c"))));
+        drop(held);
+        assert!(is_ready(waiting));
     }
 }

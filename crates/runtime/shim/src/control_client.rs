@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 
 use nix::cmsg_space;
 use nix::errno::Errno;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::poll::PollFlags;
 use nix::sys::socket::{ControlMessageOwned, MsgFlags, recvmsg};
 
 use crate::attached_client::is_retryable;
@@ -51,12 +51,6 @@ impl ControlClient {
         let mut flags = PollFlags::POLLIN;
         flags.set(PollFlags::POLLOUT, !self.outbox.is_empty());
         flags
-    }
-
-    /// Returns `true` if the connection is closed, even if that has not been read yet.
-    pub(crate) fn has_hung_up(&self) -> bool {
-        let mut fds = [PollFd::new(self.as_fd(), PollFlags::empty())];
-        self.is_disconnected || poll(&mut fds, PollTimeout::ZERO) == Ok(1)
     }
 
     /// Sends a message without blocking: a client that does not read must not stop the container.

@@ -13,8 +13,8 @@ use std::process::ExitCode;
 use cgroup::{Cgroups, JoinableCgroups, Scope};
 
 use crate::paths::ContainerPaths;
-use crate::protocol::{Message, PRESTART_OPTION};
-use crate::{diagnostic, event_loop, kernel, prepare, shim_lock};
+use crate::protocol::{FREEZE_OPTION, Message, PRESTART_OPTION};
+use crate::{diagnostic, event_loop, freeze_guard, kernel, prepare, shim_lock};
 
 /// Runs the shim. The arguments are the path of this binary, which earlier daemons omit, and the container's directory.
 /// [`PRESTART_OPTION`] may precede them. Standard input is the control connection to the daemon.
@@ -33,6 +33,12 @@ pub fn shim_main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn run(args: impl IntoIterator<Item = OsString>) -> io::Result<()> {
     let missing = || io::Error::new(io::ErrorKind::InvalidInput, "no container directory was given");
     let mut args: Vec<PathBuf> = args.into_iter().map(PathBuf::from).collect();
+    if let [option, cgroup, limit] = args.as_slice()
+        && option.as_os_str() == FREEZE_OPTION
+    {
+        kernel::forbid_tracing()?;
+        return freeze_guard::run(detach()?, cgroup, &limit.to_string_lossy());
+    }
     let dir = args.pop().ok_or_else(missing)?;
     // `/proc/self/exe` is on a detached mount, which cannot be mounted again for `docker-init`.
     let binary =

@@ -37,8 +37,6 @@ struct Shim {
     signals: SignalWatch,
     /// The time at which a container that the shim is stopping is killed.
     kill_at: Option<Instant>,
-    /// The number of the client that has frozen the container, and the deadline.
-    freeze: Option<(u64, Instant)>,
     pid: i32,
     process: Pidfd,
     started: Option<Started>,
@@ -73,7 +71,6 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         joinable,
         signals: SignalWatch::new()?,
         kill_at: None,
-        freeze: None,
         pid,
         process,
         started: None,
@@ -156,7 +153,6 @@ impl Shim {
                 let _ = self.process.signal(libc::SIGKILL);
             }
             self.clients.retain(|(_, client)| !client.is_disconnected);
-            self.expire_freeze();
             self.stdio_relay.sweep();
             self.execs.sweep();
             self.recorder.compress_block();
@@ -188,8 +184,7 @@ impl Shim {
             .map(|((number, exec_source), fd)| (EventSource::Exec(number, exec_source), fd));
         let (sources, mut fds): (Vec<EventSource>, Vec<PollFd<'_>>) =
             watched.chain(clients).chain(streams).chain(execs).chain(forwarder).unzip();
-        let deadline =
-            paused_until.into_iter().chain(self.kill_at).chain(self.freeze.map(|(_, at)| at)).min();
+        let deadline = paused_until.into_iter().chain(self.kill_at).min();
         loop {
             let timeout = deadline.map_or(PollTimeout::NONE, timeout_until);
             match poll(&mut fds, if self.recorder.is_compressing() { PollTimeout::ZERO } else { timeout }) {
@@ -208,7 +203,6 @@ impl Shim {
         if self.kill_at.is_some() {
             return;
         }
-        self.freeze = None;
         self.stopped_by.get_or_insert(ExitInitiator::Host);
         let spec = &self.launch.spec;
         let signal = self.started.map_or(Signal::KILL, |_| spec.stop_signal.unwrap_or(Signal::TERM));
@@ -269,16 +263,7 @@ impl Shim {
     fn handle_request(&mut self, index: usize, request: Request) -> Option<Message> {
         let done = |outcome: Result<(), Failure>| outcome.map_or_else(Message::Failed, |()| Message::Done);
         Some(match request {
-            Request::Hello => {
-                // The caller must not mistake an abandoned freeze for a pause.
-                self.expire_freeze();
-                self.started.map_or(Message::Done, Message::Started)
-            }
-            Request::Freeze(limit) => done(self.begin_freeze(self.clients[index].0, limit)),
-            Request::Thaw => {
-                self.expire_freeze();
-                done(self.end_freeze(self.clients[index].0))
-            }
+            Request::Hello => self.started.map_or(Message::Done, Message::Started),
             Request::Start => self.start(),
             Request::Signal(signal) => done(self.signal(signal)),
             Request::WatchLog(watch) => {
@@ -295,35 +280,6 @@ impl Shim {
             Request::ExecSignal { id, signal } => done(self.execs.signal(&id, signal.number())),
             Request::Execs => Message::Execs(self.execs.list()),
         })
-    }
-
-    fn begin_freeze(&mut self, client: u64, limit: Duration) -> Result<(), Failure> {
-        self.expire_freeze();
-        if self.cgroups.is_frozen() {
-            return Err(setup_failure("the container is frozen already"));
-        }
-        let deadline = Instant::now() + limit;
-        self.cgroups.freeze_within(limit).map_err(|error| setup_failure(format!("freeze: {error}")))?;
-        self.freeze = Some((client, deadline));
-        Ok(())
-    }
-
-    fn end_freeze(&mut self, client: u64) -> Result<(), Failure> {
-        self.freeze.take_if(|(owner, _)| *owner == client).ok_or(Failure::NotRunning)?;
-        let has_lasted = self.cgroups.is_frozen();
-        if let Err(error) = self.cgroups.thaw() {
-            diagnostic::warn(format_args!("thaw {}: {error}", self.launch.spec.id));
-        }
-        if has_lasted { Ok(()) } else { Err(Failure::NotRunning) }
-    }
-
-    /// Ends a freeze whose deadline has passed, or whose client is gone.
-    fn expire_freeze(&mut self) {
-        let Some((owner, deadline)) = self.freeze else { return };
-        let is_connected = self.clients.iter().any(|(number, it)| *number == owner && !it.has_hung_up());
-        if !is_connected || deadline <= Instant::now() {
-            let _has_lasted = self.end_freeze(owner);
-        }
     }
 
     fn signal(&mut self, signal: Signal) -> Result<(), Failure> {

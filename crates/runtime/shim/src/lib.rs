@@ -30,6 +30,7 @@ mod event_loop;
 mod exec;
 mod exec_program;
 mod exec_start;
+mod freeze_guard;
 mod image_mount;
 mod init;
 mod kernel;

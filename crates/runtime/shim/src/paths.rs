@@ -70,6 +70,10 @@ impl ContainerPaths {
     pub fn launch_drafts(&self) -> [PathBuf; 2] {
         [file_system::atomic::temporary_path(&self.launch()), self.dir.join("container.new")]
     }
+    /// Exists during a freeze, which it distinguishes from a pause.
+    pub fn freeze_marker(&self) -> PathBuf {
+        self.dir.join("freeze")
+    }
     /// The writable layer (overlayfs `upperdir`).
     pub fn upper(&self) -> PathBuf {
         self.dir.join("upper")

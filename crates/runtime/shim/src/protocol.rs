@@ -16,6 +16,9 @@ use crate::{ExecStatus, Exit, Process, ProgramDefect, Signal, Started, Streams, 
 /// after a first byte on its connection, and exits if the connection is closed instead.
 pub const PRESTART_OPTION: &str = "--prestart";
 
+/// The option that starts a freeze guard instead of a shim. A cgroup and a limit in milliseconds follow.
+pub const FREEZE_OPTION: &str = "--freeze";
+
 /// A request to the shim.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
@@ -43,11 +46,6 @@ pub enum Request {
     ExecSignal { id: String, signal: Signal },
     /// Lists the exec processes.
     Execs,
-    /// Freezes the container until [`Request::Thaw`], the end of this time, or the end of this connection. A shim below
-    /// format version 5 answers both requests with [`Failure::Setup`].
-    Freeze(std::time::Duration),
-    /// Ends the freeze of this connection. Fails with [`Failure::NotRunning`] if there is none, or it has ended.
-    Thaw,
 }
 
 /// A reply or an event from the shim.

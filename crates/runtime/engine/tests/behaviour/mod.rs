@@ -46,8 +46,8 @@ pub const TESTS: &[Test] = &[
         staging::staging_copy_is_of_one_instant_and_keeps_a_pause,
     ),
     (
-        "shim_thaws_at_the_deadline_and_without_its_client",
-        staging::shim_thaws_at_the_deadline_and_without_its_client,
+        "freeze_ends_at_the_deadline_and_without_its_daemon",
+        staging::freeze_ends_at_the_deadline_and_without_its_daemon,
     ),
     ("image_mounts_are_read_only", mounts::image_mounts_are_read_only),
     (

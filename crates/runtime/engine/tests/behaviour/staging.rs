@@ -52,7 +52,7 @@ pub fn staging_copy_is_of_one_instant_and_keeps_a_pause(host: &TestHost) {
     host.block_on(host.engine().unpause("writer")).unwrap();
 }
 
-pub fn shim_thaws_at_the_deadline_and_without_its_client(host: &TestHost) {
+pub fn freeze_ends_at_the_deadline_and_without_its_daemon(host: &TestHost) {
     let (id, engine) = (run_writer(host), host.engine());
     let freeze =
         |limit: Duration| host.block_on(engine.containers().freeze(&id, Instant::now() + limit)).unwrap();
@@ -60,8 +60,15 @@ pub fn shim_thaws_at_the_deadline_and_without_its_client(host: &TestHost) {
     let expiring = freeze(Duration::from_secs(2));
     assert!(!host.inspect("writer").state.paused);
     wait_for_writes(host);
-    assert!(!host.block_on(expiring.thaw()));
+    assert!(!expiring.thaw());
 
     drop(freeze(LONG));
+    wait_for_writes(host);
+
+    // Its guard notices no restart, like one that was killed with the daemon.
+    let _abandoned = freeze(LONG);
+    drop(engine);
+    host.restart_daemon();
+    assert!(!host.inspect("writer").state.paused);
     wait_for_writes(host);
 }

@@ -9,5 +9,6 @@ mod import;
 mod lifecycle;
 mod mounts;
 mod project;
+mod staging;
 mod support;
 mod task_options;
