@@ -13,7 +13,7 @@ use rustic_core::{BackupOptions, ParentOptions, ReadSource, RusticResult};
 use super::backend::CONFIG;
 use super::lock::{self, Mode};
 use super::repository::{OpenRepository, describe};
-use super::walk::{Content, Entry, ROOT, Walk};
+use super::walk::{Content, Entry, HAS_READ_EMPTY_TREE, ROOT, Walk};
 use crate::{Error, ErrorKind, SaveOptions, Snapshot};
 
 /// The host of all snapshots, so that they remain one series when a volume moves.
@@ -119,16 +119,31 @@ fn save(repository: &OpenRepository, source: &Source, options: SaveOptions) -> R
     }
     // `rustic_core` assumes that the trees of the parent exist, which a repair may have removed.
     let ignores_parent = source.directory.is_none() || repository.quarantine_storage()?.has(CONFIG)?;
+    let mut saved =
+        archive(repository, source, file.clone(), ParentOptions::default().force(ignores_parent))?;
+    // Of a new tree and a new file with equal content, `rustic_core` may store only one. A second pass adds the other.
+    if source.directory.is_some() && HAS_READ_EMPTY_TREE.load(Ordering::Relaxed) {
+        repository.rustic.delete_snapshots(&[saved.id])?;
+        saved = archive(repository, source, file, ParentOptions::default().force(true))?;
+    }
+    repository.snapshot(saved.id.into_inner()).map(|file| describe(&file))
+}
+
+fn archive(
+    repository: &OpenRepository,
+    source: &Source,
+    file: SnapshotFile,
+    parent: ParentOptions,
+) -> Result<SnapshotFile, Error> {
     // In version 0.13, `ignore_inode` is inverted: inodes are compared only if it is set.
-    let parent = ParentOptions::default().force(ignores_parent).ignore_inode(true);
-    let options = BackupOptions::default().parent_opts(parent);
+    let options = BackupOptions::default().parent_opts(parent.ignore_inode(true));
     let rustic = repository.reopen()?.to_indexed_ids()?;
     let file = rustic.archive(&options, source, file, std::slice::from_ref(&source.path))?;
     let saved = file.summary.as_ref().map_or(0, |summary| summary.total_files_processed);
-    let listed = source.listed_files.load(Ordering::Relaxed);
+    let listed = source.listed_files.swap(0, Ordering::Relaxed);
     if saved != listed {
         rustic.delete_snapshots(&[file.id])?;
         return Err(Error::new(ErrorKind::Source, format!("only {saved} of {listed} files were saved")));
     }
-    repository.snapshot(file.id.into_inner()).map(|file| describe(&file))
+    Ok(file)
 }

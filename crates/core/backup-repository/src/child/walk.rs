@@ -9,6 +9,7 @@ use std::io::{self, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use nix::errno::Errno;
 use nix::fcntl::{OFlag, openat, readlinkat};
@@ -27,6 +28,11 @@ pub const ROOT: &str = "/data";
 const MAX_PATH_BYTES: usize = 3700;
 /// A file that changed so recently can change again without a new ctime.
 const CTIME_RESOLUTION_SECONDS: i64 = 2;
+
+/// The blob of an empty directory. Other trees have inodes and ctimes, which no file predicts.
+const EMPTY_TREE: &[u8] = b"{\"nodes\":[]}\n";
+/// Set once a file with that content has been read.
+pub static HAS_READ_EMPTY_TREE: AtomicBool = AtomicBool::new(false);
 
 pub type Entry = ReadSourceEntry<Content>;
 
@@ -47,6 +53,9 @@ impl Read for Content {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => fail_to_read(&self.path, &error),
             }
+        }
+        if buffer[..filled] == *EMPTY_TREE {
+            HAS_READ_EMPTY_TREE.store(true, Ordering::Relaxed);
         }
         Ok(filled)
     }

@@ -51,6 +51,7 @@ fn restic_and_drover_restore_all_kinds_of_files_from_s3(test: &Fixture) {
     let repository = test.ok(test.client.open_or_create(&target, "volumes/a", &passphrase()));
     test.shell(
         r#"cd source; mkdir a a/empty; head -c 3M /dev/urandom >a/large; truncate -s 4M sparse; echo 1 >a.b; ln a.b a/link
+        echo '{"nodes":[]}' >a/blob-of-an-empty-directory
         touch "$(printf 'x\377"')"; ln -s /absent symlink; mkfifo fifo; chown -Rh 70:71 .; chmod 4750 a.b; chmod 1770 ."#,
     );
     xattr::set(test.path("source/a.b"), "user.name", b"value").expect("attributes are supported");
