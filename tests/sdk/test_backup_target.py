@@ -34,6 +34,10 @@ class BackupTarget(TestCase):
         for verb, query in (("run", STACK), ("verify", {})):
             lines = send(manager, "POST", f"{ROUTE}/{verb}", params=query).text.splitlines()
             self.assertIn("Result", json.loads(lines[-1]))
+        for path in (ROUTE, f"{ROUTE}/history"):
+            send(manager, "GET", path, params=STACK)
+            with self.assertRaises(HTTPError):
+                send(manager, "GET", path, params={"stack": "unknown"})
         history = send(manager, "GET", f"{ROUTE}/history").json()
         self.assertIn("(state and images)", [entry["Name"] for entry in history])
         self.assertIn("has no such backup", send(manager, "POST", "/drover/volumes/unsaved/restore").text)

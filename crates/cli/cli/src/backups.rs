@@ -45,8 +45,8 @@ impl Command {
     }
 }
 
-async fn overview(context: &mut Context, stack: Option<&str>) -> Result<BackupOverview> {
-    context.engine.get(stack_route("/drover/backups", stack)).await.map_err(explain_missing_route)
+async fn overview(context: &mut Context) -> Result<BackupOverview> {
+    context.engine.get(Route::new("/drover/backups")).await.map_err(explain_missing_route)
 }
 
 fn stack_route(path: &str, stack: Option<&str>) -> Route {

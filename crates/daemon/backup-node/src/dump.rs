@@ -63,7 +63,25 @@ impl NodeBackups {
 }
 
 async fn next_chunk(mut process: PipedExec) -> io::Result<Option<(Bytes, PipedExec)>> {
-    let read = tokio::time::timeout(OUTPUT_TIMEOUT, process.read()).await;
-    let read = read.map_err(|_elapsed| io::Error::other("the command wrote nothing for an hour"))?;
+    let read = with_output_timeout(process.read()).await?;
     Ok(read.map_err(io::Error::other)?.map(|chunk| (chunk.into(), process)))
+}
+
+async fn with_output_timeout<T>(read: impl Future<Output = T>) -> io::Result<T> {
+    let read = tokio::time::timeout(OUTPUT_TIMEOUT, read).await;
+    read.map_err(|_elapsed| io::Error::other("the command wrote nothing for an hour"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn dump_fails_after_an_hour_without_output() {
+        for (minutes, expected) in [(59, true), (61, false)] {
+            let read = tokio::time::sleep(Duration::from_secs(minutes * 60));
+
+            assert_eq!(with_output_timeout(read).await.is_ok(), expected);
+        }
+    }
 }

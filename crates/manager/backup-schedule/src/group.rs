@@ -22,14 +22,16 @@ impl Run<'_> {
         let repositories: Vec<_> = request.volumes.iter().map(|volume| volume.repository.clone()).collect();
         let saved = self.nodes.save_group(group.node, request, &|step| self.report(step)).await;
         let saved = saved.map_err(|source| Error::Node { host: host.clone(), source })?;
+        let (current, of_target) = (group.keep(), self.target.keep);
+        let keep = (current != of_target).then(|| current.to_string());
         let (mut volumes, mut rules) = (Vec::new(), BTreeMap::new());
         for ((copy, repository), result) in group.copies.iter().zip(&repositories).zip(saved.volumes) {
-            volumes.push(describe(copy, result, &host, repository));
+            volumes.push(describe(copy, result, &host, repository, keep.clone()));
             let is_used =
                 copy.replicas.keys().any(|name| self.control.view().service_by_name(name).is_some());
             rules.insert(
                 repository.name.clone(),
-                if is_used { Rule::Periods(group.keep()) } else { Rule::Distinct },
+                if is_used { Rule::Periods { current, of_target } } else { Rule::Distinct },
             );
         }
         // The order of backups must not depend on the clock of a node.
@@ -134,6 +136,7 @@ fn describe(
     saved: SavedCopy,
     host: &str,
     repository: &backup_repository::Repository,
+    keep: Option<String>,
 ) -> SavedVolume {
     let (mode, restore_command) = mode(copy);
     SavedVolume {
@@ -150,6 +153,7 @@ fn describe(
         size_bytes: saved.snapshot.size_bytes,
         mode,
         restore_command,
+        keep,
     }
 }
 

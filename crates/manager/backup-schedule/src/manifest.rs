@@ -52,6 +52,8 @@ pub struct SavedVolume {
     pub mode: SavedMode,
     /// The shell command that reads a dump.
     pub restore_command: Option<String>,
+    /// The retention of its group at that time, unless it was that of the target.
+    pub keep: Option<String>,
 }
 
 /// The way in which a volume was read.

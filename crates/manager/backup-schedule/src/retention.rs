@@ -22,7 +22,10 @@ pub(crate) type Snapshots = BTreeMap<String, BTreeSet<String>>;
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Rule {
     /// The last ones of periods, in UTC. Only periods with a backup count.
-    Periods(Retention),
+    ///
+    /// A former retention also applies until its last backup has expired, so that no deployment deletes backups. Only
+    /// an administrator changes that of the target, which applies at once.
+    Periods { current: Retention, of_target: Retention },
     /// The first with each content. The backups of a removed service must not displace its history.
     Distinct,
 }
@@ -78,8 +81,12 @@ pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String
             Some((snapshot, *manifest))
         });
         let chosen = match rule {
-            Rule::Periods(retention) => {
-                last_of_periods(&series.map(|(_, it)| it).collect::<Vec<_>>(), *retention)
+            Rule::Periods { current, of_target } => {
+                let series: Vec<&Manifest> = series.map(|(_, it)| it).collect();
+                let recorded = series.iter().flat_map(|it| it.volumes()).map(|volume| {
+                    volume.keep.as_ref().and_then(|text| text.parse::<Retention>().ok()).unwrap_or(*of_target)
+                });
+                last_of_periods(&series, recorded.fold(*current, Retention::union))
             }
             Rule::Distinct => {
                 let mut seen = BTreeSet::new();
@@ -133,7 +140,8 @@ mod tests {
         let rule = if keep == "removed" {
             Rule::Distinct
         } else {
-            Rule::Periods(keep.parse().expect("it is valid"))
+            let current: Retention = keep.parse().expect("it is valid");
+            Rule::Periods { current, of_target: current }
         };
         plan(listing, &manifest("n 03-10T12 r/9"), &[("r".to_owned(), rule)].into())
     }
@@ -151,6 +159,28 @@ mod tests {
             let listing = listing(&format!("{older}, n 03-10T12 r/9"));
 
             assert_eq!(removal(&listing, keep).manifests.join(" "), expired, "{keep}: {older}");
+        }
+    }
+
+    #[test]
+    fn shorter_retention_of_a_volume_applies_once_the_earlier_backups_have_expired() {
+        for (of_oldest, of_target, expired) in [
+            (Some("3d"), "1", ""),
+            (None, "3d", ""),
+            (Some("2d"), "1", "a"),
+            (Some("1"), "3d", "b a"),
+            (None, "1", "b a"),
+        ] {
+            let mut listing = listing("a 03-08T00 r/1, b 03-09T00 r/2, n 03-10T12 r/9");
+            for (manifest, keep) in listing.manifests.values_mut().zip([of_oldest, Some("1"), Some("1")]) {
+                let crate::Content::Volumes(volumes) = &mut manifest.content else { continue };
+                volumes[0].keep = keep.map(str::to_owned);
+            }
+            let rule = Rule::Periods { current: "1".parse().unwrap(), of_target: of_target.parse().unwrap() };
+
+            let removal = plan(&listing, &listing.manifests["n"], &[("r".to_owned(), rule)].into());
+
+            assert_eq!(removal.manifests.join(" "), expired, "{of_oldest:?} {of_target}");
         }
     }
 

@@ -63,8 +63,7 @@ impl Run<'_> {
     }
 
     async fn attempt(&self) {
-        let result = timeout(Duration::from_secs(HOURS_MAX * 3600), self.work()).await;
-        let (manifest, error) = match result.unwrap_or(Err(Error::Timeout { hours: HOURS_MAX })) {
+        let (manifest, error) = match with_time_limit(self.work()).await {
             Ok(None) => return,
             Ok(Some(manifest)) => {
                 let missing = manifest.state().map(|state| state.missing_images.clone());
@@ -266,4 +265,21 @@ pub(crate) fn note_attempt(record: &mut BackupRecord, time: Timestamp, error: Op
     record.attempted_at = Some(time);
     record.failures = if error.is_some() { record.failures.saturating_add(1) } else { 0 };
     record.error = error.map(|text| text.chars().take(ERROR_CHARS_MAX).collect());
+}
+
+async fn with_time_limit<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let result = timeout(Duration::from_secs(HOURS_MAX * 3600), work).await;
+    result.unwrap_or(Err(Error::Timeout { hours: HOURS_MAX }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn job_ends_before_its_snapshots_become_garbage() {
+        let result = timeout(GARBAGE_AGE, with_time_limit::<()>(std::future::pending())).await;
+
+        assert!(matches!(result, Ok(Err(Error::Timeout { hours: 47 }))));
+    }
 }

@@ -37,7 +37,8 @@ impl Run<'_> {
             missing_images: saved.missing,
         };
         let manifest = self.commit(instant, Content::State(state)).await?;
-        let rules = [(CLUSTER_REPOSITORY.to_owned(), Rule::Periods(self.target.keep))].into();
+        let rule = Rule::Periods { current: self.target.keep, of_target: self.target.keep };
+        let rules = [(CLUSTER_REPOSITORY.to_owned(), rule)].into();
         self.clean_up(&manifest, &rules, &[cluster, blobs]).await;
         Ok(manifest)
     }

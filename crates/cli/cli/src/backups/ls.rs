@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
-use engine_json::{BackupEntry, Time};
+use engine_json::{BackupEntry, BackupOverview, Time};
 use format::Listing;
 use serde_json::{Value, json};
 
@@ -50,10 +50,14 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let stack = arguments.stack.as_deref();
-    let newest = overview(context, stack).await?;
+    let newest = overview(context).await?;
     let (mut entries, columns, extra) = if arguments.all {
         let route = stack_route("/drover/backups/history", stack);
         (context.engine.get::<Vec<BackupEntry>>(route).await?, ALL_COLUMNS, ALL_EXTRA)
+    } else if stack.is_some() {
+        // The route exists, so the status 404 is about the stack.
+        let route = stack_route("/drover/backups", stack);
+        (context.engine.get::<BackupOverview>(route).await?.subjects, NEWEST_COLUMNS, NEWEST_EXTRA)
     } else {
         (newest.subjects, NEWEST_COLUMNS, NEWEST_EXTRA)
     };

@@ -52,7 +52,7 @@ impl Command {
             Self::Rm => remove(context).await,
             Self::Set(arguments) => set(context, *arguments).await,
             Self::Show { format } => {
-                let target = overview(context, None).await?.target.context(NO_TARGET)?;
+                let target = overview(context).await?.target.context(NO_TARGET)?;
                 show(context, &target, format.as_deref())
             }
         }
@@ -63,7 +63,7 @@ async fn set(context: &mut Context, arguments: SetArguments) -> Result<()> {
     let SetArguments { location, options, passphrase, schedule, keep } = arguments;
     let mut target = options.read(&location)?;
     // Fails on a host that is not a manager, before the user types anything.
-    overview(context, None).await?;
+    overview(context).await?;
     target.passphrase = passphrase.read_new(&mut context.console).await?.as_str().into();
     let update =
         BackupTargetUpdate { target, schedule: schedule.unwrap_or_default(), keep: keep.unwrap_or_default() };
@@ -77,7 +77,7 @@ async fn set(context: &mut Context, arguments: SetArguments) -> Result<()> {
 }
 
 async fn remove(context: &mut Context) -> Result<()> {
-    let target = overview(context, None).await?.target.context("the cluster has no backup target")?;
+    let target = overview(context).await?.target.context("the cluster has no backup target")?;
     context.engine.delete(Route::new(ROUTE)).await?;
     Ok(context.console.write_line(&format!("Backups have stopped. Those in {} stay.", target.location))?)
 }

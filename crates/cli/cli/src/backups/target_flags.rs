@@ -10,8 +10,8 @@ use engine_json::BackupTarget;
 
 use super::credentials::Credentials;
 
-/// The size limit of a file.
-const FILE_BYTES_MAX: usize = 256 << 10;
+/// The size limit of a file, which is that of all settings of a target.
+const FILE_BYTES_MAX: usize = 64 << 10;
 
 /// The flags of a target on S3.
 #[derive(Debug, Default, Args)]
@@ -113,7 +113,7 @@ mod tests {
             ("backups", None, "absolute path"),
             ("s3://bucket", None, "needs --credentials-file"),
             ("/backups", Some("/dev/null"), "need a target on S3"),
-            ("s3://bucket", Some("/dev/zero"), "larger than 256 KiB"),
+            ("s3://bucket", Some("/dev/zero"), "larger than 64 KiB"),
         ] {
             let options =
                 TargetOptions { credentials_file: file.map(PathBuf::from), ..TargetOptions::default() };

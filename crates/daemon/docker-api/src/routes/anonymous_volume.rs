@@ -53,7 +53,7 @@ pub(super) async fn added_by_image(
     Some(targets.iter().filter(|path| !known.contains(path)).cloned().collect())
 }
 
-async fn of_local_image(app: &App, spec: &ServiceSpec) -> Option<Vec<String>> {
+pub(super) async fn of_local_image(app: &App, spec: &ServiceSpec) -> Option<Vec<String>> {
     let image = app.backend.image(&spec.task.container.image).await.ok()?;
     Some(image.config.unwrap_or_default().volumes.keys().cloned().collect())
 }

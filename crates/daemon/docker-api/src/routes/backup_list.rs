@@ -1,15 +1,19 @@
 //! Routes that list backups: the newest ones from the cluster state, and all from the target.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use backup_schedule::Manifest;
 use engine_json::{BackupEntry, BackupOverview, Time};
-use model::{BackupSchedule, BackupSubject, NodeId, Timestamp};
-use store::{Coverage, CoveredCopy, Uncovered, View};
+use futures_util::future::join_all;
+use model::{BackupSchedule, BackupSubject, NodeId, Service, TaskState, Timestamp};
+use store::{Coverage, CoveredCopy, Uncovered, UncoveredReason, View};
 
+use super::anonymous_volume::of_local_image;
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
-use crate::respond;
+use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/drover/backups", overview).get(
@@ -21,18 +25,57 @@ pub(super) fn routes() -> Routes {
 
 async fn overview(app: App, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
-    let subjects = of_stack(subjects(&view, Time::now().into()), query.text("stack"));
+    let mut subjects = subjects(&view, Time::now().into());
+    subjects.extend(image_volumes(&app, &view).await);
+    let subjects = of_stack(&view, subjects, query.text("stack"))?;
     Ok(respond::ok(&BackupOverview { target: view.backup_target().map(Into::into), subjects }))
 }
 
 async fn history(app: App, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
     let manifests = app.backend.backups()?.list(configured(&view)?).await?;
-    Ok(respond::ok(&of_stack(manifests.iter().rev().flat_map(contents).collect(), query.text("stack"))))
+    let entries = manifests.iter().rev().flat_map(contents).collect();
+    Ok(respond::ok(&of_stack(&view, entries, query.text("stack"))?))
 }
 
-fn of_stack(mut entries: Vec<BackupEntry>, stack: &str) -> Vec<BackupEntry> {
-    entries.retain(|entry| stack.is_empty() || entry.stack == stack);
+/// A removed stack is known for as long as it has entries.
+fn of_stack(view: &View, mut entries: Vec<BackupEntry>, stack: &str) -> Result<Vec<BackupEntry>, ApiError> {
+    if !stack.is_empty() {
+        entries.retain(|entry| entry.stack == stack);
+        if entries.is_empty() && view.services_of_stack(stack).next().is_none() {
+            return Err(ApiError::not_found(format!("stack {stack} not found")));
+        }
+    }
+    Ok(entries)
+}
+
+/// Returns the anonymous volumes that only images declare: those of the images of this host, and those that the first
+/// running task of a service has written to. No registry is asked, since they limit requests.
+async fn image_volumes(app: &App, view: &View) -> Vec<BackupEntry> {
+    let mut services: Vec<(&Service, Option<(NodeId, String)>)> = Vec::new();
+    for service in view.services().filter(|it| it.spec.may_lose_anonymous_data()) {
+        let task = view
+            .tasks_of_service(service.id)
+            .find(|task| task.status.state == TaskState::Running && task.desired_state == TaskState::Running);
+        services.push((&**service, task.and_then(|task| Some((task.node?, task.id.to_string())))));
+    }
+    let nodes: BTreeSet<NodeId> = services.iter().filter_map(|(_, task)| Some(task.as_ref()?.0)).collect();
+    let requests: Vec<_> = nodes.into_iter().map(|node| app.nodes.report(node)).collect();
+    let reports = join_all(requests).await;
+    let mut written: BTreeMap<String, Vec<String>> =
+        reports.into_iter().flatten().flat_map(|(report, _)| report.tasks.anonymous_data).collect();
+    let mut entries = Vec::new();
+    for (service, task) in services {
+        let spec = &service.spec;
+        let mut paths = of_local_image(app, spec).await.unwrap_or_default();
+        paths.extend(task.and_then(|(_, id)| written.remove(&id)).unwrap_or_default());
+        let of_mounts = spec.anonymous_targets(&[]);
+        for name in spec.anonymous_targets(&paths).into_iter().filter(|path| !of_mounts.contains(path)) {
+            let (service, stack) = (Some(spec.name.clone()), spec.labels.get(model::STACK_LABEL).cloned());
+            let mount = Uncovered { name, service, node: None, stack, reason: UncoveredReason::Anonymous };
+            entries.push(uncovered(view, &mount));
+        }
+    }
     entries
 }
 
