@@ -19,7 +19,7 @@ pub(crate) fn advice(&Input { view, reports, .. }: &Input<'_>) -> Option<Detecte
         .find(|it| local_port(&it.spec.task.container.image).is_some_and(|port| ports.contains(&port)))?;
     let cause = "local users of nodes can replace and delete the images in its registry";
     let remedy = Remedy::new(
-        "set registry-port-read-only in the daemon.json of these nodes, and restart their daemons (docs/deploy/cluster-registry.md)",
+        "set registry-port-read-only in the daemon.json of these nodes, and restart their daemons (docs/deploy/registries.md)",
         "skopeo, podman and a dockerd can then only pull",
     );
     let detected = Detected::new(Kind::RegistryWritable, Severity::Warning, Object::cluster(), cause, remedy);
