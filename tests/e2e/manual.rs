@@ -1,6 +1,6 @@
 //! `docs/start/tutorial.md`: runs the `console` blocks of the page in their order, and compares the output.
 //!
-//! The `sh` blocks install Drover and start a lab with access to public registries. The test starts the same lab without
+//! The `sh` blocks install Drover and start two labs with access to public registries. The test starts the same labs without
 //! that access, and gives images of `tests/images` the names of the public ones. Only the client has the files of the example.
 
 use std::fs;
@@ -10,28 +10,49 @@ use crate::support::transcript::{self, Step};
 use crate::support::{Client, Lab, eventually, tests_dir};
 
 const LAB_UP: &str = "drover lab up --managers 1 --workers 2 --egress --private-dir ~/notes";
+const SPARE_UP: &str =
+    "drover lab up --name spare --managers 1 --workers 0 --no-init --egress --private-dir ~/notes";
+/// The name of the second lab, and the prompt of its only host.
+const SPARE: &str = "spare";
+const FIRST_BACKUP_STEP: &str = "m1$ mkdir ~/notes-backups";
 pub const IMAGES: [(&str, &str); 2] = [("python", "python:3.13-slim"), ("postgres", "postgres:17")];
-/// The words of commands that show a state which the cluster reaches in the background. Only these are repeated.
+/// The words of commands that show a state which the cluster reaches in the background.
 const QUERIES: [&str; 7] = ["history", "ls", "ps", "services", "inspect", "why", "logs"];
 /// The last line of output of a command that fails.
 const FAILURE: &str = "[exit 1]";
 
+/// Ends before the backup, which has more than 500 MB of images here.
 #[test]
 fn commands_of_the_tutorial_print_what_it_shows() {
     assert!(code_blocks("sh").contains(LAB_UP));
     let dir = copy_example();
     let lab = Lab::start_hiding("tutorial", 1, 2, &[dir.path()]);
     prepare_cluster(&lab);
+    let blocks = code_blocks("console");
 
-    for step in transcript::steps(&code_blocks("console")) {
-        if step.command.split(' ').any(|word| QUERIES.contains(&word)) {
-            eventually(90, &step.command, || run(&lab, dir.path(), &step));
-        } else if let Err(error) = run(&lab, dir.path(), &step) {
-            panic!("{}: {error}", step.command);
-        }
+    for step in transcript::steps(blocks.split_once(FIRST_BACKUP_STEP).unwrap().0) {
+        follow(&lab, dir.path(), &step);
+    }
+}
+
+#[test]
+fn whole_tutorial_ends_with_a_restore_on_a_new_address() {
+    assert!(code_blocks("sh").contains(SPARE_UP));
+    let (dir, home) = (copy_example(), tempfile::tempdir().unwrap());
+    let lab = Lab::start_hiding("tutorial-lost", 1, 2, &[dir.path()]);
+    let flags = ["--no-init", "--private-dir", dir.path().to_str().unwrap()];
+    let spare = Lab::start_with("tutorial-spare", 1, 0, &flags);
+    assert_ne!(lab.address("m1"), spare.address("m1"));
+    prepare_cluster(&lab);
+    let blocks = code_blocks("console").replace("~/", &format!("{}/", home.path().display()));
+
+    for step in transcript::steps(&blocks) {
+        let is_spare = step.host == SPARE || step.command.ends_with("--name spare");
+        assert!(!is_spare || !lab.host_dir("m1").exists(), "the first lab is removed before the restore");
+        follow(if is_spare { &spare } else { &lab }, dir.path(), &step);
     }
 
-    assert!(!lab.host_dir("m1").exists(), "the last step removes the lab");
+    assert!(!spare.host_dir("m1").exists(), "the last step removes the lab");
 }
 
 #[test]
@@ -76,9 +97,20 @@ fn code_blocks(language: &str) -> String {
     blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }
 
+/// Runs a step. Only queries are repeated, and the request after the restore, which does not wait for the replicas.
+fn follow(lab: &Lab, dir: &Path, step: &Step) {
+    if step.command.split(' ').any(|word| QUERIES.contains(&word) || (step.host == SPARE && word == "curl")) {
+        eventually(90, &step.command, || run(lab, dir, step));
+    } else if let Err(error) = run(lab, dir, step) {
+        panic!("{}: {error}", step.command);
+    }
+}
+
 fn run(lab: &Lab, dir: &Path, step: &Step) -> Result<(), String> {
     let result = match step.command.split(' ').collect::<Vec<_>>().as_slice() {
+        ["drover", "lab", verb, "--name", "spare"] => lab.run_lab(verb, &[]),
         ["drover", "lab", verb, args @ ..] => lab.run_lab(verb, args),
+        _ if step.host == SPARE => lab.sh("m1", &step.command),
         _ => lab.workstation(&step.host, dir, &step.command),
     };
     let output = format!("{}\n{}", result.stdout, result.stderr);

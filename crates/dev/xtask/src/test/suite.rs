@@ -16,6 +16,7 @@ const LONG: &[&str] = &[
     "tests/backup_databases::",
     "tests/build_cache_property::",
     "tests/daemon_crashes::two_hundred_containers",
+    "tests/manual::whole_tutorial",
     "tests/node_drain::ten_rounds",
     "tests/planned_restart::single_manager",
     "tests/postgres_faults::",
