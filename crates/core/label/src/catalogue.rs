@@ -432,7 +432,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "true",
-        summary: "an option of an [option set](../traffic/option-sets.md)",
+        summary: "an option of an [option set](../traffic/route-options.md#option-sets)",
     };
     CRONJOB_LABELS = cluster_setting!("drover.cronjob_labels", "--cronjob-labels", V4,
         Type::Boolean, "true",
