@@ -241,8 +241,8 @@ impl NetworkInspect {
             ipam.pools.first().and_then(|pool| pool.subnet).filter(|_| !network.spec.is_overlay());
         let config =
             network.subnet.or(on_each_node).into_iter().chain(network.subnets().skip(1)).map(|subnet| {
-                let IpamConfig { subnet, range, gateway } = allocated(network, subnet);
                 let auxiliary_addresses = network.pool_of(subnet).map(auxiliary).unwrap_or_default();
+                let IpamConfig { subnet, range, gateway } = allocated(network, subnet);
                 NetworkIpamConfig { subnet, ip_range: range, gateway, auxiliary_addresses }
             });
         Self {
