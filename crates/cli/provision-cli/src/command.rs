@@ -22,7 +22,7 @@ pub struct Options {
     /// The hosts, as `[USER@]HOST[:PORT]` for ssh; the user is root or may use sudo
     #[arg(value_name = "HOST", required = true, value_parser = parse_host)]
     hosts: Vec<SshHost>,
-    /// Addresses that new hosts advertise, between commas [default: one that the others reach, preferably private]
+    /// Addresses that new hosts advertise, separated by commas [default: one that the others reach, preferably private]
     #[arg(long, value_name = "IP", value_delimiter = ',')]
     advertise_addr: Vec<IpAddr>,
     /// Continue if new hosts do not reach an existing worker, such as one behind NAT

@@ -8,7 +8,7 @@ catalogue! {
     DEPENDS_ON = Label {
         name: "drover.depends_on",
         object: Object::Service,
-        value: Type::Text("`SERVICE[:CONDITION]` between commas"),
+        value: Type::Text("`SERVICE[:CONDITION]` separated by commas"),
         since: FormatVersion::V1,
         change: Change::Immediate,
         flag: None,
@@ -65,7 +65,7 @@ catalogue! {
     HOST_DIRECTORIES = Label {
         name: "drover.host_directories",
         object: Object::Service,
-        value: Type::Text("absolute paths between commas, with `%2C` for a comma and `%25` for `%`"),
+        value: Type::Text("absolute paths separated by commas, with `%2C` for a comma and `%25` for `%`"),
         since: FormatVersion::V5,
         change: Change::Immediate,
         flag: None,
@@ -76,7 +76,7 @@ catalogue! {
     PROJECT_PATHS = Label {
         name: "drover.project_paths",
         object: Object::Service,
-        value: Type::Text("TARGET=SOURCE between commas, in which `,`, `=` and `%` are percent-encoded"),
+        value: Type::Text("TARGET=SOURCE separated by commas, in which `,`, `=` and `%` are percent-encoded"),
         since: FormatVersion::V5,
         change: Change::Immediate,
         flag: None,
@@ -113,7 +113,7 @@ catalogue! {
         "autoscale", Type::Text("MIN..MAX, such as 2..20"), "2..20",
         "the bounds for [autoscaling](../deploy/scaling.md#autoscaling)");
     AUTOSCALE_TARGET = deploy_setting!("drover.autoscale.target", "--autoscale-target", V4,
-        "autoscale_target", Type::Text("requests=N, connections=N, cpu=CPUS, cpu=N%, memory=SIZE or memory=N%, between commas"), "cpu=0.5",
+        "autoscale_target", Type::Text("requests=N, connections=N, cpu=CPUS, cpu=N%, memory=SIZE or memory=N%, separated by commas"), "cpu=0.5",
         "the load per replica that autoscaling aims at");
     AUTOSCALE_DOWN_DELAY = deploy_setting!("drover.autoscale.down_delay", "--autoscale-down-delay", V4,
         "autoscale_down_delay", Type::Duration, "1m",
@@ -145,7 +145,7 @@ catalogue! {
         "outlier_errors", Type::Text("a number of errors, or 0 for no ejection"), "10",
         "the consecutive errors after which a replica is [ejected](../deploy/scaling.md#failing-replicas); 5 by default");
     BALANCE_REQUESTS = deploy_setting!("drover.balance_requests", "--balance-requests", V4,
-        "balance_requests", Type::Text("at most 16 ports of the containers, between commas"), "8080",
+        "balance_requests", Type::Text("at most 16 ports of the containers, separated by commas"), "8080",
         "balances each HTTP or gRPC request to these ports of the [virtual IP](../deploy/scaling.md#between-services)");
     REBALANCE = deploy_setting!("drover.rebalance", "--rebalance", V4,
         "rebalance", Type::Boolean, "true",
@@ -154,7 +154,7 @@ catalogue! {
         "update_config.check_requests", Type::Boolean, "true",
         "fails an update whose version [answers worse](../deploy/request-checks.md); by default as set for the cluster");
     UPDATE_PROBES = deploy_setting!("drover.update.probes", "--update-probes", V5,
-        "update_config.probes", Type::Text("at most 8 paths that start with /, between commas"), "/,/api/items",
+        "update_config.probes", Type::Text("at most 8 paths that start with /, separated by commas"), "/,/api/items",
         "paths that a proxy [requests](../deploy/request-checks.md#probes) from both versions during an update");
     ACCEPT_RISKS = Label {
         name: "drover.accept_risks",
@@ -170,7 +170,7 @@ catalogue! {
     SILENCE = Label {
         name: "drover.silence",
         object: Object::Service,
-        value: Type::Text("at most 32 problems as `KIND` or `KIND/KEY`, optionally with `:critical`, between commas"),
+        value: Type::Text("at most 32 problems as `KIND` or `KIND/KEY`, optionally with `:critical`, separated by commas"),
         since: FormatVersion::V5,
         change: Change::Immediate,
         flag: None,
@@ -181,7 +181,7 @@ catalogue! {
     PORT_HOST_IP = Label {
         name: "drover.port.PORT.host_ip",
         object: Object::Service,
-        value: Type::Text("`ADDRESS` or `ADDRESS:PUBLISHED/PROTOCOL` between commas"),
+        value: Type::Text("`ADDRESS` or `ADDRESS:PUBLISHED/PROTOCOL` separated by commas"),
         since: FormatVersion::V4,
         change: Change::ReplacesTasks,
         flag: Some("--publish"),
@@ -298,7 +298,7 @@ catalogue! {
     ROUTE = Label {
         name: "drover.route",
         object: Object::Service,
-        value: Type::Text("URLs between spaces or commas"),
+        value: Type::Text("URLs separated by spaces or commas"),
         since: FormatVersion::V3,
         change: Change::Immediate,
         flag: Some("--route"),
@@ -312,13 +312,13 @@ catalogue! {
     };
     ROUTE_WEIGHT = route_option!("weight", V3, Type::Text("0 to 65535"), "10",
         "the share of requests, among services with the same URL");
-    ROUTE_CERTIFICATE = route_option!("certificate", V3, Type::Text("names between commas"),
+    ROUTE_CERTIFICATE = route_option!("certificate", V3, Type::Text("comma-separated names"),
         "shop.crt,shop.key", "the secrets with the certificate chain and its key");
     ROUTE_REDIRECT = route_option!("redirect", V3, Type::Text("a URL"), "https://www.example.com",
         "redirects requests to this URL");
     ROUTE_STRIP_PREFIX = route_option!("strip_prefix", V3, Type::Boolean, "true",
         "removes the path of the route from requests");
-    ROUTE_BASIC_AUTH = route_option!("basic_auth", V3, Type::Credential("lines of `htpasswd` between commas"),
+    ROUTE_BASIC_AUTH = route_option!("basic_auth", V3, Type::Credential("lines of `htpasswd` separated by commas"),
         "user:{SHA}EfatjsUqKYSrqv18O1FlA3hcIHI=", "asks for a password");
     ROUTE_RATE_LIMIT = route_option!("rate_limit", V3, Type::Text("a number per `s`, `m` or `h`"), "100/s",
         "the requests per client and node");
@@ -330,17 +330,17 @@ catalogue! {
         "compresses responses with gzip");
     ROUTE_HSTS = route_option!("hsts", V3, Type::BooleanOrDuration, "true",
         "sends `Strict-Transport-Security`");
-    ROUTE_USE = route_option!("use", V4, Type::Text("names between commas"), "sso",
+    ROUTE_USE = route_option!("use", V4, Type::Text("comma-separated names"), "sso",
         "the option sets that apply too");
-    ROUTE_ALLOW = route_option!("allow", V4, Type::Text("addresses or ranges between commas"), "192.0.2.0/24",
+    ROUTE_ALLOW = route_option!("allow", V4, Type::Text("addresses or ranges separated by commas"), "192.0.2.0/24",
         "refuses all other clients");
-    ROUTE_DENY = route_option!("deny", V4, Type::Text("addresses or ranges between commas"), "192.0.2.7",
+    ROUTE_DENY = route_option!("deny", V4, Type::Text("addresses or ranges separated by commas"), "192.0.2.7",
         "refuses these clients");
     ROUTE_FORWARD_AUTH = route_option!("forward_auth", V4, Type::Text("a URL"), "http://auth:9091/verify",
         "asks this server whether to admit each request");
-    ROUTE_FORWARD_AUTH_HEADERS = route_option!("forward_auth_headers", V4, Type::Text("names between commas"),
+    ROUTE_FORWARD_AUTH_HEADERS = route_option!("forward_auth_headers", V4, Type::Text("comma-separated names"),
         "Remote-User", "the headers that replicas get from that server");
-    ROUTE_FORWARD_AUTH_COOKIES = route_option!("forward_auth_cookies", V4, Type::Text("names between commas"),
+    ROUTE_FORWARD_AUTH_COOKIES = route_option!("forward_auth_cookies", V4, Type::Text("comma-separated names"),
         "session", "the cookies that admitted clients get from that server");
     ROUTE_REQUEST_HEADERS = route_option!("request_headers", V4, Type::Credential("lines of `NAME: VALUE`"),
         "X-Tenant: shop", "sets or removes headers of requests");
@@ -372,7 +372,7 @@ catalogue! {
     DEVICES = Label {
         name: "drover.devices",
         object: Object::Container,
-        value: Type::Text("`DEVICE[:INSIDE][:rwm]` between commas"),
+        value: Type::Text("`DEVICE[:INSIDE][:rwm]` separated by commas"),
         since: FormatVersion::V1,
         change: Change::ReplacesTasks,
         flag: Some("--device"),
@@ -397,7 +397,7 @@ catalogue! {
         Type::Choice(&["http-01", "tls-alpn-01"]), "http-01",
         "the only challenge for hosts without a DNS provider");
     ACME_DNS = cluster_setting!("drover.acme.dns", "--acme-dns", V4,
-        Type::List("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` between commas, each domain once"), "*.example.com=dns",
+        Type::List("`DOMAIN=SECRET` or `*.DOMAIN=SECRET` separated by commas, each domain once"), "*.example.com=dns",
         "the [DNS providers](../traffic/certificates.md#dns-01-and-wildcards) of domains, and their wildcard certificates");
     ACME_EAB = cluster_setting!("drover.acme.eab", "--acme-eab", V4,
         Type::Text("the name of a secret"), "eab",
@@ -412,7 +412,7 @@ catalogue! {
         Type::Boolean, "true",
         "reads Traefik's labels [strictly](../swarm/traefik.md#strict-mode)");
     TRUSTED_PROXIES = cluster_setting!("drover.trusted_proxies", "--trusted-proxies", V4,
-        Type::List("up to 1000 addresses or ranges between commas, such as 10.0.0.0/24"), "10.0.0.0/24",
+        Type::List("up to 1000 addresses or ranges separated by commas, such as 10.0.0.0/24"), "10.0.0.0/24",
         "the [load balancers](../traffic/load-balancers.md) that may name the client of a request");
     TRUSTED_PROXY_HEADER = cluster_setting!("drover.trusted_proxy_header", "--trusted-proxy-header", V4,
         Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
@@ -455,7 +455,7 @@ catalogue! {
     SILENCES = Label {
         name: "drover.silenced_problems",
         object: Object::Cluster,
-        value: Type::List("at most 100 entries `END ID COMMENT` between commas"),
+        value: Type::List("at most 100 entries `END ID COMMENT` separated by commas"),
         since: FormatVersion::V5,
         change: Change::Immediate,
         flag: None,

@@ -19,7 +19,7 @@ pub enum Type {
     Text(&'static str),
     /// An unprivileged port.
     Port,
-    /// Texts between commas, and their description.
+    /// Texts separated by commas, and their description.
     List(&'static str),
     /// Text that is masked for those who may not change it, and its description.
     Credential(&'static str),

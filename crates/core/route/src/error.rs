@@ -52,7 +52,7 @@ pub enum Reason {
     #[error("tls://{0} passes TLS through, and has only the options port and weight")]
     PassthroughWithOptions(Host),
     #[error(
-        "use the names of up to {CERTIFICATE_SECRETS_MAX} secrets with the certificate chain and its key, between commas"
+        "use the names of up to {CERTIFICATE_SECRETS_MAX} secrets with the certificate chain and its key, separated by commas"
     )]
     CertificateSecrets,
     #[error(transparent)]

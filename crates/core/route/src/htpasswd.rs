@@ -46,7 +46,7 @@ pub enum UserError {
     NotHashed { name: String },
 }
 
-/// Parses `NAME:HASH` items between commas or line ends.
+/// Parses `NAME:HASH` items separated by commas or line ends.
 pub(crate) fn parse(text: &str) -> Result<Vec<User>, UserError> {
     let items = text.split([',', '\n']).map(str::trim).filter(|item| !item.is_empty());
     let users: Vec<User> = items.take(USERS_MAX + 1).map(user).collect::<Result<_, _>>()?;

@@ -9,7 +9,7 @@ use crate::AddressRange;
 /// Each request is compared with all of them. The largest CDNs have a few hundred.
 const RANGES_MAX: usize = 1000;
 
-/// The peers that are believed when they name the client of a request.
+/// The peers that are trusted when they name the client of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrustedProxies {
     pub ranges: Vec<AddressRange>,

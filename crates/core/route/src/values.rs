@@ -111,7 +111,7 @@ pub(crate) fn bounded_list<'t, T>(
     items.into_iter().map(parse).collect()
 }
 
-/// Returns the items between commas or white space.
+/// Returns the items separated by commas or white space.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| c == ',' || c.is_whitespace()).filter(|word| !word.is_empty())
 }
@@ -120,7 +120,7 @@ pub(crate) fn lines(text: &str) -> impl Iterator<Item = &str> {
     text.lines().map(str::trim).filter(|line| !line.is_empty())
 }
 
-/// Returns the items between commas.
+/// Returns the items separated by commas.
 pub(crate) fn list(text: &str) -> impl Iterator<Item = &str> {
     text.split(',').map(str::trim).filter(|item| !item.is_empty())
 }

@@ -59,7 +59,7 @@ impl Config {
             api,
             record_name: lines.optional("record_name", "a DNS name", dns_name)?,
             name_servers: lines
-                .optional("name_servers", "HOST[:PORT] between commas", servers)?
+                .optional("name_servers", "HOST[:PORT] separated by commas", servers)?
                 .unwrap_or_default(),
             propagation_timeout: lines
                 .duration("propagation_timeout")?

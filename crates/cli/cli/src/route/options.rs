@@ -88,7 +88,7 @@ impl Command {
         for name in &names {
             if let Some(service) = missing_auth_service(context, &labels, name).await {
                 context.console.write_error_line(&format!(
-                    "WARNING: routes that use {name} are closed while the authentication service '{service}' does not \
+                    "WARNING: routes that use {name} answer 503 while the authentication service '{service}' does not \
                      exist: create it, or write its full name in the URL"
                 ));
             }

@@ -71,7 +71,7 @@ pub struct Settings {
     /// Private subnet from which replicas see the proxy connect, such as 10.254.0.0/16; empty for 198.18.0.0/16
     #[arg(long, value_name = "SUBNET")]
     proxy_subnet: Option<String>,
-    /// Addresses and ranges of the load balancers that may name the client of a request, between commas; empty for none
+    /// Addresses and ranges of the load balancers that may name the client of a request, separated by commas; empty for none
     #[arg(long, value_name = "RANGES")]
     pub trusted_proxies: Option<String>,
     /// The header in which trusted proxies name the client [default: x-forwarded-for]

@@ -9,7 +9,7 @@ const ROUTE_KEYS: &[Key] = &[
         "url",
         ValueSyntax::Scalar,
         "\"https://shop.example.com/api\"",
-        "one URL, or several between spaces",
+        "one URL, or several separated by spaces",
     ),
     supported("port", ValueSyntax::Number, "8080", "the container port"),
     supported("weight", ValueSyntax::Number, "10", "the share of requests, among services with the same URL"),

@@ -29,7 +29,7 @@ pub struct RolloutFlags {
     /// Fail an update whose version answers HTTP requests clearly worse than the previous one
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     update_check_requests: Option<bool>,
-    /// Paths to request from both versions during an update, between commas; `none` turns it off
+    /// Paths to request from both versions during an update, separated by commas; `none` turns it off
     #[arg(long, value_name = "PATHS")]
     update_probes: Option<String>,
     /// Delay between updates

@@ -13,7 +13,7 @@ pub(super) struct ScalingFlags {
     #[arg(long, value_name = "MIN..MAX", allow_hyphen_values = true)]
     autoscale: Option<String>,
     /// Load per replica that autoscaling aims at: requests=N, connections=N, cpu=CPUS or N%, memory=SIZE or N%; several
-    /// between commas
+    /// separated by commas
     #[arg(long, value_name = "SIGNAL=VALUE", allow_hyphen_values = true)]
     autoscale_target: Option<String>,
     /// Time of low load before replicas are removed [default: 5m]
@@ -34,7 +34,7 @@ pub(super) struct ScalingFlags {
     /// Consecutive error responses after which a replica is ejected; 0 is never [default: 5]
     #[arg(long, value_name = "COUNT", allow_hyphen_values = true)]
     outlier_errors: Option<String>,
-    /// Balance each HTTP or gRPC request of other services to these ports, between commas; `none` turns it off
+    /// Balance each HTTP or gRPC request of other services to these ports, separated by commas; `none` turns it off
     #[arg(long, value_name = "PORTS", allow_hyphen_values = true)]
     balance_requests: Option<String>,
     /// Move surplus tasks when a node joins or returns

@@ -17,7 +17,7 @@ const RANGES_MAX: usize = 1000;
 pub struct AddressRange(IpNet);
 
 impl AddressRange {
-    /// Parses one or more ranges between commas or spaces.
+    /// Parses one or more ranges separated by commas or spaces.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, Reason> {
         values::bounded_list(values::words(text), RANGES_MAX, str::parse)
     }

@@ -53,7 +53,7 @@ impl HeaderName {
         Ok(Self(text.to_owned()))
     }
 
-    /// Parses one or more names between commas or spaces.
+    /// Parses one or more names separated by commas or spaces.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, Reason> {
         values::bounded_list(values::words(text), HEADERS_MAX, Self::new)
     }

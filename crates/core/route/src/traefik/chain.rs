@@ -40,7 +40,7 @@ impl<'l> MiddlewareLists<'l> {
     }
 }
 
-/// Parses names between commas. Those of the file provider are option sets.
+/// Parses names separated by commas. Those of the file provider are option sets.
 pub(super) fn references(text: &str, mode: Mode) -> Result<Vec<Middleware>, Reason> {
     let reference = |text: &str| {
         let name = without_provider(text);

@@ -91,7 +91,7 @@ fn cors(object: &mut Object<'_>) -> Option<Middleware> {
 /// Parses a list whose items become the value of a header.
 fn items(text: &str) -> Result<Vec<String>, Reason> {
     match values::list(text).any(|item| item.contains(char::is_control)) {
-        true => Err(values::expected(text, "a list between commas")),
+        true => Err(values::expected(text, "a comma-separated list")),
         false => Ok(values::list(text).map(str::to_owned).collect()),
     }
 }

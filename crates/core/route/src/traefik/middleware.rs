@@ -86,7 +86,7 @@ fn compress(object: &mut Object<'_>) -> Option<Middleware> {
 }
 
 fn forward_auth(object: &mut Object<'_>, stack: Option<&str>) -> Option<Middleware> {
-    // The trusted proxies of the cluster decide whose headers are believed.
+    // Only the trusted proxies of the cluster may set these headers.
     let trusts_custom_headers = object.flag("forwardauth.trustforwardheader");
     let names = |text| Ok(values::list(text).map(str::to_owned).collect());
     Some(Middleware::ForwardAuth(Box::new(ForwardAuth {

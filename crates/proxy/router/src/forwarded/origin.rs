@@ -29,7 +29,7 @@ struct Origin<'f> {
 }
 
 /// Returns the client of a request that `peer` has sent for `host`, and replaces the fields of proxies by what is
-/// believed of them.
+/// trusted.
 pub(crate) fn resolve(
     fields: &mut impl Fields,
     peer: ClientInfo,
@@ -67,7 +67,7 @@ impl<'f> Origin<'f> {
         self.hops.last().copied().unwrap_or(UNKNOWN)
     }
 
-    /// Adds the node before the known ones. Returns `true` if what that node says is believed too.
+    /// Adds the node before the known ones. Returns `true` if what that node says is trusted too.
     fn add_hop(&mut self, node: &[u8], trusted: &TrustedProxies) -> bool {
         let address = address(node).filter(|_| self.hops.len() <= HOPS_MAX);
         self.hops.push(address.unwrap_or(UNKNOWN));

@@ -15,7 +15,7 @@ pub struct Header(pub(super) HeaderName, pub(super) HeaderValue);
 pub struct InvalidHeader;
 
 impl Header {
-    /// Parses the format of `OTEL_EXPORTER_OTLP_HEADERS`: percent-encoded headers between commas.
+    /// Parses the format of `OTEL_EXPORTER_OTLP_HEADERS`: percent-encoded headers separated by commas.
     pub fn parse_list(text: &str) -> Result<Vec<Self>, InvalidHeader> {
         let items = text.split(',').filter(|item| !item.trim().is_empty());
         items.map(|item| percent_decode_str(item).decode_utf8().map_err(|_| InvalidHeader)?.parse()).collect()
