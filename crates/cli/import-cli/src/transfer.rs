@@ -37,7 +37,7 @@ pub struct TransferArguments {
     /// Maximum time to wait for tasks to stop, and again for tasks to start
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = format::duration::parse_unsigned)]
     timeout: Duration,
-    /// Change nothing if there is a risk that is not accepted; only firewall-rules needs this flag
+    /// Change nothing if there is a risk that is not accepted; only firewall-rules and traefik-settings need this flag
     #[arg(long)]
     pub refuse_risks: bool,
     #[command(flatten)]

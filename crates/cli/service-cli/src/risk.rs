@@ -152,6 +152,14 @@ impl RiskReport {
         }
     }
 
+    /// Adds a risk of the files, unless the spec accepts it. No change causes it, so the cluster neither refuses nor
+    /// records it.
+    pub(crate) fn add_of_files(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
+        if !Risk::accepted_in(&spec.labels).contains(&finding.risk) {
+            self.open.push(ServiceRisk { is_new: false, ..ServiceRisk::new(&spec.name, finding) });
+        }
+    }
+
     /// Adds what the manager has concluded from the facts of this client, and is to be recorded.
     fn add_report(&mut self, service: &str, report: ReportedRisks) -> Result<()> {
         for finding in report.found {

@@ -1,7 +1,7 @@
 //! Restrictions of published ports that apply only to Docker.
 
 use crate::view::View;
-use crate::{Cluster, Level, Options, Plan, Risk, Service};
+use crate::{Cluster, Level, Options, Plan, Risk, Service, risk};
 
 /// Reports the rules of `DOCKER-USER` for a service that publishes ports.
 pub(crate) fn check(plan: &Plan, cluster: &Cluster, options: Options, service: &mut Service) {
@@ -33,12 +33,5 @@ pub(crate) fn check(plan: &Plan, cluster: &Cluster, options: Options, service: &
          repeat the restrictions for input",
         hosts.join(", ")
     );
-    let setting = &cluster.settings.object_view().spec().labels()[label::REFUSE_RISKS.name];
-    if options.refuses_risks
-        || setting.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true)
-    {
-        service.findings.add(Level::Risk(Risk::FirewallRules), &message);
-    } else {
-        service.findings.add(Level::Warning, &format!("[{}] {message}", Risk::FirewallRules.as_str()));
-    }
+    risk::add_optional(Risk::FirewallRules, &message, cluster, options, service);
 }

@@ -30,6 +30,7 @@ pub mod swarm_state;
 pub mod task;
 mod template;
 mod time_zone;
+mod traefik;
 pub mod view;
 mod volume;
 

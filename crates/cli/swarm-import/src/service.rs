@@ -151,6 +151,7 @@ impl Converter<'_> {
         };
         edit::Spec(&mut service.spec).remove_label(label::IMPORT_STATE.name);
         advice::check(&source.json, tasks, self.cluster, &mut service);
+        crate::traefik::check(self.cluster, self.options, &mut service);
         edit::Spec(&mut service.spec).set_label(label::IMPORT_ID.name, &source.id);
         match self.existing.get(source.name()) {
             Some(it) if service.is_origin_of(it.object_view().spec().json()) => {

@@ -147,6 +147,8 @@ view! {"The spec of the tasks of a service.", TaskTemplate<'a> {
 view! {"The container of a task.", ContainerSpec<'a> {
     image: &'a str = "Image" => text,
     labels: &'a Value = "Labels" => identity,
+    command: &'a [Value] = "Command" => list,
+    args: &'a [Value] = "Args" => list,
     env: &'a [Value] = "Env" => list,
     hosts: &'a [Value] = "Hosts" => list,
     secrets: Vec<Reference<'a>> = "Secrets" => references,

@@ -115,6 +115,10 @@ pub fn is_setting(label: &str) -> bool {
 pub const SCHEDULE_OPTIONS: [&Label; 5] =
     [&SCHEDULE_TIMEZONE, &SCHEDULE_OVERLAP, &SCHEDULE_DEADLINE, &SCHEDULE_TIMEOUT, &SCHEDULE_PAUSED];
 
+/// The label with the flag of `service update` that has paused a schedule. It has no prefix `drover.`, so that managers
+/// of every format version store it.
+pub const PAUSE_ORIGIN: &str = "drover-paused-by";
+
 /// The labels of a backup policy.
 pub const BACKUP_OPTIONS: [&Label; 7] = [
     &BACKUP_ENABLED,

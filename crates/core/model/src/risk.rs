@@ -85,6 +85,12 @@ risks! {
     SkippedMigration = "skipped-migration",
     /// A mount lacks the logs and volumes of Drover at the paths of Docker.
     DockerPaths = "docker-paths",
+    /// A job loses its schedule and runs at once, or its pause ends as a side effect.
+    UnplannedRun = "unplanned-run",
+    /// A file calls a secret external that is deleted with its stack.
+    OwnedSecret = "owned-secret",
+    /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.
+    TraefikSettings = "traefik-settings",
 }
 
 impl Risk {
@@ -114,6 +120,7 @@ impl Risk {
                 | Self::ChangedEnvironment
                 | Self::ReplacedSecret
                 | Self::RemovedRestriction
+                | Self::UnplannedRun
         )
     }
 

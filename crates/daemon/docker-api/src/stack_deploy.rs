@@ -98,6 +98,11 @@ impl State {
 }
 
 impl StackDeploy {
+    /// Returns `true` if the writes of this connection belong to a deployment.
+    pub fn is_active(&self) -> bool {
+        self.lock().writes.is_some()
+    }
+
     /// Returns the operations with which a spec is written.
     pub fn control_for(&self, control: Control, spec: &ServiceSpec) -> Control {
         self.lock().writes.as_mut().and_then(|writes| writes.add(&control, spec)).unwrap_or(control)

@@ -9,6 +9,7 @@ mod placement;
 mod project_mount;
 mod report;
 mod rollback;
+mod schedule;
 mod volume;
 mod written_path;
 
@@ -35,6 +36,8 @@ pub struct RiskFacts {
     pub is_rollback: bool,
     /// Set if no user could accept a risk, which is therefore recorded and never refused.
     pub is_automatic: bool,
+    /// Set if the spec is from `docker stack deploy`, which drops the labels that its file lacks.
+    pub is_docker_deployment: bool,
     /// Set if the change is part of the deployment of a whole stack.
     pub deployment: Option<Arc<DeploymentFacts>>,
     /// The locations that were reported with earlier services of that deployment.
@@ -108,6 +111,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
         unpushed_builds,
         is_rollback,
         is_automatic: _,
+        is_docker_deployment: _,
         deployment: _,
         abandoned: _,
         created: _,
@@ -117,6 +121,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     found.extend(docker_path::risks(view, spec));
     found.extend(exposure::risks(view, spec, facts));
     found.extend(placement::risks(view, spec));
+    found.extend(schedule::risk(view, spec, facts));
     found.extend(written_path::risks(view, spec));
     if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
         rollback::add(view, facts, &service.spec, spec, &mut found);
@@ -206,6 +211,9 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::AmbiguousImage
         | Risk::UnfinishedUpdate
         | Risk::FirewallRules
+        | Risk::TraefikSettings
+        | Risk::UnplannedRun
+        | Risk::OwnedSecret
         | Risk::Rerun
         | Risk::ChangedPlaceholder
         | Risk::ChangedSpec

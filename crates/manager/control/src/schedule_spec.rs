@@ -50,12 +50,8 @@ pub(crate) fn warnings(view: &View, sent: &ServiceSpec) -> Vec<String> {
         return Vec::new();
     }
     let mut warnings = cronjob_warnings(view, sent, &spec);
-    match spec.schedule() {
-        Some(schedule) => warnings.extend(ineffective_settings(&spec, schedule).map(str::to_owned)),
-        None if was_scheduled => warnings.push(
-            "without its schedule, the job runs now and with each update; --schedule-paused suspends a schedule".to_owned(),
-        ),
-        None => {}
+    if let Some(schedule) = spec.schedule() {
+        warnings.extend(ineffective_settings(&spec, schedule).map(str::to_owned));
     }
     warnings.iter().map(|warning| format!("service {}: {warning}", spec.name)).collect()
 }

@@ -3,7 +3,6 @@
 use crate::syntax::location::Location;
 use crate::syntax::yaml::{self, Node};
 use crate::{IMAGE_LABEL, NAMESPACE_LABEL};
-use flags::service::pause;
 use serde_json::Value;
 
 use crate::export::equivalence::IMPORT_LABELS;
@@ -73,7 +72,7 @@ pub(crate) fn labels(labels: &Value) -> Value {
     labels.retain(|name, _| {
         !is_image_label(name)
             && !IMPORT_LABELS.iter().any(|label| label.name == name)
-            && ![NAMESPACE_LABEL, label::VERSION_OF.name, label::SCHEDULE_SOURCE.name, pause::ORIGIN_LABEL]
+            && ![NAMESPACE_LABEL, label::VERSION_OF.name, label::SCHEDULE_SOURCE.name, label::PAUSE_ORIGIN]
                 .contains(&name.as_str())
     });
     labels.into()

@@ -2,21 +2,17 @@
 
 use engine_json::{Labels, ServiceLabels};
 
-/// The label with the flag of `service update` that has paused a schedule. Only clients read it. It has no prefix
-/// `drover.`, so that managers of every format version store it.
-pub const ORIGIN_LABEL: &str = "drover-paused-by";
-
 pub(super) const BY_PAUSE: &str = "schedule-paused";
 
 /// Returns the origin of a pause. Other clients leave its label behind when they resume a schedule.
 pub(super) fn origin(labels: &Labels) -> Option<&str> {
     let is_paused = labels.get(label::SCHEDULE_PAUSED.name).is_some_and(|text| text == "true");
-    labels.get(ORIGIN_LABEL).filter(|_| is_paused).map(String::as_str)
+    labels.get(label::PAUSE_ORIGIN).filter(|_| is_paused).map(String::as_str)
 }
 
 pub(super) fn set(labels: &mut Labels, origin: &str) {
     labels.insert(label::SCHEDULE_PAUSED.name.to_owned(), true.to_string());
-    labels.insert(ORIGIN_LABEL.to_owned(), origin.to_owned());
+    labels.insert(label::PAUSE_ORIGIN.to_owned(), origin.to_owned());
 }
 
 /// Copies the pause of a command to the labels of a file that has a schedule, and no setting for its pause. Returns
@@ -58,7 +54,7 @@ mod tests {
             "@daily" | "@hourly" => (label::SCHEDULE.name, word),
             "true" | "false" => (label::SCHEDULE_PAUSED.name, word),
             "1h" => (label::SCHEDULE_TIMEOUT.name, word),
-            "by-pause" => (ORIGIN_LABEL, BY_PAUSE),
+            "by-pause" => (label::PAUSE_ORIGIN, BY_PAUSE),
             "cronjob" => ("swarm.cronjob.schedule", "@daily"),
             "converted" => (label::SCHEDULE_SOURCE.name, "swarm-cronjob"),
             _ => panic!("unknown word {word}"),

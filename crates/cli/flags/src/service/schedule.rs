@@ -37,7 +37,7 @@ impl ScheduleFlags {
         if self.schedule_paused == Some(true) {
             pause::set(labels, pause::BY_PAUSE);
         } else if pause::origin(labels).is_none() {
-            labels.remove(pause::ORIGIN_LABEL);
+            labels.remove(label::PAUSE_ORIGIN);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use client::Context;
 use compose::Stack;
-use engine_json::{Risk, RiskFinding, ServiceSpec};
+use engine_json::{Risk, RiskFinding, SecretSpec, ServiceSpec};
 
 use super::dry_run;
 use super::prepare::{DeploymentPlan, diff_service};
@@ -16,6 +16,12 @@ pub(super) async fn assess(
     plan: &mut DeploymentPlan,
 ) -> Result<()> {
     for change in &plan.services {
+        let used = change.spec.task_template.container_spec.iter().flat_map(|container| &container.secrets);
+        let owned =
+            used.filter_map(|it| plan.current.secrets.iter().find(|secret| secret.id == it.secret_id));
+        for finding in owned.filter_map(|secret| owned_secret(&plan.stack.secrets, &secret.spec)) {
+            plan.risks.add_of_files(&change.spec, &finding);
+        }
         let Some(current) = &change.current else { continue };
         for finding in changed_variables(&plan.stack, &current.spec, &change.spec) {
             plan.risks.add(&change.spec, &finding);
@@ -53,4 +59,34 @@ fn changed_variables(stack: &Stack, current: &ServiceSpec, new: &ServiceSpec) ->
         RiskFinding::new(Risk::ChangedEnvironment, text, "write `env_file: [{path: FILE, format: raw}]`")
     };
     names.map(finding).collect()
+}
+
+/// Reports a secret of the stack that `stack rm` deletes, and that the files cannot restore.
+fn owned_secret(declared: &[compose::Secret], secret: &SecretSpec) -> Option<RiskFinding> {
+    let name = &secret.name;
+    let is_external = declared.iter().any(|it| it.name == *name && it.content.is_none());
+    (is_external && !secret.labels.contains_key(label::IMPORT_ID.name)).then(|| {
+        let text = format!(
+            "secret {name} is declared as external, but belongs to the stack, so `stack rm` deletes it"
+        );
+        RiskFinding::new(Risk::OwnedSecret, text, "save its content, and replace `external` with `file`")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn external_secret_that_is_deleted_with_its_stack_is_a_risk() {
+        let declared = [compose::Secret { name: "s_key".to_owned(), content: None }];
+        for (name, key, is_risk) in
+            [("s_key", "team", true), ("s_key", label::IMPORT_ID.name, false), ("s_other", "team", false)]
+        {
+            let mut secret = SecretSpec { name: name.to_owned(), ..SecretSpec::default() };
+            secret.labels.insert(key.to_owned(), "a".to_owned());
+
+            assert_eq!(owned_secret(&declared, &secret).is_some(), is_risk, "{name} {key}");
+        }
+    }
 }

@@ -47,3 +47,29 @@ fn builds_with_the_same_content_are_one_image() {
         assert_eq!(sides.plan().groups[0].risks(), risks, "{second}");
     }
 }
+
+#[test]
+fn restrictions_in_the_settings_of_traefik_block_only_if_risks_are_refused() {
+    for (image, field, setting, is_risk) in [
+        ("traefik:3", "Args", "--entryPoints.web.http.middlewares=sso@file", true),
+        ("traefik:3", "Command", "--providers.docker.constraints", true),
+        ("traefik:3", "Env", "TRAEFIK_PROVIDERS_SWARM_CONSTRAINTS=Label(`a`,`b`)", true),
+        ("traefik:3", "Args", "--entrypoints.web.address=:80", false),
+        ("app:1", "Args", "--providers.docker.constraints", false),
+    ] {
+        let mut sides = Sides::new();
+        let container = &mut sides.service("edge", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"];
+        container["Image"] = image.into();
+        container[field] = json!([setting]);
+        assert!(!sides.plan().group("edge").unwrap().risks().contains(&Risk::TraefikSettings));
+        sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
+
+        let plan = sides.plan();
+
+        assert_eq!(
+            plan.group("edge").unwrap().risks().contains(&Risk::TraefikSettings),
+            is_risk,
+            "{setting}"
+        );
+    }
+}

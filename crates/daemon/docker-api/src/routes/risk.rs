@@ -28,6 +28,7 @@ pub(super) async fn facts(
     let anonymous_data = anonymous_volume::targets(app, view, spec, auth).await;
     RiskFacts {
         unpushed_builds: service_image::unpushed_builds(app, view, spec, auth).await,
+        is_docker_deployment: app.stack_deploy.is_active(),
         added_by_image: anonymous_volume::added_by_image(app, view, spec, &anonymous_data)
             .await
             .unwrap_or_default(),

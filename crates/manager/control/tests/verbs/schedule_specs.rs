@@ -1,3 +1,4 @@
+use control::RiskFacts;
 use model::{Mode, OverlapPolicy, ServiceSpec};
 use store::Change;
 
@@ -21,7 +22,10 @@ async fn set_cronjob_labels(cluster: &Cluster, value: &str) {
 /// Creates or updates a service, and returns the stored spec with the warnings.
 async fn put(cluster: &Cluster, spec: ServiceSpec) -> (ServiceSpec, String) {
     let (view, name) = (cluster.view(), spec.name.clone());
-    let warnings = control::spec_warnings(&view, &spec).join("\n");
+    let warnings =
+        [control::spec_warnings(&view, &spec), control::risk_warnings(&view, &spec, &RiskFacts::default())]
+            .concat()
+            .join("\n");
     match view.service_by_name(&name) {
         Some(service) => cluster.control.update_service(service.id, service.meta.version, spec).await,
         None => cluster.control.create_service(spec).await.map(drop),
@@ -147,5 +151,32 @@ async fn pause_applies_during_a_pending_update_and_other_edits_are_warned_about(
             is_warned
         );
         assert_eq!(control::waiting_edit_warning(&cluster.deployment(), &before, &after), None);
+    }
+}
+
+#[tokio::test]
+async fn run_as_a_side_effect_is_a_risk() {
+    let cluster = Cluster::new().await;
+    let mut paused = spec("a job=1/1 drover.schedule=@daily drover.schedule.paused=true");
+    paused.labels.insert(label::PAUSE_ORIGIN.into(), "schedule-paused".into());
+    put(&cluster, paused).await;
+    put(&cluster, spec("b job=1/1 drover.schedule=@daily drover.schedule.paused=true")).await;
+    let update = RiskFacts::default();
+    let rollback = RiskFacts { is_rollback: true, ..RiskFacts::default() };
+    let docker = RiskFacts { is_docker_deployment: true, ..RiskFacts::default() };
+
+    for (words, facts, is_risk) in [
+        ("a job=1/1", &update, true),
+        ("a job=1/1 drover.schedule=@daily", &update, false),
+        ("a job=1/1 drover.schedule=@daily", &rollback, true),
+        ("a job=1/1 drover.schedule=@daily", &docker, true),
+        ("a job=1/1 drover.schedule=@daily drover.schedule.paused=false", &docker, false),
+        ("a job=1/1 drover.schedule=@hourly drover.schedule.paused=true", &rollback, false),
+        ("b job=1/1 drover.schedule=@daily", &docker, false),
+    ] {
+        let found = control::risks(&cluster.view(), &spec(words), facts);
+
+        let is_found = found.iter().any(|it| it.is_new && it.finding.risk == model::Risk::UnplannedRun);
+        assert_eq!(is_found, is_risk, "{words}: {facts:?}");
     }
 }
