@@ -25,7 +25,7 @@ const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// A running dockerd.
 pub(crate) struct Dockerd {
-    socket: PathBuf,
+    pub socket: PathBuf,
     pub data_root: PathBuf,
 }
 

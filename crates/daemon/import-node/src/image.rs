@@ -22,6 +22,15 @@ pub async fn newer_image_warning(
     name: &str,
     resolved: Option<Digest>,
 ) -> Option<String> {
+    compare_builds(images, name, resolved, Dockerd::find).await
+}
+
+async fn compare_builds(
+    images: &ImageStore,
+    name: &str,
+    resolved: Option<Digest>,
+    find: impl FnOnce() -> Result<Dockerd, Error> + Send + 'static,
+) -> Option<String> {
     let name = name.parse::<Reference>().ok().filter(|name| name.digest().is_none())?;
     let tag = name.familiar();
     let own = match resolved {
@@ -31,12 +40,13 @@ pub async fn newer_image_warning(
         None => images.find(&tag)?,
     };
     let path = format!("/images/{tag}/json");
-    let request =
-        blocking_task::spawn_blocking(move || Dockerd::find().ok()?.get::<DockerImage>(&path).ok()?);
+    let request = blocking_task::spawn_blocking(move || find().ok()?.get::<DockerImage>(&path).ok()?);
     let in_docker = tokio::time::timeout(WARNING_TIMEOUT, request).await.ok()?.ok()??;
     (time(&in_docker.created) > time(&own.created)).then(|| {
-format!("dockerd has a newer image {tag}, which Drover does not use: run `docker save {tag} | drover load`")
-})
+        format!(
+            "dockerd has a newer image {tag}, which Drover does not use: run `docker save {tag} | drover load`"
+        )
+    })
 }
 
 /// Adds Drover's tags, and its copies of dockerd's images, to a description that has the digests of these.
@@ -194,7 +204,105 @@ fn not_found(name: &Reference) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use std::io::{BufRead, BufReader, Read, Write};
+    use std::net::TcpListener;
+    use std::os::unix::net::UnixListener;
+    use std::path::Path;
+    use std::thread;
+
+    use serde_json::json;
+
     use super::*;
+
+    const EMPTY_ARCHIVE: &[u8] = &[0; 1024];
+
+    /// Answers a request with the file that has the last part of its path as its name.
+    fn respond(stream: impl Read + Write, files: &[(String, Vec<u8>)]) {
+        let (mut stream, mut head) = (BufReader::new(stream), String::new());
+        // Anything else is a TLS handshake.
+        if !stream.fill_buf().is_ok_and(|start| start.starts_with(b"G")) {
+            return;
+        }
+        while !head.ends_with("\r\n\r\n") && stream.read_line(&mut head).is_ok_and(|count| count > 0) {}
+        let file = files.iter().find(|(name, _)| head.contains(&format!("/{name} HTTP")));
+        let (status, body) = file.map_or((404, Vec::new()), |(_, body)| (200, body.clone()));
+        let head =
+            format!("HTTP/1.1 {status} -\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", body.len());
+        let _closed = stream.get_mut().write_all(&[head.into_bytes(), body].concat());
+    }
+
+    fn fake_dockerd(socket: &Path, name: &str, body: &[u8]) -> Dockerd {
+        let listener = UnixListener::bind(socket).expect("the path is free");
+        let files = [(name.to_owned(), body.to_vec())];
+        thread::spawn(move || listener.incoming().flatten().for_each(|stream| respond(stream, &files)));
+        Dockerd { socket: socket.to_owned(), data_root: socket.with_extension("data") }
+    }
+
+    /// Serves an image of 2024. Returns a tag of its repository, and the digest of its manifest.
+    fn fake_registry() -> (Reference, Digest) {
+        let describe = |kind: &str, content: &[u8]| {
+            let media_type = format!("application/vnd.oci.image.{kind}");
+            json!({"mediaType": media_type, "digest": Digest::of(content), "size": content.len()})
+        };
+        let config = json!({
+            "architecture": Platform::host().architecture, "os": "linux", "created": "2024-01-01T00:00:00Z",
+            "config": {}, "rootfs": {"type": "layers", "diff_ids": [Digest::of(EMPTY_ARCHIVE)]},
+        })
+        .to_string();
+        let manifest = json!({
+            "schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json",
+            "config": describe("config.v1+json", config.as_bytes()), "layers": [describe("layer.v1.tar", EMPTY_ARCHIVE)],
+        })
+        .to_string();
+        let blobs = [config.as_bytes(), manifest.as_bytes(), EMPTY_ARCHIVE];
+        let mut files = vec![(String::new(), Vec::new())];
+        files.extend(blobs.map(|blob| (Digest::of(blob).to_string(), blob.to_vec())));
+        let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
+        let name = format!("{}/web:1", listener.local_addr().expect("it is bound"));
+        thread::spawn(move || listener.incoming().flatten().for_each(|stream| respond(stream, &files)));
+        (name.parse().expect("the name is valid"), Digest::of(manifest.as_bytes()))
+    }
+
+    async fn open_store(directory: &Path) -> ImageStore {
+        let config = image::Config { root: directory.join("images"), ..image::Config::default() };
+        ImageStore::open(config).await.expect("the directory is writable")
+    }
+
+    #[tokio::test]
+    async fn image_that_dockerd_cannot_export_is_pulled_by_its_digest() {
+        let (directory, (name, manifest)) = (tempfile::tempdir().unwrap(), fake_registry());
+        let images = open_store(directory.path()).await;
+        let dockerd = fake_dockerd(&directory.path().join("socket"), "get", EMPTY_ARCHIVE);
+        let reporter = || Reporter::new("web", tokio::sync::mpsc::channel(1).0);
+        let [unknown, pushed] = [Digest::of(b"unknown"), manifest].map(|id| DockerImage {
+            id: id.to_string(),
+            repo_tags: vec![name.familiar()],
+            ..DockerImage::default()
+        });
+
+        let failed = Box::pin(copy(&images, &name, &dockerd, &unknown, &[], reporter())).await;
+        let id = Box::pin(copy(&images, &name, &dockerd, &pushed, &[], reporter())).await.unwrap();
+
+        assert!(matches!(failed, Err(Error::UnusableArchive { .. })), "{failed:?}");
+        assert_eq!(images.find(&name.familiar()).unwrap().id, id);
+    }
+
+    #[tokio::test]
+    async fn only_a_later_build_in_dockerd_causes_a_warning() {
+        let (directory, (name, manifest)) = (tempfile::tempdir().unwrap(), fake_registry());
+        let images = open_store(directory.path()).await;
+        Box::pin(fetch_from_registry(&images, &name.by_digest(manifest), &[])).await.unwrap();
+
+        for (year, expected) in [("2023", None), ("2024", None), ("2025", Some(true))] {
+            let body = json!({"Created": format!("{year}-01-01T00:00:00Z")}).to_string();
+            let dockerd = fake_dockerd(&directory.path().join(year), "json", body.as_bytes());
+
+            let warning =
+                compare_builds(&images, &name.familiar(), Some(manifest), move || Ok(dockerd)).await;
+
+            assert_eq!(warning.map(|text| text.contains("| drover load")), expected, "{year}");
+        }
+    }
 
     #[test]
     fn build_times_are_compared_as_instants() {
