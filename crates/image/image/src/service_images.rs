@@ -60,6 +60,14 @@ impl ImageStore {
         self.images_without_external_digest(|digest| manifests.contains(&digest))
     }
 
+    /// Returns `true` if an outside registry is known to have an image. An imported digest counts only if a service has
+    /// `requested` the image by a digest other than its id, which is the answer of a registry.
+    pub fn is_in_registry(&self, id: Digest, requested: Option<Digest>) -> bool {
+        let is_pinned = requested.is_some_and(|digest| digest != id);
+        let absent = if is_pinned { self.images_without_registry() } else { self.irreplaceable_images() };
+        !absent.contains(&id)
+    }
+
     /// Adds to the error of a missing tag that the repository has an image without one, as tasks pull them.
     pub fn suggest_untagged(&self, error: Error) -> Error {
         let Error::NoSuchImage(text) = &error else { return error };

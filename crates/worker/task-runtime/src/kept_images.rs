@@ -33,9 +33,10 @@ impl Runtime {
             return Err(RuntimeError::with_cause(model::EndCause::ImageUnavailable, message));
         }
         let id = image.id.to_string();
+        let requested = assigned.resolved.or_else(|| name.parse::<image::Reference>().ok()?.digest());
         // Registries do not find an image by its id.
         let is_in_registry =
-            !is_id && !name.ends_with(&id) && !self.images.images_without_registry().contains(&image.id);
+            !is_id && !name.ends_with(&id) && self.images.is_in_registry(image.id, requested);
         Ok(HeldImage { id, is_in_registry, is_foreign: self.is_foreign(image).await })
     }
 

@@ -73,6 +73,8 @@ async fn imported_digest_is_no_evidence_of_a_push() {
     store.images.record_digests(id, vec![name]).await.unwrap();
 
     assert!(store.images.irreplaceable_images().contains(&id));
+    let requests = [None, Some(id), Some(Digest::of("index".as_bytes()))];
+    assert_eq!(requests.map(|digest| store.images.is_in_registry(id, digest)), [false, false, true]);
 }
 
 #[tokio::test]
