@@ -87,7 +87,8 @@ fn suspended(target: &BackupTarget) -> Option<Detected> {
             "choose another target with `drover backup target set`, or take this one over with `drover backup resume`",
         ),
         TargetAccess::Restored => (
-            "it was restored and not resumed: it makes no backups, and starts no scheduled job",
+            "it was restored and not resumed: it makes no backups, and starts no scheduled job, unfinished job \
+             or writer of a network volume",
             "if the hosts of its volumes are lost, run `drover backup restore --all`. Unless this is a rehearsal, then run \
              `drover backup resume`",
         ),

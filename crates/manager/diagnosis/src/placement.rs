@@ -86,6 +86,9 @@ pub(crate) fn examine(
         let (evidence, remedy) =
             match PendingReason::of(first, &Deferrals::of(replicas.view, replicas.service)) {
                 PendingReason::Addresses(advice) => (Vec::new(), Remedy::advice(advice)),
+                PendingReason::Node if awaits_resume(replicas.view, first) => {
+                    (Vec::new(), Remedy::advice("unless this is a rehearsal, run `drover backup resume`"))
+                }
                 PendingReason::Allocation | PendingReason::Node => {
                     explain(replicas, Some(first), budget, now)
                 }
@@ -128,6 +131,10 @@ pub(crate) fn is_waiting(replicas: &Replicas<'_>, slot: &[&Task]) -> bool {
         task.is_stopping() && task.may_be_running() && replicas.node(task).is_some_and(is_ready)
     };
     is_refused(slot[0]) && !slot.iter().any(is_stopping)
+}
+
+fn awaits_resume(view: &View, task: &Task) -> bool {
+    view.template(task.template_id()).is_some_and(|spec| scheduler::rehearsal_wait(view, spec).is_some())
 }
 
 fn is_ready(node: &Node) -> bool {

@@ -28,6 +28,7 @@ mod pass;
 mod preemption;
 mod provisional_stop;
 mod refusal;
+mod rehearsal;
 mod request;
 mod rollback_claims;
 mod spread;
@@ -41,6 +42,7 @@ use store::{Draft, Env, Touched};
 pub use crate::keepers::{adjust_keepers, reconcile_images};
 pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, destination_refusals, refusals};
+pub use crate::rehearsal::rehearsal_wait;
 pub use crate::surplus::{is_available, surplus_tasks};
 pub use crate::volume::{binding_names, bound_volume_names, reconcile_bindings, users_of_copy};
 

@@ -15,7 +15,7 @@ use crate::named_resources::NamedResources;
 use crate::node_set::{Claim, NodeSet};
 use crate::request::{competes_for_room, parse_constraints};
 use crate::volume::{Bindings, Location, Replica, awaited_cutover, bound_volume_names, is_single_replica};
-use crate::{fencing, provisional_stop};
+use crate::{fencing, provisional_stop, rehearsal_wait};
 
 /// The message of a task to which a node was assigned, as in Swarm.
 const ASSIGNED_MESSAGE: &str = "scheduler assigned task to node";
@@ -43,6 +43,10 @@ pub(crate) fn schedule(draft: &mut Draft, now: Timestamp) {
     pass.wait_for_cutovers(&mut pending);
     let mut queue = Queue::new();
     for (spec, tasks) in group_by_spec(view, &pending) {
+        if let Some(reason) = rehearsal_wait(view, spec) {
+            pass.wait(tasks, &reason.into());
+            continue;
+        }
         let predecessors = fencing::predecessors(draft, spec, now);
         let mut free = Vec::with_capacity(tasks.len());
         for task in tasks {

@@ -19,7 +19,7 @@ Workers reconnect by themselves if this host has the address of a former manager
 Otherwise run the join command below on them. Former managers need `drover swarm leave --force` first.
 Tasks that use a volume of a lost node wait for it: see `drover service why`.
 Traffic between nodes is encrypted only if it was at the time of the backup: see `drover info`.
-With a backup target, scheduled and global jobs, certificate orders and notifications wait for `drover backup resume`.
+With a backup target, jobs, writers of network volumes, certificate orders and notifications wait for `drover backup resume`.
 ";
 
 /// The flags that accompany `--restore`.

@@ -545,3 +545,37 @@ fn job_without_its_schedule_runs_once() {
     assert_eq!(job.service().schedule_status, None);
     assert_eq!(Vec::from_iter(job.cluster.view.tasks().map(|task| task.run)), [None]);
 }
+
+#[test]
+fn unfinished_jobs_and_writers_of_network_volumes_wait_for_the_end_of_a_rehearsal() {
+    // The services are two hours old.
+    for (age, service, kind, waits) in [
+        ("60s", "job=1/1", "", true),
+        ("9000s", "job=1/1", "", false),
+        ("60s", "x1 volume=data", "nfs", true),
+        ("9000s", "x1 volume=data", "cifs", true),
+        ("60s", "x1 volume-ro=data", "nfs", false),
+        ("60s", "x1 volume=data", "tmpfs", false),
+    ] {
+        let mut cluster =
+            TestCluster::parse(&format!("cluster restored={age} | node a | app {service} : 1 pending"));
+        let task = |view: &View| Task::clone(view.tasks().next().unwrap());
+        let mut spec = TaskTemplate::clone(cluster.view.template(task(&cluster.view).template_id()).unwrap());
+        for mount in &mut spec.task.container.mounts {
+            let driver = Some(("local".to_owned(), [("type".to_owned(), kind.to_owned())].into()));
+            mount.kind = MountKind::Volume(VolumeOptions { driver, ..VolumeOptions::default() });
+        }
+        cluster.view.apply_unchecked(&store::Change::Put(spec.into()));
+
+        cluster.run_stage(scheduler::plan);
+        let before = task(&cluster.view);
+        let mut resumed = Cluster::clone(cluster.view.cluster().unwrap());
+        resumed.backup_target.as_mut().unwrap().access = TargetAccess::ReadWrite;
+        cluster.edit(|draft| draft.put(resumed));
+        cluster.run_stage(scheduler::plan);
+
+        let found = (before.node.is_none(), before.status.err.contains("drover backup resume"));
+        assert_eq!(found, (waits, waits), "{age} {service} {kind}");
+        assert!(task(&cluster.view).node.is_some(), "{age} {service} {kind}");
+    }
+}

@@ -12,9 +12,6 @@ use crate::volume_binding::nodes_with_files;
 use crate::volume_name::{VolumeName, describe_copies, short_list};
 use crate::volume_options::has_options;
 
-/// The types of file systems that several nodes mount at the same time.
-const NETWORK_FILE_SYSTEMS: [&str; 6] = ["nfs", "nfs4", "cifs", "smb3", "ceph", "glusterfs"];
-
 pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let current = view.service_by_name(&spec.name).map(|service| &service.spec);
     let change = SpecChange { view, spec, current };
@@ -260,7 +257,7 @@ impl SpecChange<'_> {
     /// Reports a single replica on a network file system. Several replicas expect other writers.
     fn unfenced(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
         let name = &volume.mount.source;
-        let is_unfenced = NETWORK_FILE_SYSTEMS.contains(&mount_option(volume, "type")?)
+        let is_unfenced = volume.mount.is_network_volume()
             && matches!(self.spec.mode, Mode::Replicated { replicas: 0 | 1 })
             && self.spec.autoscale_bounds().is_none_or(|bounds| bounds.max == 1)
             && self.spec.labels.extensions().task.fencing_timeout.is_none();
