@@ -86,6 +86,7 @@ fn full_target_keeps_its_backups(lab: &Lab, target: &S3Target<'_>) {
 
     assert_eq!(lab.backup_ids("data"), before);
     assert_has_first_content(lab, &before[0], "from-full-target");
+    lab.drover("m1", &format!("backup target set {dir} --passphrase-file {passphrase} --keep 99")).success();
     in_task(lab, "app", "rm large");
 }
 

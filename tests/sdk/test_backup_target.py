@@ -42,5 +42,8 @@ class BackupTarget(TestCase):
         self.assertIn("(state and images)", [entry["Name"] for entry in history])
         self.assertIn("has no such backup", send(manager, "POST", "/drover/volumes/unsaved/restore").text)
         send(manager, "POST", f"{ROUTE}/resume")
+        send(manager, "POST", f"{ROUTE}/resume", params={"force": "true"})
+        send(manager, "DELETE", f"{ROUTE}/target")
+        self.assertFalse(send(manager, "POST", f"{ROUTE}/target", json={"Target": target}).json()["ReadOnly"])
         for path in (ROUTE, "/swarm", "/info", "/drover/audit"):
             self.assertNotIn(PASSPHRASE, send(manager, "GET", path).text)

@@ -22,7 +22,7 @@ pub enum Command {
     /// Restore the volumes of a stack, or all that is lost
     Restore(restore::Arguments),
     /// Let a restored cluster write to its target, and start its scheduled jobs
-    Resume,
+    Resume(resume::Arguments),
     /// Back up volumes, images and the cluster state now
     Run(run::Arguments),
     /// Manage the bucket or directory that holds the backups
@@ -37,7 +37,7 @@ impl Command {
         match self {
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Restore(arguments) => restore::run(context, arguments).await,
-            Self::Resume => resume::run(context).await,
+            Self::Resume(arguments) => resume::run(context, arguments).await,
             Self::Run(arguments) => run::run(context, arguments).await,
             Self::Target(command) => command.run(context).await,
             Self::Verify(arguments) => run::verify(context, arguments).await,

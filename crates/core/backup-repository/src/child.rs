@@ -97,6 +97,7 @@ fn execute_in(repository: &OpenRepository, operation: Operation) -> Result<Value
         }
         Operation::Forget { snapshots } => encode(maintenance::forget(repository, &snapshots)),
         Operation::Prune { required } => encode(maintenance::prune(repository, &required)),
+        Operation::Reclaim { required } => encode(maintenance::reclaim(repository, &required)),
         Operation::Check(subset) => encode(maintenance::check(repository, subset)),
         Operation::Repair => encode(maintenance::repair(repository)),
     }

@@ -221,6 +221,11 @@ impl Client {
         self.run_in(repository, Operation::Prune { required: required.to_vec() }, Streams::default()).await
     }
 
+    /// Like [`Self::prune`], for a full target: deletes unused packs at once, and writes no pack.
+    pub async fn reclaim(&self, repository: &Repository, required: &[String]) -> Result<(), Error> {
+        self.run_in(repository, Operation::Reclaim { required: required.to_vec() }, Streams::default()).await
+    }
+
     /// Checks the keys, snapshots, index and trees, and the content of some packs.
     pub async fn check(
         &self,

@@ -44,6 +44,7 @@ pub enum Operation {
     Restore { snapshot: String, destination: PathBuf },
     Forget { snapshots: Vec<String> },
     Prune { required: Vec<String> },
+    Reclaim { required: Vec<String> },
     Check(Subset),
     Repair,
 }

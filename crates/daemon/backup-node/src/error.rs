@@ -44,6 +44,9 @@ impl Error {
             }
             Self::Engine(error) if error.kind() == engine::ErrorKind::Conflict => StatusCode::CONFLICT,
             Self::Engine(error) if error.kind() == engine::ErrorKind::NotFound => StatusCode::NOT_FOUND,
+            Self::Repository(error) if error.kind == backup_repository::ErrorKind::Full => {
+                StatusCode::INSUFFICIENT_STORAGE
+            }
             Self::NoRegistry | Self::Repository(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Engine(_) | Self::Image(_) | Self::Registry(_) | Self::Io(_) => {
                 StatusCode::INTERNAL_SERVER_ERROR

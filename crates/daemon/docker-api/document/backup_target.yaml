@@ -48,6 +48,8 @@ paths:
       operationId: resumeBackups
       summary: Take over a read-only target, and start scheduled jobs
       x-drover-extension: true
+      parameters:
+        - {name: force, in: query, schema: {type: boolean}, description: Takes it over even if another cluster has written later backups.}
       responses:
         '204':
           description: The target belongs to this cluster.

@@ -105,7 +105,7 @@ fn rehearse(cluster: &mut Cluster) {
     target::with(|target| target.is_protected = false);
     call(cluster, |backups, control| async move {
         let target = current_target(&control)?;
-        let owner = backups.take_over(&target).await?;
+        let owner = backups.take_over(&target, &control.view()).await?;
         Ok(control.resume_backups(owner).await?)
     });
     assert_eq!(failures_of_run(cluster), 0);

@@ -29,6 +29,11 @@ pub enum Error {
         "another cluster has taken over the target: set another target, or take it back with `drover backup resume`"
     )]
     NotOwner,
+    #[error(
+        "another cluster has written a backup to the target at {0}, and may still use it: set another target, or \
+         end the backups of that cluster with `drover backup resume --force`"
+    )]
+    TargetInUse(engine_json::Time),
     #[error("the leader, the target or the volume has changed during the backup")]
     Superseded,
     #[error("the backup has not ended within {hours} hours")]
@@ -53,4 +58,16 @@ pub enum Error {
     NoState(String),
     #[error("the target has no backup of a volume of stack {0}")]
     NoBackup(String),
+}
+
+/// The status of HTTP with which a node reports a full target.
+const INSUFFICIENT_STORAGE: u16 = 507;
+
+impl Error {
+    pub(crate) fn is_full_target(&self) -> bool {
+        if let Self::Node { source, .. } | Self::Images(source) = self {
+            return matches!(source, node_client::Error::Refused { status, .. } if status.as_u16() == INSUFFICIENT_STORAGE);
+        }
+        matches!(self, Self::Repository(error) if error.kind == backup_repository::ErrorKind::Full)
+    }
 }

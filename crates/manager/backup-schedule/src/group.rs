@@ -20,13 +20,10 @@ impl Run<'_> {
         }
         let request = self.request(group).await?;
         let repositories: Vec<_> = request.volumes.iter().map(|volume| volume.repository.clone()).collect();
-        let saved = self.nodes.save_group(group.node, request, &|step| self.report(step)).await;
-        let saved = saved.map_err(|source| Error::Node { host: host.clone(), source })?;
+        let result = self.save_copies(group, request, &host, &repositories).await;
         let (current, of_target) = (group.keep(), self.target.keep);
-        let keep = (current != of_target).then(|| current.to_string());
-        let (mut volumes, mut rules) = (Vec::new(), BTreeMap::new());
-        for ((copy, repository), result) in group.copies.iter().zip(&repositories).zip(saved.volumes) {
-            volumes.push(describe(copy, result, &host, repository, keep.clone()));
+        let mut rules = BTreeMap::new();
+        for (copy, repository) in group.copies.iter().zip(&repositories) {
             let is_used =
                 copy.replicas.keys().any(|name| self.control.view().service_by_name(name).is_some());
             rules.insert(
@@ -34,12 +31,28 @@ impl Run<'_> {
                 if is_used { Rule::Periods { current, of_target } } else { Rule::Distinct },
             );
         }
+        self.clean_up(&result, &rules, &repositories).await;
+        result
+    }
+
+    async fn save_copies(
+        &self,
+        group: &BackupGroup,
+        request: SaveGroup,
+        host: &str,
+        repositories: &[backup_repository::Repository],
+    ) -> Result<Manifest, Error> {
+        let saved = self.nodes.save_group(group.node, request, &|step| self.report(step)).await;
+        let saved = saved.map_err(|source| Error::Node { host: host.to_owned(), source })?;
+        let keep = (group.keep() != self.target.keep).then(|| group.keep().to_string());
+        let mut volumes = Vec::new();
+        for ((copy, repository), result) in group.copies.iter().zip(repositories).zip(saved.volumes) {
+            volumes.push(describe(copy, result, host, repository, keep.clone()));
+        }
         // The order of backups must not depend on the clock of a node.
         let instant =
             saved.instant.min(Time::from(self.control.proposer().now())).max(Time::from(self.started_at));
-        let manifest = self.commit(instant, Content::Volumes(volumes)).await?;
-        self.clean_up(&manifest, &rules, &repositories).await;
-        Ok(manifest)
+        self.commit(instant, Content::Volumes(volumes)).await
     }
 
     async fn request(&self, group: &BackupGroup) -> Result<SaveGroup, Error> {

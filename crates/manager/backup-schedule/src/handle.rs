@@ -6,13 +6,12 @@ use std::sync::Arc;
 use backup::{Backup, EncryptedBackup, Passphrase};
 use backup_repository::{CLUSTER_REPOSITORY, Client, ErrorKind, Repository};
 use file_system::{FileSystem, unblock};
-use model::{BackupSubject, BackupTarget, TargetAccess};
+use model::{BackupSubject, BackupTarget};
 use serde::Deserialize;
-use store::View;
 use tokio::sync::{RwLock, watch};
 
 use crate::encryption::{Encryption, StandardEncryption};
-use crate::storage::{Storage, passphrase, read_only, writable};
+use crate::storage::{Storage, passphrase, read_only};
 use crate::{BackupConfig, BackupFiles, Error, Manifest, Step};
 
 /// The names of the files in the snapshots of the cluster's repository, which are also their tags.
@@ -63,34 +62,6 @@ impl Backups {
     /// Returns the backups that the settings of the daemon ask for.
     pub fn files(&self) -> Option<&BackupFiles> {
         self.files.as_ref()
-    }
-
-    /// Checks a target, and returns it with the owner and the access that the cluster has to store. A target without an
-    /// owner is initialized and claimed; that of another cluster is only read.
-    pub async fn prepare(&self, mut target: BackupTarget, view: &View) -> Result<BackupTarget, Error> {
-        Passphrase::parse(target.passphrase.0.as_bytes())?;
-        // A restored state has the token of the cluster that saved it.
-        let current = view.backup_target().filter(|it| !view.is_rehearsal() && !it.owner.is_empty());
-        target.owner = current.map_or_else(new_owner, |it| it.owner.clone());
-        let owner = match self.storage.owner(&read_only(&target)).await {
-            Err(error) if error.kind == ErrorKind::MissingMarker => None,
-            result => result?,
-        };
-        if owner.is_some_and(|owner| owner != target.owner) {
-            self.repository(&target, CLUSTER_REPOSITORY).await?;
-            return Ok(BackupTarget { access: TargetAccess::Foreign, ..target });
-        }
-        self.storage.initialize_target(&writable(&target), &passphrase(&target)).await?;
-        self.storage.set_owner(&writable(&target), &target.owner).await?;
-        Ok(BackupTarget { access: TargetAccess::ReadWrite, ..target })
-    }
-
-    /// Gives a target a new owner, and returns its token. The backups of the former owner fail from then on.
-    pub async fn take_over(&self, target: &BackupTarget) -> Result<String, Error> {
-        self.repository(target, CLUSTER_REPOSITORY).await?;
-        let owner = new_owner();
-        self.storage.set_owner(&writable(target), &owner).await?;
-        Ok(owner)
     }
 
     /// Returns a repository with its key, for reading.
@@ -160,8 +131,4 @@ fn parse(file: Result<Vec<u8>, backup_repository::Error>) -> Result<Option<Manif
         Ok(Header { version }) if version > Manifest::VERSION => Err(Error::NewerManifest(version)),
         _ => Ok(serde_json::from_slice(&bytes).ok()),
     }
-}
-
-fn new_owner() -> String {
-    format!("{:032x}", rand::random::<u128>())
 }

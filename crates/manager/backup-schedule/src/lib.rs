@@ -13,6 +13,7 @@ mod files;
 mod group;
 mod handle;
 mod manifest;
+mod ownership;
 mod plan;
 mod request;
 mod retention;

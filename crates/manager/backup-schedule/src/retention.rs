@@ -62,6 +62,17 @@ pub(crate) fn named<'a>(manifests: impl IntoIterator<Item = &'a Manifest>) -> Sn
     named
 }
 
+/// Returns the newest backup of a cluster in any of the repositories.
+pub(crate) fn newest<'a>(
+    listing: &'a Listing,
+    cluster: &str,
+    rules: &BTreeMap<String, Rule>,
+) -> Option<&'a Manifest> {
+    let own = listing.manifests.values().filter(|it| it.cluster == cluster);
+    own.filter(|it| it.subjects().iter().any(|(name, _)| rules.contains_key(*name)))
+        .max_by_key(|it| it.instant)
+}
+
 /// Returns what a new backup makes unnecessary, by the rules of its repositories. Backups stay if they are of another
 /// cluster, or have a volume that the new one lacks. A listing without the new backup is not trusted.
 pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String, Rule>) -> Removal {
@@ -182,6 +193,19 @@ mod tests {
 
             assert_eq!(removal.manifests.join(" "), expired, "{of_oldest:?} {of_target}");
         }
+    }
+
+    #[test]
+    fn full_target_keeps_the_newest_backup_of_its_own_cluster() {
+        let mut listing = listing("a 01-01T00 r/1, b 01-02T00 r/2, c 01-03T00 r/3, d 01-04T00 other/1");
+        listing.manifests.get_mut("c").unwrap().cluster = "other".into();
+        let current: Retention = "1".parse().unwrap();
+        let rules = BTreeMap::from([("r".to_owned(), Rule::Periods { current, of_target: current })]);
+
+        let last = newest(&listing, "", &rules).unwrap();
+
+        assert_eq!(last.id, "b");
+        assert_eq!(plan(&listing, last, &rules).manifests, ["a"]);
     }
 
     #[test]

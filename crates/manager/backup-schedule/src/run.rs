@@ -204,21 +204,26 @@ impl Run<'_> {
         Ok(manifest)
     }
 
-    /// Removes what a new backup has made unnecessary in its repositories. The next backup makes up for a failure.
+    /// Applies the retention to the repositories of a backup that has succeeded, or has found the target full. The next
+    /// backup makes up for a failure.
     pub async fn clean_up(
         &self,
-        newest: &Manifest,
+        result: &Result<Manifest, Error>,
         rules: &BTreeMap<String, Rule>,
         repositories: &[Repository],
     ) {
-        if let Err(error) = self.remove_old(newest, rules, repositories).await {
+        if result.as_ref().is_err_and(|error| !error.is_full_target()) {
+            return;
+        }
+        if let Err(error) = self.remove_old(result.as_ref().ok(), rules, repositories).await {
             tracing::warn!(error = error_chain(&error), "cannot remove old backups");
         }
     }
 
+    /// Without a `saved` backup, counts from the newest one in the target, and frees the space at once.
     async fn remove_old(
         &self,
-        newest: &Manifest,
+        saved: Option<&Manifest>,
         rules: &BTreeMap<String, Rule>,
         repositories: &[Repository],
     ) -> Result<(), Error> {
@@ -229,7 +234,8 @@ impl Run<'_> {
             candidates.push((repository, storage.snapshots(repository).await?));
         }
         let listing = self.backups.listing(&self.target).await?;
-        self.confirm().await?;
+        let id = self.confirm().await?.cluster().ok_or(Error::NoCluster)?.id.to_string();
+        let Some(newest) = saved.or_else(|| retention::newest(&listing, &id, rules)) else { return Ok(()) };
         let removal = retention::plan(&listing, newest, rules);
         if !removal.manifests.is_empty() {
             let cluster = self.open(CLUSTER_REPOSITORY).await?;
@@ -238,12 +244,16 @@ impl Run<'_> {
         let mut required = retention::named([newest]);
         for (repository, snapshots) in candidates {
             let garbage = removal.garbage(&repository.name, snapshots, self.started_at.into());
-            if !garbage.is_empty() {
+            if !garbage.is_empty() || saved.is_none() {
                 let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());
                 let _exclusive = self.lock(repository).await;
                 storage.forget(repository, &garbage).await?;
+                let pruned = match saved {
+                    Some(_) => storage.prune(repository, &required).await,
+                    None => storage.reclaim(repository, &required).await,
+                };
                 // A verification may hold a lock. The next pruning also removes this data.
-                if let Err(error) = storage.prune(repository, &required).await {
+                if let Err(error) = pruned {
                     tracing::warn!(repository = repository.name, %error, "cannot remove unused data");
                 }
             }

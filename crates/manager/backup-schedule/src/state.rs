@@ -17,11 +17,19 @@ pub(crate) const STATE: &str = "cluster state";
 impl Run<'_> {
     pub async fn save_state(&self) -> Result<Manifest, Error> {
         let (cluster, blobs) = (self.open(CLUSTER_REPOSITORY).await?, self.open(IMAGE_REPOSITORY).await?);
-        self.repair_if_damaged(&cluster).await?;
-        let previous = self.reusable_images(&blobs).await?;
+        let result = self.write_state(&cluster, &blobs).await;
+        let rule = Rule::Periods { current: self.target.keep, of_target: self.target.keep };
+        let rules = [(CLUSTER_REPOSITORY.to_owned(), rule)].into();
+        self.clean_up(&result, &rules, &[cluster, blobs]).await;
+        result
+    }
+
+    async fn write_state(&self, cluster: &Repository, blobs: &Repository) -> Result<Manifest, Error> {
+        self.repair_if_damaged(cluster).await?;
+        let previous = self.reusable_images(blobs).await?;
         let view = self.control.linearizable_view().await.map_err(Error::Read)?;
         let instant = Time::from(self.control.proposer().now());
-        let saved = self.nodes.save_all_images(&view, &blobs, &previous, &|step| self.report(step)).await;
+        let saved = self.nodes.save_all_images(&view, blobs, &previous, &|step| self.report(step)).await;
         let saved = saved.map_err(Error::Images)?;
 
         self.report(Step { subject: STATE.into(), action: "uploading".into(), ..Step::default() });
@@ -36,11 +44,7 @@ impl Run<'_> {
             images: saved.images,
             missing_images: saved.missing,
         };
-        let manifest = self.commit(instant, Content::State(state)).await?;
-        let rule = Rule::Periods { current: self.target.keep, of_target: self.target.keep };
-        let rules = [(CLUSTER_REPOSITORY.to_owned(), rule)].into();
-        self.clean_up(&manifest, &rules, &[cluster, blobs]).await;
-        Ok(manifest)
+        self.commit(instant, Content::State(state)).await
     }
 
     /// Returns the images of the newest backup whose snapshots are intact, as far as is known.

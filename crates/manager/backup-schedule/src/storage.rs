@@ -38,6 +38,7 @@ pub trait Storage: Send + Sync {
     ) -> Result<Vec<Result<Vec<u8>, Error>>, Error>;
     async fn forget(&self, repository: &Repository, snapshots: &[String]) -> Result<(), Error>;
     async fn prune(&self, repository: &Repository, required: &[String]) -> Result<(), Error>;
+    async fn reclaim(&self, repository: &Repository, required: &[String]) -> Result<(), Error>;
     async fn check(
         &self,
         repository: &Repository,
@@ -112,6 +113,10 @@ impl Storage for Client {
 
     async fn prune(&self, repository: &Repository, required: &[String]) -> Result<(), Error> {
         Client::prune(self, repository, required).await
+    }
+
+    async fn reclaim(&self, repository: &Repository, required: &[String]) -> Result<(), Error> {
+        Client::reclaim(self, repository, required).await
     }
 
     async fn check(

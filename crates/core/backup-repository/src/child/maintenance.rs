@@ -1,7 +1,8 @@
 //! Removes snapshots and unused packs; finds and isolates damage.
 
 use rustic_core::{
-    CheckOptions, CheckResults, FileType, Id, PruneOptions, ReadSubsetOption, RepairIndexOptions, TreeId,
+    CheckOptions, CheckResults, FileType, Id, LimitOption, PruneOptions, ReadSubsetOption,
+    RepairIndexOptions, TreeId,
 };
 
 use super::backend::{CONFIG, path};
@@ -17,18 +18,26 @@ pub fn forget(repository: &OpenRepository, snapshots: &[String]) -> Result<(), E
 }
 
 pub fn prune(repository: &OpenRepository, required: &[String]) -> Result<(), Error> {
+    prune_with(repository, required, &PruneOptions::default())
+}
+
+pub fn reclaim(repository: &OpenRepository, required: &[String]) -> Result<(), Error> {
+    let options = PruneOptions::default().instant_delete(true).max_repack(LimitOption::Percentage(0));
+    prune_with(repository, required, &options)
+}
+
+fn prune_with(repository: &OpenRepository, required: &[String], options: &PruneOptions) -> Result<(), Error> {
     let required = required.iter().map(String::as_str).map(parse_id).collect::<Result<Vec<Id>, Error>>()?;
     repository.backend.required.get_or_init(|| required);
     lock::acquire(repository, Mode::Exclusive)?;
-    let options = PruneOptions::default();
-    let plan = repository.rustic.prune_plan(&options)?;
+    let plan = repository.rustic.prune_plan(options)?;
     // Interrupted writes to a directory leave these.
     for (file, _) in repository.storage().files("data")? {
         if file.ends_with(".tmp") {
             repository.storage().remove(&format!("data/{file}"))?;
         }
     }
-    Ok(repository.rustic.prune(&options, plan)?)
+    Ok(repository.rustic.prune(options, plan)?)
 }
 
 pub fn check(repository: &OpenRepository, subset: Subset) -> Result<(), Error> {

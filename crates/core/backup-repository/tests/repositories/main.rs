@@ -16,6 +16,7 @@ const TESTS: &[harness::Test<Fixture>] = &[
         "restic_and_drover_restore_all_kinds_of_files_from_s3",
         restic_and_drover_restore_all_kinds_of_files_from_s3,
     ),
+    ("full_target_is_freed_at_once", full_target_is_freed_at_once),
     (
         "new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning",
         new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning,
@@ -174,6 +175,25 @@ fn full_or_unmounted_target_is_reported_and_keeps_its_snapshots(test: &Fixture) 
     test.fails(ErrorKind::MissingMarker, test.save(&repository));
     test.shell("rmdir target");
     test.fails(ErrorKind::Unreachable, test.client.initialize_target(&repository.target, &passphrase()));
+}
+
+fn full_target_is_freed_at_once(test: &Fixture) {
+    test.shell("mount -t tmpfs -o size=1m tmpfs target");
+    let repository = test.initialize(&test.directory_target());
+    let replace_file = "head -c 400K /dev/urandom >source/file";
+    let [old, kept] = [(); 2].map(|()| {
+        test.shell(replace_file);
+        [test.ok(test.save(&repository)).id]
+    });
+    test.shell(replace_file);
+    test.fails(ErrorKind::Full, test.save(&repository));
+
+    test.ok(test.client.forget(&repository, &old));
+    test.ok(test.client.reclaim(&repository, &kept));
+
+    test.ok(test.save(&repository));
+    test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+    test.shell("umount target");
 }
 
 fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {

@@ -9,7 +9,7 @@ use super::route_table::Routes;
 use super::swarm::run_to_completion;
 use crate::audit_details::Details;
 use crate::permission::Permission;
-use crate::request::{App, Json, RouteResult};
+use crate::request::{App, Json, Query, RouteResult};
 use crate::{ApiError, Status, respond};
 
 pub(super) fn routes() -> Routes {
@@ -51,11 +51,14 @@ async fn remove(app: App) -> RouteResult {
     Ok(respond::no_content())
 }
 
-async fn resume(app: App) -> RouteResult {
+async fn resume(app: App, query: Query) -> RouteResult {
     let (control, backups) = (app.control()?, app.backend.backups()?);
     let view = current_view(&app).await?;
+    if !query.flag("force") {
+        backups.check_abandoned(configured(&view)?, &view).await?;
+    }
     run_to_completion(async move {
-        let owner = backups.take_over(configured(&view)?).await?;
+        let owner = backups.take_over(configured(&view)?, &view).await?;
         control.resume_backups(owner).await.map_err(ApiError::without_prefix)
     })
     .await?;
@@ -123,6 +126,9 @@ impl From<backup_schedule::Error> for ApiError {
     fn from(error: backup_schedule::Error) -> Self {
         if let backup_schedule::Error::Control(error) = error {
             return Self::without_prefix(error);
+        }
+        if matches!(error, backup_schedule::Error::TargetInUse(_)) {
+            return Self::new(Status::Conflict, error.to_string());
         }
         Self::internal(format::error_chain(&error))
     }

@@ -154,6 +154,10 @@ impl Storage for Client {
         write(&repository.target, |_| {}).await
     }
 
+    async fn reclaim(&self, repository: &Repository, required: &[String]) -> Result<(), Error> {
+        self.prune(repository, required).await
+    }
+
     async fn check(&self, _: &Repository, _: Subset, _: OnProgress<'_>) -> Result<(), Error> {
         transmit().await
     }

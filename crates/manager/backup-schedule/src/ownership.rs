@@ -1,0 +1,123 @@
+//! Which cluster writes to a target: the one whose token is in the marker.
+//!
+//! A token is a random word and the ids of the managers at that time, by which a cluster recognizes a token that it no
+//! longer stores. A restored cluster has the id of the original, but none of its managers.
+
+use backup::Passphrase;
+use backup_repository::{CLUSTER_REPOSITORY, ErrorKind};
+use engine_json::Time;
+use model::{BackupTarget, Role, TargetAccess, Timestamp};
+use store::View;
+
+use crate::storage::{passphrase, read_only, writable};
+use crate::{Backups, Error, Manifest};
+
+impl Backups {
+    /// Checks a target, and returns it with the owner and the access that the cluster has to store. A target without an
+    /// owner is initialized and claimed; that of another cluster is only read.
+    pub async fn prepare(&self, target: BackupTarget, view: &View) -> Result<BackupTarget, Error> {
+        Passphrase::parse(target.passphrase.0.as_bytes())?;
+        let owner = match self.storage.owner(&read_only(&target)).await {
+            Err(error) if error.kind == ErrorKind::MissingMarker => None,
+            result => result?,
+        };
+        let Some(owner) = owner else {
+            let owner = new_token(view);
+            self.storage.initialize_target(&writable(&target), &passphrase(&target)).await?;
+            self.storage.set_owner(&writable(&target), &owner).await?;
+            return Ok(BackupTarget { access: TargetAccess::ReadWrite, owner, ..target });
+        };
+        if !is_own(&owner, view) {
+            self.repository(&target, CLUSTER_REPOSITORY).await?;
+            return Ok(BackupTarget { access: TargetAccess::Foreign, owner: new_token(view), ..target });
+        }
+        match self.storage.initialize_target(&writable(&target), &passphrase(&target)).await {
+            // A shorter retention is the remedy for a full target.
+            Err(error) if error.kind == ErrorKind::Full => {
+                self.repository(&target, CLUSTER_REPOSITORY).await?;
+            }
+            result => result?,
+        }
+        Ok(BackupTarget { access: TargetAccess::ReadWrite, owner, ..target })
+    }
+
+    /// Fails if another cluster owns a target, and has written backups after those that this one knows.
+    pub async fn check_abandoned(&self, target: &BackupTarget, view: &View) -> Result<(), Error> {
+        if self.storage.owner(&read_only(target)).await?.is_some_and(|owner| is_own(&owner, view)) {
+            return Ok(());
+        }
+        match later_backup(&self.list(target).await?, view) {
+            Some(instant) => Err(Error::TargetInUse(instant)),
+            None => Ok(()),
+        }
+    }
+
+    /// Gives a target a new owner, and returns its token. The backups of the former owner fail from then on.
+    pub async fn take_over(&self, target: &BackupTarget, view: &View) -> Result<String, Error> {
+        self.repository(target, CLUSTER_REPOSITORY).await?;
+        let owner = new_token(view);
+        self.storage.set_owner(&writable(target), &owner).await?;
+        Ok(owner)
+    }
+}
+
+fn managers(view: &View) -> impl Iterator<Item = String> {
+    view.nodes().filter(|node| node.role == Role::Manager).map(|node| node.id.to_string())
+}
+
+fn new_token(view: &View) -> String {
+    format!("{:032x} {}", rand::random::<u128>(), Vec::from_iter(managers(view)).join(" "))
+}
+
+fn is_own(token: &str, view: &View) -> bool {
+    let is_stored = view.backup_target().is_some_and(|target| target.owner == token);
+    // A restored state has the token of the cluster that saved it.
+    !view.is_rehearsal() && (is_stored || managers(view).any(|id| token.split(' ').any(|word| word == id)))
+}
+
+/// Returns the instant of the newest backup, if it is later than all that the cluster has made or was restored from.
+fn later_backup(manifests: &[Manifest], view: &View) -> Option<Time> {
+    let known = view.backup_records().filter_map(|record| Some(record.newest.as_ref()?.instant)).max();
+    manifests.iter().map(|it| it.instant).max().filter(|newest| Some(Timestamp::from(*newest)) > known)
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{BackupRecord, BackupSubject, SavedBackup};
+    use store::Change;
+    use testkit::notation::parse;
+
+    use super::*;
+    use crate::samples::{manifest, time};
+
+    #[test]
+    fn cluster_recognizes_its_token_without_a_target_and_a_restored_one_does_not() {
+        let token = new_token(&parse("node a manager | node b manager | node c"));
+
+        for (cluster, expected) in [
+            ("node a manager | node b manager", true),
+            ("node b manager | node d manager", true),
+            ("node a down | node b down | node c | node d manager", false),
+            ("cluster restored=60s | node a manager", false),
+        ] {
+            assert_eq!(is_own(&token, &parse(cluster)), expected, "{cluster}");
+        }
+    }
+
+    #[test]
+    fn backup_after_the_restored_one_shows_that_a_target_is_in_use() {
+        let manifests = ["a 03-01T00", "b 03-02T00"].map(manifest);
+
+        for (restored, is_in_use) in [(None, true), (Some("03-01T00"), true), (Some("03-02T00"), false)] {
+            let mut view = parse("node a");
+            let newest =
+                restored.map(|at| SavedBackup { id: "a".into(), instant: time(at).into(), size_bytes: 1 });
+            view.apply_unchecked(&Change::Put(
+                BackupRecord { newest, ..BackupRecord::new(BackupSubject::State) }.into(),
+            ));
+
+            assert_eq!(later_backup(&manifests, &view).is_some(), is_in_use, "{restored:?}");
+            assert_eq!(later_backup(&[], &view), None);
+        }
+    }
+}
