@@ -20,7 +20,7 @@ pub(super) fn delay_max(headers: &HeaderMap, spec: &ServiceSpec) -> Option<Durat
     let agent = headers.get(header::USER_AGENT)?.to_str().ok()?;
     let has_grace_period = !spec.task.container.stop_grace_period?.is_zero();
     (has_grace_period && AGENTS.iter().any(|prefix| agent.starts_with(prefix)))
-        .then(|| spec.labels.extensions().drain_timeout.saturating_add(PROPAGATION_TIME))
+        .then(|| spec.labels.extensions().task.drain_timeout.saturating_add(PROPAGATION_TIME))
 }
 
 /// Waits until no task of a service runs on a node that is up, or for `limit`.
