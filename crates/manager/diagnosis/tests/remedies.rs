@@ -66,7 +66,7 @@ fn revision(service: &Service, number: u32, action: RevisionAction) -> Revision 
 }
 
 #[test]
-fn manual_has_a_remedy_for_each_kind() {
+fn manual_has_a_row_for_each_kind() {
     let manual = include_str!("../../../../docs/reference/problems.md");
 
     for kind in Kind::ALL {
