@@ -153,7 +153,7 @@ components:
         Time: {type: string, format: date-time, description: The instant of the backup. Absent if there is none.}
         SizeBytes: {type: integer}
         Status: {type: string, enum: ['', ok, pending, overdue, failed, lost, read-only, no target, not covered]}
-        Details: {type: string, description: 'The last error, or why the subject is not covered.'}
+        Details: {type: string, description: 'The last error, the time of an unfinished request, or why the subject is not covered.'}
         Mode: {type: string, enum: ['', freeze, live, command]}
         Schedule: {type: string}
         Keep: {type: string}

@@ -84,6 +84,17 @@ pub(crate) fn is_bound(group: &BackupGroup, view: &View) -> bool {
     group.copies.iter().all(|copy| bound_ids(&copy.name, view).contains(&copy.id.to_string()))
 }
 
+/// Returns `true` if a dump command of a group has been changed or removed, which is how users end one that hangs.
+pub(crate) fn has_outdated_dump(group: &BackupGroup, view: &View) -> bool {
+    let dump = |copy: &CoveredCopy| match &copy.policy.mode {
+        BackupMode::Command { command, .. } => Some((copy.subject(), command.clone())),
+        BackupMode::Freeze | BackupMode::Live => None,
+    };
+    group.copies.iter().filter_map(dump).any(|started| {
+        !BackupGroup::all(view).iter().flat_map(|it| &it.copies).filter_map(dump).any(|it| it == started)
+    })
+}
+
 fn bound_ids(name: &str, view: &View) -> Vec<String> {
     let copies = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.values());
     copies.filter_map(|copy| Some(copy.state.id()?.to_string())).collect()
@@ -198,6 +209,25 @@ mod tests {
             let last = last_backup(&copy, &manifests, &bound);
 
             assert_eq!(last.map(|it| it.repository.as_str()), expected, "{id} {slot}");
+        }
+    }
+
+    #[test]
+    fn changed_command_outdates_a_dump() {
+        let view = |labels: &str| {
+            testkit::notation::parse(&format!("node a | db volume=p {labels} | bound p a:x=db.1"))
+        };
+        for (before, after, expected) in [
+            ("drover.backup.command=a", "drover.backup.command=a drover.backup.keep=9y", false),
+            ("drover.backup.command=a", "drover.backup.command=b", true),
+            ("drover.backup.command=a", "drover.backup.enabled=false", true),
+            ("", "drover.backup.command=a", false),
+        ] {
+            assert_eq!(
+                has_outdated_dump(&BackupGroup::all(&view(before))[0], &view(after)),
+                expected,
+                "{after}"
+            );
         }
     }
 }

@@ -24,6 +24,8 @@ const VERIFICATION_BACKOFF: Backoff = Backoff { first: HOUR, max: WEEK };
 const RECENT_JOBS_MAX: usize = 4;
 /// The time for which a job is recent. After it, a slow group delays no other.
 const RECENT: Duration = Duration::from_secs(30);
+/// The time for which a running job delays the state that ends a scheduled round.
+const STATE_DELAY_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// The pause after the first failure, which doubles with each further one.
 struct Backoff {
@@ -155,8 +157,8 @@ impl Planner<'_> {
         let mut state = self.view.backup_record_or_new(&BackupSubject::State);
         let copies: Vec<_> =
             self.groups.iter().flat_map(|group| &group.copies).map(|copy| self.record(copy)).collect();
-        // A requested run ends with the state.
-        if copies.iter().any(|copy| copy.requested_at.is_some()) {
+        // A requested run ends with the state. The volumes of other requests do not delay it.
+        if copies.iter().any(|copy| copy.requested_at == state.requested_at) {
             state.requested_at = None;
         }
         // So does a scheduled one: a recovery needs the services and images that have written the data.
@@ -165,7 +167,8 @@ impl Planner<'_> {
                 && copy.attempted_at > state.attempted_at
                 && copy.attempted_at <= Some(self.now)
         };
-        let is_idle = plan.jobs.is_empty() && self.running.is_empty();
+        let is_idle = plan.jobs.is_empty()
+            && self.running.values().all(|start| plan.has_come(start.plus(STATE_DELAY_MAX), self.now));
         let is_outdated = is_idle && state.failures == 0 && copies.iter().any(is_later);
         let is_due = due_at(&state, &self.target.schedule, None, self.now)
             .is_some_and(|time| plan.has_come(time, self.now));
@@ -281,6 +284,40 @@ mod tests {
 
             assert!(plan.pause <= RECENT);
             assert_eq!(plan.jobs.into_iter().map(|job| job.work).collect::<Vec<_>>(), expected);
+        }
+    }
+
+    #[test]
+    fn state_does_not_wait_for_a_hanging_job_of_another_request() {
+        let target = BackupTarget::new(TargetLocation::Directory("/b".into()), BackupSecret("secret".into()));
+        let groups = [copy("slow", 1), copy("saved", 2)]
+            .map(|copy| BackupGroup { node: copy.node, copies: vec![copy] });
+        let start: Timestamp = time("03-05T01").into();
+        let later = start.plus(PAUSE_MIN);
+        let running = [(groups[0].copies[0].subject(), start)].into();
+
+        for (request, elapsed, expected) in [
+            (Some(start), RECENT, 0),
+            (Some(later), RECENT, 1),
+            (None, RECENT, 0),
+            (None, STATE_DELAY_MAX, 1),
+        ] {
+            let mut view = testkit::notation::parse("cluster | node a manager");
+            for (subject, requested_at, attempted_at) in [
+                (groups[0].copies[0].subject(), Some(start), None),
+                (groups[1].copies[0].subject(), None, Some(later)),
+                (BackupSubject::State, request, Some(start)),
+            ] {
+                let record = BackupRecord { requested_at, attempted_at, ..BackupRecord::new(subject) };
+                view.apply_unchecked(&store::Change::Put(record.into()));
+            }
+            let mut plan = Plan { is_file_due: false, jobs: Vec::new(), pause: PAUSE_MAX };
+            let now = start.plus(elapsed);
+
+            Planner { view: &view, target: &target, groups: &groups, running: &running, now }
+                .add_state(&mut plan);
+
+            assert_eq!(plan.jobs.len(), expected, "{request:?} {elapsed:?}");
         }
     }
 }

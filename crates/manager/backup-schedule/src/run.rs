@@ -13,6 +13,7 @@ use node_client::NodeClient;
 use store::{Change, View};
 use tokio::time::{sleep, timeout};
 
+use crate::group::has_outdated_dump;
 use crate::handle::MANIFEST_FILE;
 use crate::plan::{Job, Work};
 use crate::retention::{self, GARBAGE_AGE, Rule};
@@ -37,12 +38,15 @@ pub(crate) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Runs until the result is stored, or the leader or the target changes.
+    /// Runs until the result is stored, or the leader, the target or a dump command changes.
     pub async fn execute(self) {
         let superseded = async {
             loop {
                 sleep(POLL).await;
-                if !self.is_current(&self.control.view()) {
+                let view = self.control.view();
+                let is_outdated =
+                    matches!(&self.job.work, Work::Group(group) if has_outdated_dump(group, &view));
+                if is_outdated || !self.is_current(&view) {
                     return;
                 }
             }

@@ -1,7 +1,7 @@
 //! Backups to the target that fail or are overdue, failed verifications, and a target that is read-only.
 
 use engine_json::Time;
-use model::{BackupSchedule, BackupSubject, BackupTarget, NodeId, TargetAccess, Timestamp};
+use model::{BackupMode, BackupSchedule, BackupSubject, BackupTarget, NodeId, TargetAccess, Timestamp};
 use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, command_line, name_some};
 use store::{BackupGroup, View};
 
@@ -20,7 +20,14 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
             let object = Object { stack, ..Object::new(ObjectKind::Volume, &copy.name, &copy.name) };
             failing(view, &copy.subject(), &copy.policy.schedule, object, now)
         });
-        let Some(detected) = first else { continue };
+        let Some(mut detected) = first else { continue };
+        if group.copies.iter().any(|copy| matches!(copy.policy.mode, BackupMode::Command { .. })) {
+            detected
+                .problem
+                .remedy
+                .text
+                .insert_str(0, "check that the service runs, and that its dump command succeeds. Otherwise ");
+        }
         let names = name_some(group.copies.iter().map(|copy| &copy.name));
         let place =
             view.node(group.node).map(|node| format!("it is the backup of {names} on {}", node.name()));

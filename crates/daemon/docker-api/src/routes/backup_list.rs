@@ -147,6 +147,11 @@ fn recorded(
     let record = view.backup_record(subject).filter(|_| view.backup_target().is_some());
     let newest = record.and_then(|record| record.newest.as_ref());
     let error = record.and_then(|record| record.error.clone());
+    let request = record
+        .and_then(|record| record.requested_at)
+        .filter(|_| view.backup_target().is_some_and(|it| !it.is_read_only()));
+    let unfinished =
+        request.map(|time| format!("waiting or running since {:.19}Z", Time::from(time).to_fixed_width()));
     let is_overdue =
         schedule.is_some_and(|schedule| view.backup_overdue_since(subject, schedule, now).is_some());
     let status = match view.backup_target() {
@@ -167,7 +172,7 @@ fn recorded(
         time: newest.map(|newest| newest.instant.into()),
         size_bytes: newest.map_or(0, |newest| newest.size_bytes),
         status: status.to_owned(),
-        details: error.unwrap_or_default(),
+        details: error.or(unfinished).unwrap_or_default(),
         schedule: schedule.map(ToString::to_string).unwrap_or_default(),
         ..BackupEntry::default()
     }

@@ -3,11 +3,14 @@
 mod plan;
 mod state;
 
+use std::time::Duration;
+
 use backup_schedule::{At, Manifest};
 use control::{Control, CutoverStep};
 use engine_json::{OperationProgress, RestoreReport, StateRestoreRequest, Time};
 use model::BackupTarget;
 use node_client::backup::{IMAGE_REPOSITORY, Progress};
+use store::View;
 
 use self::plan::{Group, Scope};
 use super::route_table::Routes;
@@ -16,6 +19,9 @@ use crate::ApiError;
 use crate::api_http::operation::{self, OnDisconnect, Reporter};
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
+
+/// The time for which a failed restore waits until the replicas have their former copies again.
+const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A restore continues after an interruption of its client. A repetition has to plan with its result.
 static RUNNING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
@@ -102,7 +108,7 @@ impl Recovery {
         if *scope == Scope::Unavailable {
             report.notes.extend(control::unreplaced_services(&self.control.view()));
             self.control.remove_replaced_nodes().await?;
-            if report.rehearsal {
+            if report.rehearsal || !report.remaining.is_empty() {
                 report.remaining.extend(control::unmet_constraints(&self.control.view()));
             }
         }
@@ -134,18 +140,22 @@ impl Recovery {
             return Err(ApiError::bad_request("its node has returned, or another command has restored it"));
         }
         let node = control::restore_destination(&view, &group.copies).map(|node| node.id.to_string());
-        let node = node.ok_or_else(|| {
-            ApiError::bad_request(
-                "each active node violates a constraint of its services, or has the copy of another replica",
-            )
-        })?;
+        let node =
+            node.ok_or_else(|| ApiError::bad_request(plan::describe_unplaced(&view, &group.copies)))?;
         let progress = |step: CutoverStep| {
             self.reporter.report(
                 OperationProgress::new(step.subject, step.action)
                     .with_bytes(step.done_bytes, step.total_bytes),
             );
         };
-        let restored = restore_backup(&self.app, &self.target, &group.manifest, &node, &progress).await?;
+        let restored = restore_backup(&self.app, &self.target, &group.manifest, &node, &progress).await;
+        if restored.is_err() && !group.has_cutover(&view) {
+            // The report and a repetition would take the rollback for another operation.
+            let mut views = self.control.proposer().views();
+            let ended = views.wait_for(|view: &View| !group.has_cutover(view));
+            let _is_late = tokio::time::timeout(ROLLBACK_TIMEOUT, ended).await.is_err();
+        }
+        let restored = restored?;
         let instant = group.manifest.instant.to_fixed_width();
         let summary = format!("restored {} on node {}, as of {instant:.19}Z", group.names(), restored.node);
         Ok([summary].into_iter().chain(restored.notes).collect())

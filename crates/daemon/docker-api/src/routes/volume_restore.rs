@@ -1,16 +1,21 @@
 //! Restoring volumes from a backup.
 
+mod choice;
+
 use std::collections::BTreeMap;
 
 use backup_schedule::{At, Backups, Manifest, SavedMode, SavedVolume};
 use control::{
-    BackupContent, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup, VolumeRestore,
+    BackupContent, Control, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup,
+    VolumeRestore,
 };
 use engine_json::Time;
 use model::{BackupTarget, NodeId, TaskId, VolumeId};
 use node_client::VolumeClient;
 use node_client::backup::{Progress, RestoreDump, RestoreVolume, TaskCommand};
+use store::View;
 
+use self::choice::{RestoreCommand, describe_available, restore_command};
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
 use super::volume_move::{api_error, to_progress};
@@ -75,7 +80,8 @@ pub(super) async fn restore_backup(
     node: &str,
     progress: CutoverProgress<'_>,
 ) -> Result<Restored, ApiError> {
-    let (request, content) = (to_request(manifest, node)?, Content::new(app, target, manifest, progress)?);
+    let request = to_request(&current_view(app).await?, manifest, node)?;
+    let content = Content::new(app, target, manifest, progress)?;
     app.control()?.restore_volumes(&content.nodes, &content, &request, progress).await.map_err(api_error)
 }
 
@@ -90,7 +96,10 @@ fn choose<'a>(
     });
     let chosen = backup_schedule::choose(candidates, at).and_then(|it| Some((it, it.volume(name)?)));
     chosen.ok_or_else(|| {
-        ApiError::not_found(format!("volume {name} has no such backup: see `drover backup ls --all`"))
+        ApiError::not_found(format!(
+            "volume {name} has no such backup: {}",
+            describe_available(manifests, name)
+        ))
     })
 }
 
@@ -98,13 +107,13 @@ fn volume_names(manifest: &Manifest) -> String {
     Vec::from_iter(manifest.volumes().iter().map(|saved| saved.name.as_str())).join(", ")
 }
 
-fn to_request(manifest: &Manifest, node: &str) -> Result<VolumeRestore, ApiError> {
+fn to_request(view: &View, manifest: &Manifest, node: &str) -> Result<VolumeRestore, ApiError> {
     let mut request = VolumeRestore { volumes: Vec::new(), host: String::new(), node: node.to_owned() };
     for saved in manifest.volumes() {
         let dump_service = match &saved.mode {
             SavedMode::Freeze | SavedMode::Live => None,
-            SavedMode::Command { .. } if saved.restore_command.is_none() => {
-                return Err(dump_error(saved, "which has no restore command"));
+            SavedMode::Command { .. } if restore_command(view, saved).is_none() => {
+                return Err(dump_error(saved, "which needs a restore_command in the policy of its service"));
             }
             SavedMode::Command { service } => Some(service.clone()),
         };
@@ -129,6 +138,7 @@ fn dump_error(saved: &SavedVolume, reason: &str) -> ApiError {
 /// The data of a backup, which nodes read from the target.
 struct Content<'a> {
     backups: Backups,
+    control: Control,
     nodes: VolumeClient,
     target: &'a BackupTarget,
     manifest: &'a Manifest,
@@ -144,6 +154,7 @@ impl<'a> Content<'a> {
     ) -> Result<Self, ApiError> {
         Ok(Self {
             backups: app.backend.backups()?,
+            control: app.control()?,
             nodes: VolumeClient(app.nodes.clone()),
             target,
             manifest,
@@ -187,15 +198,14 @@ impl BackupContent for Content<'_> {
 
     async fn load(&self, name: &str, node: NodeId, id: VolumeId, task: TaskId) -> Result<(), Error> {
         let saved = self.manifest.volume(name).ok_or_else(|| Error::not_found("volume", name))?;
-        let script = saved
-            .restore_command
-            .clone()
+        let RestoreCommand { script, origin } = restore_command(&self.control.view(), saved)
             .ok_or_else(|| Error::not_found("restore command of volume", name))?;
         let repository = self
             .backups
             .repository(self.target, &saved.repository)
             .await
             .map_err(|error| target_error(&error))?;
+        (self.progress)(CutoverStep::new(name, &format!("running {origin}")));
         let command =
             TaskCommand { task: task.to_string(), arguments: vec!["sh".into(), "-c".into(), script] };
         let dump = RestoreDump {
@@ -211,6 +221,9 @@ impl BackupContent for Content<'_> {
             .restore_dump(node, dump, &report)
             .await
             .map_err(|error| self.nodes.call_error(node, &error))
+            .map_err(|error| {
+                Error::new(error.kind, format!("load the dump with {origin}: {}", error.message))
+            })
     }
 }
 

@@ -169,7 +169,10 @@ impl RestoreOperation<'_> {
             kept.extend(replaced.map(|id| (destination, standby_name(name, id))));
             let former = volume
                 .former_copy(before)
-                .filter(|it| it.node != destination && before.node(it.node).is_some());
+                .filter(|it| it.node != destination && before.node(it.node).is_some())
+                .filter(|it| {
+                    before.cluster().is_none_or(|cluster| !cluster.removed_nodes.contains_key(&it.node))
+                });
             if let Some(FormerCopy { node, id }) = former {
                 let is_renamed = !is_gone(before, node)
                     && self.nodes.change_standby(node, name, id, StandbyAction::Deactivate).await.is_ok();

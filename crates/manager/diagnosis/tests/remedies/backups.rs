@@ -134,3 +134,25 @@ fn lost_node_or_copy_gets_the_restore_command_with_the_age() {
         }
     }
 }
+
+#[test]
+fn node_from_before_a_restore_is_not_to_be_started() {
+    let mut view = with_target("node a down | node b", TargetAccess::Restored);
+    let mut cluster = Cluster::clone(view.cluster().unwrap());
+    cluster.removed_nodes.insert(node("a").id, NOW);
+    put(&mut view, cluster);
+
+    let remedy = find(&view, Kind::NodeDown).unwrap().remedy;
+
+    assert!(remedy.command.is_none() && remedy.text.contains("backup restore --all"));
+}
+
+#[test]
+fn failing_dump_points_to_its_service() {
+    let text = "node a | db volume=data drover.backup.command=dump | bound data a:x=db.1";
+    let mut view = with_target(text, TargetAccess::ReadWrite);
+    put(&mut view, saved(BackupSubject::State, 0));
+    put(&mut view, BackupRecord { error: Some("no task".into()), ..saved(data(), 3) });
+
+    assert!(find(&view, Kind::BackupFailing).unwrap().remedy.text.starts_with("check that the service runs"));
+}

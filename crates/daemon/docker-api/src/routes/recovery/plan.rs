@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup_schedule::{At, Content, Manifest, SavedVolume, choose};
+use backup_schedule::{At, Content, Manifest, SavedMode, SavedVolume, choose};
 use control::PlacedCopy;
 use engine_json::RestoreReport;
 use model::{BackupSubject, BoundCopy, NodeId};
@@ -24,6 +24,10 @@ pub struct Group {
 }
 
 impl Group {
+    pub fn has_cutover(&self, view: &View) -> bool {
+        self.copies.iter().any(|copy| view.volume_binding(&copy.name).is_some_and(|it| it.cutover.is_some()))
+    }
+
     pub fn names(&self) -> String {
         self.copies.iter().map(|copy| copy.name.as_str()).collect::<Vec<_>>().join(", ")
     }
@@ -88,7 +92,9 @@ pub fn groups(
     }
     let mut groups: Vec<Group> = groups.into_values().collect();
     // A dump needs its service to run, which may depend on other services.
-    groups.sort_by_key(|group| group.manifest.volumes().iter().any(|saved| saved.restore_command.is_some()));
+    groups.sort_by_key(|group| {
+        group.manifest.volumes().iter().any(|saved| matches!(saved.mode, SavedMode::Command { .. }))
+    });
     groups
 }
 
@@ -133,6 +139,19 @@ fn later_volumes(view: &View, manifests: &[Manifest]) -> BTreeSet<String> {
         .filter(|name| view.volume_binding(name).is_none())
         .map(|name| format!("volume {name} is newer than the cluster state: run `drover volume restore {name}` before you deploy its stack"))
         .collect()
+}
+
+/// Describes copies that no node can take.
+pub fn describe_unplaced(view: &View, copies: &[PlacedCopy]) -> String {
+    let replicas = BTreeSet::from_iter(copies.iter().flat_map(|copy| copy.bound.replica_names()));
+    let has_several =
+        |copy: &PlacedCopy| view.volume_binding(&copy.name).is_some_and(|it| it.copies.len() > 1);
+    let condition = if copies.iter().any(has_several) { " and has no other copy of the volume" } else { "" };
+    format!(
+        "the data of {} needs an active node that meets the constraints{condition}: add one with \
+         `drover swarm join-token worker`, and repeat this command",
+        Vec::from_iter(replicas).join(", ")
+    )
 }
 
 fn describe_missing(view: &View, copy: &PlacedCopy) -> String {
@@ -210,5 +229,18 @@ mod tests {
                 "{bindings}: {text}"
             );
         }
+    }
+
+    #[test]
+    fn copy_without_a_destination_is_named_by_its_replica() {
+        let view = parse(
+            "node old down | node new volume=data:z | db x2 volume=data | bound data new:z=db.1 old:x=db.2",
+        );
+        let mut copies = PlacedCopy::all(&view);
+        copies.retain(|copy| copy.is_unavailable(&view));
+
+        let text = describe_unplaced(&view, &copies);
+
+        assert!(text.contains("of db.2 needs") && text.contains("no other copy"), "{text}");
     }
 }

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use backup::Restored;
-use backup_schedule::Manifest;
+use backup_schedule::{At, Manifest};
 use control::StateOrigin;
 use engine_json::{InitRequest, OperationProgress, StateRestoreRequest, Time};
 use model::{Availability, NodeId, NodeSpec, NodeState, SavedBackup};
 use store::View;
 
-use super::{Recovery, parse_at, resolve_id};
+use super::{Recovery, parse_at};
 use crate::ApiError;
 use crate::api_http::operation::{self, OnDisconnect};
 use crate::backend::RestoreRequest;
@@ -18,6 +18,8 @@ use crate::routes::backup_target::to_model;
 
 /// The time for which the new manager awaits its images. It is shorter than a step of `cluster create` may be.
 const IMAGES_TIMEOUT: Duration = Duration::from_secs(150);
+/// The time after a backup of volumes within which a state counts as the end of the same round.
+const ROUND_DURATION: Duration = Duration::from_secs(15 * 60);
 
 pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) -> RouteResult {
     let StateRestoreRequest {
@@ -40,7 +42,7 @@ pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) 
     Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
         reporter.report(OperationProgress::new("cluster state", "reading"));
         let manifests = backups.list(&target).await?;
-        let manifest = choose_state(&manifests, at)?;
+        let manifest = choose_state(&manifests, &at)?;
         let backup = backups.read_state(&target, manifest).await?;
         let summary = backup.summary();
         if !cluster_id.is_empty() && cluster_id != summary.cluster_id {
@@ -75,10 +77,29 @@ pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) 
     }))
 }
 
-fn choose_state(manifests: &[Manifest], at: backup_schedule::At) -> Result<&Manifest, ApiError> {
-    let states = manifests.iter().filter(|manifest| manifest.state().is_some());
-    backup_schedule::choose(states, &resolve_id(manifests, at)?).ok_or_else(|| {
-        ApiError::bad_request("the target has no backup of the cluster state, or only later ones")
+/// The id of a backup of volumes means the state that ends its round, or else the nearest one.
+fn choose_state<'a>(manifests: &'a [Manifest], at: &At) -> Result<&'a Manifest, ApiError> {
+    let states = || manifests.iter().filter(|manifest| manifest.state().is_some());
+    let chosen = match at {
+        At::Newest | At::Time(_) => backup_schedule::choose(states(), at),
+        At::Id(_) => backup_schedule::choose(manifests, at).and_then(|named| {
+            states().filter(|state| state.cluster == named.cluster).min_by_key(|state| {
+                let distance =
+                    Duration::from_nanos(state.instant.nanoseconds().abs_diff(named.instant.nanoseconds()));
+                (state.instant < named.instant || distance > ROUND_DURATION, distance)
+            })
+        }),
+    };
+    chosen.ok_or_else(|| {
+        // A host without a cluster cannot run `backup ls`.
+        let lines = Vec::from_iter(
+            states().map(|it| format!("\n  {} of {:.19}Z", it.id, it.instant.to_fixed_width())),
+        );
+        ApiError::bad_request(if lines.is_empty() {
+            "the target has no backup of the cluster state".to_owned()
+        } else {
+            format!("no backup of the cluster state matches --at; the target has:{}", lines.concat())
+        })
     })
 }
 
@@ -107,5 +128,38 @@ impl Recovery {
             .control
             .update_node(id, node.meta.version, NodeSpec { availability, ..node.spec.clone() })
             .await?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use backup_schedule::{Content, SavedState};
+    use model::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn id_of_volumes_selects_the_state_of_their_round() {
+        let manifests = [("b1", 1), ("a1", 2), ("b2", 3), ("a2", 9), ("b3", 10), ("a3", 999), ("b4", 2000)]
+            .map(|(id, minutes)| Manifest {
+                version: Manifest::VERSION,
+                id: id.to_owned(),
+                instant: Timestamp::from_seconds(minutes * 60).into(),
+                cluster: String::new(),
+                content: if id.starts_with('a') {
+                    Content::State(SavedState::default())
+                } else {
+                    Content::Volumes(Vec::new())
+                },
+            });
+
+        for (id, expected) in [("a1", "a1"), ("b1", "a1"), ("b2", "a2"), ("b3", "a2"), ("b4", "a3")] {
+            assert_eq!(choose_state(&manifests, &At::Id(id.into())).unwrap().id, expected, "{id}");
+        }
+        for at in [At::Id("c".into()), At::Time(Time::from_nanoseconds(1))] {
+            assert!(
+                choose_state(&manifests, &at).unwrap_err().message.contains("a1 of 1970-01-01T00:02:00Z")
+            );
+        }
     }
 }
