@@ -9,11 +9,12 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use model::BackupSubject;
 use node_client::NodeClient;
-use store::{View, reconcile_backup_records};
+use store::View;
 use tokio::time::{Instant, sleep};
 
 use crate::Backups;
 use crate::plan::{Local, Plan, plan};
+use crate::records::record_changes;
 use crate::run::Run;
 
 /// The pause between two passes over the view, and what each service adds to it.
@@ -78,7 +79,7 @@ impl Backups {
 async fn reconcile_records(proposer: &Proposer) {
     loop {
         let (status, view) = (proposer.status(), proposer.view());
-        let changes = if status.is_leader() { reconcile_backup_records(&view) } else { Vec::new() };
+        let changes = if status.is_leader() { record_changes(&view) } else { Vec::new() };
         if !changes.is_empty()
             && let Err(error) = proposer.propose_in_parts(changes).await
         {

@@ -15,6 +15,7 @@ mod handle;
 mod manifest;
 mod ownership;
 mod plan;
+mod records;
 mod request;
 mod retention;
 mod run;
