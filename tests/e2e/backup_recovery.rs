@@ -32,13 +32,17 @@ fn stack_returns_on_a_new_host_and_a_rehearsal_changes_nothing() {
     let flags = ["--no-init", "--private-dir", project.path().to_str().unwrap()];
     let lab = &Lab::start_with("backup-recovery", 2, 1, &flags);
     let [former, new] = ["m1", "m2"].map(|host| Client { lab, host, program: "drover" });
-    let target = S3Target::start(lab, "m2");
+    let mut target = S3Target::start(lab, "m2");
     deploy(former, project.path());
     former.run(&format!("backup target set {}", target.arguments())).success();
     former.run("backup run").prints(&["Saved shop_data on w1"]);
     for host in ["m1", "w1"] {
         lab.run_lab("kill", &[host]).success();
     }
+    // Without the marker, the target is still read, and only `backup resume` claims it.
+    target.kill();
+    fs::remove_file(target.path("drover-target.json")).unwrap();
+    target.serve();
     let saved = target.contents("");
 
     let init = format!("swarm init --advertise-addr {} --restore {}", lab.address("m2"), target.arguments());
@@ -48,6 +52,7 @@ fn stack_returns_on_a_new_host_and_a_rehearsal_changes_nothing() {
     let read = "exec shop_app.1 cat /built /site/page /data/rows /run/secrets/token";
     new.wait_for_output(60, read, "built\nshipped\nwritten\nsecret");
     rehearse(new);
+    new.run(&format!("backup target set {}", target.arguments())).success();
     assert_eq!(target.contents(""), saved);
 
     new.run("backup resume").prints(&["Backups and scheduled jobs are resumed."]);
@@ -87,5 +92,9 @@ fn rehearse(manager: Client<'_>) {
 
     let states = manager.run("service ps --runs --format {{.State}} report").prints(&["Skipped"]);
     assert!(states.lines().all(|state| state.starts_with("Skipped")), "{states}");
+    manager.run("service ls --format {{.NextRun}}").prints(&["paused"]);
+    assert!(runs().contains("drover backup resume"));
+    let listed = manager.run("backup ls --format {{.Name}}:{{.Node}}:{{.Age}}").prints(&["shop_data:m2:"]);
+    assert!(!listed.contains("shop_data:m2:none") && !listed.contains("shop_data:w1"), "{listed}");
     assert!(!manager.run("volume ls -q").success().contains("reports"));
 }

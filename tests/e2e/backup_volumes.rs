@@ -179,8 +179,10 @@ fn container_is_thawed_when_the_daemon_dies(lab: &Lab) {
             // A stopped daemon cannot end the freeze between the check and its death.
             signal("-STOP");
             let was_frozen = is_frozen();
+            let would_die_together = was_frozen && has_guard_in_its_cgroup(&daemon);
             signal(if was_frozen { "-KILL" } else { "-CONT" });
             let output = backup.join().unwrap();
+            assert!(!would_die_together, "the freeze guard is in the cgroup of the daemon");
             if was_frozen { Ok(()) } else { Err(format!("{output:?}")) }
         })
     });
@@ -189,6 +191,14 @@ fn container_is_thawed_when_the_daemon_dies(lab: &Lab) {
     lab.sh("w1", &format!("rm -r {}/data/_data/many", small_disk(lab))).success();
     lab.run_lab("start", &["w1"]).success();
     assert_eq!(in_task(lab, "app", READ), FIRST_CONTENT);
+}
+
+fn has_guard_in_its_cgroup(daemon: &str) -> bool {
+    let cgroup = fs::read(format!("/proc/{daemon}/cgroup")).unwrap();
+    fs::read_dir("/proc").unwrap().flatten().any(|process| {
+        fs::read(process.path().join("cgroup")).is_ok_and(|own| own == cgroup)
+            && fs::read_to_string(process.path().join("cmdline")).is_ok_and(|line| line.contains("--freeze"))
+    })
 }
 
 fn only_a_successful_dump_is_restored(lab: &Lab) {
@@ -217,8 +227,9 @@ fn damaged_pack_is_reported(lab: &Lab, target: &S3Target<'_>) {
     lab.run_program("m1", "find", &format!("{} -type f -size +400k {overwrite}", packs.display())).success();
     in_task(lab, "app", "echo unsaved >file");
 
-    for command in ["backup verify", "volume restore data"] {
+    for command in ["volume restore data", "backup verify"] {
         lab.drover("m1", command).fails_with(&["the backup repository is damaged"]);
+        lab.drover("m1", "backup ls --format {{.Name}}:{{.Status}}").prints(&["(verification):failed"]);
     }
 
     assert_eq!(in_task(lab, "app", "cat file"), "unsaved");

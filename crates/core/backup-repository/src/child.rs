@@ -4,6 +4,7 @@
 //! the source and of the target never reach it. They end the process, in [`process::fail`].
 
 mod backend;
+mod inspection;
 mod lock;
 mod maintenance;
 mod mode;
@@ -20,7 +21,7 @@ use serde_json::Value;
 
 use crate::error::optional;
 use crate::protocol::{Message, Operation, Request, TargetOperation};
-use crate::storage::{MARKER, Storage, missing_marker};
+use crate::storage::{CLUSTER_CONFIG, MARKER, Storage, missing_marker};
 use crate::{Access, Error};
 use reader::Reader;
 use repository::OpenRepository;
@@ -45,9 +46,17 @@ fn execute(Request { target, proxy, operation }: Request) -> Result<Value, Error
     if matches!(operation, TargetOperation::Initialize) && target.access == Access::ReadWrite {
         initialize(&storage)?;
     }
-    let marker = optional(storage.read(MARKER))?.ok_or_else(|| missing_marker(&target.location))?;
-    let marker: Marker =
-        serde_json::from_slice(&marker).map_err(|error| Error::damaged(format!("{MARKER}: {error}")))?;
+    let is_marker_optional = matches!(operation, TargetOperation::SetOwner(_))
+        || (target.access == Access::ReadOnly && !matches!(operation, TargetOperation::Owner));
+    let marker: Marker = match optional(storage.read(MARKER))? {
+        Some(bytes) => {
+            serde_json::from_slice(&bytes).map_err(|error| Error::damaged(format!("{MARKER}: {error}")))?
+        }
+        None if is_marker_optional && storage.has(CLUSTER_CONFIG)? => {
+            Marker { version: LAYOUT_VERSION, owner: None }
+        }
+        None => return Err(missing_marker(&target.location)),
+    };
     if marker.version > LAYOUT_VERSION {
         return Err(Error::other(format!(
             "the backup target {} needs a newer version of Drover",
@@ -99,6 +108,7 @@ fn execute_in(repository: &OpenRepository, operation: Operation) -> Result<Value
         Operation::Prune { required } => encode(maintenance::prune(repository, &required)),
         Operation::Reclaim { required } => encode(maintenance::reclaim(repository, &required)),
         Operation::Check(subset) => encode(maintenance::check(repository, subset)),
+        Operation::Inspect { snapshots } => encode(inspection::run(repository, snapshots)),
         Operation::Repair => encode(maintenance::repair(repository)),
     }
 }

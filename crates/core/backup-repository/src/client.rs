@@ -2,7 +2,7 @@
 
 mod process;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,8 +16,8 @@ use tokio::sync::Mutex;
 
 use crate::protocol::{IfAbsent, Operation, Request, TargetOperation};
 use crate::{
-    CLUSTER_REPOSITORY, Error, Location, Progress, Repository, SaveOptions, Secret, Snapshot, Subset, Target,
-    storage,
+    CLUSTER_REPOSITORY, Error, Inspection, Location, Progress, Repository, SaveOptions, Secret, Snapshot,
+    SnapshotListing, Subset, Target, storage,
 };
 use process::Streams;
 
@@ -56,7 +56,7 @@ impl Client {
         self.open_or_create(target, CLUSTER_REPOSITORY, passphrase).await.map(drop)
     }
 
-    /// Reads the marker, as all other operations do.
+    /// Reads the marker, without which nothing is saved.
     pub async fn check_target(&self, target: &Target) -> Result<(), Error> {
         self.owner(target).await.map(drop)
     }
@@ -151,10 +151,15 @@ impl Client {
 
     /// Lists the snapshots, oldest first, and reads only the new ones. Damaged ones are omitted; [`Self::check`] reports them.
     pub async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error> {
+        Ok(self.snapshot_listing(repository).await?.readable)
+    }
+
+    /// Like [`Self::snapshots`], with the damaged ones.
+    pub async fn snapshot_listing(&self, repository: &Repository) -> Result<SnapshotListing, Error> {
         let cached = self.caches.snapshots.lock().await.get(&repository.name).cloned().unwrap_or_default();
-        let snapshots: Vec<Snapshot> =
+        let snapshots: SnapshotListing =
             self.run_in(repository, Operation::Snapshots { cached }, Streams::default()).await?;
-        self.caches.snapshots.lock().await.insert(repository.name.clone(), snapshots.clone());
+        self.caches.snapshots.lock().await.insert(repository.name.clone(), snapshots.readable.clone());
         Ok(snapshots)
     }
 
@@ -226,7 +231,8 @@ impl Client {
         self.run_in(repository, Operation::Reclaim { required: required.to_vec() }, Streams::default()).await
     }
 
-    /// Checks the keys, snapshots, index and trees, and the content of some packs.
+    /// Checks the keys, snapshots, index and trees, and the content of some packs. After a repair, it leaves incomplete
+    /// snapshots to [`Self::inspect`].
     pub async fn check(
         &self,
         repository: &Repository,
@@ -234,6 +240,15 @@ impl Client {
         on_progress: OnProgress<'_>,
     ) -> Result<(), Error> {
         self.run_in(repository, Operation::Check(subset), Streams::with_progress(on_progress)).await
+    }
+
+    /// Compares the index with the listing of packs. If they differ, or after a repair, reads the trees of some snapshots.
+    pub async fn inspect(
+        &self,
+        repository: &Repository,
+        snapshots: BTreeSet<String>,
+    ) -> Result<Inspection, Error> {
+        self.run_in(repository, Operation::Inspect { snapshots }, Streams::default()).await
     }
 
     /// Reads the whole repository and moves damaged files to its folder `damaged`, so that new snapshots do not refer to

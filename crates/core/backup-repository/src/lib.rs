@@ -17,7 +17,7 @@ mod target;
 pub use child::main as child_main;
 pub use client::{Client, OnProgress};
 pub use error::{Error, ErrorKind};
-pub use snapshot::{Progress, SaveOptions, Snapshot, Subset};
+pub use snapshot::{Inspection, Progress, SaveOptions, Snapshot, SnapshotListing, Subset};
 pub use target::{Access, Bucket, Location, Repository, Secret, Target};
 
 /// The argument with which the program of a [`Client`] must call [`child_main`].

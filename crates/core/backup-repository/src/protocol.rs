@@ -4,6 +4,7 @@
 //! `u64`. An empty frame confirms that the content is complete. Closing the input cancels the operation.
 //! The standard output has a [`Message`] per line.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
@@ -46,6 +47,7 @@ pub enum Operation {
     Prune { required: Vec<String> },
     Reclaim { required: Vec<String> },
     Check(Subset),
+    Inspect { snapshots: BTreeSet<String> },
     Repair,
 }
 

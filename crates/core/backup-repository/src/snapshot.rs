@@ -29,6 +29,24 @@ pub struct Progress {
     pub total_bytes: Option<u64>,
 }
 
+/// The snapshots of a repository.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SnapshotListing {
+    /// Oldest first.
+    pub readable: Vec<Snapshot>,
+    /// The ids of the damaged files, also of those that a repair has moved.
+    pub unreadable: Vec<String>,
+}
+
+/// The damage that shows without reading the content of files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Inspection {
+    /// The index is unreadable, or names lost packs, to which new snapshots would refer.
+    pub has_wrong_index: bool,
+    /// Those of the given snapshots that are absent, or lack data.
+    pub incomplete: BTreeSet<String>,
+}
+
 /// One of `count` parts of the packs. Any `count` consecutive indexes cover all packs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Subset {

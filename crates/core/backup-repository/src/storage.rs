@@ -12,6 +12,8 @@ use crate::error::optional;
 use crate::{Access, Error, ErrorKind, Location, Secret, Target};
 
 pub const MARKER: &str = "drover-target.json";
+/// The file that identifies a target whose marker is lost.
+pub const CLUSTER_CONFIG: &str = "cluster/config";
 
 pub fn missing_marker(location: impl Display) -> Error {
     let message = format!(

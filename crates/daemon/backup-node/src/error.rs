@@ -47,6 +47,9 @@ impl Error {
             Self::Repository(error) if error.kind == backup_repository::ErrorKind::Full => {
                 StatusCode::INSUFFICIENT_STORAGE
             }
+            Self::Repository(error) if error.kind == backup_repository::ErrorKind::Damaged => {
+                StatusCode::UNPROCESSABLE_ENTITY
+            }
             Self::NoRegistry | Self::Repository(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Engine(_) | Self::Image(_) | Self::Registry(_) | Self::Io(_) => {
                 StatusCode::INTERNAL_SERVER_ERROR

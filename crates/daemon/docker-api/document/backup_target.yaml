@@ -143,7 +143,7 @@ components:
 
     BackupEntry:
       type: object
-      description: A subject with one of its backups. The history has no status and no policy.
+      description: A subject with one of its backups. The history has no policy, and no status other than `damaged`.
       required: [Name, Stack, Node, ID, SizeBytes, Status, Details, Mode, Schedule, Keep]
       properties:
         Name: {type: string, description: 'A volume, a path, `(state and images)` or `(verification)`.'}
@@ -152,7 +152,7 @@ components:
         ID: {type: string, description: The id of the backup.}
         Time: {type: string, format: date-time, description: The instant of the backup. Absent if there is none.}
         SizeBytes: {type: integer}
-        Status: {type: string, enum: ['', ok, pending, overdue, failed, lost, read-only, no target, not covered]}
+        Status: {type: string, enum: ['', ok, pending, overdue, failed, damaged, lost, read-only, no target, not covered]}
         Details: {type: string, description: 'The last error, the time of an unfinished request, or why the subject is not covered.'}
         Mode: {type: string, enum: ['', freeze, live, command]}
         Schedule: {type: string}

@@ -50,8 +50,17 @@ pub enum Error {
     NoTask { service: String, volume: String },
     #[error("repository {repository} lacks snapshot {snapshot}")]
     MissingSnapshot { repository: String, snapshot: String },
-    #[error("the manifest in snapshot {0} of the repository `cluster` cannot be read")]
+    #[error(
+        "the manifest in snapshot {0} of the repository `cluster` cannot be read: delete the file of that name in the target"
+    )]
     UnreadableManifest(String),
+    #[error("the backup repository is damaged: these backups lack data: {}", .0.join(", "))]
+    Incomplete(Vec<String>),
+    #[error(
+        "a backup whose manifest is damaged may be later than backup {id} of {instant}: add `--at 0s` to restore the \
+         newest readable one"
+    )]
+    NewestUnknown { id: String, instant: engine_json::Time },
     #[error("the target has a manifest of version {0}: upgrade Drover")]
     NewerManifest(u32),
     #[error("backup {0} has no cluster state")]
@@ -62,6 +71,13 @@ pub enum Error {
 
 /// The status of HTTP with which a node reports a full target.
 const INSUFFICIENT_STORAGE: u16 = 507;
+/// The status with which it reports a damaged repository.
+const UNPROCESSABLE_ENTITY: u16 = 422;
+
+/// Returns `true` if a node has found a repository damaged.
+pub fn is_damage(error: &node_client::Error) -> bool {
+    matches!(error, node_client::Error::Refused { status, .. } if status.as_u16() == UNPROCESSABLE_ENTITY)
+}
 
 impl Error {
     pub(crate) fn is_full_target(&self) -> bool {

@@ -66,7 +66,8 @@ impl Run<'_> {
             let last = last_backup(copy, &manifests, &bound_ids(&copy.name, &view));
             let name = last.map_or_else(|| new_repository(copy), |it| it.repository.clone());
             let repository = self.open(&name).await?;
-            let was_damaged = self.repair_if_damaged(&repository).await?;
+            let reused = BTreeSet::from_iter(last.map(|it| it.snapshot.clone()));
+            let was_damaged = self.repair_if_damaged(&repository, reused).await?;
             let reusable = last.filter(|it| !was_damaged && it.copy == id && it.mode == mode(copy).0);
             let previous = reusable.map(|it| VolumeSnapshot {
                 id: it.snapshot.clone(),

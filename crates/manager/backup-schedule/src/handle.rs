@@ -12,7 +12,7 @@ use tokio::sync::{RwLock, watch};
 
 use crate::encryption::{Encryption, StandardEncryption};
 use crate::storage::{Storage, passphrase, read_only};
-use crate::{BackupConfig, BackupFiles, Error, Manifest, Step};
+use crate::{BackupConfig, BackupFiles, Error, Manifest, Step, Unreadable};
 
 /// The names of the files in the snapshots of the cluster's repository, which are also their tags.
 pub(crate) const MANIFEST_FILE: &str = "manifest.json";
@@ -39,7 +39,7 @@ pub(crate) struct Listing {
     /// By their snapshots.
     pub manifests: BTreeMap<String, Manifest>,
     /// The snapshots whose manifests are damaged.
-    pub unreadable: Vec<String>,
+    pub unreadable: Vec<Unreadable>,
 }
 
 impl Backups {
@@ -71,9 +71,15 @@ impl Backups {
 
     /// Returns the backups in a target, oldest first, without those whose manifests are damaged.
     pub async fn list(&self, target: &BackupTarget) -> Result<Vec<Manifest>, Error> {
-        let mut manifests: Vec<_> = self.listing(target).await?.manifests.into_values().collect();
+        Ok(self.list_all(target).await?.0)
+    }
+
+    /// Like [`Self::list`], with the damaged manifests.
+    pub async fn list_all(&self, target: &BackupTarget) -> Result<(Vec<Manifest>, Vec<Unreadable>), Error> {
+        let listing = self.listing(target).await?;
+        let mut manifests: Vec<_> = listing.manifests.into_values().collect();
         manifests.sort_by_key(|manifest| manifest.instant);
-        Ok(manifests)
+        Ok((manifests, listing.unreadable))
     }
 
     /// Returns the cluster state of a backup.
@@ -89,27 +95,34 @@ impl Backups {
     pub(crate) async fn listing(&self, target: &BackupTarget) -> Result<Listing, Error> {
         let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
         let (mut listing, mut unknown) = (Listing::default(), Vec::new());
-        for snapshot in self.storage.snapshots(&repository).await? {
+        let snapshots = self.storage.snapshot_listing(&repository).await?;
+        for snapshot in snapshots.readable {
             if let Some(manifest) = self.cache.borrow().get(&snapshot.id) {
                 listing.manifests.insert(snapshot.id, manifest.clone());
             } else if snapshot.tags.contains(MANIFEST_FILE) {
-                unknown.push(snapshot.id);
+                unknown.push(snapshot);
             }
         }
         if !unknown.is_empty() {
-            let files = self.storage.read_each(&repository, &unknown, MANIFEST_FILE).await?;
+            let ids: Vec<String> = unknown.iter().map(|snapshot| snapshot.id.clone()).collect();
+            let files = self.storage.read_each(&repository, &ids, MANIFEST_FILE).await?;
             for (snapshot, file) in unknown.into_iter().zip(files) {
                 match parse(file)? {
-                    Some(manifest) => drop(listing.manifests.insert(snapshot, manifest)),
-                    None => listing.unreadable.push(snapshot),
+                    Some(manifest) => drop(listing.manifests.insert(snapshot.id, manifest)),
+                    None => listing
+                        .unreadable
+                        .push(Unreadable { snapshot: snapshot.id, time: Some(snapshot.time.into()) }),
                 }
             }
         }
         if !listing.unreadable.is_empty() {
             // Retention may have removed them meanwhile.
             let present = self.storage.snapshots(&repository).await?;
-            listing.unreadable.retain(|id| present.iter().any(|snapshot| snapshot.id == *id));
+            listing.unreadable.retain(|it| present.iter().any(|snapshot| snapshot.id == it.snapshot));
         }
+        listing
+            .unreadable
+            .extend(snapshots.unreadable.into_iter().map(|snapshot| Unreadable { snapshot, time: None }));
         self.cache.send_replace(listing.manifests.clone());
         Ok(listing)
     }

@@ -7,6 +7,7 @@
 //! Repositories belong to the crate `backup-repository`, and the format of the state to `backup`. Nodes read the volumes.
 
 mod controller;
+mod damage;
 mod encryption;
 mod error;
 mod files;
@@ -24,8 +25,9 @@ mod status;
 mod storage;
 mod verification;
 
+pub use damage::{Unreadable, check_choice, record_damage};
 pub use encryption::Encryption;
-pub use error::Error;
+pub use error::{Error, is_damage};
 pub use files::{BackupConfig, BackupFiles};
 pub use handle::Backups;
 pub use manifest::{At, Content, Manifest, SavedMode, SavedState, SavedVolume, choose};

@@ -166,7 +166,11 @@ impl At {
         }
         let age = format::duration::parse_with_days(text).ok().filter(|age| *age >= 0);
         let time = age.map(|age| Time::from_nanoseconds(now.nanoseconds().saturating_sub(age)));
-        time.or_else(|| text.parse().ok()).map(Self::Time)
+        // A time without a fraction includes its whole second.
+        let rest = if text.contains('.') { 0 } else { 999_999_999 };
+        let absolute =
+            text.parse::<Time>().ok().map(|it| Time::from_nanoseconds(it.nanoseconds().saturating_add(rest)));
+        time.or(absolute).map(Self::Time)
     }
 }
 
@@ -219,5 +223,17 @@ mod tests {
              "SizeBytes":0,"Mode":"Freeze"}]}}"#;
 
         assert_eq!(serde_json::from_str::<Manifest>(text).unwrap(), manifest("a1 03-01T00 r/1"));
+    }
+
+    #[test]
+    fn time_without_a_fraction_includes_its_second() {
+        let manifests =
+            [Manifest { instant: "2026-03-01T00:00:01.5Z".parse().unwrap(), ..manifest("a 03-01T00") }];
+
+        for (seconds, is_chosen) in [("00", false), ("01", true), ("01.4", false), ("01.5", true)] {
+            let at = At::parse(&format!("2026-03-01T00:00:{seconds}Z"), time("03-03T12")).unwrap();
+
+            assert_eq!(choose(&manifests, &at).is_some(), is_chosen, "{seconds}");
+        }
     }
 }

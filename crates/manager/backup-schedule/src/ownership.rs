@@ -14,13 +14,13 @@ use crate::{Backups, Error, Manifest};
 
 impl Backups {
     /// Checks a target, and returns it with the owner and the access that the cluster has to store. A target without an
-    /// owner is initialized and claimed; that of another cluster is only read.
+    /// owner is initialized and claimed; that of another cluster is only read. A rehearsal claims only an empty one.
     pub async fn prepare(&self, target: BackupTarget, view: &View) -> Result<BackupTarget, Error> {
         Passphrase::parse(target.passphrase.0.as_bytes())?;
-        let owner = match self.storage.owner(&read_only(&target)).await {
-            Err(error) if error.kind == ErrorKind::MissingMarker => None,
-            result => result?,
-        };
+        let owner = self.owner(&target).await?;
+        if owner.is_none() && view.is_rehearsal() && self.has_repositories(&target).await? {
+            return Ok(BackupTarget { access: TargetAccess::Restored, owner: new_token(view), ..target });
+        }
         let Some(owner) = owner else {
             let owner = new_token(view);
             self.storage.initialize_target(&writable(&target), &passphrase(&target)).await?;
@@ -41,9 +41,27 @@ impl Backups {
         Ok(BackupTarget { access: TargetAccess::ReadWrite, owner, ..target })
     }
 
+    async fn owner(&self, target: &BackupTarget) -> Result<Option<String>, Error> {
+        match self.storage.owner(&read_only(target)).await {
+            Err(error) if error.kind == ErrorKind::MissingMarker => Ok(None),
+            result => Ok(result?),
+        }
+    }
+
+    async fn has_repositories(&self, target: &BackupTarget) -> Result<bool, Error> {
+        match self.repository(target, CLUSTER_REPOSITORY).await {
+            Err(Error::Repository(error))
+                if matches!(error.kind, ErrorKind::MissingMarker | ErrorKind::NotFound) =>
+            {
+                Ok(false)
+            }
+            result => result.map(|_| true),
+        }
+    }
+
     /// Fails if another cluster owns a target, and has written backups after those that this one knows.
     pub async fn check_abandoned(&self, target: &BackupTarget, view: &View) -> Result<(), Error> {
-        if self.storage.owner(&read_only(target)).await?.is_some_and(|owner| is_own(&owner, view)) {
+        if self.owner(target).await?.is_some_and(|owner| is_own(&owner, view)) {
             return Ok(());
         }
         match later_backup(&self.list(target).await?, view) {

@@ -233,6 +233,7 @@ mod tests {
 
         assert_eq!(garbage(listing(complete)), ["2"]);
         assert!(garbage(listing("a 01-01T00 r/1")).is_empty());
-        assert!(garbage(Listing { unreadable: vec!["x".into()], ..listing(complete) }).is_empty());
+        let unreadable = vec![crate::Unreadable { snapshot: "x".into(), time: None }];
+        assert!(garbage(Listing { unreadable, ..listing(complete) }).is_empty());
     }
 }

@@ -149,12 +149,20 @@ impl Run<'_> {
             .await?)
     }
 
-    /// Repairs a repository in which a verification has found damage, so that a new snapshot refers to no damaged data.
+    /// Repairs a repository that is known or found to be damaged, so that a new snapshot refers to no damaged data.
     /// Returns `true` in that case: its former snapshots must not be reused.
-    pub async fn repair_if_damaged(&self, repository: &Repository) -> Result<bool, Error> {
+    pub async fn repair_if_damaged(
+        &self,
+        repository: &Repository,
+        reused: BTreeSet<String>,
+    ) -> Result<bool, Error> {
         let damaged = self.control.view().backup_record_or_new(&BackupSubject::Verification).damaged;
         if !damaged.contains(&repository.name) {
-            return Ok(false);
+            let found = self.backups.storage.inspect(repository, reused).await?;
+            if !found.has_wrong_index && found.incomplete.is_empty() {
+                return Ok(false);
+            }
+            crate::record_damage(self.control, &self.target, &repository.name).await?;
         }
         self.report(Step { subject: repository.name.clone(), action: "repairing".into(), ..Step::default() });
         let _exclusive = self.lock(repository).await;

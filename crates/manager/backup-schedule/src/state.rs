@@ -1,5 +1,7 @@
 //! The backup of the cluster state and its images in the target.
 
+use std::collections::BTreeSet;
+
 use backup::{Backup, Passphrase};
 use backup_repository::{CLUSTER_REPOSITORY, Repository};
 use engine_json::Time;
@@ -25,7 +27,7 @@ impl Run<'_> {
     }
 
     async fn write_state(&self, cluster: &Repository, blobs: &Repository) -> Result<Manifest, Error> {
-        self.repair_if_damaged(cluster).await?;
+        self.repair_if_damaged(cluster, BTreeSet::new()).await?;
         let previous = self.reusable_images(blobs).await?;
         let view = self.control.linearizable_view().await.map_err(Error::Read)?;
         let instant = Time::from(self.control.proposer().now());
@@ -49,13 +51,16 @@ impl Run<'_> {
 
     /// Returns the images of the newest backup whose snapshots are intact, as far as is known.
     async fn reusable_images(&self, repository: &Repository) -> Result<Vec<SavedImage>, Error> {
-        if self.repair_if_damaged(repository).await? {
-            return Ok(Vec::new());
-        }
         let listed = self.backups.snapshot_ids(repository).await?;
         let manifests = self.backups.list(&self.target).await?;
-        let images =
-            manifests.iter().rev().find_map(Manifest::state).into_iter().flat_map(|state| &state.images);
-        Ok(images.filter(|image| image.snapshots().all(|id| listed.contains(id))).cloned().collect())
+        let mut images = manifests
+            .iter()
+            .rev()
+            .find_map(Manifest::state)
+            .map(|state| state.images.clone())
+            .unwrap_or_default();
+        images.retain(|image| image.snapshots().all(|id| listed.contains(id)));
+        let reused = images.iter().flat_map(|image| image.snapshots()).map(str::to_owned).collect();
+        Ok(if self.repair_if_damaged(repository, reused).await? { Vec::new() } else { images })
     }
 }

@@ -1,9 +1,11 @@
 //! The operations on targets, as an interface: a simulation starts no process.
 
+use std::collections::BTreeSet;
+
 use async_trait::async_trait;
 use backup_repository::{
-    Access, Bucket, Client, Error, Location, OnProgress, Repository, SaveOptions, Secret, Snapshot, Subset,
-    Target,
+    Access, Bucket, Client, Error, Inspection, Location, OnProgress, Repository, SaveOptions, Secret,
+    Snapshot, SnapshotListing, Subset, Target,
 };
 use model::{BackupTarget, S3Location, TargetLocation};
 
@@ -45,6 +47,12 @@ pub trait Storage: Send + Sync {
         subset: Subset,
         progress: OnProgress<'_>,
     ) -> Result<(), Error>;
+    async fn snapshot_listing(&self, repository: &Repository) -> Result<SnapshotListing, Error>;
+    async fn inspect(
+        &self,
+        repository: &Repository,
+        snapshots: BTreeSet<String>,
+    ) -> Result<Inspection, Error>;
     async fn repair(&self, repository: &Repository) -> Result<(), Error>;
 }
 
@@ -130,6 +138,18 @@ impl Storage for Client {
 
     async fn repair(&self, repository: &Repository) -> Result<(), Error> {
         Client::repair(self, repository).await
+    }
+
+    async fn snapshot_listing(&self, repository: &Repository) -> Result<SnapshotListing, Error> {
+        Client::snapshot_listing(self, repository).await
+    }
+
+    async fn inspect(
+        &self,
+        repository: &Repository,
+        snapshots: BTreeSet<String>,
+    ) -> Result<Inspection, Error> {
+        Client::inspect(self, repository, snapshots).await
     }
 }
 

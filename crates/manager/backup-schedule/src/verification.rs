@@ -9,6 +9,7 @@ use format::error_chain;
 use model::{BackupRecord, BackupSubject, BackupTarget, SavedBackup, Timestamp};
 use store::{Change, View};
 
+use crate::damage::check_newest;
 use crate::plan::WEEK;
 use crate::retention::{Snapshots, named};
 use crate::run::note_attempt;
@@ -102,19 +103,17 @@ impl Backups {
             let (done_bytes, total_bytes) = (read.done_bytes, read.total_bytes.unwrap_or(0));
             progress(Step { subject: name.to_owned(), action: "verifying".into(), done_bytes, total_bytes });
         };
+        let lost = self.storage.inspect(&repository, required.clone()).await?.incomplete;
+        if !lost.is_empty() {
+            // Retention may have removed their manifests meanwhile.
+            check_newest(&self.list(target).await?, name, &lost)?;
+        }
         self.storage.check(&repository, subset, &report).await?;
-        let missing = required - &self.snapshot_ids(&repository).await?;
-        if missing.is_empty() && name != CLUSTER_REPOSITORY {
+        if name != CLUSTER_REPOSITORY {
             return Ok(());
         }
-        // Retention may have removed their manifests meanwhile.
-        let mut listing = self.listing(target).await?;
-        let still_required = named(listing.manifests.values()).remove(name).unwrap_or_default();
-        if let Some(snapshot) = missing.intersection(&still_required).next().cloned() {
-            return Err(Error::MissingSnapshot { repository: repository.name, snapshot });
-        }
-        let unreadable = listing.unreadable.pop().filter(|_| name == CLUSTER_REPOSITORY);
-        unreadable.map_or(Ok(()), |snapshot| Err(Error::UnreadableManifest(snapshot)))
+        let unreadable = self.listing(target).await?.unreadable.pop();
+        unreadable.map_or(Ok(()), |it| Err(Error::UnreadableManifest(it.snapshot)))
     }
 }
 
@@ -126,8 +125,13 @@ fn note(record: &mut BackupRecord, results: &Results, stack: Option<&str>, now: 
             record.damaged.remove(name);
             continue;
         };
-        if matches!(error, Error::Repository(error) if error.kind == ErrorKind::Damaged) {
+        if matches!(error, Error::Repository(error) if error.kind == ErrorKind::Damaged)
+            || matches!(error, Error::Incomplete(_))
+        {
             record.damaged.insert(name.clone());
+        } else if matches!(error, Error::UnreadableManifest(_)) {
+            // The repository has passed, and needs no further repair.
+            record.damaged.remove(name);
         }
         errors.push(format!("{name}: {}", error_chain(error)));
     }

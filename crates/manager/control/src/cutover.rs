@@ -6,7 +6,7 @@
 //!
 //! The command renews the record. If it dies, the planner starts the replicas on their former copies.
 
-mod group;
+pub(crate) mod group;
 mod group_move;
 mod record;
 mod restore;

@@ -9,6 +9,7 @@ use model::{
 };
 use store::{Change, View};
 
+use crate::cutover::group::Group;
 use crate::{Control, Error, volume_release};
 
 /// A bound copy, with its place.
@@ -45,7 +46,11 @@ impl PlacedCopy {
         if model::is_host_directory(&self.name) && !view.is_directory_in_use(&self.name, &self.bound) {
             return Vec::new();
         }
-        self.bound.replicas.keys().filter_map(|name| view.service_by_name(name)).collect()
+        // A binding also names the services that have stopped mounting it.
+        let mut group = Group::default();
+        group.add_users(view, &self.name, &self.bound.replicas);
+        let names: BTreeSet<String> = group.replicas.into_iter().map(|(name, _)| name).collect();
+        names.iter().filter_map(|name| view.service_by_name(name)).collect()
     }
 
     /// Returns `true` if one of these replicas uses it.

@@ -72,8 +72,8 @@ fn verification(view: &View) -> Option<Detected> {
         (
             Severity::Critical,
             format!("its backups are damaged in {}", name_some(&record.damaged)),
-            "new backups can refer to the damaged data too: keep this target, choose a new one with `drover backup \
-             target set`, and run `drover backup run`. Or bring back the damaged files, and run `drover backup verify`",
+            "run `drover backup run`, which repairs the repositories and saves the data again, and then `drover backup \
+             verify`. `drover backup ls --all` marks the backups that stay damaged",
         )
     };
     let detected = Detected::new(

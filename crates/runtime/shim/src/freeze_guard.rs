@@ -19,7 +19,8 @@ use crate::protocol::Message;
 pub(crate) fn run(mut control: UnixStream, cgroup: &Path, milliseconds: &str) -> io::Result<()> {
     let limit = Duration::from_millis(milliseconds.parse::<u64>().map_err(io::Error::other)?);
     let (cgroups, start) = (Cgroups::find(cgroup)?, Instant::now());
-    cgroups.freeze_within(limit)?;
+    leave_unit()?;
+    cgroups.freeze_within(limit.saturating_sub(start.elapsed()))?;
     if send_message(&mut control, &Message::Done).is_ok() {
         let remaining =
             PollTimeout::try_from(limit.saturating_sub(start.elapsed())).unwrap_or(PollTimeout::MAX);
@@ -27,4 +28,14 @@ pub(crate) fn run(mut control: UnixStream, cgroup: &Path, milliseconds: &str) ->
         let _ended = poll(&mut [PollFd::new(control.as_fd(), PollFlags::POLLIN)], remaining);
     }
     cgroups.thaw()
+}
+
+/// Moves this process to the root cgroup, so that it survives when systemd kills all processes of the daemon's unit.
+fn leave_unit() -> io::Result<()> {
+    let root = Cgroups::find(Path::new("/"))?;
+    for directory in root.unified_dir().into_iter().chain(root.controller_dir("name=systemd")) {
+        // The root of a cgroup namespace may accept no processes.
+        let _refused = std::fs::write(directory.join("cgroup.procs"), "0");
+    }
+    Ok(())
 }

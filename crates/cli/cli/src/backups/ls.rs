@@ -27,8 +27,15 @@ const NEWEST_EXTRA: Columns = &[
     ("Schedule", "SCHEDULE"),
     ("Keep", "KEEP"),
 ];
-const ALL_COLUMNS: Columns =
-    &[("ID", "ID"), ("Name", "NAME"), ("Node", "NODE"), ("Time", "TIME"), ("Age", "AGE"), ("Size", "SIZE")];
+const ALL_COLUMNS: Columns = &[
+    ("ID", "ID"),
+    ("Name", "NAME"),
+    ("Node", "NODE"),
+    ("Time", "TIME"),
+    ("Age", "AGE"),
+    ("Size", "SIZE"),
+    ("Status", "STATUS"),
+];
 const ALL_EXTRA: Columns = &[("Stack", "STACK")];
 
 /// Arguments of `backup ls`.
@@ -68,20 +75,48 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         template = Some("{{.ID}}");
     }
     let now = context.console.now();
-    let rows = entries.iter().map(|entry| row(entry, now)).collect();
+    let rows = entries.iter().map(|entry| row(entry, &entries, now)).collect();
     context.console.write(&Listing { columns, extra, rows }.render(template)?)?;
     target::warn_if_inactive(context, newest.target.as_ref());
     Ok(())
 }
 
-fn row(entry: &BackupEntry, now: Time) -> Value {
+/// Returns the value of `--at` for an entry: whole seconds, unless they would select a later backup.
+fn time_text(entry: &BackupEntry, entries: &[BackupEntry]) -> String {
+    let Some(time) = entry.time else { return String::new() };
+    let second = |time: Time| time.nanoseconds() / 1_000_000_000;
+    let mut others = entries.iter().filter(|it| it.name == entry.name).filter_map(|it| it.time);
+    let text = time.to_fixed_width();
+    if others.any(|other| other > time && second(other) == second(time)) {
+        text
+    } else {
+        format!("{text:.19}Z")
+    }
+}
+
+fn row(entry: &BackupEntry, entries: &[BackupEntry], now: Time) -> Value {
     let age = |time: Time| format!("{} ago", format::duration::human(now.since(time)));
     let has_size = entry.time.is_some() && entry.name != BackupEntry::VERIFICATION;
     let size = i64::try_from(entry.size_bytes).ok().filter(|_| has_size);
     let mut row = json!(entry);
-    // With all its digits, the time selects this backup as the value of `--at`.
-    row["Time"] = entry.time.map(|time| time.to_string()).unwrap_or_default().into();
+    row["Time"] = time_text(entry, entries).into();
     row["Age"] = entry.time.map_or_else(|| "none".to_owned(), age).into();
     row["Size"] = size.map(format::size::decimal).unwrap_or_default().into();
     row
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn time_has_a_fraction_only_before_another_backup_in_its_second() {
+        let entries = ["01.2", "01.7"].map(|seconds| BackupEntry {
+            time: format!("2026-03-01T00:00:{seconds}Z").parse().ok(),
+            ..BackupEntry::default()
+        });
+
+        assert_eq!(time_text(&entries[0], &entries), "2026-03-01T00:00:01.200000000Z");
+        assert_eq!(time_text(&entries[1], &entries), "2026-03-01T00:00:01Z");
+    }
 }

@@ -1,11 +1,14 @@
 //! Removes snapshots and unused packs; finds and isolates damage.
 
+use std::collections::BTreeSet;
+
 use rustic_core::{
     CheckOptions, CheckResults, FileType, Id, LimitOption, PruneOptions, ReadSubsetOption,
     RepairIndexOptions, TreeId,
 };
 
 use super::backend::{CONFIG, path};
+use super::inspection::{Trees, is_repaired};
 use super::lock::{self, Mode};
 use super::map_concurrently;
 use super::repository::{OpenRepository, parse_id, summarize};
@@ -53,7 +56,14 @@ pub fn check(repository: &OpenRepository, subset: Subset) -> Result<(), Error> {
     }
     let subset = ReadSubsetOption::IdSubSet((subset.index, subset.count.max(1)));
     let options = CheckOptions::default().read_data(true).read_data_subset(subset);
-    for finding in repository.rustic.check_with_trees(options, trees(repository)?)?.0 {
+    let mut roots = trees(repository)?;
+    // Another repair would not bring back what these lack. An inspection names them.
+    if is_repaired(repository)?
+        && let Some(mut trees) = Trees::load(repository, BTreeSet::new())
+    {
+        roots.retain(|root| trees.is_complete(*root));
+    }
+    for finding in repository.rustic.check_with_trees(options, roots)?.0 {
         let detail = summarize(&finding.1.to_string());
         // The type that distinguishes warnings from errors is private.
         if CheckResults(vec![finding]).is_ok().is_err() {

@@ -16,7 +16,7 @@ use super::process::own_files;
 use super::progress::ByteCounter;
 use crate::protocol::IfAbsent;
 use crate::storage::Storage;
-use crate::{Error, ErrorKind, Secret, Snapshot};
+use crate::{Error, ErrorKind, Secret, Snapshot, SnapshotListing};
 
 /// About six packs are in memory. By default, they would have 32 MiB and grow with the repository.
 const PACK_SIZE: &str = "16 MiB";
@@ -37,8 +37,9 @@ impl From<Box<RusticError>> for Error {
     }
 }
 
-/// Shortens a message of `rustic_core` to one line.
+/// Shortens a message of `rustic_core` to one line, without its advice for another program.
 pub fn summarize(message: &str) -> String {
+    let message = message.split_once("To repair:").map_or(message, |(finding, _)| finding);
     message.split_whitespace().take(40).collect::<Vec<_>>().join(" ")
 }
 
@@ -93,7 +94,7 @@ impl OpenRepository {
         Ok(snapshot)
     }
 
-    pub fn snapshots(&self, cached: &[Snapshot]) -> Result<Vec<Snapshot>, Error> {
+    pub fn snapshots(&self, cached: &[Snapshot]) -> Result<SnapshotListing, Error> {
         let cached: BTreeMap<String, &Snapshot> =
             cached.iter().map(|snapshot| (snapshot.id.clone(), snapshot)).collect();
         let files = self.backend.files(FileType::Snapshot)?;
@@ -102,14 +103,18 @@ impl OpenRepository {
             None => self.snapshot(*id).map(|file| describe(&file)),
         });
         let mut snapshots = Vec::new();
-        for result in results {
+        let mut damaged = Backend::new(self.quarantine_storage()?).files(FileType::Snapshot)?;
+        damaged.retain(|(moved, _)| files.iter().all(|(id, _)| id != moved));
+        for (file, result) in files.iter().zip(results) {
             match result {
-                Err(error) if matches!(error.kind, ErrorKind::NotFound | ErrorKind::Damaged) => {}
+                Err(error) if error.kind == ErrorKind::NotFound => {}
+                Err(error) if error.kind == ErrorKind::Damaged => damaged.push(*file),
                 result => snapshots.push(result?),
             }
         }
         snapshots.sort_by(|a, b| (a.time, &a.id).cmp(&(b.time, &b.id)));
-        Ok(snapshots)
+        let unreadable = damaged.iter().map(|(id, _)| id.to_hex().as_str().to_owned()).collect();
+        Ok(SnapshotListing { readable: snapshots, unreadable })
     }
 }
 

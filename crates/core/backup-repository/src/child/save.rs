@@ -10,7 +10,7 @@ use rustic_core::jiff::tz::TimeZone;
 use rustic_core::repofile::{Metadata, Node, NodeType, SnapshotFile};
 use rustic_core::{BackupOptions, ParentOptions, ReadSource, RusticResult};
 
-use super::backend::CONFIG;
+use super::inspection::is_repaired;
 use super::lock::{self, Mode};
 use super::repository::{OpenRepository, describe};
 use super::walk::{Content, Entry, HAS_READ_EMPTY_TREE, ROOT, Walk};
@@ -118,7 +118,7 @@ fn save(repository: &OpenRepository, source: &Source, options: SaveOptions) -> R
         file.tags.add(tag);
     }
     // `rustic_core` assumes that the trees of the parent exist, which a repair may have removed.
-    let ignores_parent = source.directory.is_none() || repository.quarantine_storage()?.has(CONFIG)?;
+    let ignores_parent = source.directory.is_none() || is_repaired(repository)?;
     let mut saved =
         archive(repository, source, file.clone(), ParentOptions::default().force(ignores_parent))?;
     // Of a new tree and a new file with equal content, `rustic_core` may store only one. A second pass adds the other.

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 use file_system::atomic::{self, SyncMode};
 
-use super::{ByteRange, Driver, MARKER, missing_marker};
+use super::{ByteRange, CLUSTER_CONFIG, Driver, MARKER, missing_marker};
 use crate::error::{is_full, optional};
 use crate::{Error, ErrorKind};
 
@@ -17,7 +17,7 @@ pub struct Directory(pub PathBuf);
 impl Directory {
     /// Detects a file system that was unmounted during the operation.
     fn check_mounted(&self, path: &str) -> Result<(), Error> {
-        if path == MARKER || self.0.join(MARKER).exists() {
+        if path == MARKER || self.0.join(MARKER).exists() || self.0.join(CLUSTER_CONFIG).exists() {
             Ok(())
         } else {
             Err(missing_marker(self.0.display()))

@@ -16,6 +16,8 @@ const TESTS: &[harness::Test<Fixture>] = &[
         "restic_and_drover_restore_all_kinds_of_files_from_s3",
         restic_and_drover_restore_all_kinds_of_files_from_s3,
     ),
+    ("lost_pack_and_damaged_snapshot_are_named", lost_pack_and_damaged_snapshot_are_named),
+    ("target_without_its_marker_is_only_read", target_without_its_marker_is_only_read),
     ("full_target_is_freed_at_once", full_target_is_freed_at_once),
     (
         "new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning",
@@ -212,4 +214,42 @@ fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {
     test.shell("truncate -s 50 target/cluster/index/*");
     test.ok(test.restore(&repository, &new, "restored"));
     assert_eq!(test.listing("restored"), test.listing("source"));
+}
+
+fn lost_pack_and_damaged_snapshot_are_named(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    let inspect = |id: &str| {
+        let found = test.ok(test.client.inspect(&repository, [id.to_owned()].into()));
+        (found.has_wrong_index, found.incomplete.len())
+    };
+    test.shell("head -c 100K /dev/urandom >source/file");
+    let old = test.ok(test.save(&repository)).id;
+    assert_eq!(inspect(&old), (false, 0));
+
+    test.shell("find target -type f -size +90k -delete; echo new >source/file");
+    assert_eq!(inspect(&old), (true, 1));
+    test.ok(test.client.repair(&repository));
+    let new = test.ok(test.save(&repository)).id;
+
+    assert_eq!([inspect(&old), inspect(&new)], [(false, 1), (false, 0)]);
+    test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+    test.shell(&format!("truncate -s 50 target/cluster/snapshots/{old}"));
+    assert_eq!(test.ok(test.client.snapshot_listing(&repository)).unreadable, [old.as_str()]);
+    test.ok(test.client.repair(&repository));
+    assert_eq!(test.ok(test.client.snapshot_listing(&repository)).unreadable, [old]);
+}
+
+fn target_without_its_marker_is_only_read(test: &Fixture) {
+    let mut repository = test.initialize(&test.directory_target());
+    let snapshot = test.ok(test.save(&repository));
+    test.shell("rm target/drover-target.json");
+
+    test.fails(ErrorKind::MissingMarker, test.save(&repository));
+    repository.target.access = Access::ReadOnly;
+    test.ok(test.client.open(&repository.target, "cluster", &passphrase()));
+    test.ok(test.restore(&repository, &snapshot, "restored"));
+    test.fails(ErrorKind::MissingMarker, test.client.owner(&repository.target));
+
+    test.ok(test.client.set_owner(&test.directory_target(), "new"));
+    test.ok(test.client.check_target(&repository.target));
 }

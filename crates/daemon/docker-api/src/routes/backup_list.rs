@@ -15,6 +15,8 @@ use crate::permission::{Content, Permission};
 use crate::request::{App, Query, RouteResult};
 use crate::{ApiError, respond};
 
+const DAMAGED: &str = "damaged";
+
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/drover/backups", overview).get(
         Permission::Inspect,
@@ -33,9 +35,23 @@ async fn overview(app: App, query: Query) -> RouteResult {
 
 async fn history(app: App, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
-    let manifests = app.backend.backups()?.list(configured(&view)?).await?;
-    let entries = manifests.iter().rev().flat_map(contents).collect();
-    Ok(respond::ok(&of_stack(&view, entries, query.text("stack"))?))
+    let (backups, target) = (app.backend.backups()?, configured(&view)?);
+    let (mut manifests, unreadable) = backups.list_all(target).await?;
+    let mut entries =
+        of_stack(&view, manifests.iter().rev().flat_map(contents).collect(), query.text("stack"))?;
+    let listed: BTreeSet<String> = entries.iter().map(|entry| entry.id.clone()).collect();
+    manifests.retain(|manifest| listed.contains(&manifest.id));
+    let incomplete = backups.incomplete(target, &manifests).await?;
+    for entry in entries.iter_mut().filter(|entry| incomplete.contains(&entry.id)) {
+        entry.status = DAMAGED.into();
+    }
+    let unknown = unreadable.into_iter().map(|it| BackupEntry {
+        name: format!("(manifest {:.8})", it.snapshot),
+        time: it.time,
+        status: DAMAGED.into(),
+        ..BackupEntry::default()
+    });
+    Ok(respond::ok(&Vec::from_iter(unknown.chain(entries))))
 }
 
 /// A removed stack is known for as long as it has entries.
@@ -106,8 +122,22 @@ fn subjects(view: &View, now: Timestamp) -> Vec<BackupEntry> {
         ..recorded(view, &BackupSubject::State, target.map(|target| &target.schedule), now)
     });
     entries.extend(target.map(|_| recorded(view, &BackupSubject::Verification, None, now)));
-    entries.extend(coverage.uncovered.iter().map(|mount| uncovered(view, mount)));
+    entries.extend(
+        coverage
+            .uncovered
+            .iter()
+            .filter(|mount| !is_replaced(view, mount))
+            .map(|mount| uncovered(view, mount)),
+    );
     entries
+}
+
+/// Returns `true` for the former copy of a restored volume, on a node that cannot return.
+fn is_replaced(view: &View, mount: &Uncovered) -> bool {
+    mount.node.is_some_and(|node| {
+        view.cluster().is_some_and(|cluster| cluster.removed_nodes.contains_key(&node))
+            && view.volume_binding(&mount.name).is_some_and(|binding| !binding.copies.contains_key(&node))
+    })
 }
 
 fn covered(view: &View, copy: &CoveredCopy, now: Timestamp) -> BackupEntry {

@@ -21,7 +21,7 @@ async fn why(app: App, Name(id): Name, query: Query) -> RouteResult {
     let list = super::problem::requested_list(&app, &query).of_service(service.id);
     Ok(respond::ok(&json::Explanation {
         autoscaling: autoscaling(&app, service).await.unwrap_or_default(),
-        schedule_status: json::ScheduleStatus::of(service),
+        schedule_status: super::service_runs::schedule_status(&view, service),
         problems: list.problems,
         silenced: list.silenced,
         incomplete: list.incomplete,

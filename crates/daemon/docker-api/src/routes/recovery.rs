@@ -83,7 +83,7 @@ impl Recovery {
     /// Continues after the failure of a part, so that one damaged backup does not delay the others.
     async fn run(&self, scope: &Scope, at: At) -> Result<RestoreReport, ApiError> {
         self.reporter.report(OperationProgress::new("backups", "reading the list"));
-        let manifests = self.app.backend.backups()?.list(&self.target).await?;
+        let (manifests, unreadable) = self.app.backend.backups()?.list_all(&self.target).await?;
         let at = resolve_id(&manifests, at)?;
         let notes = self.control.replace_lost_nodes().await?;
         let view = self.control.linearizable_view().await?;
@@ -98,6 +98,10 @@ impl Recovery {
             report.notes.extend(missing.map(|image| format!("the backup lacks the image {image}")));
         }
         for group in plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default()) {
+            if let Err(error) = backup_schedule::check_choice(&group.manifest, &at, &unreadable) {
+                report.remaining.push(format!("{}: {error}", group.names()));
+                continue;
+            }
             match self.restore_group(&group, scope).await {
                 Ok(notes) => report.notes.extend(notes),
                 Err(error) => report.remaining.push(format!("{}: {}", group.names(), error.message)),

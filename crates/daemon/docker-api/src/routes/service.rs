@@ -44,7 +44,8 @@ async fn list(app: App, query: Query, Version(version): Version) -> RouteResult 
 }
 
 fn service_json(view: &View, service: &model::Service) -> json::Service {
-    let response = json::Service::new(service, &prefix_of(view));
+    let mut response = json::Service::new(service, &prefix_of(view));
+    response.schedule_status = super::service_runs::schedule_status(view, service);
     match view.template(service.requested_template_id()) {
         Some(spec) if service.spec.mode.is_job() => response.with_job_status(spec),
         Some(_) | None => response,

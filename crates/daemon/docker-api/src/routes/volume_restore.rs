@@ -46,8 +46,9 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
     // A user who has chosen the wrong backup can interrupt the command.
     Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
         let report = move |step: CutoverStep| reporter.report(to_progress(step));
-        let manifests = app.backend.backups()?.list(&target).await?;
+        let (manifests, unreadable) = app.backend.backups()?.list_all(&target).await?;
         let (manifest, saved) = choose(&manifests, &name, &at, &from)?;
+        backup_schedule::check_choice(manifest, &at, &unreadable)?;
         let source = format!(
             "backup {} of {:.19}Z from node {}",
             manifest.id,
@@ -56,6 +57,7 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
         );
         report(CutoverStep::new(&name, &format!("reading {source}")));
         let (names, restored) = if new_name.is_empty() {
+            let manifest = &present_group(&current_view(&app).await?, manifest, saved);
             (volume_names(manifest), restore_backup(&app, &target, manifest, &node, &report).await?)
         } else {
             if matches!(saved.mode, SavedMode::Command { .. }) {
@@ -83,6 +85,18 @@ pub(super) async fn restore_backup(
     let request = to_request(&current_view(app).await?, manifest, node)?;
     let content = Content::new(app, target, manifest, progress)?;
     app.control()?.restore_volumes(&content.nodes, &content, &request, progress).await.map_err(api_error)
+}
+
+/// Returns a backup without the volumes that now belong to other services than the named one does.
+fn present_group(view: &View, manifest: &Manifest, named: &SavedVolume) -> Manifest {
+    let backup = |it: &SavedVolume| VolumeBackup {
+        name: it.name.clone(),
+        replicas: it.replicas.clone(),
+        dump_service: None,
+    };
+    let mut volumes = manifest.volumes().to_vec();
+    volumes.retain(|saved| backup(saved).accompanies(&backup(named), view));
+    Manifest { content: backup_schedule::Content::Volumes(volumes), ..manifest.clone() }
 }
 
 fn choose<'a>(
@@ -162,6 +176,22 @@ impl<'a> Content<'a> {
         })
     }
 
+    /// Converts the result of a node, and records the damage that it has found.
+    async fn finish(
+        &self,
+        node: NodeId,
+        repository: &str,
+        result: Result<(), node_client::Error>,
+    ) -> Result<(), Error> {
+        let Err(error) = result else { return Ok(()) };
+        if backup_schedule::is_damage(&error)
+            && let Err(error) = backup_schedule::record_damage(&self.control, self.target, repository).await
+        {
+            tracing::warn!(%error, repository, "cannot record the damage of a repository");
+        }
+        Err(self.nodes.call_error(node, &error))
+    }
+
     fn report(&self, name: &str, progress: Progress) {
         let Progress { subject: _, action, done_bytes, total_bytes } = progress;
         (self.progress)(CutoverStep { subject: name.to_owned(), action, done_bytes, total_bytes });
@@ -189,11 +219,8 @@ impl BackupContent for Content<'_> {
             snapshot: files.map(|saved| saved.snapshot.clone()),
         };
         let report = |progress: Progress| self.report(name, progress);
-        self.nodes
-            .0
-            .restore_volume(node, volume, &report)
-            .await
-            .map_err(|error| self.nodes.call_error(node, &error))
+        let result = self.nodes.0.restore_volume(node, volume, &report).await;
+        self.finish(node, &source.repository, result).await
     }
 
     async fn load(&self, name: &str, node: NodeId, id: VolumeId, task: TaskId) -> Result<(), Error> {
@@ -216,14 +243,10 @@ impl BackupContent for Content<'_> {
             command,
         };
         let report = |progress: Progress| self.report(name, progress);
-        self.nodes
-            .0
-            .restore_dump(node, dump, &report)
-            .await
-            .map_err(|error| self.nodes.call_error(node, &error))
-            .map_err(|error| {
-                Error::new(error.kind, format!("load the dump with {origin}: {}", error.message))
-            })
+        let result = self.nodes.0.restore_dump(node, dump, &report).await;
+        self.finish(node, &saved.repository, result).await.map_err(|error| {
+            Error::new(error.kind, format!("load the dump with {origin}: {}", error.message))
+        })
     }
 }
 

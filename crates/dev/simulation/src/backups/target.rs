@@ -6,7 +6,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use axum::Json;
 use backup_repository::{
-    Access, Error, ErrorKind, OnProgress, Repository, SaveOptions, Secret, Snapshot, Subset, Target,
+    Access, Error, ErrorKind, Inspection, OnProgress, Repository, SaveOptions, Secret, Snapshot,
+    SnapshotListing, Subset, Target,
 };
 use backup_schedule::{Manifest, Storage};
 use engine_json::Time;
@@ -160,6 +161,14 @@ impl Storage for Client {
 
     async fn check(&self, _: &Repository, _: Subset, _: OnProgress<'_>) -> Result<(), Error> {
         transmit().await
+    }
+
+    async fn snapshot_listing(&self, repository: &Repository) -> Result<SnapshotListing, Error> {
+        Ok(SnapshotListing { readable: self.snapshots(repository).await?, unreadable: Vec::new() })
+    }
+
+    async fn inspect(&self, _: &Repository, _: BTreeSet<String>) -> Result<Inspection, Error> {
+        Ok(Inspection::default())
     }
 
     async fn repair(&self, repository: &Repository) -> Result<(), Error> {

@@ -10,7 +10,7 @@ use crate::volume_binding::node_name;
 
 /// The bound copies and host directories of a node that share replicas, transitively.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Group {
+pub(crate) struct Group {
     pub names: BTreeSet<String>,
     /// Names of services, with slots.
     pub replicas: BTreeSet<(String, u32)>,
@@ -31,7 +31,7 @@ impl Group {
     }
 
     /// Adds those of the replicas that mount a volume, and returns the names of all their bindings.
-    pub(super) fn add_users(&mut self, view: &View, name: &str, replicas: &Replicas) -> Vec<String> {
+    pub(crate) fn add_users(&mut self, view: &View, name: &str, replicas: &Replicas) -> Vec<String> {
         let mut found = Vec::new();
         for (service, slots) in replicas {
             let Some((service, spec)) = find_service(view, service) else { continue };

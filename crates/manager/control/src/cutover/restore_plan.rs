@@ -35,6 +35,19 @@ pub struct VolumeBackup {
 }
 
 impl VolumeBackup {
+    /// Returns `true` if restoring it along with another volume stops no further replicas.
+    pub fn accompanies(&self, other: &Self, view: &View) -> bool {
+        let own = self.group(view).replicas;
+        own.is_empty() || !own.is_disjoint(&other.group(view).replicas)
+    }
+
+    fn group(&self, view: &View) -> Group {
+        let mut group =
+            self.former_node(view).map(|node| Group::of(view, &self.name, node)).unwrap_or_default();
+        group.add_users(view, &self.name, &self.replicas);
+        group
+    }
+
     /// Returns the node of the bound copy that the backup replaces.
     pub(super) fn former_node(&self, view: &View) -> Option<NodeId> {
         let binding = view.volume_binding(&self.name)?;
@@ -78,10 +91,7 @@ impl VolumeRestore {
     fn refusals(&self, view: &View, now: Timestamp) -> BTreeMap<NodeId, String> {
         let mut group = Group::default();
         for volume in &self.volumes {
-            group.add_users(view, &volume.name, &volume.replicas);
-            if let Some(node) = volume.former_node(view) {
-                group.replicas.extend(Group::of(view, &volume.name, node).replicas);
-            }
+            group.replicas.extend(volume.group(view).replicas);
         }
         group.refusals(view, now)
     }

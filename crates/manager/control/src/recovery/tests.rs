@@ -90,3 +90,28 @@ fn service_that_its_restart_policy_does_not_start_again_is_named() {
         assert_eq!(unreplaced_services(&view).len(), count, "{task}");
     }
 }
+
+#[test]
+fn service_that_no_longer_mounts_a_volume_does_not_constrain_it() {
+    let view = restored("node old down | node a | db x1 where=node.hostname==old | bound data old:x=db.1");
+
+    assert_eq!(restore_destination(&view, &unavailable(&view)).map(|node| node.id), Some(id("a")));
+}
+
+#[test]
+fn volume_that_another_service_has_taken_over_is_not_restored_along() {
+    let [data, log] = ["data", "log"].map(|name| crate::VolumeBackup {
+        name: name.to_owned(),
+        replicas: [("db".to_owned(), [1].into())].into(),
+        dump_service: None,
+    });
+    for (rest, expected) in [
+        ("db x1 volume=data volume=log | bound log a:y=db.1", true),
+        ("bound log a:y=db.1", true),
+        ("db x1 volume=data | web x1 volume=log | bound log a:y=web.1", false),
+    ] {
+        let view = parse(&format!("node a | {rest} | bound data a:x=db.1"));
+
+        assert_eq!(log.accompanies(&data, &view), expected, "{rest}");
+    }
+}

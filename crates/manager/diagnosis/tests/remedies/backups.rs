@@ -110,7 +110,9 @@ fn read_only_and_damaged_targets_are_problems() {
         );
 
         assert!(find(&view, Kind::BackupSuspended).unwrap().remedy.text.contains("drover backup resume"));
-        assert_eq!(find(&view, Kind::BackupVerificationFailed).unwrap().severity, Severity::Critical);
+        let damage = find(&view, Kind::BackupVerificationFailed).unwrap();
+        assert_eq!(damage.severity, Severity::Critical);
+        assert!(damage.remedy.text.starts_with("run `drover backup run`"));
         assert!(find(&view, Kind::BackupFailing).is_none());
     }
 }

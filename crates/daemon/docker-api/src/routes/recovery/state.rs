@@ -41,8 +41,9 @@ pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) 
     let backups = app.backend.backups()?;
     Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
         reporter.report(OperationProgress::new("cluster state", "reading"));
-        let manifests = backups.list(&target).await?;
+        let (manifests, unreadable) = backups.list_all(&target).await?;
         let manifest = choose_state(&manifests, &at)?;
+        backup_schedule::check_choice(manifest, &at, &unreadable)?;
         let backup = backups.read_state(&target, manifest).await?;
         let summary = backup.summary();
         if !cluster_id.is_empty() && cluster_id != summary.cluster_id {
