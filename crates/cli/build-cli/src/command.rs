@@ -12,7 +12,7 @@ use serde_json::json;
 use crate::context::BuildContext;
 use crate::display::{self, Style};
 use crate::output::{Destination, Outputs};
-use crate::placement::Placement;
+use crate::placement::{Placement, are_stack_images};
 use crate::request::Request;
 use crate::{build, values};
 
@@ -191,6 +191,11 @@ async fn push(
 }
 
 impl Arguments {
+    /// Returns `true` if any manager can run the build. The node `self` would be another one there.
+    pub fn is_cluster_wide(&self) -> bool {
+        are_stack_images(&self.tag) && self.node.as_deref() != Some("self")
+    }
+
     fn request(&self) -> Result<Request> {
         let mut outputs = Outputs { names: self.tag.clone(), is_pushed: self.push, exporters: Vec::new() };
         parse_all::<(), ()>("output", &self.output, |text| outputs.add(text))?;

@@ -4,6 +4,13 @@ use anyhow::{Result, bail};
 use client::{Context, Route};
 use engine_json::BuildTarget;
 
+const STACK_IMAGE_PREFIX: &str = "localhost:5000/stacks/";
+
+/// Returns `true` if there are names, and all belong to stacks.
+pub(crate) fn are_stack_images(names: &[impl AsRef<str>]) -> bool {
+    !names.is_empty() && names.iter().all(|name| name.as_ref().starts_with(STACK_IMAGE_PREFIX))
+}
+
 /// The stack and the node that all requests of a build name.
 #[derive(Debug, Clone, Default)]
 pub struct Placement {
@@ -39,7 +46,7 @@ impl Placement {
 
     /// Returns `true` if the daemon lets the user assign this tag.
     pub(crate) fn may_assign(&self, tag: &str) -> bool {
-        !self.is_restricted() || tag.starts_with(&format!("localhost:5000/stacks/{}/", self.stack))
+        !self.is_restricted() || tag.starts_with(&format!("{STACK_IMAGE_PREFIX}{}/", self.stack))
     }
 
     /// Returns the name of the node, if one was requested or is labelled.

@@ -1,6 +1,7 @@
 //! The daemon of a command.
 
 use anyhow::Result;
+use build_cli::image::{self, builder};
 use client::endpoint::Endpoint;
 use client::{Console, DaemonHost, context_store};
 use container_cli::TopLevelCommand;
@@ -75,6 +76,15 @@ fn may_fail_over(command: &Command) -> bool {
     if let Command::Swarm(command) = command {
         return is_cluster_wide(command);
     }
+    if let Command::Build(arguments)
+    | Command::Image(image::Command::Build(arguments))
+    | Command::Builder(builder::Command::Build(arguments)) = command
+    {
+        return arguments.is_cluster_wide();
+    }
+    if let Command::Tag(arguments) | Command::Image(image::Command::Tag(arguments)) = command {
+        return arguments.is_cluster_wide();
+    }
     if let Command::Network(command) = command {
         return creates_overlay(command);
     }
@@ -98,4 +108,33 @@ fn may_fail_over(command: &Command) -> bool {
             | Command::Info(_)
             | Command::Version(_)
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{FromArgMatches, Subcommand};
+
+    use super::{Command, may_fail_over};
+
+    #[test]
+    fn builds_and_tags_fail_over_only_with_names_of_stacks() {
+        let mut parser = Command::augment_subcommands(clap::Command::new("drover"));
+        for (words, expected) in [
+            ("build -t P:1 .", true),
+            ("image build -t P:1 .", true),
+            ("builder build -t P:1 .", true),
+            ("build .", false),
+            ("build -t P:1 -t app .", false),
+            ("build -t P:1 --node self .", false),
+            ("tag P:1 P:2", true),
+            ("image tag P:1 P:2", true),
+            ("tag app P:2", false),
+            ("tag P:1 app", false),
+        ] {
+            let line = format!("drover {words}").replace('P', "localhost:5000/stacks/shop/web");
+            let matches = parser.try_get_matches_from_mut(line.split(' ')).unwrap();
+
+            assert_eq!(may_fail_over(&Command::from_arg_matches(&matches).unwrap()), expected, "{words}");
+        }
+    }
 }

@@ -220,8 +220,9 @@ fn check_support(node: &Node, table: &'static Table, builds: BuildMode, diagnost
 /// Reports that the image of a service is not built.
 fn report_skipped_build(service: &Map, at: &Location, diagnostics: &mut Diagnostics) {
     match service.get("image").and_then(|entry| entry.node.as_text()) {
-        Some(image) => diagnostics
-            .warn(at.problem(format!("the existing image {image} is used: to build it, add --build"))),
+        Some(image) => diagnostics.warn(
+            at.problem(format!("the image {image} is not built by this command: to build it, add --build")),
+        ),
         None => {
             diagnostics.errors.push(at.problem("the service has no image: add --build, or `image: NAME`"))
         }

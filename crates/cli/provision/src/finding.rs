@@ -86,7 +86,10 @@ pub enum Reason {
         "cannot inherit the API, because the command has logged in to no manager; if users connect with certificates, add --api"
     )]
     UnknownApi,
-    #[error("is missing from earlier bundles; issue new ones with `drover user renew --bundle`")]
+    #[error(
+        "is missing from earlier bundles; issue new ones with `drover user renew --bundle` \
+         (if the user was given --address, repeat it for each manager)"
+    )]
     EarlierBundles,
 }
 

@@ -14,6 +14,13 @@ pub struct Arguments {
     target: String,
 }
 
+impl Arguments {
+    /// Returns `true` if any manager can assign the tag. Managers refuse a superseded source only if it is of a stack.
+    pub fn is_cluster_wide(&self) -> bool {
+        crate::placement::are_stack_images(&[&self.source, &self.target])
+    }
+}
+
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let target: Reference = arguments.target.parse()?;
     if target.digest().is_some() {

@@ -9,7 +9,8 @@ use engine_json::Node;
 use super::{context_addresses, resolve, update};
 
 const API_WARNING: &str = "warning: users reach only managers that have the API and are in their bundles; \
-    `drover node add --api HOST` adds the API to a manager, and `drover user renew --bundle` issues a new bundle";
+    `drover node add --api HOST` adds the API to a manager, and `drover user renew --bundle` issues a new bundle \
+    (if the user was given --address, repeat it for each manager)";
 
 /// Arguments of `node promote` and `node demote`.
 #[derive(Debug, Args)]

@@ -58,6 +58,9 @@ impl CredentialFlags {
             let users: Vec<User> = context.engine.get(Route::new("/drover/users")).await?;
             addresses
                 .extend(users.into_iter().filter(|user| user.name == name).flat_map(|user| user.addresses));
+            if let Some(warning) = reuse_warning(&addresses) {
+                context.console.write_error_line(&warning);
+            }
         }
         if addresses.is_empty() {
             let nodes: Vec<Node> = context.engine.get(Route::new("/nodes")).await?;
@@ -106,6 +109,14 @@ impl Destination {
     }
 }
 
+/// Returns the warning for a bundle that gets the stored addresses of its user.
+fn reuse_warning(addresses: &[String]) -> Option<String> {
+    let list = addresses.join(", ");
+    (!addresses.is_empty()).then(|| {
+        format!("warning: the bundle gets the addresses given earlier ({list}); for others, use --address")
+    })
+}
+
 fn is_private(address: &str) -> bool {
     address.parse::<SocketAddr>().is_ok_and(|address| provision_cli::is_private(address.ip()))
 }
@@ -145,6 +156,14 @@ fn write_files(directory: &Path, user: &UserCreated) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reused_addresses_are_named() {
+        let warning = reuse_warning(&["m1:2376".to_owned()]).unwrap();
+
+        assert!(warning.contains("m1:2376") && warning.contains("--address"), "{warning}");
+        assert_eq!(reuse_warning(&[]), None);
+    }
 
     #[test]
     fn private_address_is_recognized() {

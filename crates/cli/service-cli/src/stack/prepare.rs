@@ -185,8 +185,7 @@ impl DeployOptions {
         info: &Info,
         images: impl Fn() -> ImageResolver,
     ) -> Result<DeploymentPlan> {
-        let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
-        let mut silent = Context { engine: context.engine.clone(), console };
+        let mut silent = without_output(context);
         let mut known = KnownObjects::fetch(context, &self.stack).await?;
         loop {
             let result = self.compare(&mut silent, stack.clone(), info, images()).await;
@@ -236,7 +235,15 @@ impl DeployOptions {
         for desired in &stack.services {
             let current = current_state.service(&desired.spec.name);
             let mut spec = complete_spec(desired, current, &versions)?;
-            images.pin(context, &mut spec, current.map(|service| &service.spec)).await?;
+            let current_spec = current.map(|service| &service.spec);
+            let replaced =
+                current_spec.and_then(|it| tag_replacing_build(it, &desired.spec, &stack.buildable_images));
+            if stack.builds.is_empty() && replaced.is_some() {
+                // The deployment is refused, so warnings about how nodes get the image do not apply.
+                images.pin(&mut without_output(context), &mut spec, current_spec).await?;
+            } else {
+                images.pin(context, &mut spec, current_spec).await?;
+            }
             if let Some(current) = current {
                 keep_pause(context, &mut spec, &current.spec);
                 compose::export::keep_equivalent(&mut spec, desired, &current.spec);
@@ -267,6 +274,11 @@ impl DeployOptions {
         dry_run::check(context, &plan).await?;
         Ok(plan)
     }
+}
+
+fn without_output(context: &Context) -> Context {
+    let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
+    Context { engine: context.engine.clone(), console }
 }
 
 /// Returns the networks to create, or an error if an external network does not exist.
