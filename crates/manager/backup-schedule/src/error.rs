@@ -36,6 +36,8 @@ pub enum Error {
     TargetInUse(engine_json::Time),
     #[error("the leader, the target or the volume has changed during the backup")]
     Superseded,
+    #[error("the volume was moved from this node during the backup: run `drover backup run` again")]
+    Moved,
     #[error("the backup has not ended within {hours} hours")]
     Timeout { hours: u64 },
     #[error("node {host}")]

@@ -74,12 +74,20 @@ fn take_ended(pending: &mut Vec<BackupSubject>, view: &View) -> Vec<Outcome> {
         let error = match view.backup_record(subject).filter(|_| covered.contains(subject)) {
             Some(record) if record.requested_at.is_some() => return true,
             Some(record) if record.attempted_at.is_some() => record.error.clone(),
-            _ => Some(Error::Superseded.to_string()),
+            _ => Some(unanswered_error(subject, view).to_string()),
         };
         outcomes.push(Outcome { subject: name(subject, view), error });
         false
     });
     outcomes
+}
+
+/// Returns the reason why a request will not be answered.
+fn unanswered_error(subject: &BackupSubject, view: &View) -> Error {
+    let BackupSubject::Volume { name, node } = subject else { return Error::Superseded };
+    let has_moved =
+        view.volume_binding(name).is_some_and(|it| !it.copies.is_empty() && !it.copies.contains_key(node));
+    if has_moved { Error::Moved } else { Error::Superseded }
 }
 
 fn name(subject: &BackupSubject, view: &View) -> String {
@@ -89,5 +97,26 @@ fn name(subject: &BackupSubject, view: &View) -> String {
         }
         BackupSubject::State => STATE.to_owned(),
         BackupSubject::Verification => "verification".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn move_ends_a_backup_and_is_named_in_its_outcome() {
+        let view = |copy: &str| {
+            testkit::notation::parse(&format!("node a | node b | db volume=p | bound p {copy}=db.1"))
+        };
+        let group = BackupGroup::all(&view("a:x")).remove(0);
+        for (copy, is_bound, expected) in [("a:x", true, Error::Superseded), ("b:y", false, Error::Moved)] {
+            let mut pending = vec![group.copies[0].subject()];
+
+            let outcomes = take_ended(&mut pending, &view(copy));
+
+            assert_eq!(outcomes[0].error, Some(expected.to_string()), "{copy}");
+            assert_eq!(crate::group::is_bound(&group, &view(copy)), is_bound, "{copy}");
+        }
     }
 }

@@ -13,7 +13,7 @@ use node_client::NodeClient;
 use store::{Change, View};
 use tokio::time::{sleep, timeout};
 
-use crate::group::has_outdated_dump;
+use crate::group::{has_outdated_dump, is_bound};
 use crate::handle::MANIFEST_FILE;
 use crate::plan::{Job, Work};
 use crate::retention::{self, GARBAGE_AGE, Rule};
@@ -38,7 +38,7 @@ pub(crate) struct Run<'a> {
 }
 
 impl Run<'_> {
-    /// Runs until the result is stored, or the leader, the target or a dump command changes.
+    /// Runs until the result is stored, or the leader, the target, a bound copy or a dump command changes.
     pub async fn execute(self) {
         let superseded = async {
             loop {
@@ -46,7 +46,7 @@ impl Run<'_> {
                 let view = self.control.view();
                 let is_outdated =
                     matches!(&self.job.work, Work::Group(group) if has_outdated_dump(group, &view));
-                if is_outdated || !self.is_current(&view) {
+                if is_outdated || self.has_replaced_copy(&view) || !self.is_current(&view) {
                     return;
                 }
             }
@@ -64,6 +64,10 @@ impl Run<'_> {
     fn is_current(&self, view: &View) -> bool {
         let status = self.control.proposer().status();
         status.is_leader() && status.term == self.term && view.backup_target() == Some(&self.target)
+    }
+
+    fn has_replaced_copy(&self, view: &View) -> bool {
+        matches!(&self.job.work, Work::Group(group) if !is_bound(group, view))
     }
 
     async fn attempt(&self) {
@@ -98,7 +102,8 @@ impl Run<'_> {
     }
 
     fn records(&self, view: &View, manifest: Option<&Manifest>, error: Option<&str>) -> Vec<Change> {
-        if !self.is_current(view) {
+        // After a move or a restore the requests remain, for the groups as they are now.
+        if !self.is_current(view) || (error.is_some() && self.has_replaced_copy(view)) {
             return Vec::new();
         }
         // The backoff counts from the end of an attempt.
@@ -208,7 +213,7 @@ impl Run<'_> {
             }
         }
         let view = self.confirm().await?;
-        if matches!(&self.job.work, Work::Group(group) if !crate::group::is_bound(group, &view)) {
+        if self.has_replaced_copy(&view) {
             return Err(Error::Superseded);
         }
         self.save_file(MANIFEST_FILE, serde_json::to_vec(&manifest).expect("all keys are text")).await?;

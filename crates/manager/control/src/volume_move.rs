@@ -15,6 +15,8 @@ use crate::volume_move_plan::{self as plan, Attempt, Record, Users};
 use crate::{Control, CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, find};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The time for which the removal of the original waits for its readers. The leader cancels a backup after the commit.
+const READER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The arguments of [`Control::move_volume`]. Nodes are given by name or id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,7 +158,7 @@ impl MoveOperation<'_> {
     /// Removes the original after the commit.
     pub(crate) async fn finish(&self, new_id: VolumeId, original: &CopyStatus) -> Result<(), Error> {
         let Self { name, route: Transfer { source, target }, .. } = *self;
-        let removal = self.remove_original(original).await?;
+        let removal = self.remove_after_readers(original).await?;
         self.control.wait_for_report(name, target, Some(new_id)).await;
         // A refused original is forgotten too: it may have newer data, which no repetition must remove.
         self.forget(source, original.id).await?;
@@ -164,6 +166,26 @@ impl MoveOperation<'_> {
             CopyRemoval::Removed => Ok(()),
             CopyRemoval::Refused => Err(self.kept_error()),
         }
+    }
+
+    /// Removes the original once nothing reads it. It is refused only if it may have been written to. After an error it
+    /// is still recorded as obsolete.
+    async fn remove_after_readers(&self, original: &CopyStatus) -> Result<CopyRemoval, Error> {
+        let Self { name, route: Transfer { source, .. }, .. } = *self;
+        let start = Instant::now();
+        while self.remove_original(original).await? == CopyRemoval::Refused {
+            // Without an answer, the original counts as written to.
+            let is_unchanged = self.source_status().await.is_ok_and(|status| status == *original);
+            if !is_unchanged || !self.nodes.containers(source, name).await.is_ok_and(|it| it.is_empty()) {
+                return Ok(CopyRemoval::Refused);
+            }
+            if start.elapsed() > READER_TIMEOUT {
+                let cause = "a backup or an export reads it, or a file system is mounted in it";
+                return Err(self.unfinished_error(&Error::new(ErrorKind::FailedPrecondition, cause)));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(CopyRemoval::Removed)
     }
 
     async fn copy_and_commit(

@@ -1,6 +1,9 @@
 //! `volume move`, with interruptions and concurrent changes after each call to a node.
 
+use std::time::Duration;
+
 use control::{Error, MoveRequest};
+use tokio::time::Instant;
 
 use crate::volume_nodes::{NAME, Nodes, id};
 
@@ -189,4 +192,19 @@ async fn bound_copy_of_another_replica_is_not_to_be_removed() {
     let refused = move_from(&nodes, "a", "b").await.unwrap_err();
 
     assert!(refused.message.ends_with("on node b (db.2): choose another node"), "{refused}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn original_with_a_reader_is_removed_later_or_by_a_repetition() {
+    for (seconds, is_finished) in [(3, true), (3600, false)] {
+        let nodes = bound().await;
+        *nodes.read_until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(seconds));
+
+        let result = move_to(&nodes, "b").await;
+        *nodes.read_until.lock().unwrap() = None;
+        move_to(&nodes, "b").await.unwrap();
+
+        assert_eq!(result.is_ok(), is_finished, "{result:?}");
+        assert_eq!(nodes.describe(), "b=a db.1", "{seconds}");
+    }
 }

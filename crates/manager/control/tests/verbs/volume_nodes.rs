@@ -29,6 +29,8 @@ pub struct Nodes {
     pub calls: Mutex<Vec<&'static str>>,
     /// The number of the call that waits for `resume` after it has taken effect.
     pub pause_at: Mutex<Option<usize>>,
+    /// The time until which a reader prevents removals.
+    pub read_until: Mutex<Option<tokio::time::Instant>>,
     pub paused: Notify,
     pub resume: Notify,
 }
@@ -43,6 +45,7 @@ impl Nodes {
             copies: Mutex::default(),
             calls: Mutex::default(),
             pause_at: Mutex::default(),
+            read_until: Mutex::default(),
             paused: Notify::new(),
             resume: Notify::new(),
         };
@@ -176,6 +179,9 @@ impl NodeVolumes for Nodes {
 
     async fn remove(&self, node: NodeId, _name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
         self.finish("before remove", ()).await?;
+        if self.read_until.lock().unwrap().is_some_and(|end| tokio::time::Instant::now() < end) {
+            return Ok(CopyRemoval::Refused);
+        }
         match self.copy_of(node).filter(|(status, _)| status.id == expected.id) {
             Some((status, _)) if status != *expected => return Ok(CopyRemoval::Refused),
             Some(_) => drop(self.copies.lock().unwrap().remove(&node)),
