@@ -194,17 +194,16 @@ async fn bound_copy_of_another_replica_is_not_to_be_removed() {
     assert!(refused.message.ends_with("on node b (db.2): choose another node"), "{refused}");
 }
 
-#[tokio::test(start_paused = true)]
-async fn original_with_a_reader_is_removed_later_or_by_a_repetition() {
-    for (seconds, is_finished) in [(3, true), (3600, false)] {
-        let nodes = bound().await;
-        *nodes.read_until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(seconds));
-
-        let result = move_to(&nodes, "b").await;
+#[tokio::test]
+async fn original_with_a_reader_stays_recorded_and_is_removed_afterwards() {
+    let nodes = bound().await;
+    *nodes.read_until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(3600));
+    let end_reader = async {
+        assert!(nodes.binding().unwrap().obsolete.contains_key(&id("a")));
         *nodes.read_until.lock().unwrap() = None;
-        move_to(&nodes, "b").await.unwrap();
+    };
 
-        assert_eq!(result.is_ok(), is_finished, "{result:?}");
-        assert_eq!(nodes.describe(), "b=a db.1", "{seconds}");
-    }
+    move_during(&nodes, number_of("before remove").await + 1, end_reader).await.unwrap();
+
+    assert_eq!(nodes.describe(), "b=a db.1");
 }
