@@ -38,15 +38,28 @@ pub(crate) struct Removal {
     /// What any manifest names, if all are known. The data of expired backups thus stays until the next backup, for a
     /// restore that has begun.
     named: Option<Snapshots>,
+    /// The snapshots that await no manifest, because theirs has expired.
+    expired: Snapshots,
 }
 
 impl Removal {
+    /// Also gives up the data of the expired backups, whatever its age: a full target gets no next backup.
+    pub fn include_expired(&mut self, listing: &Listing) {
+        let (expired, kept): (Vec<_>, Vec<_>) =
+            listing.manifests.iter().partition(|(id, _)| self.manifests.contains(*id));
+        self.expired = named(expired.into_iter().map(|(_, it)| it));
+        if let Some(needed) = &mut self.named {
+            *needed = named(kept.into_iter().map(|(_, it)| it));
+        }
+    }
+
     /// Returns the snapshots of a repository that are of no use.
     pub fn garbage(&self, repository: &str, snapshots: Vec<Snapshot>, now: Time) -> Vec<String> {
         let Some(named) = &self.named else { return Vec::new() };
         let is_garbage = |snapshot: &Snapshot| {
             !snapshot.tags.contains(MANIFEST_FILE)
-                && now.since(snapshot.time.into()) > GARBAGE_AGE
+                && (now.since(snapshot.time.into()) > GARBAGE_AGE
+                    || self.expired.get(repository).is_some_and(|ids| ids.contains(&snapshot.id)))
                 && named.get(repository).is_none_or(|ids| !ids.contains(&snapshot.id))
         };
         snapshots.into_iter().filter(is_garbage).map(|snapshot| snapshot.id).collect()
@@ -112,6 +125,7 @@ pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String
     Removal {
         manifests: own.into_iter().map(|(snapshot, _)| snapshot.clone()).collect(),
         named: listing.unreadable.is_empty().then(|| named(listing.manifests.values())),
+        expired: Snapshots::new(),
     }
 }
 
@@ -232,6 +246,10 @@ mod tests {
         let complete = "a 01-01T00 r/1, n 03-10T12 r/9";
 
         assert_eq!(garbage(listing(complete)), ["2"]);
+        let full = listing("a 03-10T00 r/3, b 03-10T01 r/9, c 03-10T02 r/1 other/1, n 03-10T12 r/9");
+        let mut urgent = removal(&full, "1");
+        urgent.include_expired(&full);
+        assert_eq!(urgent.garbage("r", snapshots.to_vec(), time("03-10T12")), ["2", "3"]);
         assert!(garbage(listing("a 01-01T00 r/1")).is_empty());
         let unreadable = vec![crate::Unreadable { snapshot: "x".into(), time: None }];
         assert!(garbage(Listing { unreadable, ..listing(complete) }).is_empty());

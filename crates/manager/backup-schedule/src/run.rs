@@ -253,7 +253,10 @@ impl Run<'_> {
         let listing = self.backups.listing(&self.target).await?;
         let id = self.confirm().await?.cluster().ok_or(Error::NoCluster)?.id.to_string();
         let Some(newest) = saved.or_else(|| retention::newest(&listing, &id, rules)) else { return Ok(()) };
-        let removal = retention::plan(&listing, newest, rules);
+        let mut removal = retention::plan(&listing, newest, rules);
+        if saved.is_none() {
+            removal.include_expired(&listing);
+        }
         if !removal.manifests.is_empty() {
             let cluster = self.open(CLUSTER_REPOSITORY).await?;
             storage.forget(&cluster, &removal.manifests).await?;

@@ -55,6 +55,7 @@ fn failing(
     };
     let remedy = Remedy::advice(
         "check that the managers and the nodes with data reach the target, and that it and their disks have free space; \
+         for a full target, lower `--keep` of `drover backup target set`; if the pause is too short, raise `max_pause`; \
          `drover backup run` tries again at once",
     );
     Some(Detected::new(Kind::BackupFailing, Severity::Warning, object, cause, remedy).evidence([newest]))

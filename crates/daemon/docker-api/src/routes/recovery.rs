@@ -84,6 +84,9 @@ impl Recovery {
     async fn run(&self, scope: &Scope, at: At) -> Result<RestoreReport, ApiError> {
         self.reporter.report(OperationProgress::new("backups", "reading the list"));
         let (manifests, unreadable) = self.app.backend.backups()?.list_all(&self.target).await?;
+        let at = state::end_of_round(&manifests, &at)
+            .filter(|_| *scope == Scope::Unavailable)
+            .map_or(at, At::Time);
         let at = resolve_id(&manifests, at)?;
         let notes = self.control.replace_lost_nodes().await?;
         let view = self.control.linearizable_view().await?;

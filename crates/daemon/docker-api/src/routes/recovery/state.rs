@@ -104,6 +104,21 @@ fn choose_state<'a>(manifests: &'a [Manifest], at: &At) -> Result<&'a Manifest, 
     })
 }
 
+/// Returns the end of the round of the backup with an id. A later backup of the same copy is of another round.
+pub(super) fn end_of_round(manifests: &[Manifest], at: &At) -> Option<Time> {
+    let At::Id(_) = at else { return None };
+    let named = backup_schedule::choose(manifests, at)?;
+    let end = choose_state(manifests, at).ok()?.instant;
+    let mut later: Vec<&Manifest> =
+        manifests.iter().filter(|it| named.instant < it.instant && it.instant <= end).collect();
+    later.sort_by_key(|it| it.instant);
+    let is_of_round = |it: &&Manifest| {
+        it.instant.since(named.instant) <= ROUND_DURATION
+            && it.volumes().iter().all(|new| named.volume(&new.name).is_none_or(|old| old.node != new.node))
+    };
+    later.into_iter().take_while(is_of_round).map(|it| it.instant).max()
+}
+
 impl Recovery {
     /// Restores the images, and then lets the new manager accept tasks.
     async fn prepare_manager(
@@ -156,6 +171,9 @@ mod tests {
 
         for (id, expected) in [("a1", "a1"), ("b1", "a1"), ("b2", "a2"), ("b3", "a2"), ("b4", "a3")] {
             assert_eq!(choose_state(&manifests, &At::Id(id.into())).unwrap().id, expected, "{id}");
+        }
+        for (id, expected) in [("b2", Some(manifests[3].instant)), ("a1", None), ("b3", None)] {
+            assert_eq!(end_of_round(&manifests, &At::Id(id.into())), expected, "{id}");
         }
         for at in [At::Id("c".into()), At::Time(Time::from_nanoseconds(1))] {
             assert!(
