@@ -43,7 +43,9 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
     admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared@{deployed}")]);
     assert!(!ci("build --stack blog .").success().contains("Using cache"));
     let id =
-        |name: &str| worker.run(&format!("image inspect -f '{{{{.Id}}}}' localhost:5000/{name}")).success();
+        |name: &str| manager.run(&format!("image inspect -f '{{{{.Id}}}}' localhost:5000/{name}")).success();
+    worker.run("image inspect localhost:5000/stacks/shop/job:1").fails_with(&["No such image"]);
+    worker.run(&format!("tag {shared} localhost:5000/shared:1")).success();
     assert_eq!([id("shared:1"), id("stacks/shop/job:1")], [shared, deployed]);
     let limits = format!(
         "cd /sys/fs/cgroup; cat cpu/drover-{0}-w1/builds/cpu.shares drover-{0}-w1/builds/cpu.weight",
@@ -70,6 +72,7 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
     ci("load -i images.tar")
         .prints(&["busybox:latest is not assigned", "image: localhost:5000/stacks/shop/base:1"]);
     check_later_tags(admin, ci, write);
+    check_image_commands(admin, write);
 }
 
 /// Builds and deployments follow a tag that moves, and the role changes only its own.
@@ -115,6 +118,23 @@ fn check_later_tags(
     ci(&format!("image inspect {own}-prod")).fails_with(&["No such image"]);
     ci("stack deploy -c compose.yaml blog").success();
     admin("service inspect blog_job").prints(&[&format!("{own}@{rebuilt}")]);
-    admin("build -q --stack blog -t localhost:5000/pushed:1 .").success();
-    admin("push localhost:5000/pushed:1").success();
+    ci(&format!("rmi {own}")).success();
+    ci(&format!("tag {own} {own}-prod")).fails_with(&[own]);
+    ci(&format!("image inspect {own}")).fails_with(&["No such image"]);
+}
+
+/// The result of the builder replaces an earlier image of the manager for all commands.
+fn check_image_commands(admin: impl Fn(&str) -> CommandOutput, write: impl Fn(&str, &str)) {
+    let name = "localhost:5000/pushed";
+    admin(&format!("tag busybox {name}:1")).success();
+    write("Dockerfile", "FROM busybox\nRUN echo rebuilt > /version\n");
+
+    let built = admin(&format!("build -q --stack blog -t {name}:1 .")).success();
+
+    admin(&format!("run --rm {name}:1 cat /version")).prints(&["rebuilt"]);
+    admin(&format!("tag {name}:1 {name}:2")).success();
+    admin(&format!("push -a {name}")).success();
+    admin(&format!("rmi {name}:2")).success();
+    admin(&format!("pull {name}:2")).success();
+    admin(&format!("image inspect {name}:2")).prints(&[&built]);
 }

@@ -112,7 +112,7 @@ pub struct Arguments {
     /// Build for this stack, as the role deploy has to (default: the user's only stack)
     #[arg(long, value_name = "STACK")]
     stack: Option<String>,
-    /// Build on this node, which then has the image
+    /// Build on this node, and copy the image from there
     #[arg(long, value_name = "NODE")]
     node: Option<String>,
     /// Accepted for compatibility: images have no attestations
@@ -142,8 +142,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
         _ => Style::Stdout,
     };
     if let (Some(node), Style::Stdout | Style::Stderr) = (request.placement.node_name(), style) {
-        let note = format!("Building on {node}: commands on images find the result on that node");
-        context.console.write_error_line(&note);
+        context.console.write_error_line(&format!("Building on {node}"));
     }
     let files =
         BuildContext::from_arguments(&mut context.console, &arguments.path, arguments.file.clone()).await?;
@@ -154,7 +153,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     }
     let mut digest = id.clone();
     for name in request.outputs.names.iter().filter(|_| request.outputs.is_pushed) {
-        digest = push(context, &request.placement, name, style).await?;
+        digest = push(context, name, style).await?;
     }
     if let Some(id) = id.as_ref().filter(|_| is_quiet && !has_archive_on_stdout) {
         context.console.write_line(id)?;
@@ -177,17 +176,12 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 }
 
 /// Pushes an image, and returns the digest of its manifest.
-async fn push(
-    context: &mut Context,
-    placement: &Placement,
-    name: &str,
-    style: Style,
-) -> Result<Option<String>> {
+async fn push(context: &mut Context, name: &str, style: Style) -> Result<Option<String>> {
     let reference: Reference = name.parse()?;
     let route = Route::new(format!("/images/{}/push", percent_encode_path(&reference.familiar_name())))
         .with("tag", reference.tag().unwrap_or("latest"))
         .with_registry_auth(credentials::auth_header(name));
-    display::show(&mut context.console, context.engine.post_lines(placement.apply(route)).await?, style).await
+    display::show(&mut context.console, context.engine.post_lines(route).await?, style).await
 }
 
 impl Arguments {

@@ -80,11 +80,7 @@ pub async fn tag_images(
         let route = Route::new(format!("/images/{}/tag", client::percent_encode_path(&image.reference)))
             .with("repo", target.familiar_name())
             .with("tag", target.tag().unwrap_or_default());
-        context
-            .engine
-            .post_empty(placement.apply(route))
-            .await
-            .with_context(|| format!("failed to tag {name}"))?;
+        context.engine.post_empty(route).await.with_context(|| format!("failed to tag {name}"))?;
     }
     Ok(())
 }
@@ -112,7 +108,7 @@ async fn build_image(
     }
     let id = build::run(context, &request, read_context(build)?, style).await?;
     let id = id.context("the daemon has reported no image")?;
-    Ok(context.engine.get(placement.apply(Route::new(format!("/images/{id}/json")))).await?)
+    Ok(context.engine.get(Route::new(format!("/images/{id}/json"))).await?)
 }
 
 fn read_context(build: &Build) -> Result<BuildContext> {

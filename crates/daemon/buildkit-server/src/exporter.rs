@@ -85,6 +85,12 @@ impl Exporter {
         Ok(Self { destination, source_date_epoch })
     }
 
+    pub fn remove_names(&mut self) {
+        if let Destination::Image { names, .. } = &mut self.destination {
+            names.clear();
+        }
+    }
+
     /// Returns the names of the image, if the output is one.
     fn names(&self) -> &[Reference] {
         if let Destination::Image { names, .. } = &self.destination { names } else { &[] }

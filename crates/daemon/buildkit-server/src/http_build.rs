@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use builder::{BuildRequest, BuildResult, ContextSource, Protocol};
+use builder::{BuildRequest, BuildResult, ContextSource, Protocol, Reference};
 use buildkit_wire::Encoded;
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::classic::{Output, TextPrinter};
 use crate::export::Export;
-use crate::exporter::{Exporter, IMAGE_EXPORTER};
+use crate::exporter::{Destination, Exporter, IMAGE_EXPORTER};
 use crate::options::{Options, TransferSpec};
 use crate::progress::Progress;
 use crate::solve::RunningBuild;
@@ -56,6 +56,30 @@ pub enum BuildRecord {
     Failed(Error),
 }
 
+/// Returns the names that a manager assigns to the image of a build that it forwards.
+pub fn forwarded_image_names(
+    request: BuildRequest,
+    outputs: Vec<TransferSpec>,
+) -> Result<Vec<Reference>, Error> {
+    let mut options = Options { request, ..Options::default() };
+    let exporters = parse_exporters(outputs, &mut options)?;
+    // The response has the id of only one image.
+    if exporters.iter().filter(|it| matches!(it.destination, Destination::Image { .. })).count() > 1 {
+        return Err(Error::unsupported(
+            "a second output of the type image on another node",
+            "give one image several names",
+        ));
+    }
+    Ok(options.request.names)
+}
+
+fn parse_exporters(mut outputs: Vec<TransferSpec>, options: &mut Options) -> Result<Vec<Exporter>, Error> {
+    if outputs.is_empty() {
+        outputs.push(TransferSpec { kind: IMAGE_EXPORTER.to_owned(), attributes: None });
+    }
+    Exporter::parse_all(outputs, options)
+}
+
 impl Server {
     /// Starts a build. Dropping the receiver cancels it.
     pub async fn build(
@@ -63,7 +87,7 @@ impl Server {
         build: HttpBuild,
         body: Body,
     ) -> Result<mpsc::Receiver<BuildRecord>, Error> {
-        let HttpBuild { owner, request, build_id, session_id, mut outputs, frontend_options, entitlements } =
+        let HttpBuild { owner, request, build_id, session_id, outputs, frontend_options, entitlements } =
             build;
         let (records, receiver) = mpsc::channel(RECORDS_MAX);
         if let Some((FROM_UPLOAD, build_id)) = build_id.split_once(':') {
@@ -75,11 +99,12 @@ impl Server {
         options.request.allows_host_network = options.request.network == "host";
         options.allow(&entitlements)?;
         options.apply(&frontend_options)?;
-        if outputs.is_empty() {
-            outputs.push(TransferSpec { kind: IMAGE_EXPORTER.to_owned(), attributes: None });
-        }
-        let exporters = Exporter::parse_all(outputs, &mut options)?;
+        let mut exporters = parse_exporters(outputs, &mut options)?;
         options.request.authorize_options()?;
+        if owner.is_forwarded() {
+            // The manager assigns them, once it has copied the image.
+            exporters.iter_mut().for_each(Exporter::remove_names);
+        }
         let canceled = CancellationToken::new();
         let registration = (!build_id.is_empty())
             .then(|| self.cancellations.register(&owner, &build_id, canceled.clone()))
@@ -145,13 +170,10 @@ impl BuildTask {
         match (image?, self.protocol) {
             (Some(id), Protocol::Classic) => {
                 let mut output = Output::of_image(id, &names);
-                output.extend(
-                    self.server
-                        .builder
-                        .tag_warnings(&names)
-                        .into_iter()
-                        .map(|text| Output::Text(text + "\n")),
-                );
+                if !self.owner.is_forwarded() {
+                    let warnings = self.server.builder.tag_warnings(&names);
+                    output.extend(warnings.into_iter().map(|text| Output::Text(text + "\n")));
+                }
                 self.send_text(output).await;
             }
             (Some(id), Protocol::BuildKit) => self.send(BuildRecord::Image(id)).await,

@@ -33,7 +33,7 @@ pub use cache::{CacheKind, CacheRecord, PruneOptions};
 pub use caller::{AuditEnd, AuditLog, Owner};
 pub use classic::Output;
 pub use error::Error;
-pub use http_build::{BuildRecord, HttpBuild};
+pub use http_build::{BuildRecord, HttpBuild, forwarded_image_names};
 pub use options::TransferSpec;
 pub use server::{BuildEnvironment, Server};
 pub use session::SessionHeaders;

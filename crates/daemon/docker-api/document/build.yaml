@@ -80,7 +80,7 @@ paths:
         - name: X-Drover-Build-Node
           in: header
           schema: {type: string}
-          description: The name or id of a node. It also applies to inspecting, tagging and pushing an image.
+          description: The name or id of a node. A build with a session or a `buildid` is forwarded only with this header. `/grpc` refuses other nodes.
       responses:
         '200':
           description: The node and the restrictions.

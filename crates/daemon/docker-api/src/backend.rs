@@ -30,7 +30,7 @@ use std::sync::Arc;
 pub use archive::Archives;
 pub use audit::AuditLog;
 pub use binary::Binaries;
-pub use build::Builds;
+pub use build::{Builds, ForwardedBuild};
 pub use container::{Containers, LogOutput};
 pub use error::{ApiError, Status};
 pub use event::EventSource;

@@ -6,7 +6,6 @@
 
 mod audit;
 mod build;
-mod built_image;
 mod cluster;
 mod container_list;
 mod image_prune;
@@ -92,12 +91,8 @@ impl Forwarder {
     /// Forwards a request, or returns it if this host handles it.
     pub async fn forward(&self, mut request: Request) -> Result<Response, Request> {
         // The futures that contact other nodes are boxed: they are large, and every request would copy them.
-        if build::is_part_of_build(&request) {
+        if build::may_be_forwarded(&request) {
             return Box::pin(self.forward_build(request)).await;
-        }
-        let tag = built_image::requested_tag(request.method().as_str(), request.uri());
-        if let Some(tag) = tag {
-            return Box::pin(self.forward_to_image(&tag, request)).await;
         }
         if request.uri().path() == "/drover/audit"
             && Query::from_uri(request.uri()).is_ok_and(|query| query.flag("managers"))

@@ -8,7 +8,7 @@ mod backup_list;
 mod backup_run;
 mod backup_target;
 mod binary;
-mod build;
+pub(crate) mod build;
 mod buildkit;
 mod certificate;
 mod cluster_events;

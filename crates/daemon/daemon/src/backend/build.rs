@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ::image::ImageStore;
 use async_trait::async_trait;
 use builder::Protocol;
 use buildkit_server::{BuildRecord, CacheKind, CacheRecord, HttpBuild, Output, PruneOptions, Server};
 use docker_api::ApiError;
-use docker_api::backend::{Builds, ByteStream, ProgressStream};
+use docker_api::backend::{Builds, ByteStream, ForwardedBuild, ProgressStream};
 use engine::CommitOptions;
 use engine_json as json;
 use engine_json::container::{BuildCache, BuildCachePruned};
@@ -18,7 +19,7 @@ use task_runtime::image_gc::ImageGc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::Daemon;
-use super::image::progress;
+use super::image::{image_error, progress};
 
 /// Limit for the output that a quiet build keeps until it has failed.
 const QUIET_RECORDS_MAX: usize = 10_000;
@@ -66,6 +67,22 @@ impl Builds for Daemon {
         }
     }
 
+    fn complete_build(&self, build: ForwardedBuild, records: ProgressStream) -> ProgressStream {
+        let (protocol, is_quiet) = (build.protocol, build.is_quiet);
+        let (images, image_gc) = (self.images.clone(), self.image_gc.clone());
+        let records =
+            stream::unfold(Some(ResultLoader { images, image_gc, build, records }), |loader| async move {
+                let mut loader = loader?;
+                let record = loader.records.next().await?;
+                Some(match record.aux.clone() {
+                    Some(json::Aux::Built(built)) => (loader.finish(built.id, record).await, None),
+                    Some(json::Aux::Pushed(_) | json::Aux::Trace(_)) | None => (vec![record], Some(loader)),
+                })
+            });
+        let records = records.flat_map(stream::iter).boxed();
+        if is_quiet { quiet(records, protocol) } else { records }
+    }
+
     fn buildkit(&self) -> Result<Arc<Server>, ApiError> {
         Ok(self.buildkit.clone())
     }
@@ -109,6 +126,45 @@ impl Daemon {
             };
         Ok(self.buildkit.cache_records().await?.into_iter().map(convert).collect())
     }
+}
+
+/// Stores the result of a forwarded build on this host.
+struct ResultLoader {
+    images: ImageStore,
+    image_gc: Arc<ImageGc>,
+    build: ForwardedBuild,
+    records: ProgressStream,
+}
+
+impl ResultLoader {
+    /// Returns the output from the record of the image onward, or else the error of its copy.
+    async fn finish(self, id: String, record: json::Progress) -> Vec<json::Progress> {
+        let Self { images, image_gc, build, records } = self;
+        let mut output: Vec<json::Progress> = records.collect().await;
+        // The copy decides, even if the connection has failed after the build.
+        output.retain(|later| later.error_detail.is_none());
+        output.insert(0, record);
+        let result = Box::pin(copy_and_tag(&images, &id, &build)).await;
+        image_gc.trigger();
+        if let Err(error) = result {
+            let text = format!("cannot copy the image from node {}: {}", build.node_name, error.message);
+            return vec![json::Progress::error(text)];
+        }
+        let warnings = build.names.iter().filter_map(|name| images.unpublished_warning(name));
+        output.extend(warnings.map(|text| json::Progress::stream(text + "\n")));
+        output
+    }
+}
+
+async fn copy_and_tag(images: &ImageStore, id: &str, build: &ForwardedBuild) -> Result<(), ApiError> {
+    let digest = id.parse::<::image::Digest>().map_err(|error| ApiError::internal(error.to_string()))?;
+    images.copy_by_id(digest).await.map_err(|error| image_error(&error))?;
+    // An earlier copy without a tag could be collected before the client uses it.
+    images.record_use(digest).await.map_err(|error| image_error(&error))?;
+    for name in &build.names {
+        images.tag(id, name).await.map_err(|error| image_error(&error))?;
+    }
+    Ok(())
 }
 
 fn to_progress(record: BuildRecord) -> json::Progress {

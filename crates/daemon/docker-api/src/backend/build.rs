@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use builder::{Protocol, Reference};
 use buildkit_server::{HttpBuild, Server};
 use engine::CommitOptions;
 use engine_json as json;
@@ -10,6 +11,15 @@ use engine_json::container::BuildCachePruned;
 
 use crate::backend::error::ApiError;
 use crate::backend::{ByteStream, ProgressStream};
+
+/// A build that another node executes for a client of this host.
+pub struct ForwardedBuild {
+    pub node_name: String,
+    /// The names of the image. The other node authorizes them, but does not assign them.
+    pub names: Vec<Reference>,
+    pub protocol: Protocol,
+    pub is_quiet: bool,
+}
 
 /// Operations that create images on this host.
 #[async_trait]
@@ -22,6 +32,9 @@ pub trait Builds: Send + Sync + 'static {
         context: ByteStream,
         is_quiet: bool,
     ) -> Result<ProgressStream, ApiError>;
+
+    /// Relays the output of a forwarded build. It reports the image only once this host has it under all its names.
+    fn complete_build(&self, build: ForwardedBuild, records: ProgressStream) -> ProgressStream;
 
     /// Returns the server of BuildKit's protocol.
     fn buildkit(&self) -> Result<Arc<Server>, ApiError>;

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 
 use super::route_table::Routes;
 use crate::ApiError;
+use crate::backend::ForwardedBuild;
 use crate::build_target::BuildClient;
 use crate::permission::Permission;
 use crate::request::{App, OptionalJson, Query, RouteResult, body_stream};
@@ -52,8 +53,19 @@ async fn build(app: App, client: BuildClient, query: Query, headers: HeaderMap, 
         frontend_options: json_parameter::<Option<_>>(&query, "frontendattrs")?.unwrap_or_default(),
         entitlements: query.all("allow").to_vec(),
     };
-    let progress = app.backend.build_image(build, body_stream(body), query.flag("q")).await?;
+    // The manager needs the complete output, and shortens it itself.
+    let is_quiet = query.flag("q") && !build.owner.is_forwarded();
+    let progress = app.backend.build_image(build, body_stream(body), is_quiet).await?;
     Ok(respond::progress(progress))
+}
+
+/// Returns what is left to do for a request of `POST /build` that another node executes.
+pub(crate) fn forwarded_build(query: &Query, node_name: String) -> Result<ForwardedBuild, ApiError> {
+    let request = build_request(query, &HeaderMap::new())?;
+    let protocol = request.protocol;
+    let outputs = json_parameter::<Option<_>>(query, "outputs")?.unwrap_or_default();
+    let names = buildkit_server::forwarded_image_names(request, outputs)?;
+    Ok(ForwardedBuild { node_name, names, protocol, is_quiet: query.flag("q") })
 }
 
 fn refuse_unsupported(query: &Query) -> Result<(), ApiError> {

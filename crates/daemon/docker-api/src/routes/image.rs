@@ -7,7 +7,6 @@ use http::{Method, StatusCode, Uri};
 use image_reference::Reference;
 
 use super::route_table::Routes;
-use crate::access::Access;
 use crate::backend::{ImageRemoveRequest, ImportRequest, ProgressStream};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, Name, Query, RouteResult, Version, body_stream};
@@ -56,7 +55,7 @@ async fn import(app: &App, query: &Query, body: Body) -> Result<ProgressStream, 
 }
 
 /// Joins a name with a tag or digest, which replaces one of the same kind in the name.
-pub(crate) fn tagged(name: &str, tag: &str) -> String {
+fn tagged(name: &str, tag: &str) -> String {
     let (with_tag, digest) = name.split_at(name.find('@').unwrap_or(name.len()));
     let repository = match with_tag.rsplit_once(':') {
         Some((repository, tag)) if !tag.contains('/') => repository,
@@ -70,7 +69,7 @@ pub(crate) fn tagged(name: &str, tag: &str) -> String {
     }
 }
 
-/// Refuses a request that assigns or removes a tag of others. It precedes the forwarding to a builder node.
+/// Refuses a request that assigns or removes a tag of others.
 pub(crate) fn authorize_tags(
     user: &model::User,
     route: &super::MatchedRoute<'_>,
@@ -147,8 +146,7 @@ async fn dispatch_by_suffix(
             // A user may have tagged the untagged image of another one.
             let keeps_image = match &app.principal {
                 Some(principal) => principal.find(&app.control()?.view())?.role != model::UserRole::Admin,
-                // A forwarded request does not name its user.
-                None => app.access == Access::Forwarded,
+                None => false,
             };
             let removal = ImageRemoveRequest {
                 force: query.flag("force"),

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use builder::BuildRequest;
 use buildkit_server::{HttpBuild, Server};
 use docker_api::ApiError;
-use docker_api::backend::{Builds, ByteStream, ProgressStream};
+use docker_api::backend::{Builds, ByteStream, ForwardedBuild, ProgressStream};
 use engine::CommitOptions;
 use engine_json as json;
 use engine_json::container::BuildCachePruned;
@@ -34,6 +34,10 @@ impl Builds for FakeEngine {
         let built = json::Built { id: "sha256:ab".to_owned() };
         let last = json::Progress { aux: Some(json::Aux::Built(built)), ..json::Progress::default() };
         Ok(stream::iter([json::Progress::stream("Step 1/1 : FROM a\n"), last]).boxed())
+    }
+
+    fn complete_build(&self, _build: ForwardedBuild, records: ProgressStream) -> ProgressStream {
+        records
     }
 
     fn buildkit(&self) -> Result<Arc<Server>, ApiError> {
