@@ -39,7 +39,7 @@ pub enum Command {
     #[command(subcommand)]
     Import(import_cli::Command),
     /// Initialize a swarm
-    Init(init::Arguments),
+    Init(Box<init::Arguments>),
     /// Display detailed information on the swarm
     Inspect(inspect::Arguments),
     /// Join a swarm
@@ -68,7 +68,7 @@ impl Command {
             Self::Backup(arguments) => backup::run(context, arguments).await,
             Self::Ca(arguments) => ca::run(context, arguments).await,
             Self::Import(command) => command.run(context).await,
-            Self::Init(arguments) => init::run(context, arguments).await,
+            Self::Init(arguments) => init::run(context, *arguments).await,
             Self::Inspect(arguments) => inspect::run(context, arguments).await,
             Self::Join(arguments) => join::run(context, arguments).await,
             Self::JoinToken(arguments) => join_token::run(context, arguments).await,
