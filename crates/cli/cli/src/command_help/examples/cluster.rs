@@ -8,7 +8,7 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[
             (
                 "Save everything daily to a bucket",
-                "drover backup target set s3://backups/prod --endpoint https://s3.example.com --credentials-file s3.env --passphrase-file passphrase",
+                "drover backup target set s3://bucket/prod --credentials-file s3.env --passphrase-file passphrase",
             ),
             (
                 "Save hourly to a directory that all nodes have mounted",
