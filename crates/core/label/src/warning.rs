@@ -172,7 +172,7 @@ mod tests {
             (Object::Service, "basic_auth", "did you mean drover.route.basic_auth?"),
             (Object::Service, "ports.80.app-protocol", "did you mean drover.port.80.app_protocol?"),
             (Object::Service, "port.080.app_protocol", "did you mean drover.port.80.app_protocol?"),
-            (Object::Service, "mode", "no such label"),
+            (Object::Service, "xylophone", "no such label"),
             (Object::Service, "privileged", "--container-label"),
             (Object::Service, "acme.email", "swarm update --acme-email"),
             (Object::Service, "node", "sets drover.node itself"),

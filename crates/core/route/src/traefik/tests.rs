@@ -68,7 +68,7 @@ fn all_refused_labels_are_named_at_once() {
         ("m.c.ipAllowList.sourceRange=", "1000"),
         ("m.c.ipAllowList.ipStrategy.depth=1", "--trusted-proxies"),
         ("m.d.headers.allowedhosts=a", "does not support"),
-        ("m.d.headers.accesscontrolallowmethods=GET\r\nX: y", "a list"),
+        ("m.d.headers.accesscontrolallowmethods=GET\r\nX: y", "a comma-separated list"),
         ("m.e.stripprefixregex.regex=/[a-z]+", "use replacepathregex"),
     ];
 
