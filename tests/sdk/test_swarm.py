@@ -1,6 +1,8 @@
 """The cluster, its nodes and its users."""
 
 import base64
+import json
+import tempfile
 
 from docker.errors import APIError
 
@@ -23,6 +25,7 @@ class Swarm(TestCase):
         restored = send(worker, "POST", "/drover/swarm/restore", params=address, headers=passphrase, data=backup).json()
         self.assertEqual({listed.id for listed in worker.nodes.list()}, {node, restored["NodeID"]})
         self.assertEqual((restored["Backup"]["Nodes"], restored["Backup"]["Autolock"]), (1, True))
+        self.restore_worker_from_a_target(before["NodeAddr"])
         worker.swarm.leave(force=True)
         token = manager.api.inspect_swarm()["JoinTokens"]["Worker"]
         worker.swarm.join([before["RemoteManagers"][0]["Addr"]], token)
@@ -33,6 +36,25 @@ class Swarm(TestCase):
         eventually("both nodes are ready", lambda: states() == ["ready"] * 2)
         with self.assertRaisesRegex(APIError, "503.*not a swarm manager"):
             worker.nodes.list()
+
+    def restore_worker_from_a_target(self, address: str) -> None:
+        directory = tempfile.TemporaryDirectory(ignore_cleanup_errors=True)
+        self.addCleanup(directory.cleanup)
+        request = {"Target": {"Location": directory.name, "Passphrase": "confidential passphrase"}}
+
+        def result(verb: str, body: dict | None = None) -> dict:
+            last = json.loads(send(worker, "POST", f"/drover/backups/{verb}", json=body).text.splitlines()[-1])
+            self.assertIn("Result", last)
+            return last["Result"]
+
+        send(worker, "POST", "/drover/backups/target", json=request)
+        result("run")
+        worker.swarm.leave(force=True)
+
+        restored = result("restore-state", {**request, "AdvertiseAddr": address})
+
+        self.assertEqual(restored["NodeID"], worker.info()["Swarm"]["NodeID"])
+        self.assertTrue(result("restore")["Rehearsal"])
 
     def test_node_is_updated(self) -> None:
         node = manager.nodes.get("w1")
