@@ -126,7 +126,7 @@ fn unknown_command_refers_to_the_subcommand_of_that_name() {
     for (word, tip) in [
         ("plan", "drover stack plan"),
         ("doctor", "drover network doctor"),
-        ("backup", "drover swarm backup"),
+        ("unlock-key", "drover swarm unlock-key"),
     ] {
         CommandOutput::run(Command::new(drover()).arg(word)).fails_with(&[tip]);
     }
