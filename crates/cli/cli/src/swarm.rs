@@ -57,7 +57,7 @@ pub enum Command {
     /// Display or rotate the unlock key of managers
     UnlockKey(unlock_key::Arguments),
     /// Update the settings of the swarm
-    Update(update::Arguments),
+    Update(Box<update::Arguments>),
     /// Open a backup and display what it contains; needs no daemon
     VerifyBackup(verify_backup::Arguments),
 }
@@ -77,7 +77,7 @@ impl Command {
             Self::TestWebhook => webhook::test(context).await,
             Self::Unlock => unlock::run(context).await,
             Self::UnlockKey(arguments) => unlock_key::run(context, arguments).await,
-            Self::Update(arguments) => update::run(context, arguments).await,
+            Self::Update(arguments) => update::run(context, *arguments).await,
             Self::VerifyBackup(arguments) => verify_backup::run(context, arguments).await,
         }
     }
