@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Read;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 
 use crate::lab_hosts::LabHosts;
-use crate::{memory, report};
+use crate::{binary, memory, report};
 use xtask::demo::{require_root, wait_for};
 use xtask::{dist, image, program};
 
@@ -23,9 +23,6 @@ pub struct Arguments {
     /// Scale factor of pgbench; 10 makes a volume of about 300 MB, and 0 omits the database
     #[arg(long, default_value_t = 10)]
     scale: u32,
-    /// A drover binary to use; by default one is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
     /// Use an unoptimized build, for a first look
     #[arg(long)]
     quick: bool,
@@ -49,10 +46,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
     let version =
         program::output(Command::new("restic").arg("version")).context("run `make programs-backups`")?;
-    let drover = match &arguments.drover {
-        Some(path) => fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
-        None => dist::run(dist::Arguments { quick: arguments.quick })?,
-    };
+    let drover = binary::selected_or_built(dist::Arguments { quick: arguments.quick })?;
     report::warn_about_load();
     print!("{version}");
     for &megabytes in &arguments.megabytes {

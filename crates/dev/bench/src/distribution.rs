@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use crate::lab_hosts::LabHosts;
-use crate::report;
+use crate::{binary, report};
 use xtask::demo::{require_root, wait_for};
 use xtask::{dist, image};
 
@@ -23,9 +23,6 @@ pub struct Arguments {
     /// Rate of the registry's link in Mbit/s
     #[arg(long, default_value_t = 1000)]
     link: u32,
-    /// A drover binary to use; by default one is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
     /// Use an unoptimized build, for a first look
     #[arg(long)]
     quick: bool,
@@ -48,10 +45,7 @@ struct Measurement {
 /// Runs the benchmark.
 pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
-    let drover = match &arguments.drover {
-        Some(path) => fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
-        None => dist::run(dist::Arguments { quick: arguments.quick })?,
-    };
+    let drover = binary::selected_or_built(dist::Arguments { quick: arguments.quick })?;
     let base = image::build("busybox", false)?;
     report::warn_about_load();
     let lab = Lab::up(drover)?;

@@ -12,9 +12,9 @@ use anyhow::{Context, Result, ensure};
 
 use crate::container::runs::median;
 use crate::lab_hosts::LabHosts;
-use crate::report;
+use crate::{binary, report, swarm};
 use xtask::demo::require_root;
-use xtask::{dist, image, workspace};
+use xtask::{image, workspace};
 
 /// The scale of the benchmark.
 #[derive(Debug, clap::Args)]
@@ -25,9 +25,6 @@ pub struct Arguments {
     /// Number of rounds; medians are printed
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// A drover binary to use; by default the release binary is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
 }
 
 const TARGET: Duration = Duration::from_secs(2);
@@ -53,10 +50,7 @@ const STOP_IN_SWARM: &str = "docker service scale -d shop_db=0 shop_web=0 && \
 /// Runs the benchmark.
 pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
-    let drover = match &arguments.drover {
-        Some(path) => fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
-        None => dist::run(dist::Arguments::default())?,
-    };
+    let drover = binary::path()?;
     report::warn_about_load();
     let host = Host::start(drover)?;
     let measure = |round: &dyn Fn() -> Result<Duration>| {
@@ -98,7 +92,11 @@ impl Host {
         let address = lab.address("m1")?;
         let host = Self { lab, database: SocketAddr::new(address.parse()?, 5432) };
         let dockerd = workspace::root().join("tests/e2e/swarm_import/dockerd.sh");
-        host.sh(&format!("'{}' && docker swarm init --advertise-addr {address}", dockerd.display()))?;
+        let path = swarm::search_path()?;
+        host.sh(&format!(
+            "PATH='{path}' '{}' && docker swarm init --advertise-addr {address}",
+            dockerd.display()
+        ))?;
         for name in ["busybox", "postgres"] {
             host.sh(&format!("docker load -i '{}'", image::build(name, false)?.display()))?;
         }

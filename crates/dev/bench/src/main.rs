@@ -7,6 +7,7 @@
 
 mod api;
 mod backup;
+mod binary;
 mod build;
 mod cgroup;
 mod cluster;
@@ -45,7 +46,7 @@ use clap::Parser;
 use scaling::ScalingOptions;
 use work_dir::WorkDir;
 use xtask::demo::require_root;
-use xtask::{dist, program, workspace};
+use xtask::{program, workspace};
 
 /// `true` once the parent process has ended.
 static HAS_PARENT_EXITED: AtomicBool = AtomicBool::new(false);
@@ -53,6 +54,15 @@ static HAS_PARENT_EXITED: AtomicBool = AtomicBool::new(false);
 /// Run benchmarks, mostly against other software on this machine
 #[derive(Debug, Parser)]
 #[command(bin_name = "cargo xtask bench")]
+struct Arguments {
+    /// A drover binary to measure; by default one is built
+    #[arg(long, global = true, value_name = "FILE")]
+    drover: Option<PathBuf>,
+    #[command(subcommand)]
+    bench: Bench,
+}
+
+#[derive(Debug, clap::Subcommand)]
 enum Bench {
     /// Start and stop many replicas on one node
     Start(Start),
@@ -112,9 +122,6 @@ pub struct Start {
 /// Flags that all benchmarks against Docker share.
 #[derive(Debug, Clone, clap::Args)]
 pub struct CommonArguments {
-    /// A drover binary to use; by default the release binary is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
     /// Measure Drover only, without Docker
     #[arg(long)]
     alone: bool,
@@ -124,7 +131,11 @@ pub struct CommonArguments {
 }
 
 fn main() -> Result<()> {
-    match Bench::parse() {
+    let Arguments { drover, bench } = Arguments::parse();
+    if let Some(path) = drover {
+        binary::SELECTED.get_or_init(|| path);
+    }
+    match bench {
         Bench::Start(arguments) => {
             run_in_child(&arguments.setting, |environment| start(&arguments, environment))
         }
@@ -173,8 +184,8 @@ fn run_in_child(
     arguments: &CommonArguments,
     bench: impl FnOnce(&Environment<'_>) -> Result<()>,
 ) -> Result<()> {
-    let Some(dir) = &arguments.work_dir else { return start_child(arguments) };
-    let drover = arguments.drover.as_deref().context("the parent process passes the binary")?;
+    let Some(dir) = &arguments.work_dir else { return start_child() };
+    let drover = &binary::path()?;
     let environment =
         Environment { work_dir: WorkDir::at(dir.clone()), drover, is_drover_only: arguments.alone };
     clean_up_when_stdin_closes(&environment.work_dir, drover);
@@ -189,16 +200,13 @@ fn run_in_child(
 
 /// Runs this command again in a child process in its own process group, which ctrl-C on the terminal does not reach.
 /// When this process ends, the child's stdin closes, and the child cleans up.
-fn start_child(arguments: &CommonArguments) -> Result<()> {
+fn start_child() -> Result<()> {
     require_root()?;
-    let drover = match &arguments.drover {
-        Some(path) => std::fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
-        None => dist::run(dist::Arguments::default())?,
-    };
+    let drover = binary::path()?;
     let work_dir = WorkDir::new()?;
     let mut command = Command::new(std::env::current_exe().context("find this program")?);
     command.args(std::env::args_os().skip(1)).arg("--work-dir").arg(work_dir.path());
-    if arguments.drover.is_none() {
+    if binary::SELECTED.get().is_none() {
         command.arg("--drover").arg(drover);
     }
     std::os::unix::process::CommandExt::process_group(&mut command, 0);

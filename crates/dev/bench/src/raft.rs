@@ -7,20 +7,17 @@ mod load;
 mod managers;
 mod system;
 
-use std::fs;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
 use crate::lab_hosts::LabHosts;
 use crate::net::comparison::{Direction, Series, interleaved_order};
-use crate::report;
+use crate::{binary, report};
 use failover::{Failure, wait_for_leader};
 use load::{Load, Sample};
 use system::{HOSTS, System};
 use xtask::demo::require_root;
-use xtask::dist;
 
 const LAB: &str = "bench-raft";
 const LOADS: [Load; 3] = [
@@ -41,9 +38,6 @@ pub struct Arguments {
     /// Measure only with this number of clients: 1, 64 or 1024
     #[arg(long)]
     clients: Option<usize>,
-    /// A drover binary to use; by default the release binary is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
     /// Measure Drover only, without etcd
     #[arg(long)]
     alone: bool,
@@ -69,10 +63,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let is_selected = |load: &Load| arguments.clients.is_none_or(|clients| clients == load.clients);
     let loads: Vec<Load> = LOADS.into_iter().filter(is_selected).collect();
     ensure!(!loads.is_empty(), "--clients must be 1, 64 or 1024");
-    let drover = match &arguments.drover {
-        Some(path) => fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
-        None => dist::run(dist::Arguments::default())?,
-    };
+    let drover = binary::path()?;
     report::warn_about_load();
     let hosts = LabHosts::up(drover, LAB, &["--managers", "3", "--workers", "0"])?;
     let managers = managers::Managers(&hosts);

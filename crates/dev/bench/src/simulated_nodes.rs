@@ -1,10 +1,10 @@
 //! Nodes without containers, as many as a benchmark needs (`crates/worker/agent/examples/simulated_nodes.rs`).
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
+use crate::binary::{self, absolute_path};
 use crate::lab_hosts::LabHosts;
 use crate::net::processes::InteractiveProcess;
 use xtask::dist;
@@ -12,9 +12,6 @@ use xtask::dist;
 /// The programs of benchmarks with simulated nodes.
 #[derive(Debug, clap::Args)]
 pub struct ProgramArguments {
-    /// A drover binary to use; by default one is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
     /// The program that simulates nodes; by default it is built
     #[arg(long, value_name = "FILE")]
     simulator: Option<PathBuf>,
@@ -37,12 +34,7 @@ impl ProgramArguments {
 
     /// Returns the programs like [`Self::build`], with the simulator that these flags of cargo select.
     pub fn build_with(&self, simulator_target: &[&str]) -> Result<Programs> {
-        let absolute_path =
-            |path: &PathBuf| fs::canonicalize(path).with_context(|| format!("find {}", path.display()));
-        let drover = match &self.drover {
-            Some(path) => absolute_path(path)?,
-            None => dist::run(dist::Arguments { quick: self.quick })?,
-        };
+        let drover = binary::selected_or_built(dist::Arguments { quick: self.quick })?;
         let simulator = match &self.simulator {
             Some(path) => absolute_path(path)?,
             None if self.quick => dist::build(dist::Profile::Test, simulator_target)?,

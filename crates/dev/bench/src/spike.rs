@@ -8,14 +8,11 @@ mod load_step;
 mod manual_scaling;
 mod timeline;
 
-use std::path::PathBuf;
+use anyhow::Result;
 
-use anyhow::{Context, Result};
-
-use crate::report;
+use crate::{binary, report};
 use lab::Lab;
 use xtask::demo::require_root;
-use xtask::dist;
 use xtask::open_loop::{self, Sample};
 
 /// Flags of the benchmark.
@@ -24,9 +21,6 @@ pub struct Arguments {
     /// Run only these parts
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
-    /// A drover binary to use; by default the release binary is built
-    #[arg(long, value_name = "FILE")]
-    drover: Option<PathBuf>,
 }
 
 /// A part of the benchmark.
@@ -57,10 +51,7 @@ const PARTS: &[(Part, Measure)] = &[
 /// Runs the benchmark.
 pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
-    let drover = match &arguments.drover {
-        Some(path) => std::fs::canonicalize(path).with_context(|| format!("find {}", path.display()))?,
-        None => dist::run(dist::Arguments::default())?,
-    };
+    let drover = binary::path()?;
     report::warn_about_load();
     let lab = Lab::up(drover)?;
     let is_selected = |part: &Part| arguments.only.is_empty() || arguments.only.contains(part);

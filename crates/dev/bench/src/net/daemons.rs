@@ -12,14 +12,15 @@ use super::comparison::{Series, interleaved_order};
 use super::ingress::SMALL_LOADS;
 use super::testbed::create_certificate;
 use super::{NetEnvironment, load};
+use crate::binary;
 use crate::lab_hosts::LabHosts;
-use xtask::{dist, program};
+use xtask::program;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 pub fn measure(environment: &NetEnvironment) -> Result<()> {
-    let drover = dist::build(dist::Profile::Release, &["--package", "drover", "--bin", "drover"])?;
+    let drover = binary::path()?;
     let lab = LabHosts::up(drover, "bench-net", &["--managers", "3", "--workers", "2"])?;
     measure_time_to_https(&lab, environment.rounds)?;
     measure_client_address(&lab, environment)
