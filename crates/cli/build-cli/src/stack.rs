@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result, bail};
 use client::{Context, Route};
 use compose::Build;
 use engine_json::{ImageInspect, Platform};
+use futures_util::future::try_join_all;
 use image_reference::Reference;
 
 use crate::context::BuildContext;
@@ -15,6 +16,8 @@ use crate::output::Outputs;
 use crate::placement::Placement;
 use crate::request::{NamedContext, Request};
 use crate::{build, image_names, values};
+
+const CONCURRENT_REQUESTS_MAX: usize = 16;
 
 /// The result of a build.
 #[derive(Debug, Clone)]
@@ -34,14 +37,15 @@ pub enum Tagging {
     Restricted,
 }
 
-/// Executes builds one after the other, with output on standard error. Returns the images by all their names.
+/// Executes builds one after the other, with output on standard error. Returns the
+/// [references](BuiltImage::reference) of the images by all their names.
 pub async fn build_stack(
     context: &mut Context,
     placement: &Placement,
     builds: &[Build],
     tagging: Tagging,
     is_quiet: bool,
-) -> Result<BTreeMap<String, BuiltImage>> {
+) -> Result<BTreeMap<String, String>> {
     let style = if is_quiet { Style::QuietStderr } else { Style::Stderr };
     let mut images = BTreeMap::new();
     for build in order(builds)? {
@@ -50,34 +54,49 @@ pub async fn build_stack(
             let node = placement.node_name().map(|node| format!(" on {node}")).unwrap_or_default();
             context.console.write_error_line(&format!("Building {name}{node}"));
         }
-        let image = build_image(context, placement, build, &images, tagging, style).await;
+        let id = build_image(context, placement, build, &images, tagging, style).await;
         // The exit status is that of the deployment, not that of a step.
-        let image = image.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
-        // `arm` without a variant is too unspecific to be matched against nodes.
-        let architecture = if image.architecture == "arm" { String::new() } else { image.architecture };
-        let platform = Platform { architecture, os: image.os };
+        let id = id.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
         for tag in &build.names {
             // A forced update would replace the image by another one that has the tag.
             let name =
                 if placement.may_assign(tag) { tag.clone() } else { image_reference::familiar_name(tag) };
-            images.insert(
-                tag.clone(),
-                BuiltImage { reference: format!("{name}@{}", image.id), platform: platform.clone() },
-            );
+            images.insert(tag.clone(), format!("{name}@{id}"));
         }
     }
     Ok(images)
+}
+
+/// Adds the platforms to the result of [`build_stack`].
+pub async fn inspect_images(
+    context: &Context,
+    references: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, BuiltImage>> {
+    let mut images = Vec::new();
+    for batch in Vec::from_iter(references.values()).chunks(CONCURRENT_REQUESTS_MAX) {
+        let requests = Vec::from_iter(batch.iter().map(|reference| inspect_image(context, reference)));
+        images.extend(try_join_all(requests).await?);
+    }
+    Ok(references.keys().cloned().zip(images).collect())
+}
+
+async fn inspect_image(context: &Context, reference: &str) -> Result<BuiltImage> {
+    let id = reference.rsplit_once('@').map_or(reference, |(_, id)| id);
+    let image: ImageInspect = context.engine.get(Route::new(format!("/images/{id}/json"))).await?;
+    // `arm` without a variant is too unspecific to be matched against nodes.
+    let architecture = if image.architecture == "arm" { String::new() } else { image.architecture };
+    Ok(BuiltImage { reference: reference.to_owned(), platform: Platform { architecture, os: image.os } })
 }
 
 /// Gives built images those of their names that the user may assign.
 pub async fn tag_images(
     context: &Context,
     placement: &Placement,
-    images: &BTreeMap<String, BuiltImage>,
+    images: &BTreeMap<String, String>,
 ) -> Result<()> {
     for (name, image) in images.iter().filter(|(name, _)| placement.may_assign(name)) {
         let target: Reference = name.parse()?;
-        let route = Route::new(format!("/images/{}/tag", client::percent_encode_path(&image.reference)))
+        let route = Route::new(format!("/images/{}/tag", client::percent_encode_path(image)))
             .with("repo", target.familiar_name())
             .with("tag", target.tag().unwrap_or_default());
         context.engine.post_empty(route).await.with_context(|| format!("failed to tag {name}"))?;
@@ -89,10 +108,10 @@ async fn build_image(
     context: &mut Context,
     placement: &Placement,
     build: &Build,
-    images: &BTreeMap<String, BuiltImage>,
+    images: &BTreeMap<String, String>,
     tagging: Tagging,
     style: Style,
-) -> Result<ImageInspect> {
+) -> Result<String> {
     let mut request = request(build.clone(), images)?;
     request.placement = placement.clone();
     if tagging != Tagging::WithBuild {
@@ -107,8 +126,7 @@ async fn build_image(
         }
     }
     let id = build::run(context, &request, read_context(build)?, style).await?;
-    let id = id.context("the daemon has reported no image")?;
-    Ok(context.engine.get(Route::new(format!("/images/{id}/json"))).await?)
+    id.context("the daemon has reported no image")
 }
 
 fn read_context(build: &Build) -> Result<BuildContext> {
@@ -184,15 +202,14 @@ fn source(text: &str) -> NamedContext {
     }
 }
 
-fn request(mut build: Build, images: &BTreeMap<String, BuiltImage>) -> Result<Request> {
+fn request(mut build: Build, images: &BTreeMap<String, String>) -> Result<Request> {
     // A pull or a concurrent deployment can move the tag of an image that was just built.
     for UsedImage { context, image } in used_images(&build)? {
         if let Some(name) = context.filter(|_| images.contains_key(&image)) {
             build.built_contexts.entry(name).or_insert(image);
         }
     }
-    let built =
-        |(name, image): (String, String)| (name, format!("docker-image://{}", images[&image].reference));
+    let built = |(name, image): (String, String)| (name, format!("docker-image://{}", images[&image]));
     let contexts = build.contexts.into_iter().chain(build.built_contexts.into_iter().map(built));
     let cache_from: Result<Vec<_>> = build.cache_from.iter().map(|text| values::cache_images(text)).collect();
     Ok(Request {
@@ -234,7 +251,7 @@ mod tests {
 
     #[test]
     fn built_base_is_requested_by_its_digest() {
-        let image = BuiltImage { reference: "base:1@digest".into(), platform: Platform::default() };
+        let image = "base:1@digest".to_owned();
 
         let request = request(build("web", "base", "a"), &[("base:1".into(), image)].into()).unwrap();
 

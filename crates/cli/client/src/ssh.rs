@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
@@ -32,7 +32,14 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a failed ssh has to print its reason.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
 
-type LoginSlot = Arc<tokio::sync::Mutex<Option<Login>>>;
+#[derive(Default)]
+struct LoginState {
+    login: Option<Login>,
+    /// The last failed login. Connections that have waited for it fail too, instead of prompting again.
+    failure: Option<(Instant, Arc<io::Error>)>,
+}
+
+type LoginSlot = Arc<tokio::sync::Mutex<LoginState>>;
 
 /// Like the terminal, logins belong to the process: all of its clients share them.
 static LOGINS: Mutex<BTreeMap<SshHost, LoginSlot>> = Mutex::new(BTreeMap::new());
@@ -56,18 +63,26 @@ impl SshHost {
 /// Connects to the daemon of a host. It logs in unless a login is still open.
 pub(crate) async fn connect(host: &SshHost, limit: Duration) -> io::Result<Connection> {
     let slot = LOGINS.lock().unwrap_or_else(PoisonError::into_inner).entry(host.clone()).or_default().clone();
-    let host = host.clone();
+    let (host, requested) = (host.clone(), Instant::now());
     // In a task, so that the timeout of a request does not end a prompt.
     let task = tokio::spawn(async move {
         let mut slot = slot.lock().await;
-        if let Some(login) = slot.as_ref()
+        if let Some(login) = slot.login.as_ref()
             && let Ok(connection) = login.open(&host).await
         {
             return Ok(connection);
         }
-        *slot = None;
-        let login = Login::start(&host, limit).await?;
-        slot.insert(login).open(&host).await
+        slot.login = None;
+        if let Some((_, error)) = slot.failure.as_ref().filter(|(failed, _)| *failed > requested) {
+            return Err(io::Error::new(error.kind(), error.clone()));
+        }
+        match Login::start(&host, limit).await.map_err(Arc::new) {
+            Ok(login) => slot.login.insert(login).open(&host).await,
+            Err(error) => {
+                slot.failure = Some((Instant::now(), error.clone()));
+                Err(io::Error::new(error.kind(), error))
+            }
+        }
     });
     task.await.map_err(io::Error::other)?
 }

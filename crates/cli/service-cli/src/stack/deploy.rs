@@ -7,8 +7,9 @@ use engine_json::{Release, ReleaseRequest, ReleaseServiceRequest, ReleaseState, 
 use format::escape;
 
 use super::objects::{self, CreatedIds, KnownObjects};
-use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange};
+use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange, without_output};
 use super::prune::{self, WaitPolicy};
+use super::state::StackState;
 use super::wait::{self, AwaitedStage, ReleaseWait};
 use super::{progress, release, separate_writes};
 use crate::service::converge::until_interrupted;
@@ -56,7 +57,7 @@ enum Execution {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let commit = arguments.options.commit().await.unwrap_or_default();
-    let project = arguments.options.load(context, arguments.quiet).await?;
+    let (project, mut state) = arguments.options.load(context, arguments.quiet).await?;
     let request = ReleaseRequest {
         id: release::new_id(),
         message: arguments.message.clone().unwrap_or_default(),
@@ -64,12 +65,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         skip_request_check: arguments.skip_request_check,
         ..ReleaseRequest::default()
     };
-    let mut known = KnownObjects::fetch(context, &arguments.options.stack).await?;
+    let mut known = KnownObjects::new(&arguments.options.stack, &state);
     let (plan, execution) = loop {
-        let result = submit(context, &arguments, &project, &request, &mut known).await;
-        if result.is_ok() || arguments.check_index.is_some() || !known.should_retry(context).await {
+        let result = submit(context, &arguments, &project, state, &request, &mut known).await;
+        if result.is_ok() || arguments.check_index.is_some() {
             break result?;
         }
+        let Some(present) = known.state_for_retry(context).await else { break result? };
+        state = present;
         context.console.write_error_line("Another command has changed the stack: planning again");
     };
     let result = match execution {
@@ -91,11 +94,15 @@ async fn submit(
     context: &mut Context,
     arguments: &Arguments,
     project: &BuiltProject,
+    state: StackState,
     request: &ReleaseRequest,
     known: &mut KnownObjects<'_>,
 ) -> Result<(DeploymentPlan, Execution)> {
     let stack = &arguments.options.stack;
-    let plan = arguments.options.plan(context, project, arguments.quiet).await?;
+    let silent = without_output(context);
+    let planning = Box::pin(arguments.options.plan(context, project, state, arguments.quiet));
+    let (plan, releases) = tokio::join!(planning, release::list(&silent, stack));
+    let plan = plan?;
     let missing_builds = plan.missing_builds();
     ensure!(missing_builds.is_empty(), "{}", missing_builds.join("\n"));
     ensure!(
@@ -103,7 +110,7 @@ async fn submit(
         "stack {stack} has changed since it was planned: look at `stack plan` again"
     );
     let rolls_back = arguments.failure_action(&plan) == Some("rollback");
-    let has_releases = release::list(context, stack).await?.is_some();
+    let has_releases = releases?.is_some();
     ensure!(
         has_releases || !rolls_back,
         "cannot use the failure action `rollback`: {}",
@@ -173,7 +180,7 @@ async fn follow(
     let mut wait = ReleaseWait::new(stack, Some(plan), arguments.quiet);
     wait.report_writes(context, &release).await?;
     print_warnings(context, plan, &release);
-    if !release::is_another_unwritten(context, &release).await {
+    if objects::has_unused_versions(plan) && !release::is_another_unwritten(context, &release).await {
         objects::remove_unused_versions(context, stack, plan).await;
     }
     let is_detached = arguments.detach.unwrap_or(!context.console.is_terminal());

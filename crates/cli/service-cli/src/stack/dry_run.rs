@@ -20,6 +20,13 @@ pub(super) async fn forecast(context: &Context, plan: &DeploymentPlan) -> Result
     Ok(send(context, &DryRunRequest { names, ..request(plan) }).await?)
 }
 
+/// Returns `true` if the manager accepts a request, so that [`check`] would find nothing in it.
+pub(super) async fn is_accepted(context: &Context, request: &DryRunRequest) -> bool {
+    let is_empty = request.networks.is_empty() && request.services.is_empty();
+    let is_in_limit = serde_json::to_vec(request).is_ok_and(|json| json.len() <= REQUEST_BYTES_MAX);
+    is_empty || (is_in_limit && send(context, request).await.is_ok())
+}
+
 /// Returns an error with the location of each object that the manager would refuse.
 pub(super) async fn check(context: &Context, plan: &DeploymentPlan) -> Result<()> {
     let mut request = request(plan);

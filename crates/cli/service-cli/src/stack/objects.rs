@@ -11,6 +11,7 @@ use http::StatusCode;
 
 use super::prepare::DeploymentPlan;
 use super::stack_filter;
+use super::state::StackState;
 use super::versions::unused_versions;
 use crate::revision;
 
@@ -28,24 +29,20 @@ pub(super) struct KnownObjects<'a> {
 }
 
 impl<'a> KnownObjects<'a> {
-    pub(super) async fn fetch(context: &Context, stack: &'a str) -> Result<Self> {
-        let route = |path: &str| Route::new(path).with_filters(&stack_filter(stack));
-        let networks: Vec<NetworkInspect> = context.engine.get(route("/networks")).await?;
-        let mut ids: BTreeSet<String> = networks.into_iter().map(|network| network.id).collect();
-        for path in ["/secrets", "/configs"] {
-            let secrets: Vec<Secret> = context.engine.get(route(path)).await?;
-            ids.extend(secrets.into_iter().map(|secret| secret.id));
-        }
-        Ok(Self { stack, ids, retries: 0 })
+    pub(super) fn new(stack: &'a str, state: &StackState) -> Self {
+        let networks = state.networks.iter().map(|network| network.id.clone());
+        let secrets = state.secrets.iter().chain(&state.configs).map(|secret| secret.id.clone());
+        Self { stack, ids: networks.chain(secrets).collect(), retries: 0 }
     }
 
-    /// Returns `true` if a failure may be that of an outdated plan.
-    pub(super) async fn should_retry(&mut self, context: &Context) -> bool {
-        let Ok(present) = Self::fetch(context, self.stack).await else { return false };
+    /// Returns the present state, if a failure may be that of an outdated plan.
+    pub(super) async fn state_for_retry(&mut self, context: &Context) -> Option<StackState> {
+        let state = StackState::fetch(context, self.stack).await.ok()?;
+        let present = Self::new(self.stack, &state);
         let has_changed = present.ids != self.ids;
         self.ids = present.ids;
         self.retries += 1;
-        has_changed && self.retries <= RETRIES_MAX
+        (has_changed && self.retries <= RETRIES_MAX).then_some(state)
     }
 }
 
@@ -119,15 +116,23 @@ pub(super) fn with_ids(spec: &ServiceSpec, ids: &CreatedIds) -> ServiceSpec {
     spec
 }
 
+fn planned_and_current_specs(plan: &DeploymentPlan) -> Vec<&ServiceSpec> {
+    let planned = plan.services.iter().map(|change| &change.spec);
+    planned.chain(plan.current.services.iter().map(|service| &service.spec)).collect()
+}
+
+/// Returns `true` if [`remove_unused_versions`] has candidates.
+pub(super) fn has_unused_versions(plan: &DeploymentPlan) -> bool {
+    !unused_versions(&plan.current, &planned_and_current_specs(plan)).is_empty()
+}
+
 /// Removes versions of secrets and configs that no service uses, not even in a revision. A version that cannot be
 /// removed now is removed by the next deployment.
 pub(super) async fn remove_unused_versions(context: &Context, stack: &str, plan: &DeploymentPlan) {
-    let planned = plan.services.iter().map(|change| &change.spec);
-    let mut used_specs: Vec<_> =
-        planned.chain(plan.current.services.iter().map(|service| &service.spec)).collect();
-    if unused_versions(&plan.current, &used_specs).into_iter().next().is_none() {
+    if !has_unused_versions(plan) {
         return;
     }
+    let mut used_specs = planned_and_current_specs(plan);
     // Only the manager knows which spec has become the target of a rollback.
     let route = Route::new("/services").with_filters(&stack_filter(stack));
     let Ok(services) = context.engine.get::<Vec<Service>>(route).await else { return };

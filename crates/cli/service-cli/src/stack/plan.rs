@@ -29,8 +29,8 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let is_for_scripts = arguments.json || arguments.format.is_some();
-    let project = arguments.options.load(context, is_for_scripts).await?;
-    let plan = arguments.options.plan(context, &project, is_for_scripts).await?;
+    let (project, state) = arguments.options.load(context, is_for_scripts).await?;
+    let plan = arguments.options.plan(context, &project, state, is_for_scripts).await?;
     for reason in plan.missing_builds() {
         context.console.write_error_line(&format!("The deployment would be refused: {reason}"));
     }

@@ -12,6 +12,7 @@ use engine_json::{
     ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, Risk, SecretKind,
     SecretReference, Service, ServiceSpec,
 };
+use futures_util::future;
 
 use super::files::ComposeFileOptions;
 use super::images::{ImageResolver, ResolveImage, tag_replacing_build};
@@ -127,70 +128,81 @@ impl DeployOptions {
         git::commit(self.files.directory()?).await
     }
 
-    /// Loads the compose files, and builds their images.
-    pub(super) async fn load(&self, context: &mut Context, is_quiet: bool) -> Result<BuiltProject> {
+    /// Loads the compose files, and builds their images. Also returns the state of the stack after the builds.
+    pub(super) async fn load(
+        &self,
+        context: &mut Context,
+        is_quiet: bool,
+    ) -> Result<(BuiltProject, StackState)> {
         let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
         let stack = match &self.upload {
             Some(upload) => upload.stack(context, &self.stack)?,
             None => self.files.stack(context, &self.stack, builds).await?,
         };
-        let info: Info = context.engine.get(Route::new("/info")).await?;
-        if !info.swarm.control_available {
-            bail!(
-                "this node is not a swarm manager. Use \"drover swarm init\" or \"drover swarm join\" to connect this \
-                 node to swarm and try again"
-            );
-        }
-        let built = self.build_images(context, &stack, &info, is_quiet).await?;
-        Ok(BuiltProject { stack, info, built })
+        let placement = async {
+            if stack.builds.is_empty() {
+                return None;
+            }
+            Some(Placement::resolve(context, Some(self.stack.as_str()), self.build_node.as_deref()).await)
+        };
+        // The errors of the other requests are less helpful than that of a node which is no manager.
+        let others = async { anyhow::Ok(tokio::join!(StackState::fetch(context, &self.stack), placement)) };
+        let (info, (state, placement)) = future::try_join(manager_info(context), Box::pin(others)).await?;
+        let mut project = BuiltProject { stack, info, built: BTreeMap::new() };
+        let Some(placement) = placement else { return Ok((project, state?)) };
+        // Builds move tags of the cluster, so errors and refused risks come first.
+        let images = || ImageResolver::before_builds(self.resolve_image, &project.stack.builds);
+        let risks = self.check(context, &project, state?, images).await?.risks;
+        let state = self.build_images(context, &mut project, &placement?, &risks, is_quiet).await?;
+        Ok((project, state))
     }
 
-    /// Builds move tags of the cluster, so errors and refused risks come first.
+    /// Adds its images to a project, and returns the state of the stack afterwards.
     async fn build_images(
         &self,
         context: &mut Context,
-        stack: &Stack,
-        info: &Info,
+        project: &mut BuiltProject,
+        placement: &Placement,
+        risks: &RiskReport,
         is_quiet: bool,
-    ) -> Result<BTreeMap<String, BuiltImage>> {
-        if stack.builds.is_empty() {
-            return Ok(BTreeMap::new());
-        }
-        let images = || ImageResolver::before_builds(self.resolve_image, &stack.builds);
-        let refuses_risks = self.check(context, stack, info, images).await?.risks.are_refused;
-        let placement =
-            Placement::resolve(context, Some(self.stack.as_str()), self.build_node.as_deref()).await?;
-        let tagging = match (placement.is_restricted(), refuses_risks) {
+    ) -> Result<StackState> {
+        let tagging = match (placement.is_restricted(), risks.are_refused) {
             (true, _) => Tagging::Restricted,
             (false, true) => Tagging::Deferred,
             (false, false) => Tagging::WithBuild,
         };
-        let built = build_cli::build_stack(context, &placement, &stack.builds, tagging, is_quiet).await?;
+        let references =
+            build_cli::build_stack(context, placement, &project.stack.builds, tagging, is_quiet).await?;
+        let (built, state) = tokio::try_join!(
+            build_cli::inspect_images(context, &references),
+            StackState::fetch(context, &self.stack)
+        )?;
+        project.built = built;
         if tagging == Tagging::WithBuild {
-            return Ok(built);
+            return Ok(state);
         }
-        if refuses_risks {
-            let images = || ImageResolver::before_tagging(self.resolve_image, built.clone());
-            self.check(context, stack, info, images).await?;
+        if risks.are_refused {
+            let images = || ImageResolver::before_tagging(self.resolve_image, project.built.clone());
+            self.check(context, project, state, images).await?;
         }
-        build_cli::tag_images(context, &placement, &built).await?;
-        Ok(built)
+        build_cli::tag_images(context, placement, &references).await?;
+        StackState::fetch(context, &self.stack).await
     }
 
     /// Plans without output, since the final plan prints the same warnings.
     async fn check(
         &self,
         context: &Context,
-        stack: &Stack,
-        info: &Info,
+        project: &BuiltProject,
+        mut state: StackState,
         images: impl Fn() -> ImageResolver,
     ) -> Result<DeploymentPlan> {
         let mut silent = without_output(context);
-        let mut known = KnownObjects::fetch(context, &self.stack).await?;
+        let mut known = KnownObjects::new(&self.stack, &state);
         loop {
-            let result = self.compare(&mut silent, stack.clone(), info, images()).await;
-            if result.is_ok() || !known.should_retry(context).await {
-                return result;
+            match self.compare(&mut silent, project.stack.clone(), &project.info, state, images()).await {
+                Ok(plan) => return Ok(plan),
+                Err(error) => state = known.state_for_retry(context).await.ok_or(error)?,
             }
         }
     }
@@ -200,10 +212,11 @@ impl DeployOptions {
         &self,
         context: &mut Context,
         project: &BuiltProject,
+        state: StackState,
         is_quiet: bool,
     ) -> Result<DeploymentPlan> {
         let images = ImageResolver::new(self.resolve_image, project.built.clone());
-        let plan = self.compare(context, project.stack.clone(), &project.info, images).await?;
+        let plan = self.compare(context, project.stack.clone(), &project.info, state, images).await?;
         if !is_quiet {
             for change in &plan.services {
                 schedule::print_preview(context, &change.spec, change.current.as_ref());
@@ -217,9 +230,9 @@ impl DeployOptions {
         context: &mut Context,
         mut stack: Stack,
         info: &Info,
+        current_state: StackState,
         mut images: ImageResolver,
     ) -> Result<DeploymentPlan> {
-        let current_state = StackState::fetch(context, &self.stack).await?;
         let is_wanted =
             |service: &&Service| stack.services.iter().any(|desired| desired.spec.name == service.spec.name);
         let removed: Vec<Service> = current_state
@@ -270,13 +283,36 @@ impl DeployOptions {
             fingerprint,
             risks: images.risks,
         };
-        risks::assess(context, &self.risks, &mut plan).await?;
-        dry_run::check(context, &plan).await?;
+        Box::pin(self.validate(context, &mut plan)).await?;
         Ok(plan)
+    }
+
+    /// Assesses the risks of a plan, and makes its dry run at the same time.
+    async fn validate(&self, context: &Context, plan: &mut DeploymentPlan) -> Result<()> {
+        let request = dry_run::request(plan);
+        let (assessed, is_accepted) =
+            tokio::join!(risks::assess(context, &self.risks, plan), dry_run::is_accepted(context, &request));
+        assessed?;
+        // An accepted risk adds a label.
+        if is_accepted && request == dry_run::request(plan) {
+            return Ok(());
+        }
+        dry_run::check(context, plan).await
     }
 }
 
-fn without_output(context: &Context) -> Context {
+async fn manager_info(context: &Context) -> Result<Info> {
+    let info: Info = context.engine.get(Route::new("/info")).await?;
+    if !info.swarm.control_available {
+        bail!(
+            "this node is not a swarm manager. Use \"drover swarm init\" or \"drover swarm join\" to connect this \
+             node to swarm and try again"
+        );
+    }
+    Ok(info)
+}
+
+pub(super) fn without_output(context: &Context) -> Context {
     let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
     Context { engine: context.engine.clone(), console }
 }

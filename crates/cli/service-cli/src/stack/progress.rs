@@ -102,11 +102,27 @@ pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Servic
         return Ok(Vec::new());
     }
     let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
-    let is_unfinished = |service: &&Service| {
+    Ok(unsettled(kept, &tasks, &active, context.console.now()))
+}
+
+/// Like [`unfinished`], for the services with these names that are no jobs.
+pub(super) async fn unfinished_by_name(
+    context: &Context,
+    stack: &str,
+    names: &BTreeSet<String>,
+) -> Result<Vec<String>> {
+    let (services, (tasks, active)) =
+        tokio::try_join!(services(context, stack), tasks_and_active_nodes(context, stack))?;
+    let kept = services.iter().filter(|it| it.job_status.is_none() && names.contains(&it.spec.name));
+    Ok(unsettled(kept.collect(), &tasks, &active, context.console.now()))
+}
+
+fn unsettled(kept: Vec<&Service>, tasks: &[Task], active: &BTreeSet<String>, now: Time) -> Vec<String> {
+    let is_unsettled = |service: &&Service| {
         let own: Vec<Task> = tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
-        !is_settled(service, &own, &active, context.console.now())
+        !is_settled(service, &own, active, now)
     };
-    Ok(kept.into_iter().filter(is_unfinished).map(|service| service.spec.name.clone()).collect())
+    kept.into_iter().filter(is_unsettled).map(|service| service.spec.name.clone()).collect()
 }
 
 /// Returns `true` if waiting for a service cannot reveal a failure of an earlier deployment.
@@ -121,7 +137,7 @@ fn is_settled(service: &Service, tasks: &[Task], active: &BTreeSet<String>, now:
 
 /// Returns the tasks of the current versions, and the ids of the nodes that are not down.
 async fn tasks_and_active_nodes(context: &Context, stack: &str) -> Result<(Vec<Task>, BTreeSet<String>)> {
-    Ok((poll::current_tasks(context, stack_filter(stack)).await?, poll::active_nodes(context).await?))
+    Ok(tokio::try_join!(poll::current_tasks(context, stack_filter(stack)), poll::active_nodes(context))?)
 }
 
 pub(super) async fn services(context: &Context, stack: &str) -> Result<Vec<Service>> {
@@ -159,9 +175,10 @@ impl<'a> StackProgress<'a> {
     }
 
     pub(super) async fn poll(&mut self, context: &mut Context, awaited: &Awaited<'_>) -> Result<()> {
-        let services = services(context, self.stack).await?;
+        let (services, (tasks, active)) =
+            tokio::try_join!(services(context, self.stack), tasks_and_active_nodes(context, self.stack))?;
         self.services = services.into_iter().filter_map(|service| awaited.select(service)).collect();
-        (self.tasks, self.active_nodes) = tasks_and_active_nodes(context, self.stack).await?;
+        (self.tasks, self.active_nodes) = (tasks, active);
         self.hints.print(context, &self.tasks).await;
         Ok(())
     }

@@ -23,12 +23,13 @@ impl StackState {
     pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Self> {
         let filters = stack_filter(stack);
         let route = |path: &str| Route::new(path).with_filters(&filters);
-        let mut state = Self {
-            services: context.engine.get(route("/services")).await?,
-            networks: context.engine.get(route("/networks")).await?,
-            secrets: context.engine.get(route("/secrets")).await?,
-            configs: context.engine.get(route("/configs")).await?,
-        };
+        let (services, networks, secrets, configs) = tokio::try_join!(
+            context.engine.get(route("/services")),
+            context.engine.get(route("/networks")),
+            context.engine.get(route("/secrets")),
+            context.engine.get(route("/configs")),
+        )?;
+        let mut state = Self { networks, secrets, configs, services };
         let mut names: BTreeMap<String, String> =
             state.networks.iter().map(|network| (network.id.clone(), network.name.clone())).collect();
         for service in &mut state.services {

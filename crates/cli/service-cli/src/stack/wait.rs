@@ -140,9 +140,7 @@ impl<'a> ReleaseWait<'a> {
         if names.is_empty() {
             return Ok(());
         }
-        let services = progress::services(context, self.stack).await?;
-        let kept = services.iter().filter(|it| it.job_status.is_none() && names.contains(&it.spec.name));
-        for name in progress::unfinished(context, self.stack, kept.collect()).await? {
+        for name in progress::unfinished_by_name(context, self.stack, &names).await? {
             self.await_existing(&name);
         }
         Ok(())

@@ -41,6 +41,16 @@ async fn services_are_written_by_one_request() {
 }
 
 #[tokio::test]
+async fn deployment_repeats_no_request() {
+    let outcome = run(DEPLOY, SHOP, manager_with(&release("running"))).await;
+
+    let mut routes = Vec::from_iter(outcome.requests.iter().map(|(route, _)| route));
+    routes.sort();
+    assert_eq!(outcome.code, 0, "{}", outcome.err);
+    assert!(routes.windows(2).all(|pair| pair[0] != pair[1]), "{routes:?}");
+}
+
+#[tokio::test]
 async fn exit_status_is_the_stored_outcome() {
     for (state, code) in [("succeeded", 0), ("failed", 1), ("cancelled", 1), ("superseded", 1)] {
         for line in [format!("{DEPLOY} --detach=false"), "stack wait shop".to_owned()] {
