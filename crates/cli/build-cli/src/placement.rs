@@ -16,15 +16,17 @@ pub(crate) fn are_stack_images(names: &[impl AsRef<str>]) -> bool {
 pub struct Placement {
     stack: String,
     target: BuildTarget,
+    /// Set if the daemon has named the target. Such a daemon has sessions, and reads a Dockerfile from the request.
+    pub(crate) is_confirmed: bool,
 }
 
 impl Placement {
     /// Asks the daemon for the node once, so that all builds of a command find each other's images.
     pub async fn resolve(context: &Context, stack: Option<&str>, node: Option<&str>) -> Result<Self> {
         let target = BuildTarget { node_id: node.unwrap_or_default().to_owned(), ..BuildTarget::default() };
-        let requested = Self { stack: stack.unwrap_or_default().to_owned(), target };
+        let requested = Self { stack: stack.unwrap_or_default().to_owned(), target, is_confirmed: false };
         match context.engine.get::<BuildTarget>(requested.apply(Route::new("/drover/builder"))).await {
-            Ok(target) => Ok(Self { stack: requested.stack, target }),
+            Ok(target) => Ok(Self { stack: requested.stack, target, is_confirmed: true }),
             Err(_) if stack.is_none() && node.is_none() => Ok(requested),
             // A proxy may refuse the routes that Docker lacks. A refusal of the daemon is repeated by the build.
             Err(client::Error::ErrorResponse { status, .. })

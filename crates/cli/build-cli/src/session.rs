@@ -36,15 +36,19 @@ const QUEUE_LENGTH: usize = 64;
 
 /// A session, which ends when it is dropped.
 pub(crate) struct Session {
-    pub id: String,
     /// The build reports the loss of its session.
     _server: AbortOnDropHandle<hyper::Result<()>>,
 }
 
 impl Session {
+    pub(crate) fn new_id() -> String {
+        format!("{:032x}", rand::random::<u128>())
+    }
+
     /// Returns `None` if the daemon, or a proxy in front of it, has no sessions for classic builds.
     pub(crate) async fn open(
         engine: &EngineClient,
+        id: &str,
         request: &Request,
         files: &BuildContext,
     ) -> Result<Option<Self>> {
@@ -53,11 +57,10 @@ impl Session {
             .add_service(SecretsServer::new(credentials::SecretValues::new(&request.secrets)?))
             .add_service(AuthServer::new(credentials::Registries))
             .add_service(SshServer::new(ssh::Agents::open(&request.ssh, files.url()).await?));
-        let id = format!("{:032x}", rand::random::<u128>());
         let route = request
             .placement
             .apply(Route::new("/session"))
-            .with_header(metadata::SESSION_ID, id.clone())
+            .with_header(metadata::SESSION_ID, id.to_owned())
             .with_header(metadata::SHARED_KEY, shared_key(files));
         let (headers, connection) = match engine.upgrade_to_http2(route).await {
             // A missing permission or a failure must not be reported as an old daemon.
@@ -75,7 +78,7 @@ impl Session {
         let server = http2::Builder::new(TokioExecutor::new())
             .max_header_list_size(HEADER_BYTES_MAX)
             .serve_connection(connection, TowerToHyperService::new(services));
-        Ok(Some(Self { id, _server: AbortOnDropHandle::new(tokio::spawn(server)) }))
+        Ok(Some(Self { _server: AbortOnDropHandle::new(tokio::spawn(server)) }))
     }
 }
 

@@ -27,6 +27,7 @@ use crate::{Error, Owner, Server};
 const FROM_SESSION: &str = "client-session";
 const FROM_UPLOAD: &str = "upload-request";
 const RECORDS_MAX: usize = 64;
+const DEFINITION_BYTES_MAX: usize = 1 << 20;
 
 /// The body of a request.
 pub(crate) type Body = BoxStream<'static, std::io::Result<Bytes>>;
@@ -43,6 +44,8 @@ pub struct HttpBuild {
     pub outputs: Vec<TransferSpec>,
     pub frontend_options: BTreeMap<String, String>,
     pub entitlements: Vec<String>,
+    /// Whether the body has the directory `dockerfile` of a context in the session.
+    pub has_definition: bool,
 }
 
 /// A line of the response.
@@ -80,15 +83,35 @@ fn parse_exporters(mut outputs: Vec<TransferSpec>, options: &mut Options) -> Res
     Exporter::parse_all(outputs, options)
 }
 
+async fn read_definition(body: &mut Body) -> Result<BTreeMap<String, String>, Error> {
+    let invalid = || Error::invalid("definition", "...", "expected a JSON object of texts, of at most 1 MiB");
+    let mut json = Vec::new();
+    while let Some(chunk) = body.next().await {
+        json.extend_from_slice(&chunk.map_err(|_| invalid())?);
+        if json.len() > DEFINITION_BYTES_MAX {
+            return Err(invalid());
+        }
+    }
+    serde_json::from_slice(&json).map_err(|_| invalid())
+}
+
 impl Server {
     /// Starts a build. Dropping the receiver cancels it.
     pub async fn build(
         self: &Arc<Self>,
         build: HttpBuild,
-        body: Body,
+        mut body: Body,
     ) -> Result<mpsc::Receiver<BuildRecord>, Error> {
-        let HttpBuild { owner, request, build_id, session_id, outputs, frontend_options, entitlements } =
-            build;
+        let HttpBuild {
+            owner,
+            request,
+            build_id,
+            session_id,
+            outputs,
+            frontend_options,
+            entitlements,
+            has_definition,
+        } = build;
         let (records, receiver) = mpsc::channel(RECORDS_MAX);
         if let Some((FROM_UPLOAD, build_id)) = build_id.split_once(':') {
             return self.upload(&owner, build_id, body).await.map(|()| receiver);
@@ -101,6 +124,9 @@ impl Server {
         options.apply(&frontend_options)?;
         let mut exporters = parse_exporters(outputs, &mut options)?;
         options.request.authorize_options()?;
+        if has_definition && options.request.remote == FROM_SESSION {
+            options.definition = Some(read_definition(&mut body).await?);
+        }
         if owner.is_forwarded() {
             // The manager assigns them, once it has copied the image.
             exporters.iter_mut().for_each(Exporter::remove_names);
@@ -229,5 +255,20 @@ impl BuildTask {
 
     async fn send(&self, record: BuildRecord) {
         let _disconnected = self.records.send(record).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn definition_is_limited_in_size() {
+        for (length, is_accepted) in [(10, true), (DEFINITION_BYTES_MAX, false)] {
+            let json = serde_json::json!({"Dockerfile": "#".repeat(length)}).to_string();
+            let mut body: Body = futures_util::stream::iter([Ok(Bytes::from(json))]).boxed();
+
+            assert_eq!(read_definition(&mut body).await.is_ok(), is_accepted);
+        }
     }
 }

@@ -40,6 +40,8 @@ pub(crate) struct Options {
     /// What the client has said about the location of its directories.
     pub locations: Vec<String>,
     pub warnings: Vec<String>,
+    /// The texts of the directory `dockerfile` by name, if the request has them.
+    pub definition: Option<BTreeMap<String, String>>,
 }
 
 impl Options {

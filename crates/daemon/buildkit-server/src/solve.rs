@@ -46,7 +46,7 @@ impl Server {
         options.deduplicate();
         let context = choose_context(&options.request.remote, context, session.as_ref())?;
         let project = options.project();
-        let Options { request, sessions, aliases, warnings, inputs: _, locations: _ } = options;
+        let Options { request, sessions, aliases, warnings, definition, inputs: _, locations: _ } = options;
         let mut shared = BTreeMap::new();
         for (directory, id) in sessions {
             shared.insert(directory, self.sessions.wait_for(owner, &id).await?);
@@ -58,6 +58,7 @@ impl Server {
                 shared,
                 aliases,
                 project,
+                definition,
                 ignores_cache: request.no_cache == NoCache::All,
                 contexts: self.contexts.clone(),
             })
@@ -99,6 +100,7 @@ struct Client {
     shared: BTreeMap<String, Session>,
     aliases: BTreeMap<String, String>,
     project: Vec<String>,
+    definition: Option<BTreeMap<String, String>>,
     ignores_cache: bool,
     contexts: Arc<ContextCache>,
 }
@@ -149,6 +151,9 @@ impl builder::Session for Client {
         directory: &str,
         paths: &[&str],
     ) -> Result<Vec<Option<Vec<u8>>>, SessionError> {
+        if let Some(texts) = self.definition.as_ref().filter(|_| directory == "dockerfile") {
+            return Ok(paths.iter().map(|path| texts.get(*path).cloned().map(String::into_bytes)).collect());
+        }
         let (session, name) = self.locate(directory);
         let filter = FileFilter {
             exclude_patterns: Vec::new(),

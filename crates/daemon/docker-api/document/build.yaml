@@ -54,6 +54,13 @@ paths:
           x-drover-extension: true
           schema: {type: string}
           description: Options of BuildKit's frontend `dockerfile.v0`, such as `context:NAME`, as a JSON object.
+        - name: definition
+          in: query
+          x-drover-extension: true
+          schema: {type: boolean}
+          description: >-
+            With a context in the session: the body replaces the session's directory `dockerfile`. It is a JSON object of
+            texts by file name, of up to 1 MiB.
         - name: allow
           in: query
           x-drover-extension: true

@@ -51,6 +51,7 @@ async fn build(app: App, client: BuildClient, query: Query, headers: HeaderMap, 
         session_id: query.text("session").to_owned(),
         outputs: json_parameter::<Option<_>>(&query, "outputs")?.unwrap_or_default(),
         frontend_options: json_parameter::<Option<_>>(&query, "frontendattrs")?.unwrap_or_default(),
+        has_definition: query.flag("definition"),
         entitlements: query.all("allow").to_vec(),
     };
     // The manager needs the complete output, and shortens it itself.
