@@ -14,6 +14,17 @@ const QUEUE_LENGTH: usize = 64;
 /// The time for which a failed end tries to tell the other one why.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The time for which a complete transfer stays open in the background.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How a successful transfer waits for the other end to close its stream.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Close {
+    Awaited,
+    /// Saves a round trip, for a process that outlives the transfer.
+    InBackground,
+}
+
 /// The packets of one `DiffCopy` call, in both directions.
 pub struct Connection {
     incoming: BoxStream<'static, Result<Packet, Error>>,
@@ -48,9 +59,10 @@ impl Connection {
         Self { incoming: incoming.map_err(|error| Error::Connection(error.into())).fuse().boxed(), outgoing }
     }
 
-    /// Runs one end on a blocking thread, and waits until the other end has closed its stream.
+    /// Runs one end on a blocking thread.
     pub(crate) async fn run<T: Send + 'static>(
         self,
+        close: Close,
         work: impl FnOnce(&mut Peer) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let Self { mut incoming, outgoing } = self;
@@ -81,9 +93,21 @@ impl Connection {
             drop(outgoing);
         };
         // Dropping an open stream would cancel the call, and discard the packets that are still queued.
-        let ending = future::join(closing, incoming.try_for_each(|_| future::ok(())));
+        let ending = async move {
+            let draining = async move {
+                while let Some(packet) = incoming.next().await {
+                    packet?;
+                }
+                Ok::<(), Error>(())
+            };
+            future::join(closing, draining).await.1
+        };
         match result {
-            Ok((value, ())) => ending.await.1.map(|()| value),
+            Ok((value, ())) if close == Close::InBackground => {
+                tokio::spawn(tokio::time::timeout(CLOSE_TIMEOUT, ending));
+                Ok(value)
+            }
+            Ok((value, ())) => ending.await.map(|()| value),
             Err(error) => {
                 let _is_unreported = tokio::time::timeout(REPORT_TIMEOUT, ending).await;
                 Err(error)

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::connection::{Message, Peer};
+use crate::connection::{Close, Message, Peer};
 use crate::destination::{Destination, set_metadata};
 use crate::entry::{Entry, Kind};
 use crate::listing::Listing;
@@ -32,13 +32,16 @@ pub struct Mirrored {
 /// transfer, the next one starts anew. Needs root if the sender has read-only directories.
 pub async fn mirror(directory: &Path, limits: Limits, connection: Connection) -> Result<Mirrored, Error> {
     let directory = directory.to_owned();
-    receive(connection, limits, move |peer, listing| update_mirror(&directory, peer, listing)).await
+    receive(connection, limits, Close::InBackground, move |peer, listing| {
+        update_mirror(&directory, peer, listing)
+    })
+    .await
 }
 
 /// Writes all entries into a directory. They replace files of the same name; other files stay.
 pub async fn merge(directory: &Path, limits: Limits, connection: Connection) -> Result<(), Error> {
     let directory = directory.to_owned();
-    receive(connection, limits, move |peer, listing| {
+    receive(connection, limits, Close::Awaited, move |peer, listing| {
         let all: Vec<usize> = (0..listing.entries.len()).collect();
         create_entries(&Destination::open(&directory)?, peer, listing, &all)
     })
@@ -52,7 +55,7 @@ pub async fn read_files(
     connection: Connection,
 ) -> Result<Vec<Option<Vec<u8>>>, Error> {
     let paths: Vec<PathBuf> = paths.iter().map(PathBuf::from).collect();
-    receive(connection, Limits::default(), move |peer, listing| {
+    receive(connection, Limits::default(), Close::InBackground, move |peer, listing| {
         let found = paths.iter().map(|path| listing.find_file(path)).collect::<Result<Vec<_>, _>>()?;
         let mut contents: BTreeMap<usize, Vec<u8>> =
             found.iter().flatten().map(|at| (*at, Vec::new())).collect();
@@ -74,15 +77,20 @@ pub async fn read_files(
 async fn receive<T: Send + 'static>(
     connection: Connection,
     limits: Limits,
+    close: Close,
     work: impl FnOnce(&mut Peer, &Listing) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     let transfer = move |peer: &mut Peer| {
         let listing = Listing::receive(peer, limits)?;
         let value = work(peer, &listing)?;
         peer.send([Message::End])?;
-        if matches!(peer.receive()?, Message::End) { Ok(value) } else { Err(Error::UnexpectedPacket) }
+        if close == Close::InBackground || matches!(peer.receive()?, Message::End) {
+            Ok(value)
+        } else {
+            Err(Error::UnexpectedPacket)
+        }
     };
-    connection.run(transfer).await
+    connection.run(close, transfer).await
 }
 
 fn update_mirror(directory: &Path, peer: &mut Peer, listing: &Listing) -> Result<Mirrored, Error> {

@@ -128,7 +128,7 @@ impl builder::Session for Client {
         let mut lease = self.contexts.lease(key);
         let abort = CancellationToken::new();
         let connection = session.read_directory(name, filter, abort.clone());
-        let _abort = abort.drop_guard();
+        let abort = abort.drop_guard();
         // In a task, so that the copy of a canceled build is removed after the last write to it.
         let transfer = tokio::spawn(async move {
             let copy = file_sync::mirror(&lease.path(), file_sync::Limits::default(), connection).await?;
@@ -143,7 +143,10 @@ impl builder::Session for Client {
                 guard: Box::new(lease),
             })
         });
-        Ok(transfer.await.map_err(Error::from)??)
+        let directory = transfer.await.map_err(Error::from)??;
+        // The client has yet to confirm the end of the call.
+        abort.disarm();
+        Ok(directory)
     }
 
     async fn read_files(
