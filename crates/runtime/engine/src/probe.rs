@@ -26,7 +26,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The time for the process of a probe to start, which does not count towards its timeout, as in Docker.
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// An early probe is skipped unless it has this much more time than the last one took: it is killed when a configured
-/// one is due.
+/// one is due. A short interval lowers it to a quarter of that interval.
 const EARLY_TIMEOUT_MIN: Duration = Duration::from_millis(200);
 /// The exit code for probes that timed out or could not be executed.
 const EXIT_CODE_UNKNOWN: i32 = -1;
@@ -124,11 +124,12 @@ impl Engine {
         check: &ProbeConfig,
         due: Instant,
     ) -> Option<ProbeResult> {
+        let timeout_min = EARLY_TIMEOUT_MIN.min(due.saturating_duration_since(Instant::now()) / 4);
         let mut last_probe = Duration::ZERO;
         loop {
             let start =
                 Instant::now() + health::early_delay(started.at.elapsed().unwrap_or_default(), last_probe);
-            if start + last_probe + EARLY_TIMEOUT_MIN > due {
+            if start + last_probe + timeout_min > due {
                 return None;
             }
             sleep_until(start).await;
