@@ -34,6 +34,10 @@ impl Images for Daemon {
         Ok(self.images.inspect(name).map_err(|error| image_error(&error))?.platform)
     }
 
+    fn image_volumes(&self, name: &str) -> Option<Vec<String>> {
+        Some(self.images.find(name)?.config.volumes.clone())
+    }
+
     async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError> {
         responses::history(&self.images, name)
     }

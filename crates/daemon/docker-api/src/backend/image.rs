@@ -20,6 +20,9 @@ pub trait Images: Send + Sync + 'static {
     /// Returns the platform of an image on this host. Each has a single one.
     fn image_platform(&self, name: &str) -> Result<Platform, ApiError>;
 
+    /// Returns the `VOLUME` paths of an image on this host.
+    fn image_volumes(&self, name: &str) -> Option<Vec<String>>;
+
     /// Returns the build history of an image on this host.
     async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError>;
 

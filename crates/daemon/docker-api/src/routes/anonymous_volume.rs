@@ -26,7 +26,7 @@ pub(super) async fn targets(
             let old = &current.task.container;
             current.may_lose_anonymous_data() && old.image == new.image && old.mounts == new.mounts
         });
-    let of_image = match of_local_image(app, spec).await {
+    let of_image = match app.backend.image_volumes(&new.image) {
         // Only for a change that can add the risk: registries limit requests.
         None if !is_unchanged => of_remote_image(app, view, spec, auth).await,
         local => local,
@@ -45,17 +45,12 @@ pub(super) async fn added_by_image(
     if targets.is_empty() || current.task.container.image == spec.task.container.image {
         return None;
     }
-    let of_image = match of_local_image(app, current).await {
+    let of_image = match app.backend.image_volumes(&current.task.container.image) {
         Some(volumes) => volumes,
         None => of_remote_image(app, view, current, None).await?,
     };
     let known = current.anonymous_targets(&of_image);
     Some(targets.iter().filter(|path| !known.contains(path)).cloned().collect())
-}
-
-pub(super) async fn of_local_image(app: &App, spec: &ServiceSpec) -> Option<Vec<String>> {
-    let image = app.backend.image(&spec.task.container.image).await.ok()?;
-    Some(image.config.unwrap_or_default().volumes.keys().cloned().collect())
 }
 
 /// Asks other nodes or the registry.

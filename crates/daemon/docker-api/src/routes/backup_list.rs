@@ -8,7 +8,6 @@ use futures_util::future::join_all;
 use model::{BackupSchedule, BackupSubject, NodeId, Service, TaskState, Timestamp};
 use store::{Coverage, CoveredCopy, Uncovered, UncoveredReason, View};
 
-use super::anonymous_volume::of_local_image;
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -83,7 +82,7 @@ async fn image_volumes(app: &App, view: &View) -> Vec<BackupEntry> {
     let mut entries = Vec::new();
     for (service, task) in services {
         let spec = &service.spec;
-        let mut paths = of_local_image(app, spec).await.unwrap_or_default();
+        let mut paths = app.backend.image_volumes(&spec.task.container.image).unwrap_or_default();
         paths.extend(task.and_then(|(_, id)| written.remove(&id)).unwrap_or_default());
         let of_mounts = spec.anonymous_targets(&[]);
         for name in spec.anonymous_targets(&paths).into_iter().filter(|path| !of_mounts.contains(path)) {

@@ -25,6 +25,10 @@ impl Images for FakeEngine {
         self.found_image(name).map(|_| Platform::host())
     }
 
+    fn image_volumes(&self, name: &str) -> Option<Vec<String>> {
+        self.found_image(name).ok().map(|_| Vec::new())
+    }
+
     async fn image_history(&self, name: &str) -> Result<Vec<json::ImageHistory>, ApiError> {
         let image = self.found_image(name)?;
         let step = json::ImageHistory { id: image.id, created_by: "COPY / /".into(), ..Default::default() };
