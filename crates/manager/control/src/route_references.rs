@@ -32,10 +32,15 @@ pub(crate) fn shares_middlewares(view: &View, spec: &ServiceSpec, previous: Opti
 /// accepted, since a stack may define the middleware on a service that it creates later.
 pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let current = view.service_by_name(&spec.name).map(|service| &**service);
+    let route_format = label_format(view, spec, None);
+    // Such a service has no routes, and defines no middlewares.
+    if route_format.is_none() && current.is_none_or(|it| it.spec.endpoint.route_format.is_none()) {
+        return Vec::new();
+    }
     // `service rollback` restores the stored spec, whereas an equal one from a client or a revision is admitted again.
     let is_stored = current.and_then(Service::previous_spec).is_some_and(|it| std::ptr::eq(it.0, spec));
     let mut spec = spec.clone();
-    spec.endpoint.route_format = label_format(view, &spec, None);
+    spec.endpoint.route_format = route_format;
     if !is_stored {
         spec.endpoint.shares_middlewares = shares_middlewares(view, &spec, current);
     }
