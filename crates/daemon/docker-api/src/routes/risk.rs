@@ -157,8 +157,9 @@ impl Step {
         apply(view, Change::Put(next.into()));
     }
 
-    /// Returns the risks `two-writers` as if this were the last write, or `None` if it cannot be.
+    /// Returns the risks `two-writers` as if this were the last write, or `None` if it cannot be or has no mounts.
     fn two_writers(&self, result: &View) -> Option<Vec<OpenRisk>> {
+        self.spec.mounts().next()?;
         let new = Service::clone(result.service_by_name(&self.spec.name)?);
         let undo = match self.before.service_by_name(&self.spec.name) {
             Some(old) => {
