@@ -98,7 +98,13 @@ impl Proposer {
 
     /// Returns `true` if the changes can be applied atomically.
     pub fn fits_one_entry(&self, changes: &[Change]) -> bool {
-        ENTRY_OVERHEAD_BYTES + changes.iter().map(wire::entry::size_of).sum::<usize>() <= self.entry_bytes_max
+        self.has_room_for(changes, 1)
+    }
+
+    /// Returns `true` if one entry has room for this number of copies of the changes.
+    pub fn has_room_for(&self, changes: &[Change], copies: usize) -> bool {
+        let size_bytes: usize = changes.iter().map(wire::entry::size_of).sum();
+        ENTRY_OVERHEAD_BYTES + copies * size_bytes <= self.entry_bytes_max
     }
 
     /// Applies the changes in as many entries as their size requires, in order. The state must be valid after

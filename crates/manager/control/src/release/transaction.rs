@@ -88,7 +88,7 @@ impl Transaction {
 
     /// Refuses changes unless an entry has room for this number of copies.
     pub fn check_size(&self, changes: &[Change], copies: usize) -> Result<(), Error> {
-        if self.control.proposer.fits_one_entry(&vec![changes; copies].concat()) {
+        if self.control.proposer.has_room_for(changes, copies) {
             return Ok(());
         }
         Err(Error::new(
