@@ -8,6 +8,7 @@ use model::{Meta, Task, TaskId, Timestamp, Version};
 use crate::address_index::held_by;
 use crate::index::IndexedTask;
 use crate::tasks_by_node::NodeTaskChanges;
+use crate::view::Tables;
 use crate::{Change, Conflict, Key, Object, TaskKey, View, referential_integrity};
 
 impl View {
@@ -43,13 +44,14 @@ impl View {
                 Arc::make_mut(&mut task).meta = meta;
                 task
             });
-            self.add_tasks(created_tasks, &mut node_changes)
+            self.tables_mut()
+                .add_tasks(created_tasks, &mut node_changes)
                 .map_err(|existing| Conflict::AlreadyExists(existing.into()))?;
             if let Some(change) = changes.next() {
                 self.apply_change(&meta, change, &mut node_changes)?;
             }
         }
-        self.indexes.update_nodes(node_changes);
+        self.tables_mut().indexes.update_nodes(node_changes);
         self.index = index;
         Ok(())
     }
@@ -66,9 +68,9 @@ impl View {
             Change::Put(object) => {
                 let created_at = current.map_or(meta.created_at, |current| current.created_at);
                 let object = self.with_dropped_fields(object, meta.updated_at);
-                self.write(object.with_meta(Meta { created_at, ..*meta }), node_changes);
+                self.tables_mut().write(object.with_meta(Meta { created_at, ..*meta }), node_changes);
             }
-            Change::Delete(key, _) => self.delete(key, node_changes),
+            Change::Delete(key, _) => self.tables_mut().delete(key, node_changes),
         }
         Ok(())
     }
@@ -109,9 +111,9 @@ impl View {
                 return Err(Conflict::AlreadyExists(existing.key()));
             }
             view.check_unique(&object)?;
-            view.write(object, &mut node_changes);
+            view.tables_mut().write(object, &mut node_changes);
         }
-        view.indexes.update_nodes(node_changes);
+        view.tables_mut().indexes.update_nodes(node_changes);
         Ok(view)
     }
 
@@ -188,22 +190,22 @@ impl View {
     /// Writes an object and updates the indexes.
     pub(crate) fn put(&mut self, object: Object) {
         let mut node_changes = NodeTaskChanges::default();
-        self.write(object, &mut node_changes);
-        self.indexes.update_nodes(node_changes);
+        self.tables_mut().write(object, &mut node_changes);
+        self.tables_mut().indexes.update_nodes(node_changes);
     }
 
     /// Removes an object, if it exists, and updates the indexes.
     pub(crate) fn remove(&mut self, key: Key) {
         let mut node_changes = NodeTaskChanges::default();
-        self.delete(key, &mut node_changes);
-        self.indexes.update_nodes(node_changes);
+        self.tables_mut().delete(key, &mut node_changes);
+        self.tables_mut().indexes.update_nodes(node_changes);
     }
 
     /// Inserts new tasks, ordered by service and slot, and updates the indexes.
     pub(crate) fn insert_tasks(&mut self, tasks: impl IntoIterator<Item = Arc<Task>>) {
         let mut node_changes = NodeTaskChanges::default();
-        self.add_tasks(tasks, &mut node_changes).expect("each made task has an id of its own");
-        self.indexes.update_nodes(node_changes);
+        self.tables_mut().add_tasks(tasks, &mut node_changes).expect("each made task has an id of its own");
+        self.tables_mut().indexes.update_nodes(node_changes);
     }
 
     /// Changes tasks in place and updates the indexes. Tasks that no longer exist are skipped.
@@ -213,7 +215,7 @@ impl View {
         mut change: impl FnMut(&mut Task, T),
     ) {
         let mut node_changes = NodeTaskChanges::default();
-        let (tasks, indexes) = (&mut self.tasks, &mut self.indexes);
+        let Tables { tasks, indexes, .. } = self.tables_mut();
         let mut held = Vec::new();
         tasks.change(changes, |task, update| {
             let before = IndexedTask::of(task);
@@ -222,9 +224,15 @@ impl View {
             indexes.addresses.update_task(&held, held_by(task));
             indexes.update_task(Some(before), Some(IndexedTask::of(task)), &mut node_changes);
         });
-        self.indexes.update_nodes(node_changes);
+        self.tables_mut().indexes.update_nodes(node_changes);
     }
 
+    fn tables_mut(&mut self) -> &mut Tables {
+        Arc::make_mut(&mut self.tables)
+    }
+}
+
+impl Tables {
     /// Inserts tasks, preferably ordered by service and slot. If one of them already exists, returns the first such
     /// task and leaves the tables inconsistent.
     fn add_tasks(

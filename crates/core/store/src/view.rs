@@ -1,5 +1,6 @@
 //! Immutable snapshots of the cluster state.
 
+use std::ops::Deref;
 use std::sync::Arc;
 
 use image_reference::RepositoryName;
@@ -23,6 +24,22 @@ use crate::{Key, Object};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct View {
     pub(crate) index: u64,
+    pub(crate) tables: Arc<Tables>,
+}
+
+thread_safe::declare!(View { index, tables });
+
+impl Deref for View {
+    type Target = Tables;
+
+    fn deref(&self) -> &Tables {
+        &self.tables
+    }
+}
+
+/// The tables and indexes of a view. Each has a reference count, so they are cloned only for a write.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Tables {
     pub(crate) clusters: Table<ClusterId, Cluster>,
     pub(crate) nodes: Table<NodeId, Node>,
     pub(crate) services: Table<ServiceId, Service>,
@@ -42,8 +59,7 @@ pub struct View {
     pub(crate) indexes: Indexes,
 }
 
-thread_safe::declare!(View {
-    index,
+thread_safe::declare!(Tables {
     clusters,
     nodes,
     services,
@@ -421,8 +437,7 @@ impl View {
 
     /// Returns the number of objects of all kinds.
     pub fn object_count(&self) -> usize {
-        let Self {
-            index: _,
+        let Tables {
             clusters,
             nodes,
             services,
@@ -440,7 +455,7 @@ impl View {
             revisions,
             releases,
             indexes: _,
-        } = self;
+        } = &*self.tables;
         let tasks_and_specs = services.len() + revisions.table.len() + specs.len() + tasks.len();
         let files = secrets.len()
             + manifest_references.len()

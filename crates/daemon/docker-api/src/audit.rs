@@ -200,7 +200,6 @@ pub(crate) async fn record(
     let (method, uri, time) = (request.method().clone(), request.uri().clone(), Time::now());
     let (details, request) =
         audit_details::of_request(route.map_or("", |route| route.pattern), request).await;
-    // Views are borrowed, since a clone changes the reference count of every table and index.
     let subscribe = || backend.control().map(|control| control.proposer().views());
     let new_record = || {
         let ((action, object), (mut user, mut source)) = (describe(&method, route, &uri), client.describe());
