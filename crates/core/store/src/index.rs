@@ -10,6 +10,7 @@ use model::{
 
 use crate::address_index::AddressIndex;
 use crate::load::{self, Loads};
+use crate::name_index::NameIndex;
 use crate::node_index::NodeIndex;
 use crate::reference_index::ReferenceIndex;
 use crate::service_index::ServiceIndex;
@@ -37,6 +38,7 @@ pub(crate) struct Indexes {
     pub(crate) references: ReferenceIndex,
     pub(crate) addresses: AddressIndex,
     pub(crate) services: ServiceIndex,
+    pub(crate) names: NameIndex,
 }
 
 /// The attributes of a task that are indexed.
@@ -107,6 +109,7 @@ impl Indexes {
         let stack = |service: &Service| Some((Arc::from(service.requested_spec().stack()?), service.id));
         self.addresses.update_service(before, after);
         self.services.update(before, after);
+        self.names.update(before, after);
         self.references.update(before, after);
         replace_entry(&mut self.services_by_stack, before.and_then(stack), after.and_then(stack));
         replace_entry(&mut self.services_by_name, before.map(name), after.map(name));

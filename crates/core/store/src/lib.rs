@@ -24,6 +24,7 @@ mod format;
 mod index;
 mod kept_images;
 mod load;
+mod name_index;
 mod node_groups;
 mod node_index;
 mod object;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{STACK_LABEL, ServiceId, ServiceSpec};
+use model::{NetworkId, STACK_LABEL, ServiceId, ServiceSpec};
 use store::View;
 
 /// The maximum number of warnings for a service, and of services in a warning.
@@ -21,7 +21,8 @@ struct Owner<'a> {
 /// Returns a warning for each ambiguous name that a stored service has, or that its tasks resolve.
 pub fn ambiguous_name_warnings(view: &View, id: ServiceId) -> Vec<String> {
     let Some(spec) = view.service(id).map(|service| &service.spec) else { return Vec::new() };
-    if spec.task.networks.is_empty() || view.services().all(|other| stack(&other.spec) == stack(spec)) {
+    // Each warning is about a name that has an owner on a network of the service.
+    if !networks(spec).any(|it| it.parse::<NetworkId>().is_ok_and(|id| view.has_repeated_name(id))) {
         return Vec::new();
     }
     AmbiguousNames::new(view, &[spec]).warnings(spec)
@@ -46,10 +47,11 @@ impl<'a> AmbiguousNames<'a> {
             }
         }
         let all: BTreeSet<&str> = visible.values().flatten().copied().collect();
-        let attached = view.services().filter(|service| networks(&service.spec).any(|it| all.contains(it)));
-        let stacks: BTreeSet<_> = attached.map(|service| stack(&service.spec)).collect();
+        let attached = attached_specs(view, &all);
+        let stacks: BTreeSet<_> = attached.iter().copied().map(stack).collect();
         // A stack that shares no network needs no index of names.
-        let mut owners = if stacks.len() > 1 { owners_by_name(view, &all) } else { BTreeMap::new() };
+        let mut owners =
+            if stacks.len() > 1 { owners_by_name(view, &attached, &all) } else { BTreeMap::new() };
         owners.retain(|_, owners| owners.iter().any(|owner| owner.stack != owners[0].stack));
         Self { visible, owners }
     }
@@ -83,21 +85,34 @@ fn networks(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
 /// Returns the sets of networks in which a name should have one meaning, as far as they overlap `own`: the networks of
 /// each stack, and of each service without a stack.
 fn scopes<'a>(view: &'a View, own: &BTreeSet<&'a str>) -> BTreeSet<BTreeSet<&'a str>> {
-    let mut scopes: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
-    for service in view.services() {
-        let stack = stack(&service.spec);
-        scopes
-            .entry((stack, stack.is_none().then_some(service.id)))
-            .or_default()
-            .extend(networks(&service.spec));
+    let mut scopes: BTreeMap<_, BTreeSet<&'a str>> = BTreeMap::new();
+    for spec in attached_specs(view, own) {
+        let stack = stack(spec);
+        let of_stack = || {
+            let services = stack.into_iter().flat_map(|stack| view.services_of_stack(stack));
+            services.flat_map(|service| networks(&service.spec)).collect::<BTreeSet<&'a str>>()
+        };
+        let key = (stack, stack.is_none().then_some(&spec.name));
+        scopes.entry(key).or_insert_with(of_stack).extend(networks(spec));
     }
-    scopes.into_values().filter(|scope| !scope.is_disjoint(own)).collect()
+    scopes.into_values().collect()
+}
+
+/// Returns the specs of the services on some networks.
+fn attached_specs<'a>(view: &'a View, networks: &BTreeSet<&str>) -> Vec<&'a ServiceSpec> {
+    let ids = networks.iter().filter_map(|target| target.parse::<NetworkId>().ok());
+    let services = ids.flat_map(|id| view.services_on_network(id));
+    services.map(|service| (service.id, &service.spec)).collect::<BTreeMap<_, _>>().into_values().collect()
 }
 
 /// Returns the names, aliases and fixed host names on some networks, in lower case.
-fn owners_by_name<'a>(view: &'a View, networks: &BTreeSet<&str>) -> BTreeMap<String, Vec<Owner<'a>>> {
+fn owners_by_name<'a>(
+    view: &'a View,
+    specs: &[&'a ServiceSpec],
+    networks: &BTreeSet<&str>,
+) -> BTreeMap<String, Vec<Owner<'a>>> {
     let mut owners: BTreeMap<String, Vec<Owner<'_>>> = BTreeMap::new();
-    for spec in view.services().map(|service| &service.spec) {
+    for &spec in specs {
         for attachment in spec.task.networks.iter().filter(|it| networks.contains(it.target.as_str())) {
             let network = attachment.target.parse().ok().and_then(|id| view.network(id));
             let Some(network) = network.filter(|network| network.spec.is_overlay()) else { continue };
