@@ -1,6 +1,7 @@
 //! The index of services by their attributes, with which the write of one service does not visit all.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use image_reference::Reference;
@@ -119,7 +120,13 @@ impl View {
 
     /// Returns the services whose endpoints have ports.
     pub fn services_with_ports(&self) -> Vec<&Arc<Service>> {
-        let ids = self.indexes.services.ids(Attribute::AllocatedPort(0), Attribute::AllocatedPort(u16::MAX));
+        self.services_with_ports_in(0..=u16::MAX)
+    }
+
+    /// Returns the services whose endpoints have a published port in this range, with any protocol.
+    pub fn services_with_ports_in(&self, ports: RangeInclusive<u16>) -> Vec<&Arc<Service>> {
+        let [first, last] = [*ports.start(), *ports.end()].map(Attribute::AllocatedPort);
+        let ids = self.indexes.services.ids(first, last);
         ids.collect::<BTreeSet<_>>().into_iter().filter_map(|id| self.service(id)).collect()
     }
 

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use model::{PortSpec, Protocol, PublishMode, PublishedPort, Service, ServiceId};
 use store::View;
@@ -31,12 +32,21 @@ struct PortOwner {
 }
 
 impl PortTable {
-    /// Reads the ports that services have.
-    pub(crate) fn from_view(view: &View) -> Self {
+    /// Reads the owners of the ports that these services have or may get. The table is valid for no other service.
+    pub(crate) fn for_services<'a>(view: &View, services: impl Iterator<Item = &'a Arc<Service>>) -> Self {
+        let named = services.flat_map(|it| it.spec.endpoint.ports.iter().chain(&it.endpoint.ports));
+        let numbers: BTreeSet<u16> =
+            named.filter(|port| is_ingress(port)).map(|port| port.published).collect();
+        if numbers.is_empty() {
+            return Self::default();
+        }
+        let ranges = numbers.into_iter().map(|number| if number == 0 { DYNAMIC } else { number..=number });
+        let owners: BTreeMap<ServiceId, &Arc<Service>> =
+            ranges.flat_map(|range| view.services_with_ports_in(range)).map(|it| (it.id, it)).collect();
         let registries = view.registry_ports().map(|port| (Protocol::Tcp, port));
         let of_daemons = view.reserved_ports().into_keys().chain(registries).collect();
         let mut ports = Self { owners: BTreeMap::new(), of_daemons, of_registries: registry_ports(view) };
-        for service in view.services_with_ports() {
+        for service in owners.into_values() {
             ports.hold(service, &service.endpoint.ports);
         }
         ports

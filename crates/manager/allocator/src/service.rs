@@ -30,9 +30,7 @@ pub(crate) fn plan(
     if left.is_empty() {
         return waiting;
     }
-    // Reading the table visits all services with ports.
-    let has_ports = left.iter().any(|service| !service.spec.endpoint.ports.is_empty());
-    let mut ports = if has_ports { PortTable::from_view(view) } else { PortTable::default() };
+    let mut ports = PortTable::for_services(view, left.iter());
     loop {
         let before = left.len();
         left.retain(|service| match allocate(draft.view(), service, &ports, address_pools, unallocated) {
@@ -63,7 +61,7 @@ pub(crate) fn update_reasons(
     if waiting.is_empty() {
         return;
     }
-    let ports = PortTable::from_view(view);
+    let ports = PortTable::for_services(view, waiting.keys().filter_map(|id| view.service(*id)));
     for (service, reason) in waiting {
         let Some(service) = view.service(*service) else { continue };
         if let Err(current_reason) = allocate(view, service, &ports, address_pools, unallocated) {
