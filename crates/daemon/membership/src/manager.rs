@@ -113,6 +113,9 @@ impl Manager {
             dispatcher_loop: Some(Box::pin(dispatching)),
             content_tracker_loop: Some(Box::pin(tracking_content)),
         });
+        if let Some(runtime) = &runtime {
+            dispatcher.monitor_overload(&mut tasks, runtime);
+        }
         let server_options = ServerOptions { raft_runtime: runtime, ..ServerOptions::default() };
         tasks.spawn(serve(options.listener, options.tls, routes.routes(), server_options, stopped));
         let handle = ManagerHandle { control, dispatcher, managers };

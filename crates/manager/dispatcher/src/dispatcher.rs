@@ -12,6 +12,7 @@ use identity::{GrpcStream, Tls};
 use model::{NodeId, NodeState, TaskId, Timestamp};
 use store::View;
 use timing::SessionTiming;
+use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
@@ -34,6 +35,7 @@ use crate::liveness::SilentNodes;
 use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
 use crate::log_collector::{LINE_QUEUE_CAPACITY, LogClient, LogCollector, STREAM_STARTED};
+use crate::overload_monitor::OverloadMonitor;
 use crate::planned_restart;
 use crate::report_batcher::{ReportBatcher, ReportSender};
 use crate::report_digests::ReportDigests;
@@ -77,6 +79,7 @@ pub struct Dispatcher {
     reports: ReportSender,
     heartbeats: HeartbeatSender,
     report_digests: ReportDigests,
+    overload: OverloadMonitor,
     silent_nodes: watch::Receiver<Option<SilentNodes>>,
     applied_indexes: AppliedIndexes,
     logs: LogBroker,
@@ -93,6 +96,7 @@ thread_safe::declare!(Dispatcher {
     reports,
     heartbeats,
     report_digests,
+    overload,
     silent_nodes,
     applied_indexes,
     logs,
@@ -111,12 +115,14 @@ impl Dispatcher {
         let (heartbeats, received) = heartbeats::channel();
         let (silent_sender, silent_nodes) = watch::channel(None);
         let report_digests = ReportDigests::default();
+        let overload = OverloadMonitor::default();
         let liveness_monitor = LivenessMonitor {
             proposer: proposer.clone(),
             tls: tls.clone(),
             clock,
             heartbeats: received,
             report_digests: report_digests.clone(),
+            overload: overload.clone(),
             silent_nodes: silent_sender,
         };
         let revocation = Revocation::new(proposer.clone(), tls.clone());
@@ -146,6 +152,7 @@ impl Dispatcher {
                 reports,
                 heartbeats,
                 report_digests,
+                overload,
                 silent_nodes,
                 applied_indexes,
                 logs: LogBroker::default(),
@@ -153,6 +160,12 @@ impl Dispatcher {
             },
             loops,
         )
+    }
+
+    /// Spawns the loops that suspend failure detection while the current runtime is overloaded. They never end.
+    pub fn monitor_overload(&self, tasks: &mut JoinSet<()>, raft_runtime: &Handle) {
+        tasks.spawn(self.overload.clone().probe());
+        tasks.spawn_on(self.overload.clone().report(self.proposer.clone(), self.tls.clone()), raft_runtime);
     }
 
     /// Returns the gRPC service.
@@ -353,7 +366,8 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::failed_precondition("this manager is not the leader"));
         }
         let view = self.proposer.view();
-        let pb::RelayRequest { live, reports, round_trips } = request.into_inner();
+        let pb::RelayRequest { live, reports, round_trips, overloaded_for_ms } = request.into_inner();
+        self.overload.record(Duration::from_millis(overloaded_for_ms.into()));
         for pb::NodeRoundTrip { node_id, round_trip_ms } in round_trips {
             if node_id.parse().is_ok_and(|id| view.node(id).is_some()) {
                 // Elections depend only on the distances that this manager measures itself.

@@ -23,6 +23,8 @@ mod log_broker;
 mod log_collector;
 mod log_cursor;
 mod outage;
+mod overload;
+mod overload_monitor;
 mod pacing;
 mod planned_restart;
 mod progress;

@@ -8,6 +8,7 @@ use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 use timing::{ManagerLoad, Timing};
 
+use crate::overload::Overloads;
 use crate::planned_restart::{self, Restarts};
 
 /// The number of nodes that return within [`Timing::CATCH_UP_TIME`] while a large cluster is still reconnecting.
@@ -36,6 +37,7 @@ pub struct Liveness {
     manager_failures: BTreeMap<NodeId, Timestamp>,
     /// The last time at which many nodes were returning.
     reconnecting_at: Option<Timestamp>,
+    overloads: Overloads,
     restarts: Restarts,
     /// The timeouts in a LAN at the last check.
     timing: Option<Timing>,
@@ -71,6 +73,11 @@ impl Liveness {
 
     pub(crate) fn set_round_trip_max(&mut self, round_trip: Duration) {
         self.round_trip_max = round_trip;
+    }
+
+    /// Records a time in which a manager was overloaded.
+    pub(crate) fn record_overload(&mut self, time: Range<Timestamp>) {
+        self.overloads.record(time);
     }
 
     fn round_trip(&self, node: NodeId) -> Duration {
@@ -165,9 +172,9 @@ impl Liveness {
         let (load, now, round_trip) = (check.load, check.now, self.round_trip(node.id));
         let timing = check.timing.with_round_trip(round_trip);
         let has_failed_within = |manager: NodeId, timeout: Duration| {
-            self.manager_failures
-                .get(&manager)
-                .is_some_and(|since| now.duration_since(*since) < timeout + timing.heartbeat_skew_max())
+            self.manager_failures.get(&manager).is_some_and(|since| {
+                self.overloads.counted_silence(*since..now) < timeout + timing.heartbeat_skew_max()
+            })
         };
         let other_managers = || check.managers.iter().copied().filter(|id| *id != node.id);
         let timeout_max = timing.failover_timeout(load, timing.failure_tolerance);
@@ -246,7 +253,7 @@ impl Liveness {
                 (NodeState::Ready, String::new())
             }
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
-                if silence > self.timeout(node, check) =>
+                if self.overloads.counted_silence(*since..check.now) > self.timeout(node, check) =>
             {
                 let cause =
                     if was_restarting { "not back from a planned restart" } else { "heartbeat failure" };

@@ -17,6 +17,7 @@ use wire::pb::dispatcher_client::DispatcherClient;
 use crate::heartbeats::HeartbeatReceiver;
 use crate::liveness::{Liveness, SilentNodes};
 use crate::outage::OutageDetector;
+use crate::overload_monitor::OverloadMonitor;
 use crate::report_digests::ReportDigests;
 
 /// The interval of calls without heartbeats. As the next leader, this manager needs to know how distant nodes can be.
@@ -32,6 +33,7 @@ pub(crate) struct LivenessMonitor {
     /// Heartbeats that came to this manager's sessions or through other managers.
     pub heartbeats: HeartbeatReceiver,
     pub report_digests: ReportDigests,
+    pub overload: OverloadMonitor,
     /// Absent unless this manager detects failures.
     pub silent_nodes: watch::Sender<Option<SilentNodes>>,
 }
@@ -41,8 +43,8 @@ type RecentHeartbeats = BTreeMap<NodeId, Timestamp>;
 
 /// The role of this manager in failure detection.
 enum MonitorRole {
-    Leader { term: u64, liveness: Liveness, checked_at: Timestamp },
-    Follower { leader: Option<(String, DispatcherClient<Channel>)>, forwarded_at: Instant },
+    Leader { term: u64, liveness: Box<Liveness>, checked_at: Timestamp },
+    Follower { leader: Option<(String, Box<DispatcherClient<Channel>>)>, forwarded_at: Instant },
 }
 
 impl LivenessMonitor {
@@ -93,6 +95,9 @@ impl LivenessMonitor {
                     liveness.set_round_trip(node, round_trip.max(to_managers));
                     liveness.record_heartbeat(node, now);
                 }
+                if !self.overload.remaining().is_zero() {
+                    liveness.record_overload(*last_check..now);
+                }
                 self.check_liveness(liveness, now).await;
                 *last_check = now;
             }
@@ -102,13 +107,14 @@ impl LivenessMonitor {
                     true => Liveness::after_outage(now, status.members.len()),
                     false => Liveness::new(now),
                 };
-                *role = MonitorRole::Leader { term: status.term, liveness, checked_at: now };
+                *role =
+                    MonitorRole::Leader { term: status.term, liveness: Box::new(liveness), checked_at: now };
             }
             (MonitorRole::Follower { leader: known_leader, forwarded_at }, false) => {
                 let Some(leader) = &status.leader else { return };
                 if known_leader.as_ref().is_none_or(|(address, _)| *address != leader.address) {
                     let client = DispatcherClient::new(identity::channel(&leader.address, &self.tls));
-                    *known_leader = Some((leader.address.clone(), client));
+                    *known_leader = Some((leader.address.clone(), Box::new(client)));
                 }
                 if let Some((address, client)) = known_leader
                     && (!recent.is_empty() || forwarded_at.elapsed() >= FORWARD_INTERVAL_MAX)
@@ -172,7 +178,8 @@ async fn forward_heartbeats(
     let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
     let reports = digests.take().into_iter().map(report).collect();
     let limit = latency.session_timing().forward_timeout();
-    match tokio::time::timeout(limit, client.relay(pb::RelayRequest { live, reports, round_trips })).await {
+    let request = pb::RelayRequest { live, reports, round_trips, overloaded_for_ms: 0 };
+    match tokio::time::timeout(limit, client.relay(request)).await {
         Ok(Ok(response)) => {
             recent.clear();
             latency.record_any_node(Duration::from_millis(response.get_ref().round_trip_max_ms.into()));

@@ -291,3 +291,34 @@ fn tasks_of_a_node_that_is_down_for_a_day_are_orphaned() {
     assert_eq!(orphans(23), [0u32; 0]);
     assert_eq!(orphans(24), [1, 2, 4]);
 }
+
+#[test]
+fn silence_counts_only_while_no_manager_is_overloaded_but_not_forever() {
+    let view = testkit::notation::parse("node m manager | node w");
+    // Both are last heard at 10. Each case: the overloaded seconds, and when the manager and its worker are down.
+    let cases = [
+        ([0..0, 0..0], [14, 17]),
+        ([2..10, 0..0], [14, 17]),
+        ([2..11, 0..0], [16, 19]),
+        ([11..12, 13..14], [18, 21]),
+        ([12..72, 0..0], [78, 81]),
+        ([0..999, 0..0], [314, 317]),
+    ];
+    for (overloads, expected) in cases {
+        let first_down = |nodes: usize| {
+            let mut liveness = Liveness::new(Timestamp(0));
+            (1..999).find(|&second: &i64| {
+                let now = Timestamp(second * SECOND);
+                if second <= 10 {
+                    view.node_ids().for_each(|node| liveness.record_heartbeat(node, now));
+                }
+                if overloads.iter().any(|seconds| seconds.contains(&(second - 1))) {
+                    liveness.record_overload(Timestamp(now.0 - SECOND)..now);
+                }
+                liveness.changes(&view, now).len() >= nodes
+            })
+        };
+
+        assert_eq!([1, 2].map(first_down), expected.map(Some), "{overloads:?}");
+    }
+}
