@@ -11,12 +11,14 @@ use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig, SignatureScheme};
 use tokio::sync::watch;
+use tonic::transport::Channel;
 
 use crate::chain::provider;
 use crate::latency::Latency;
 use crate::node::NodeIdentity;
 use crate::peer::Peer;
 use crate::role::Role;
+use crate::shared_channel::{SharedChannel, SharedChannelGuard};
 use crate::tls_state::TlsState;
 use crate::verify::{ClientVerifier, ServerVerifier};
 
@@ -34,9 +36,10 @@ pub struct Tls {
     latency: Latency,
     /// The advertised address of this node, and the local one behind it.
     own_address: Option<Arc<(String, String)>>,
+    shared_channel: watch::Sender<SharedChannel>,
 }
 
-thread_safe::declare!(Tls { state, server, client, latency, own_address });
+thread_safe::declare!(Tls { state, server, client, latency, own_address, shared_channel });
 
 impl Tls {
     pub fn new(identity: NodeIdentity) -> Self {
@@ -50,6 +53,7 @@ impl Tls {
             state,
             latency: Latency::default(),
             own_address: None,
+            shared_channel: watch::Sender::new(None),
         }
     }
 
@@ -74,6 +78,19 @@ impl Tls {
     /// Returns the round-trip times of the connections that use this configuration.
     pub fn latency(&self) -> &Latency {
         &self.latency
+    }
+
+    /// Offers the channel of the agent's session to the clones of this configuration.
+    pub fn share_channel(&self, address: &str, channel: Channel) -> SharedChannelGuard {
+        self.shared_channel.send_replace(Some((address.to_owned(), channel)));
+        SharedChannelGuard(self.shared_channel.clone())
+    }
+
+    /// Returns a receiver of the channel of the agent's session, which has not seen the current one.
+    pub fn shared_channel(&self) -> watch::Receiver<SharedChannel> {
+        let mut receiver = self.shared_channel.subscribe();
+        receiver.mark_changed();
+        receiver
     }
 
     /// Replaces the identity for new connections. Open connections are not affected.

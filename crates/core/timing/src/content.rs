@@ -25,6 +25,11 @@ impl ContentTiming {
     /// The times of a node that waits for an answer.
     pub const SHORTEST: Self = Self { nodes_above_threshold: 0 };
 
+    /// Returns `true` if the nodes of a cluster of this size reach the leader through the managers of their agents.
+    pub fn is_relayed(nodes: usize) -> bool {
+        nodes > SMALL_CLUSTER_NODES
+    }
+
     /// Returns the times of an idle node in a cluster of this size.
     pub fn idle(nodes: usize) -> Self {
         Self { nodes_above_threshold: nodes.saturating_sub(SMALL_CLUSTER_NODES) as u32 }

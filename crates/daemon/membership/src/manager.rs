@@ -99,7 +99,7 @@ impl Manager {
         routes.add_service(Attachments::new(proposer.clone()).service());
         routes.add_service(ImageRegistry::new(proposer.clone()).service());
         routes.add_service(ImageTags::new(proposer.clone()).service());
-        let (content_tracker, tracking_content) = ContentTracker::new(proposer.clone());
+        let (content_tracker, tracking_content) = ContentTracker::new(proposer.clone(), options.tls.clone());
         routes.add_service(content_tracker.service());
         let control = Control::new(proposer, clock::now);
         let mut tasks = controllers::start(controllers::Context {

@@ -52,6 +52,7 @@ pub async fn run(
         {
             Ok(Ok((session, heartbeat_period))) => {
                 reconnection.record_open();
+                let _shared = tls.share_channel(&manager, channel.clone());
                 // An agent counts the nodes in its assignments, which are not decoded here.
                 let on_message = || latency.set_cluster_size(cluster_size());
                 let Err(_ended) = session.exchange_messages(heartbeat_period, on_message).await;

@@ -102,6 +102,7 @@ impl ContentExchange {
         };
         self.set_connection(Some(connection));
         let session = SessionLoop {
+            shared_channel: tls.shared_channel(),
             tls: tls.clone(),
             managers,
             nodes: nodes.clone(),
@@ -148,6 +149,7 @@ pub async fn run_empty_session(
     let (_commands, commands) = mpsc::channel(1);
     let (images_to_keep, mut ignored) = mpsc::channel(KEEP_CAPACITY);
     let session = SessionLoop {
+        shared_channel: tls.shared_channel(),
         tls,
         managers,
         nodes,

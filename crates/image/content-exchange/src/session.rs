@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt};
-use identity::Tls;
+use identity::{SharedChannel, Tls};
 use image::{Digest, Inventory, TaggedImage};
 use timing::{ContentTiming, SessionTiming};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -27,6 +27,8 @@ use crate::provider::{self, ContentProvider};
 const OUTBOX_CAPACITY: usize = 256;
 /// The time between a change of the content and its report, so that a burst of changes causes only one.
 const REPORT_DELAY: Duration = Duration::from_millis(100);
+/// The number of failures after which other managers are tried than that of the agent.
+const SHARED_CHANNEL_FAILURES_MAX: u32 = 3;
 
 /// An operation of a request or query.
 pub(crate) enum Command {
@@ -49,6 +51,8 @@ pub(crate) enum Command {
 /// The state of the session loop.
 pub(crate) struct SessionLoop {
     pub tls: Tls,
+    /// The connection of the agent. It counts as seen once a session has tried it.
+    pub shared_channel: watch::Receiver<SharedChannel>,
     pub managers: watch::Receiver<Vec<String>>,
     /// The ids of all nodes, whose number determines the [`ContentTiming`].
     pub nodes: watch::Receiver<BTreeSet<String>>,
@@ -96,7 +100,9 @@ impl SessionLoop {
             let any_manager = || managers.get(next_manager % managers.len().max(1)).cloned();
             let known_leader = leader.take();
             let is_redirected = known_leader.is_some();
-            if let Some(address) = known_leader.or_else(any_manager) {
+            let shared = || self.use_shared_channel(failures, &mut channels);
+            let address = known_leader.or_else(shared).or_else(any_manager);
+            if let Some(address) = address {
                 leader = match self.session(&address, &mut channels).await {
                     Ok(leader) => leader,
                     Err(status) => {
@@ -114,13 +120,33 @@ impl SessionLoop {
                         self.managers.borrow().iter().position(|it| *it == address).unwrap_or(next_manager);
                 }
             }
-            if leader.is_none() || is_redirected {
+            let has_next_address =
+                if leader.is_some() { !is_redirected } else { self.has_new_shared_channel() };
+            if !has_next_address {
                 next_manager += 1;
                 tokio::time::sleep(ContentTiming::RETRY_BACKOFF).await;
                 self.wait_while_idle(self.timing().reconnect_delay(failures, rand::random())).await;
                 failures = failures.saturating_add(1);
             }
         }
+    }
+
+    /// Returns `true` if the session has to move to the connection of the agent.
+    fn has_new_shared_channel(&self) -> bool {
+        let is_relayed = ContentTiming::is_relayed(self.nodes.borrow().len());
+        let shared = self.shared_channel.borrow();
+        is_relayed && shared.has_changed() && shared.is_some()
+    }
+
+    /// Adds the connection of the agent to `channels` and returns its address, if the next session has to use it.
+    fn use_shared_channel(&mut self, failures: u32, channels: &mut Channels) -> Option<String> {
+        let is_relayed = ContentTiming::is_relayed(self.nodes.borrow().len());
+        if !is_relayed || (failures > SHARED_CHANNEL_FAILURES_MAX && !self.has_new_shared_channel()) {
+            return None;
+        }
+        let (address, channel) = self.shared_channel.borrow_and_update().clone()?;
+        channels.insert(address.clone(), channel);
+        Some(address)
     }
 
     fn timing(&self) -> ContentTiming {
@@ -161,12 +187,7 @@ impl SessionLoop {
         let channel =
             channels.remove(address).unwrap_or_else(|| identity::long_keep_alive_channel(address, &self.tls));
         let (outbox, reports) = mpsc::channel(OUTBOX_CAPACITY);
-        let mut changes: StreamMap<usize, WatchStream<()>> = self
-            .providers
-            .iter()
-            .enumerate()
-            .map(|(index, provider)| (index, WatchStream::from_changes(provider.watch())))
-            .collect();
+        let mut changes = self.watch_providers();
         let mut reported = provider::inventory(&self.providers);
         let complete = difference(&Inventory::default(), &reported);
         send(&outbox, Report::Inventory(pb::ContentInventory { address: self.address.clone(), ..complete }))
@@ -185,7 +206,8 @@ impl SessionLoop {
         self.disconnected_since.send_replace(None);
         let mut report_at = None;
         let mut liveness = Liveness::HeardAt(Instant::now());
-        loop {
+        let mut shared_channel = self.shared_channel.clone();
+        while !self.has_new_shared_channel() {
             let deadline = self.deadline(liveness);
             tokio::select! {
                 // An answer that has arrived takes precedence over its deadline.
@@ -226,8 +248,18 @@ impl SessionLoop {
                     report_at = None;
                     self.report_changes(&outbox, &mut reported).await?;
                 }
+                Ok(()) = shared_channel.changed() => {}
             }
         }
+        Ok(None)
+    }
+
+    fn watch_providers(&self) -> StreamMap<usize, WatchStream<()>> {
+        self.providers
+            .iter()
+            .map(|provider| WatchStream::from_changes(provider.watch()))
+            .enumerate()
+            .collect()
     }
 
     /// Starts the call, and waits for the first notice, which shows whether the manager leads.

@@ -9,6 +9,7 @@
 
 mod format4;
 mod holders;
+mod relay;
 mod service;
 mod tracker;
 

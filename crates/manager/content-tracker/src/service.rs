@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus::Proposer;
 use futures_util::{Stream, StreamExt};
-use identity::Latency;
+use identity::{Latency, Tls};
 use image_reference::Digest;
 use model::{NodeId, NodeState};
 use store::{Key, View};
@@ -23,6 +23,7 @@ use wire::pb::content_tracker_server::{self, ContentTrackerServer};
 use crate::format4;
 use crate::format4::copies::{AnnouncedCopies, ImageCopy, Scope};
 use crate::format4::disconnected::DisconnectedNodes;
+use crate::relay::{self, Relay};
 use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Tracker};
 
 /// The maximum number of queued messages to a node. A node that does not read them loses its session.
@@ -40,6 +41,7 @@ const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 #[derive(Clone)]
 pub struct ContentTracker {
     proposer: Proposer,
+    relay: Relay,
     /// `None` while this manager does not lead.
     leadership: Arc<Mutex<Option<Leadership>>>,
 }
@@ -75,8 +77,8 @@ struct Session {
 
 impl ContentTracker {
     /// Creates the service, and the background loop that must run beside it.
-    pub fn new(proposer: Proposer) -> (Self, impl Future<Output = ()> + Send) {
-        let tracker = Self { proposer, leadership: Arc::default() };
+    pub fn new(proposer: Proposer, tls: Tls) -> (Self, impl Future<Output = ()> + Send) {
+        let tracker = Self { proposer, relay: Relay::new(tls), leadership: Arc::default() };
         (tracker.clone(), tracker.run())
     }
 
@@ -125,6 +127,12 @@ impl ContentTracker {
         Some(self.lock_current().as_mut()?.connect(node, outbox.clone()))
     }
 
+    /// Returns the time for which the content of a node outlasts its session, which may have ended with a follower.
+    fn reconnection_timeout(&self) -> Option<Duration> {
+        let view = Some(self.proposer.view()).filter(relay::is_active)?;
+        Some(self.lock_current().as_ref()?.report_timeout(&view))
+    }
+
     /// Handles the messages of a node until its session ends.
     async fn receive(self, node: NodeId, session: u64, mut reports: Streaming<pb::ContentReport>) {
         while let Ok(Some(report)) = reports.message().await {
@@ -136,8 +144,13 @@ impl ContentTracker {
                 && let Err(status) = leadership.apply(node, report)
             {
                 tracing::warn!(%node, %status, "a node has reported invalid content");
-                break;
+                leadership.disconnect(node);
+                return;
             }
+        }
+        drop(reports);
+        if let Some(timeout) = self.reconnection_timeout() {
+            tokio::time::sleep(timeout).await;
         }
         let mut leadership = self.lock_current();
         if let Some(leadership) = leadership.as_mut().filter(|it| it.has_session(node, session)) {
@@ -358,6 +371,8 @@ impl content_tracker_server::ContentTracker for ContentTracker {
     ) -> Result<Response<Self::TrackStream>, Status> {
         let node = identity::require_node(&call)?.node_id;
         let node: NodeId = node.parse().map_err(|_| Status::internal("the certificate names no node id"))?;
+        let relayed_node = relay::relayed_node(&call, &self.proposer.view())?;
+        let node = relayed_node.unwrap_or(node);
         if self.proposer.view().node(node).is_none() {
             // This manager may be behind the one that admitted the node.
             return Err(Status::unavailable(format!("node {node} is not known to this manager yet")));
@@ -367,8 +382,13 @@ impl content_tracker_server::ContentTracker for ContentTracker {
             Some(session) => drop(tokio::spawn(self.clone().receive(node, session, call.into_inner()))),
             None => {
                 let leader = self.proposer.status().leader.map(|leader| leader.address).unwrap_or_default();
-                let notice = Box::new(Notice::Leader(leader));
-                outbox.try_send(notice).map_err(|_| Status::internal("a new queue has room"))?;
+                if relayed_node.is_none() && !leader.is_empty() && relay::is_active(&self.proposer.view()) {
+                    let from_leader = self.relay.open(&leader, node, call.into_inner()).await?;
+                    drop(tokio::spawn(relay::forward(from_leader, outbox)));
+                } else {
+                    let notice = Box::new(Notice::Leader(leader));
+                    outbox.try_send(notice).map_err(|_| Status::internal("a new queue has room"))?;
+                }
             }
         }
         let notices = ReceiverStream::new(notices).map(|notice| pb::ContentNotice { kind: Some(*notice) });

@@ -86,7 +86,7 @@ impl SessionLoop {
     /// Opens a session and returns when it has ended, or an error if it could not be opened.
     async fn session(&self, address: &str, reconnection: &mut Reconnection) -> Result<(), tonic::Status> {
         let channel = identity::session_channel(address, &self.tls);
-        let mut client = DispatcherClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+        let mut client = DispatcherClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let (outbox, outgoing) = mpsc::channel(OUTBOX_CAPACITY);
         let mut description = DescriptionWatch::new(self);
         let sent = outbox.try_send(description.hello());
@@ -105,6 +105,7 @@ impl SessionLoop {
         };
         tracing::info!(manager = %address, "session opened");
         reconnection.record_open();
+        let _shared = self.tls.share_channel(address, channel);
         self.last_manager.send_replace(address.to_owned());
         self.connection_error.send_replace(String::new());
         let (session_guard, dropped) = oneshot::channel();

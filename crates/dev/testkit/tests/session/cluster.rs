@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use agent::{Agent, Connection};
 use consensus::{ClusterState, Config, Proposer, Raft, Start};
+use content_tracker::ContentTracker;
 use control::Control;
 use dispatcher::{Dispatcher, ManagerAddresses};
 use identity::{GrpcStream, Role, Tls};
@@ -267,6 +268,7 @@ pub async fn start_agent(
 }
 
 async fn serve_raft(listener: TcpListener, tls: Tls, proposer: Proposer) {
-    let routes = Routes::new(proposer.service());
+    let content = ContentTracker::new(proposer.clone(), tls.clone()).0.service();
+    let routes = Routes::new(proposer.service()).add_service(content);
     identity::serve(listener, tls, routes, std::future::pending()).await.unwrap();
 }

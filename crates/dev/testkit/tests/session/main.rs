@@ -6,6 +6,7 @@
 mod agents;
 mod authorization;
 mod cluster;
+mod content_relay;
 mod fake_runtime;
 mod linearizable_reads;
 mod logs;
