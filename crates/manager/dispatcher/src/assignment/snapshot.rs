@@ -78,7 +78,13 @@ impl Snapshot {
             (Topic::Network(_), ItemKey::Endpoint(network, task)) => self.endpoint(network, view.task(task)?),
             (Topic::Network(_), ItemKey::Service(network, service)) => self.service(network, service),
             (Topic::Proxy { has_host_ips }, ItemKey::Port(published, protocol)) => {
-                self.ports(has_host_ips).get(&(published, protocol)).cloned().map(AssignmentItem::Port)
+                let services = view.services_using_port(published);
+                services.into_iter().find_map(|service| {
+                    let mut ports =
+                        ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted());
+                    let port = ports.find(|port| (port.published, port.protocol) == (published, protocol))?;
+                    Some(AssignmentItem::Port(assigned_port(service, port)))
+                })
             }
             (Topic::Proxy { .. }, ItemKey::Policy(id)) => policy::item(view.service(id)?),
             (Topic::Proxy { .. }, ItemKey::Routes(id)) => routes::routes(view, view.service(id)?),
@@ -226,21 +232,9 @@ impl Snapshot {
             for service in self.view.services_with_ports() {
                 // Other nodes would open a restricted port on all addresses.
                 for port in ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted()) {
-                    let (published, protocol, target) = (port.published, port.protocol, port.target);
-                    let options = service.spec.labels.extensions().port(target);
-                    let service_name = service.spec.name.clone();
-                    let port = AssignedPort {
-                        published,
-                        protocol,
-                        target,
-                        service: service.id,
-                        service_name,
-                        forwarding_mode: options.forwarding_mode,
-                        timeouts: options.timeouts,
-                        host_ips: port.host_ips.clone(),
-                        preserves_client_address: options.preserves_client_address(protocol),
-                    };
-                    ports.entry((published, protocol)).or_insert(port);
+                    ports
+                        .entry((port.published, port.protocol))
+                        .or_insert_with(|| assigned_port(service, port));
                 }
             }
             ports
@@ -291,6 +285,23 @@ fn find_network(view: &View, target: &str) -> Option<NetworkId> {
 
 pub(super) fn ingress_ports(service: &model::Service) -> impl Iterator<Item = &model::PortSpec> {
     service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress)
+}
+
+fn assigned_port(service: &model::Service, port: &model::PortSpec) -> AssignedPort {
+    let (published, protocol, target) = (port.published, port.protocol, port.target);
+    let options = service.spec.labels.extensions().port(target);
+    let service_name = service.spec.name.clone();
+    AssignedPort {
+        published,
+        protocol,
+        target,
+        service: service.id,
+        service_name,
+        forwarding_mode: options.forwarding_mode,
+        timeouts: options.timeouts,
+        host_ips: port.host_ips.clone(),
+        preserves_client_address: options.preserves_client_address(protocol),
+    }
 }
 
 fn group<K: Ord, V>(pairs: impl Iterator<Item = (K, V)>) -> BTreeMap<K, Vec<V>> {
