@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 
@@ -13,13 +13,22 @@ use serde::{Deserialize, Serialize};
 /// Services without a container on this node for this long are considered removed, since nodes are not notified of
 /// that.
 const RETENTION_S: u64 = 30 * DAY_S;
-/// Interval after which the file is rewritten even if only the time has changed.
+/// Interval after which an entry is written even if only the time has changed.
 const DAY_S: u64 = 24 * 60 * 60;
+/// The file is rewritten once the log has an entry for this many of its own, which bounds the average cost of a change.
+const COMPACTION_RATIO: usize = 64;
 
 /// The images of services, also in a file. The methods block while it is written.
+///
+/// The latest changes of a large table are in a log beside the file, which earlier releases ignore.
 pub struct ServiceImages {
     path: PathBuf,
-    table: Mutex<Table>,
+    state: Mutex<State>,
+}
+
+struct State {
+    table: Table,
+    log_entries: usize,
 }
 
 /// The images of each service, by service id. For a mounted image, the target of the mount follows the id.
@@ -39,7 +48,7 @@ struct ServiceEntry {
 impl ServiceImages {
     /// Reads the file, if it exists.
     pub fn open(path: PathBuf) -> io::Result<Self> {
-        let table = match fs::read(&path) {
+        let mut table: Table = match fs::read(&path) {
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
                 let path = path.display();
                 io::Error::other(format!("read {path}: move it away to start without it: {error}"))
@@ -49,37 +58,72 @@ impl ServiceImages {
                 return Err(io::Error::new(error.kind(), format!("read {}: {error}", path.display())));
             }
         };
-        Ok(Self { path, table: Mutex::new(table) })
+        let log = match fs::read(log_path(&path)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
+            result => result?,
+        };
+        let lines: Vec<&[u8]> = log.split(|byte| *byte == b'\n').skip(1).collect();
+        // A failed write leaves an incomplete line.
+        table.0.extend(
+            lines.iter().filter_map(|line| serde_json::from_slice::<(String, ServiceEntry)>(line).ok()),
+        );
+        Ok(Self { path, state: Mutex::new(State { table, log_entries: lines.len() }) })
     }
 
     /// Records that a service runs an image on this node, unless the file cannot be written.
     pub fn record(&self, service: &str, image: Digest, now_s: u64) -> io::Result<()> {
-        let mut table = self.lock();
-        let mut changed = table.clone();
-        changed.record(service, image, now_s);
-        if changed != *table {
-            write(&self.path, &changed)?;
-            *table = changed;
+        let mut state = self.lock();
+        let previous = state.table.0.get(service).cloned();
+        state.table.record(service, image, now_s);
+        if state.table.0.get(service) == previous.as_ref() {
+            return Ok(());
+        }
+        self.store(&mut state, service).inspect_err(|_| {
+            state.table.0.remove(service);
+            state.table.0.extend(previous.map(|entry| (service.to_owned(), entry)));
+        })
+    }
+
+    fn store(&self, state: &mut State, service: &str) -> io::Result<()> {
+        let is_due = (state.log_entries + 1) * COMPACTION_RATIO > state.table.0.len();
+        // A log may outlive its compaction in a crash, so it needs the last entry too.
+        if !is_due || state.log_entries > 0 {
+            let line = format!("\n{}", serde_json::to_string(&(service, &state.table.0[service]))?);
+            let mut log = fs::OpenOptions::new().create(true).append(true).open(log_path(&self.path))?;
+            state.log_entries += 1;
+            log.write_all(line.as_bytes())?;
+            log.sync_data()?;
+        }
+        if is_due { self.compact(state) } else { Ok(()) }
+    }
+
+    /// Writes the whole table to the file, and empties the log.
+    fn compact(&self, state: &mut State) -> io::Result<()> {
+        let sync = if state.log_entries == 0 { SyncMode::File } else { SyncMode::FileAndDirectory };
+        file_system::atomic::replace(&self.path, &serde_json::to_vec(&state.table)?, 0o666, sync)?;
+        if state.log_entries > 0 {
+            fs::File::create(log_path(&self.path))?.sync_data()?;
+            state.log_entries = 0;
         }
         Ok(())
     }
 
     /// Returns the images to keep, after removing expired services.
     pub fn images_in_use(&self, present: &BTreeSet<String>, now_s: u64) -> BTreeSet<Digest> {
-        let mut table = self.lock();
-        let count = table.0.len();
-        table.remove_expired(present, now_s);
-        if table.0.len() < count
-            && let Err(error) = write(&self.path, &table)
+        let mut state = self.lock();
+        let count = state.table.0.len();
+        state.table.remove_expired(present, now_s);
+        if state.table.0.len() < count
+            && let Err(error) = self.compact(&mut state)
         {
             // Images must be removed also on a full disk. The next process finds the same services expired.
             tracing::warn!(%error, "cannot remove expired services from the list of their images");
         }
-        table.images_in_use()
+        state.table.images_in_use()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().expect("no holder of this lock panics")
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no holder of this lock panics")
     }
 }
 
@@ -108,8 +152,8 @@ impl Table {
     }
 }
 
-fn write(path: &Path, table: &Table) -> io::Result<()> {
-    Ok(file_system::atomic::replace(path, &serde_json::to_vec(table)?, 0o666, SyncMode::File)?)
+fn log_path(path: &Path) -> PathBuf {
+    path.with_extension("log")
 }
 
 #[cfg(test)]
@@ -170,6 +214,25 @@ mod tests {
         assert_eq!(again.images_in_use(&BTreeSet::new(), 1), [first, second].into());
         fs::write(&path, "{").unwrap();
         assert!(ServiceImages::open(path).is_err());
+    }
+
+    #[test]
+    fn changes_of_a_large_table_are_appended_until_it_is_compacted() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("services.json");
+        let mut table = Table::default();
+        (0..4 * COMPACTION_RATIO).for_each(|number| table.record(&number.to_string(), Digest::of(b"1"), 1));
+        let initial = serde_json::to_vec(&table).unwrap();
+        fs::write(&path, &initial).unwrap();
+        fs::write(log_path(&path), "\n[\"incomplete").unwrap();
+
+        for number in 0..6u8 {
+            ServiceImages::open(path.clone()).unwrap().record("web", Digest::of(&[number]), 1).unwrap();
+
+            table.record("web", Digest::of(&[number]), 1);
+            assert_eq!(ServiceImages::open(path.clone()).unwrap().lock().table, table);
+            assert_eq!(fs::read(&path).unwrap() == initial, number < 3, "{number}");
+        }
     }
 
     #[test]
