@@ -84,7 +84,7 @@ enum Bench {
     Cluster(cluster::Arguments),
     /// Measure three managers with up to 5,000 simulated nodes and 100,000 tasks
     Scale(scale::Arguments),
-    /// The time to add a routed service to a cluster with 10 and with 5,000
+    /// The time to add a service with a route or a port to a cluster with 10 and with 5,000
     Routes(routes::Arguments),
     /// Start a large image on five nodes, each for itself and as a cluster
     Distribution(distribution::Arguments),
