@@ -296,6 +296,13 @@ impl agent::Runtime for FakeRuntime {
         delay(30).await;
         self.state().tunnel.iter().for_each(|tunnel| tunnel.replace_peers(&change.tunnel_peers));
         self.change_backends(|backends| {
+            if let Some(agent::ServiceChange { before, after }) = &change.services {
+                for backend in before.ports.iter().flat_map(|port| &port.backends) {
+                    backends.remove(&backend.task);
+                }
+                backends
+                    .extend(after.ports.iter().flat_map(|port| &port.backends).map(|backend| backend.task));
+            }
             for delta in change.ports.values() {
                 backends.retain(|task| delta.removed.iter().all(|backend| backend.task != *task));
                 backends.extend(delta.added.iter().map(|backend| backend.task));

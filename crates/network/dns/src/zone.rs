@@ -7,13 +7,18 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 /// The prefix of a name that returns the addresses of all tasks instead of the virtual IP.
 const TASKS_PREFIX: &str = "tasks.";
 
+/// The number by which the caller identifies a service of a zone.
+type ServiceKey = u128;
+
 /// The names of one network, with forward and reverse lookup.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Zone {
     network: String,
-    services: Vec<ServiceEntry>,
-    /// The indexes of services by name or alias, in lower case.
-    service_names: BTreeMap<String, BTreeSet<usize>>,
+    services: BTreeMap<ServiceKey, ServiceEntry>,
+    /// The tasks of all services, by address.
+    tasks: BTreeSet<(Ipv4Addr, ServiceKey)>,
+    /// The keys of services by name or alias, in lower case.
+    service_names: BTreeMap<String, BTreeSet<ServiceKey>>,
     /// The names of containers by address; the first is the result of the reverse lookup.
     members: BTreeMap<Ipv4Addr, Vec<String>>,
     /// The addresses of containers by name, in lower case.
@@ -29,15 +34,14 @@ pub struct Zone {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct StartingTask {
     names: Vec<String>,
-    /// The index of its service.
-    service: usize,
+    service: ServiceKey,
 }
 
 /// The addresses of a service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct ServiceEntry {
-    /// The result of the reverse lookup of the virtual IP.
-    name: String,
+    /// The first is the result of the reverse lookup of the virtual IP.
+    names: Vec<String>,
     stack: Option<String>,
     virtual_ip: Option<Ipv4Addr>,
     tasks: BTreeSet<Ipv4Addr>,
@@ -89,40 +93,57 @@ pub struct ContainerRecord {
 
 impl Zone {
     /// Creates the zone of a network. A name that several services or containers have resolves to all of them. The
-    /// addresses of the containers must be unique.
+    /// addresses of the containers must be unique. The keys of the services are their indexes.
     pub fn new(network: &str, services: &[Service], members: &[ContainerRecord]) -> Self {
         let mut zone = Self { network: network.to_ascii_lowercase(), ..Self::default() };
-        for (number, Service { names, stack, virtual_ip, tasks, ports }) in services.iter().enumerate() {
-            for name in names.iter().filter(|name| !name.is_empty()) {
-                zone.service_names.entry(name.to_ascii_lowercase()).or_default().insert(number);
-            }
-            zone.services.push(ServiceEntry {
-                name: names.first().cloned().unwrap_or_default(),
-                stack: stack.clone(),
-                virtual_ip: *virtual_ip,
-                tasks: tasks.iter().copied().collect(),
-                ports: ports.clone(),
-            });
+        for (service, key) in services.iter().zip(0..) {
+            zone.add_service(key, service.clone());
         }
         members.iter().for_each(|member| zone.add(member.clone(), None));
         zone
     }
 
-    /// Adds a container. If it is a task, `service` is the index of its service among those passed to [`Zone::new`].
-    pub fn add(&mut self, member: ContainerRecord, service: Option<usize>) {
+    /// Adds a service with an unused key.
+    pub fn add_service(&mut self, key: ServiceKey, service: Service) {
+        let Service { names, stack, virtual_ip, tasks, ports } = service;
+        for name in names.iter().filter(|name| !name.is_empty()) {
+            self.service_names.entry(name.to_ascii_lowercase()).or_default().insert(key);
+        }
+        self.tasks.extend(tasks.iter().map(|address| (*address, key)));
+        let tasks = tasks.into_iter().collect();
+        self.services.insert(key, ServiceEntry { names, stack, virtual_ip, tasks, ports });
+    }
+
+    /// Removes a service. Its containers keep their own names.
+    pub fn remove_service(&mut self, key: ServiceKey) {
+        let Some(service) = self.services.remove(&key) else { return };
+        remove_names(&mut self.service_names, &service.names, &key);
+        for address in service.tasks {
+            self.tasks.remove(&(address, key));
+        }
+    }
+
+    /// Adds a container. If it is a task, `service` is the key of its service.
+    pub fn add(&mut self, member: ContainerRecord, service: Option<ServiceKey>) {
         let ContainerRecord { names, address } = member;
         for name in names.iter().filter(|name| !name.is_empty()) {
             self.member_names.entry(name.to_ascii_lowercase()).or_default().insert(address);
         }
         self.members.insert(address, names);
-        if let Some(serving) = service.and_then(|number| self.services.get_mut(number)) {
+        if let Some(key) = service
+            && let Some(serving) = self.services.get_mut(&key)
+        {
+            self.tasks.insert((address, key));
             serving.tasks.insert(address);
         }
     }
 
-    /// Adds a task that is not ready, with the index of its service. Its names resolve unless a service or a container
+    /// Adds a task that is not ready, if the zone has its service. Its names resolve unless a service or a container
     /// has them.
-    pub fn add_starting(&mut self, task: ContainerRecord, service: usize) {
+    pub fn add_starting(&mut self, task: ContainerRecord, service: ServiceKey) {
+        if !self.services.contains_key(&service) {
+            return;
+        }
         let ContainerRecord { names, address } = task;
         for name in names.iter().filter(|name| !name.is_empty()) {
             self.starting_names.insert((name.to_ascii_lowercase(), address));
@@ -140,7 +161,7 @@ impl Zone {
 
     /// Returns `true` if the address is a virtual IP without a ready task.
     pub(crate) fn lacks_backends(&self, address: Ipv4Addr) -> bool {
-        let service = self.services.iter().find(|service| service.virtual_ip == Some(address));
+        let service = self.services.values().find(|service| service.virtual_ip == Some(address));
         service.is_some_and(|service| service.tasks.iter().all(|task| self.starting.contains_key(task)))
     }
 
@@ -165,17 +186,16 @@ impl Zone {
         for name in self.starting.remove(&address).into_iter().flat_map(|task| task.names) {
             self.starting_names.remove(&(name.to_ascii_lowercase(), address));
         }
-        for name in self.members.remove(&address).unwrap_or_default() {
-            if let Entry::Occupied(mut named) = self.member_names.entry(name.to_ascii_lowercase()) {
-                named.get_mut().remove(&address);
-                if named.get().is_empty() {
-                    named.remove();
-                }
+        remove_names(&mut self.member_names, &self.members.remove(&address).unwrap_or_default(), &address);
+        for (_, key) in self.tasks.extract_if((address, 0)..=(address, ServiceKey::MAX), |_| true) {
+            if let Some(service) = self.services.get_mut(&key) {
+                service.tasks.remove(&address);
             }
         }
-        for serving in &mut self.services {
-            serving.tasks.remove(&address);
-        }
+    }
+
+    fn services_of_task(&self, address: Ipv4Addr) -> impl Iterator<Item = &ServiceEntry> {
+        self.tasks.range((address, 0)..=(address, ServiceKey::MAX)).map(|(_, key)| &self.services[key])
     }
 
     /// Resolves a name in lower case, which may have the network's name as its suffix. Returns an empty list for a
@@ -190,7 +210,7 @@ impl Zone {
 
     fn starting_targets(&self, name: &str, stack: Option<&str>) -> Option<Vec<Target<'_>>> {
         let stack_of =
-            |address: Ipv4Addr| self.services.get(self.starting.get(&address)?.service)?.stack.as_deref();
+            |address: Ipv4Addr| self.services.get(&self.starting.get(&address)?.service)?.stack.as_deref();
         let targets: Vec<Target<'_>> = self
             .starting_names
             .range((name.to_owned(), Ipv4Addr::UNSPECIFIED)..=(name.to_owned(), Ipv4Addr::BROADCAST))
@@ -204,13 +224,12 @@ impl Zone {
         let is_included = |service: &&ServiceEntry| stack.is_none() || service.stack.as_deref() == stack;
         let named = |name: &str| -> Vec<&ServiceEntry> {
             let numbers = self.service_names.get(name).into_iter().flatten();
-            numbers.map(|number| &self.services[*number]).filter(is_included).collect()
+            numbers.map(|number| &self.services[number]).filter(is_included).collect()
         };
         let services = named(name);
         let task_services = name.strip_prefix(TASKS_PREFIX).map(named).unwrap_or_default();
         let members = self.member_names.get(name).into_iter().flatten().filter(|address| {
-            stack.is_none()
-                || self.services.iter().filter(is_included).any(|service| service.tasks.contains(address))
+            stack.is_none() || self.services_of_task(**address).any(|service| is_included(&service))
         });
         let mut found: Vec<Target<'_>> =
             members.map(|address| Target { address: *address, ports: &[], is_serving: true }).collect();
@@ -230,18 +249,27 @@ impl Zone {
     /// Returns `true` if a task of a service has this address.
     pub(crate) fn has_task(&self, address: Ipv4Addr) -> bool {
         self.starting.contains_key(&address)
-            || self.members.contains_key(&address)
-                && self.services.iter().any(|service| service.tasks.contains(&address))
+            || self.members.contains_key(&address) && self.services_of_task(address).next().is_some()
     }
 
     /// Returns the name of an address, with the network's name as its suffix.
     pub(crate) fn reverse_lookup(&self, address: Ipv4Addr) -> Option<String> {
         let starting = || self.starting.get(&address).map(|task| &task.names);
         let member = self.members.get(&address).or_else(starting).and_then(|names| names.first());
-        let service = || self.services.iter().find(|serving| serving.virtual_ip == Some(address));
-        let name =
-            member.or_else(|| service().map(|serving| &serving.name)).filter(|name| !name.is_empty())?;
+        let service = || self.services.values().find(|serving| serving.virtual_ip == Some(address));
+        let name = member.or_else(|| service()?.names.first()).filter(|name| !name.is_empty())?;
         Some(if self.network.is_empty() { name.clone() } else { format!("{name}.{}", self.network) })
+    }
+}
+
+fn remove_names<T: Ord>(index: &mut BTreeMap<String, BTreeSet<T>>, names: &[String], owner: &T) {
+    for name in names {
+        if let Entry::Occupied(mut named) = index.entry(name.to_ascii_lowercase()) {
+            named.get_mut().remove(owner);
+            if named.get().is_empty() {
+                named.remove();
+            }
+        }
     }
 }
 
@@ -261,7 +289,7 @@ mod tests {
 
     use super::*;
 
-    const SERVICES: usize = 3;
+    const SERVICES: ServiceKey = 3;
 
     /// Returns a container whose names are shared with other containers and with services.
     fn member(last: u8) -> ContainerRecord {
@@ -269,8 +297,8 @@ mod tests {
         ContainerRecord { names, address: Ipv4Addr::new(10, 0, 1, last) }
     }
 
-    fn build_zone(present: &BTreeMap<u8, Option<usize>>) -> Zone {
-        let service = |number: usize| Service {
+    fn build_zone(present: &BTreeMap<u8, Option<ServiceKey>>) -> Zone {
+        let service = |number: ServiceKey| Service {
             names: vec![format!("s{number}"), "all".into()],
             stack: None,
             virtual_ip: (number != 1).then(|| Ipv4Addr::new(10, 0, 1, 200 + number as u8)),

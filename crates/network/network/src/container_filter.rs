@@ -10,13 +10,14 @@ use netlink::{ChangeMonitor, Protocol, Socket, conntrack};
 use packet_filter::dns_redirect::{self, DnsTarget};
 use packet_filter::hostname_redirect::HostnameRedirect;
 use packet_filter::return_path::ReturnPath;
-use packet_filter::{BackendTable, balance};
+use packet_filter::{AppliedBackends, BackendTable, balance};
 
 use crate::drift::{Action, CheckResult, CheckScope, NamespaceSnapshot};
 use crate::hostname_redirect::HostnameRedirectState;
 use crate::namespace::{self, NamespaceHandle};
 use crate::proxy_redirect::{ProxyRedirects, RedirectState};
 use crate::return_path::ReturnPathState;
+use crate::virtual_ips::select_addresses;
 use crate::{Difference, Error};
 
 /// The address of the resolver in containers, as in Docker.
@@ -85,7 +86,7 @@ enum BalanceState {
     Missing,
     /// The contents are unknown: an earlier process may have created the table, or a change failed.
     Unknown,
-    Applied(BackendTable),
+    Applied(AppliedBackends),
 }
 
 impl ContainerFilter {
@@ -144,36 +145,51 @@ impl ContainerFilter {
     pub(crate) fn balance(&self, desired: impl FnOnce() -> BackendTable) -> Result<(), Error> {
         let mut filter = self.filter();
         let desired = desired();
-        let previous = match std::mem::replace(&mut filter.balanced, BalanceState::Unknown) {
-            BalanceState::Missing if desired.is_empty() => {
-                filter.balanced = BalanceState::Missing;
-                return Ok(());
-            }
-            BalanceState::Missing | BalanceState::Unknown => None,
-            BalanceState::Applied(previous) => Some(previous),
+        let previous = match &filter.balanced {
+            BalanceState::Missing if desired.is_empty() => return Ok(()),
+            BalanceState::Missing | BalanceState::Unknown => BackendTable::new(),
+            BalanceState::Applied(applied) => applied.table().clone(),
         };
-        let is_open = filter.socket.is_some();
-        let is_updated = previous.as_ref().is_some_and(|previous| {
-            let update = |socket: &Socket| balance::update(socket, previous, &desired);
-            let updated = is_open.then(|| filter.change(Touched::BalanceInPart, update));
-            updated.is_some_and(|updated| {
-                updated.inspect_err(|error| tracing::warn!(%error, "creating the table again")).is_ok()
-            })
-        });
-        filter.socket(&self.namespace()?)?;
-        if !is_updated {
-            filter.change(Touched::BalanceAsAWhole, |socket| balance::replace(socket, &desired))?;
-            if let Err(error) = namespace::run_inside(&self.namespace()?, "set a sysctl", extend_close_wait) {
-                tracing::warn!(%error, "half-closed connections to virtual IPs end after a minute of silence");
-            }
+        if filter.try_update_backends(&previous, &desired) {
+            return Ok(());
         }
-        let socket = filter.socket(&self.namespace()?)?;
-        if previous.as_ref().is_none_or(|previous| has_stale_entries(&desired, previous))
-            && let Err(error) = delete_stale_udp_entries(socket, &desired, &previous.unwrap_or_default())
-        {
-            tracing::warn!(%error, "UDP traffic may still go to former backends");
+        self.replace_backends(&mut filter, &previous, desired)
+    }
+
+    /// Does the same if only these addresses have changed, without visiting the others. `part` returns those that exist.
+    pub(crate) fn balance_addresses(
+        &self,
+        addresses: &[Ipv4Addr],
+        part: impl FnOnce() -> BackendTable,
+        desired: impl FnOnce() -> BackendTable,
+    ) -> Result<(), Error> {
+        let mut filter = self.filter();
+        let BalanceState::Applied(applied) = &filter.balanced else {
+            drop(filter);
+            return self.balance(desired);
+        };
+        let (previous, part) = (select_addresses(applied.table(), addresses), part());
+        if previous == part || filter.try_update_backends(&previous, &part) {
+            return Ok(());
         }
-        filter.balanced = BalanceState::Applied(desired);
+        self.replace_backends(&mut filter, &previous, desired())
+    }
+
+    /// Creates the table of virtual IPs, in place of any existing one.
+    fn replace_backends(
+        &self,
+        filter: &mut Filter,
+        previous: &BackendTable,
+        desired: BackendTable,
+    ) -> Result<(), Error> {
+        let namespace = self.namespace()?;
+        filter.socket(&namespace)?;
+        filter.change(Touched::BalanceAsAWhole, |socket| balance::replace(socket, &desired))?;
+        if let Err(error) = namespace::run_inside(&namespace, "set a sysctl", extend_close_wait) {
+            tracing::warn!(%error, "half-closed connections to virtual IPs end after a minute of silence");
+        }
+        filter.end_stale_flows(previous, &desired);
+        filter.balanced = BalanceState::Applied(AppliedBackends::new(desired));
         Ok(())
     }
 
@@ -192,7 +208,9 @@ impl ContainerFilter {
             names = dns_redirect::diff(socket, dns_target, &mut filter.verified.names)?;
         }
         let balance = match &filter.balanced {
-            BalanceState::Applied(slots) => balance::diff(socket, slots, &mut filter.verified.balance)?,
+            BalanceState::Applied(slots) => {
+                balance::diff(socket, slots.table(), &mut filter.verified.balance)?
+            }
             BalanceState::Missing | BalanceState::Unknown => Vec::new(),
         };
         let (redirect, mut repaired) = filter.redirect.reconcile(action, socket)?;
@@ -335,6 +353,33 @@ fn delete_stale_udp_entries(
 }
 
 impl Filter {
+    /// Replaces a part of the applied virtual IPs. Returns `false` if the table has to be created instead, and leaves its
+    /// contents unknown.
+    fn try_update_backends(&mut self, previous: &BackendTable, desired: &BackendTable) -> bool {
+        let BalanceState::Applied(mut applied) = std::mem::replace(&mut self.balanced, BalanceState::Unknown)
+        else {
+            return false;
+        };
+        let update = |socket: &Socket| balance::update(socket, &mut applied, previous, desired);
+        if let Err(error) = self.change(Touched::BalanceInPart, update) {
+            tracing::warn!(%error, "creating the table again");
+            return false;
+        }
+        if has_stale_entries(desired, previous) {
+            self.end_stale_flows(previous, desired);
+        }
+        self.balanced = BalanceState::Applied(applied);
+        true
+    }
+
+    fn end_stale_flows(&self, previous: &BackendTable, desired: &BackendTable) {
+        if let Some(socket) = &self.socket
+            && let Err(error) = delete_stale_udp_entries(socket, desired, previous)
+        {
+            tracing::warn!(%error, "UDP traffic may still go to former backends");
+        }
+    }
+
     /// Changes a table and updates the verified generation IDs. The socket must be open.
     fn change(
         &mut self,

@@ -197,12 +197,15 @@ impl NetworkController {
         uplink: Uplink,
     ) -> Result<AttachmentStatus, Error> {
         let path = namespace::path(&self.paths.namespaces, id)?;
+        // An unchanged container does not become busy, during which it would miss changes of virtual IPs.
+        let state = self.state();
+        if let Some(ContainerEntry::Attached(previous)) = state.containers.get(id)
+            && previous.record.answers(attachment, uplink)
+        {
+            return Ok(self.describe(&state.pools, id, &previous.record));
+        }
+        drop(state);
         if let Some(previous) = self.mark_busy(id)? {
-            if previous.record.answers(attachment, uplink) {
-                let attached = self.describe(&self.state().pools, id, &previous.record);
-                self.end_busy(id, Some(previous));
-                return Ok(attached);
-            }
             self.release_container(id, *previous).inspect_err(|_| self.end_busy(id, None))?;
         }
         match self.build(id, &path, attachment, uplink) {
@@ -464,11 +467,8 @@ impl NetworkController {
             let overlay = self.find_overlay(&delta.network_id).ok_or_else(unknown)?;
             overlay.apply_delta(delta, carrier.address, &self.socket)?;
         }
-        if deltas.iter().all(|delta| delta.backends.is_empty()) {
-            Ok(())
-        } else {
-            self.update_all_virtual_ips()
-        }
+        let addresses: Vec<_> = deltas.iter().flat_map(EndpointDelta::changed_virtual_ips).collect();
+        if addresses.is_empty() { Ok(()) } else { self.update_addresses(&addresses) }
     }
 
     /// Returns the namespace of an overlay, which is created if missing.

@@ -129,8 +129,20 @@ impl HostFirewall {
         *self.lock_service_ports() = ports;
     }
 
+    pub(crate) fn change_service_ports(
+        &self,
+        removed: &BTreeSet<(Protocol, u16)>,
+        added: BTreeSet<(Protocol, u16)>,
+    ) {
+        let mut ports = self.lock_service_ports();
+        for port in removed {
+            ports.remove(port);
+        }
+        ports.extend(added);
+    }
+
     fn lock_service_ports(&self) -> MutexGuard<'_, BTreeSet<(Protocol, u16)>> {
-        // The set is replaced in a single step.
+        // Each step leaves the set valid.
         self.service_ports.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

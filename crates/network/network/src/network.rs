@@ -307,6 +307,15 @@ impl Network {
         self.controller.firewall.set_service_ports(ports);
     }
 
+    /// Removes some of these ports, and then adds others.
+    pub fn change_service_ports(
+        &self,
+        removed: &BTreeSet<(Protocol, u16)>,
+        added: BTreeSet<(Protocol, u16)>,
+    ) {
+        self.controller.firewall.change_service_ports(removed, added);
+    }
+
     /// Sets the TCP ports on which the daemon serves other nodes. They are checked while overlays have such nodes.
     pub fn set_daemon_ports(&self, ports: Vec<u16>) {
         self.controller.firewall.set_daemon_ports(ports);

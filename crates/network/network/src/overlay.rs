@@ -13,7 +13,7 @@ use netlink::neighbour::{self, FdbTable, fdb_entries, neighbours};
 use netlink::route::{addresses, routes};
 use netlink::{Batch, ChangeMonitor, MonitorScope, Protocol, Socket};
 use packet_filter::return_path::{ReturnPath, Side};
-use packet_filter::{BackendTable, assign_backends, replace_backends};
+use packet_filter::{BackendTable, assign_backends};
 
 use crate::drift::{self, Action, CheckResult, CheckScope};
 use crate::namespace::{self, NamespaceHandle};
@@ -21,6 +21,7 @@ use crate::plan::{
     BridgeChange, Changes, DeviceChange, LinkStates, OverlayState, Underlay, VxlanDevice, desired_state, diff,
 };
 use crate::return_path::{self, ReturnPathState};
+use crate::virtual_ips::select_addresses;
 use crate::{EndpointDelta, Error, Ipv4Net, Mac, Overlay};
 
 pub(crate) const BRIDGE: &str = "br0";
@@ -155,6 +156,10 @@ impl OverlayNamespace {
         self.lock_status().virtual_ips.clone()
     }
 
+    pub(crate) fn virtual_ips_among(&self, addresses: &[Ipv4Addr]) -> BackendTable {
+        select_addresses(&self.lock_status().virtual_ips, addresses)
+    }
+
     /// Returns the VXLAN device and the other nodes with endpoints on the overlay; `None` if there are none.
     pub(crate) fn tunnels(&self) -> Option<(VxlanDevice, BTreeSet<IpAddr>)> {
         let desired = self.lock_status().desired.clone()?;
@@ -250,11 +255,7 @@ impl OverlayNamespace {
         let was_known = status.actual.take().is_some();
         let target = status.desired.as_mut().ok_or_else(unknown)?;
         let changes = Arc::make_mut(target).apply_delta(own, &delta.removed, &delta.added);
-        for (address, removed, added) in &delta.backends {
-            if let Some(backends) = status.virtual_ips.get_mut(address) {
-                *backends = replace_backends(backends, removed, added);
-            }
-        }
+        delta.change_virtual_ips(&mut status.virtual_ips);
         let target = target.clone();
         if !was_known {
             return self.apply_changes(status, target, &self.read()?, host);

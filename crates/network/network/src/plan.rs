@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
+use packet_filter::{BackendTable, assign_backends, replace_backends};
+
 use crate::underlay::header_bytes;
 use crate::{Error, Ipv4Net, Mac, VirtualIp, mac_of};
 
@@ -52,7 +54,7 @@ pub struct Peer {
     pub node: IpAddr,
 }
 
-/// The endpoints added to and removed from an overlay whose other properties stay the same.
+/// The endpoints and virtual IPs added to and removed from an overlay whose other properties stay the same.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EndpointDelta {
     pub network_id: String,
@@ -62,6 +64,32 @@ pub struct EndpointDelta {
     pub added: Vec<Peer>,
     /// For each virtual IP, its removed and its added backends.
     pub backends: Vec<(Ipv4Addr, Vec<Ipv4Addr>, Vec<Ipv4Addr>)>,
+    /// The virtual IPs that are removed, unless they are put.
+    pub removed_virtual_ips: Vec<Ipv4Addr>,
+    /// The virtual IPs that are added or replaced, with all their backends.
+    pub put_virtual_ips: Vec<VirtualIp>,
+}
+
+impl EndpointDelta {
+    /// Applies the delta to the virtual IPs of its overlay.
+    pub fn change_virtual_ips(&self, table: &mut BackendTable) {
+        let put = assign_backends(table, &self.put_virtual_ips);
+        for address in &self.removed_virtual_ips {
+            table.remove(address);
+        }
+        table.extend(put);
+        for (address, removed, added) in &self.backends {
+            if let Some(backends) = table.get_mut(address) {
+                *backends = replace_backends(backends, removed, added);
+            }
+        }
+    }
+
+    pub(crate) fn changed_virtual_ips(&self) -> impl Iterator<Item = Ipv4Addr> {
+        let put = self.put_virtual_ips.iter().map(|virtual_ip| virtual_ip.address);
+        put.chain(self.removed_virtual_ips.iter().copied())
+            .chain(self.backends.iter().map(|(address, ..)| *address))
+    }
 }
 
 /// The properties of a VXLAN device.

@@ -1,6 +1,7 @@
 //! Synchronizes the virtual IPs in containers' namespaces with their overlays.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use packet_filter::BackendTable;
@@ -17,6 +18,14 @@ impl NetworkController {
     /// Updates the virtual IPs in all containers, even if some fail, and returns the first error.
     pub(crate) fn update_all_virtual_ips(&self) -> Result<(), Error> {
         self.update_containers(apply_virtual_ips)
+    }
+
+    /// Does the same if only these addresses have changed.
+    pub(crate) fn update_addresses(&self, addresses: &[Ipv4Addr]) -> Result<(), Error> {
+        self.update_containers(|(inside, overlays)| {
+            let part = || merge(overlays, |overlay| overlay.virtual_ips_among(addresses));
+            inside.balance_addresses(addresses, part, || merge(overlays, OverlayNamespace::virtual_ips))
+        })
     }
 
     /// Does the same for the redirects to the proxy.
@@ -104,9 +113,19 @@ fn filter_and_overlays(resources: &ContainerResources) -> FilterAndOverlays {
 }
 
 fn apply_virtual_ips((inside, overlays): &FilterAndOverlays) -> Result<(), Error> {
-    inside.balance(|| {
-        let mut all = BackendTable::new();
-        overlays.iter().for_each(|overlay| all.extend(overlay.virtual_ips()));
-        all
-    })
+    inside.balance(|| merge(overlays, OverlayNamespace::virtual_ips))
+}
+
+/// Returns the virtual IPs of several overlays. If their subnets overlap, the last one takes precedence.
+fn merge(
+    overlays: &[Arc<OverlayNamespace>],
+    table: impl Fn(&OverlayNamespace) -> BackendTable,
+) -> BackendTable {
+    let mut all = BackendTable::new();
+    overlays.iter().for_each(|overlay| all.extend(table(overlay)));
+    all
+}
+
+pub(crate) fn select_addresses(table: &BackendTable, addresses: &[Ipv4Addr]) -> BackendTable {
+    addresses.iter().filter_map(|address| Some((*address, table.get(address)?.clone()))).collect()
 }

@@ -20,7 +20,7 @@ use netlink::{Difference, Error, Socket};
 
 use crate::Protocol;
 use crate::element_format::ELEMENT_FORMATTER;
-use crate::virtual_ip::{BackendTable, Change, diff_backends};
+use crate::virtual_ip::{AppliedBackends, BackendTable, Change, diff_backends};
 
 const TABLE: &str = "drover_balance";
 const BALANCE: &str = "balance";
@@ -28,7 +28,8 @@ const LOOPBACK: [u8; 4] = [127, 0, 0, 1];
 
 /// All VIPs.
 const VIRTUAL: Map = Map { name: "virtual", id: 1, key_type: TYPE_ADDRESS, key_bytes: 4, kind: MapKind::Set };
-/// For each VIP with backends, a jump to the chain for their number.
+/// For each VIP with backends, a jump to the chain for their number. The kernel validates all jumps when one is added. A
+/// second lookup, from the number to its chain, would avoid that, but `nft list` aborts on such a rule.
 const COUNTS: Map =
     Map { name: "counts", id: 2, key_type: TYPE_ADDRESS, key_bytes: 4, kind: MapKind::VerdictMap };
 /// The backend at each index of a VIP.
@@ -87,9 +88,14 @@ fn build_table(desired: &BackendTable) -> Transaction {
     transaction
 }
 
-/// Changes the table from its present to its desired contents, atomically.
-pub fn update(socket: &Socket, present: &BackendTable, desired: &BackendTable) -> Result<(), Error> {
-    let change = diff_backends(present, desired);
+/// Changes a part of the table from its present to its desired contents, atomically. After an error, `applied` is invalid.
+pub fn update(
+    socket: &Socket,
+    applied: &mut AppliedBackends,
+    present: &BackendTable,
+    desired: &BackendTable,
+) -> Result<(), Error> {
+    let change = applied.replace(present, desired);
     if change.is_empty() {
         return Ok(());
     }

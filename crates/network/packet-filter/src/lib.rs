@@ -50,4 +50,4 @@ pub use protocol::Protocol;
 pub use table::{Endpoint, ForwardPolicy, PublishedPort, Table, TableRules};
 pub use transparent_proxy::{TransparentProxy, TransparentProxyTable};
 pub use udp_conntrack::Conntrack;
-pub use virtual_ip::{BackendTable, VirtualIp, assign_backends, replace_backends};
+pub use virtual_ip::{AppliedBackends, BackendTable, VirtualIp, assign_backends, replace_backends};

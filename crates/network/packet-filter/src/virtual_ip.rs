@@ -53,6 +53,45 @@ pub fn replace_backends(previous: &[Ipv4Addr], removed: &[Ipv4Addr], added: &[Ip
     backends.into()
 }
 
+/// The contents of a container's table.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct AppliedBackends {
+    table: BackendTable,
+    /// The number of virtual IPs for each number of backends, which share a chain.
+    chain_users: BTreeMap<u32, usize>,
+}
+
+impl AppliedBackends {
+    pub fn new(table: BackendTable) -> Self {
+        let mut chain_users = BTreeMap::<u32, usize>::new();
+        for backends in table.values() {
+            *chain_users.entry(backends.len() as u32).or_default() += 1;
+        }
+        Self { table, chain_users }
+    }
+
+    pub fn table(&self) -> &BackendTable {
+        &self.table
+    }
+
+    /// Replaces a part of the table without visiting the rest, and returns the changes.
+    pub(crate) fn replace(&mut self, present: &BackendTable, desired: &BackendTable) -> Change {
+        let mut change = diff_backends(present, desired);
+        change.add_chains.retain(|count| !self.chain_users.contains_key(count));
+        for (address, backends) in present {
+            self.table.remove(address);
+            self.chain_users.entry(backends.len() as u32).and_modify(|users| *users -= 1);
+        }
+        for (address, backends) in desired {
+            self.table.insert(*address, backends.clone());
+            *self.chain_users.entry(backends.len() as u32).or_default() += 1;
+        }
+        self.chain_users.retain(|_, users| *users > 0);
+        change.remove_chains.retain(|count| !self.chain_users.contains_key(count));
+        change
+    }
+}
+
 /// The element changes of a container's table.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Change {
@@ -250,6 +289,7 @@ mod tests {
             steps in vec(btree_map(0..4u8, vec(10..30u8, 0..8), 0..4), 1..6),
         ) {
             let (mut kernel, mut present) = (Kernel::default(), BackendTable::new());
+            let mut applied = AppliedBackends::default();
             for step in steps {
                 let desired: Vec<VirtualIp> = step
                     .into_iter()
@@ -260,8 +300,15 @@ mod tests {
                     .collect();
                 let target = assign_backends(&present, &desired);
 
-                kernel.take(&diff_backends(&present, &target));
+                let [mut old_part, mut new_part] = [present.clone(), target.clone()];
+                for part in [&mut old_part, &mut new_part] {
+                    part.retain(|address, _| present.get(address) != target.get(address));
+                }
+                let change = applied.replace(&old_part, &new_part);
+                kernel.take(&change);
 
+                prop_assert_eq!(change, diff_backends(&present, &target));
+                prop_assert_eq!(&applied, &AppliedBackends::new(target.clone()));
                 for VirtualIp { address, backends } in &desired {
                     let backends: BTreeSet<_> = backends.iter().copied().collect();
                     let count = kernel.counts.get(address).copied().unwrap_or(0);

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use ingress::{
     ContainerListener, EndpointDelta, Load, PortCounters, RequestOutcomes, Responses, RouteDelta, Routing,
-    RoutingChange, ServiceCounters, Span, Table, TakeoverError, Transport, VersionQuery, VirtualIpDelta,
+    ServiceChange, ServiceCounters, Span, Table, TakeoverError, Transport, VersionQuery, VirtualIpDelta,
 };
 
 use crate::containers::{self, Containers};
@@ -143,12 +143,9 @@ impl Dataplane {
         self.change(change, &Request::ApplyVirtualIpDeltas(deltas.clone()))
     }
 
-    /// Changes single services with routes, and certificates: see [`ingress::Ingress::change_routing`].
-    pub fn change_routing(&self, change: &RoutingChange) -> Result<Vec<ListenFailure>, Error> {
-        self.change(
-            |table| table.routing.apply_change(change.clone()),
-            &Request::ChangeRouting(change.clone()),
-        )
+    /// Replaces single services and certificates in the last table. Blocks until the change is in force.
+    pub fn change_services(&self, change: &ServiceChange) -> Result<Vec<ListenFailure>, Error> {
+        self.change(|table| table.change_services(change), &Request::ChangeServices(change.clone()))
     }
 
     /// Retries the requests that wait for removed tasks whose nodes are down.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ingress::{
     EndpointDelta, HostCertificate, ListenError, Load, NodeHealth, Policy, PortCounters, PublishedPort,
-    RequestOutcomes, Responses, RouteDelta, RoutedService, Routing, RoutingChange, ServiceCounters, Span,
+    RequestOutcomes, Responses, RouteDelta, RoutedService, Routing, ServiceChange, ServiceCounters, Span,
     Table, TakeoverError, Transport, TrustedProxies, VersionQuery, VirtualIp, VirtualIpDelta,
 };
 use serde::{Deserialize, Serialize};
@@ -35,8 +35,8 @@ pub(crate) enum Request {
     ApplyDeltas(Vec<EndpointDelta>),
     /// Add and remove backends of services with routes.
     ApplyRouteDeltas(Vec<RouteDelta>),
-    /// Replace and remove single services with routes, and certificates.
-    ChangeRouting(RoutingChange),
+    /// Replace and remove single services and certificates.
+    ChangeServices(ServiceChange),
     /// Add and remove backends of virtual IPs.
     ApplyVirtualIpDeltas(Vec<VirtualIpDelta>),
     /// Change the containers that call virtual IPs.

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use ingress::{
-    HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, RoutingChange, StartRedirect, Table,
+    HeldServices, Ingress, ListenError, ListeningSockets, RouteDelta, ServiceChange, StartRedirect, Table,
     VirtualIpDelta,
 };
 use nix::sched::{CloneFlags, setns};
@@ -283,7 +283,7 @@ fn execute(
             ingress.apply_deltas(&deltas)
         }
         Request::ApplyRouteDeltas(deltas) => apply_route_deltas(&deltas, table, ingress),
-        Request::ChangeRouting(change) => change_routing(change, table, ingress),
+        Request::ChangeServices(change) => change_services(change, table, ingress),
         Request::ApplyVirtualIpDeltas(deltas) => apply_virtual_ip_deltas(&deltas, table, ingress),
         Request::Containers(change) => change.apply(sockets, ingress).map(|()| Vec::new())?,
         Request::MarkLost(tasks) => {
@@ -343,10 +343,9 @@ fn reply(reply: Reply) -> io::Result<NextStep> {
     Ok(NextStep::Reply(reply))
 }
 
-fn change_routing(change: RoutingChange, table: &mut Table, ingress: &Ingress) -> Vec<ListenError> {
-    table.routing.apply_change(change.clone());
-    ingress.change_routing(change);
-    ingress.problems()
+fn change_services(change: ServiceChange, table: &mut Table, ingress: &Ingress) -> Vec<ListenError> {
+    table.change_services(&change);
+    ingress.change_services(change)
 }
 
 fn apply_route_deltas(deltas: &[RouteDelta], table: &mut Table, ingress: &Ingress) -> Vec<ListenError> {

@@ -18,6 +18,7 @@ use crate::connect::ConnectPolicy;
 use crate::datagram;
 use crate::http;
 use crate::ports::Ports;
+use crate::table::RoutingChange;
 use crate::timeouts::UNLIMITED;
 use crate::update_probe::{VersionQuery, probes};
 use crate::virtual_ip::{ContainerListener, Containers};
@@ -25,7 +26,7 @@ use crate::worker::{Command, WorkerThread};
 use crate::worker_pool::WorkerPool;
 use crate::worker_state::{SharedState, WorkerState};
 use crate::{
-    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, RoutingChange, Span,
+    EndpointDelta, ListenError, ListeningSockets, PortCounters, RouteDelta, ServiceChange, Span,
     StartRedirect, Table, TakeoverError, VirtualIpDelta,
 };
 
@@ -265,16 +266,40 @@ impl Ingress {
     /// Returns the ports that could not be opened. They are retried every second and with the next table. The number
     /// of a closed port is free when this function returns, which may have to wait for the workers.
     pub fn apply(&self, table: Table) -> Vec<ListenError> {
+        self.check_connection_limit(&table);
         let Table { ports, routing, local_subnets, policies, virtual_ips } = table;
-        if !ports.is_empty() {
-            self.limit_warning.call_once(|| log_connection_limit(self.connections_max));
-        }
         self.shared.local_subnets.set(local_subnets);
         let problems = self.ports.registry.services.update(&policies, || {
             self.shared.routes.apply(routing, &self.ports.registry);
             self.containers.destinations.apply(virtual_ips, &self.ports.registry);
             self.ports.apply(ports)
         });
+        self.retry_later(problems)
+    }
+
+    /// Does the same for single services and certificates, at a cost that does not depend on the others.
+    pub fn change_services(&self, change: ServiceChange) -> Vec<ListenError> {
+        let (ids, registry) = (change.service_ids(), &self.ports.registry);
+        let ServiceChange { before, after } = change;
+        self.check_connection_limit(&after);
+        let Table { ports, routing, local_subnets: _, policies, virtual_ips } = after;
+        let problems = registry.services.update_only(&ids, &policies, || {
+            let services = before.routing.services.keys().cloned().collect();
+            let certificates = before.routing.certificates.keys().cloned().collect();
+            self.shared.routes.change(RoutingChange::new(routing, services, certificates), registry);
+            self.containers.destinations.change(&before.virtual_ips, virtual_ips, registry);
+            self.ports.change(before.port_keys().collect(), ports)
+        });
+        self.retry_later(problems)
+    }
+
+    fn check_connection_limit(&self, table: &Table) {
+        if !table.ports.is_empty() {
+            self.limit_warning.call_once(|| log_connection_limit(self.connections_max));
+        }
+    }
+
+    fn retry_later(&self, problems: Vec<ListenError>) -> Vec<ListenError> {
         if let Some(retry) = self.retry.as_ref().filter(|_| !problems.is_empty()) {
             let _ = retry.send(());
         }
@@ -298,15 +323,6 @@ impl Ingress {
     /// Does the same for virtual IPs.
     pub fn apply_virtual_ip_deltas(&self, deltas: &[VirtualIpDelta]) {
         self.containers.destinations.apply_deltas(deltas);
-        self.ports.trim();
-    }
-
-    /// Changes single services with routes and certificates, at a cost that does not depend on other hosts. A service
-    /// that keeps a published port, a virtual IP or a policy can lose its routes only by [`Ingress::apply`].
-    pub fn change_routing(&self, change: RoutingChange) {
-        let removed = change.services.iter().filter(|(_, service)| service.is_none());
-        removed.for_each(|(id, _)| self.ports.registry.services.remove(id));
-        self.shared.routes.change(change, &self.ports.registry);
         self.ports.trim();
     }
 

@@ -40,6 +40,7 @@ mod proxy_header;
 mod read_buffer;
 mod removed_hosts;
 mod routes;
+mod service_change;
 mod splice;
 mod stream;
 mod table;
@@ -62,9 +63,10 @@ pub use load_balancer::{
 pub use route::{NodeHealth, TrustedProxies};
 pub use router::forwarded::proxy_protocol::ProxyVersion;
 pub use router::{HostCertificate, Pem};
+pub use service_change::ServiceChange;
 pub use table::{
     AppProtocol, EndpointDelta, ListenError, ListeningSockets, PublishedPort, RouteDelta, RoutedService,
-    Routing, RoutingChange, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
+    Routing, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
 pub use takeover::{StartRedirect, TakeoverError};
 pub use update_probe::VersionQuery;

@@ -66,32 +66,47 @@ impl Ports {
 
     /// Makes the open ports equal to those of the table, as far as possible.
     pub(crate) fn apply(&self, ports: BTreeMap<u16, PublishedPort>) -> Vec<ListenError> {
-        let mut desired: BTreeMap<PortKey, PortConfig> = ports
+        let state = self.state();
+        let previous = state.open.keys().chain(state.waiting.keys()).copied().collect();
+        drop(state);
+        let problems = self.change(previous, ports);
+        self.state().inherited.clear();
+        self.registry.prune();
+        problems
+    }
+
+    /// Replaces the `previous` ports, and leaves all others as they are.
+    pub(crate) fn change(
+        &self,
+        previous: Vec<PortKey>,
+        ports: BTreeMap<u16, PublishedPort>,
+    ) -> Vec<ListenError> {
+        let desired: BTreeMap<PortKey, PortConfig> = ports
             .into_iter()
             .flat_map(|(number, published)| PortConfig::of(number, published, &self.registry.services))
             .collect();
         let mut state = self.state();
-        let is_removed = |key: &PortKey, open: &mut Open| {
-            desired.get(key).is_none_or(|config| config.host_ips != open.host_ips)
-        };
-        let mut removed: BTreeMap<PortKey, Open> = state.open.extract_if(.., is_removed).collect();
+        let mut removed = BTreeMap::<PortKey, Open>::new();
+        for key in previous {
+            state.waiting.remove(&key);
+            if state.open.get(&key).map(|open| &open.host_ips)
+                != desired.get(&key).map(|config| &config.host_ips)
+            {
+                removed.extend(state.open.remove_entry(&key));
+            }
+        }
         for open in removed.values_mut() {
             open.takeover = None;
             open.port.end();
         }
         self.close(removed.keys());
         drop(removed);
-        state.waiting.clear();
-        for (key, open) in &state.open {
-            if let Some(config) = desired.remove(key) {
-                open.port.replace(config);
+        for (key, config) in desired {
+            match state.open.get(&key) {
+                Some(open) => open.port.replace(config),
+                None => self.open(&mut state, key, config),
             }
         }
-        for (key, config) in desired {
-            self.open(&mut state, key, config);
-        }
-        state.inherited.clear();
-        self.registry.prune();
         self.trim();
         problems(&state)
     }

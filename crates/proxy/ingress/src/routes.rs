@@ -15,9 +15,9 @@ use router::{Certificates, HostCertificate, Pem, Router};
 use crate::http::Health;
 use crate::port::{Port, PortConfig};
 use crate::removed_hosts::RemovedHosts;
+use crate::table::RoutingChange;
 use crate::{
-    AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, RoutingChange, Timeouts,
-    Transport, table,
+    AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, Timeouts, Transport, table,
 };
 
 /// The routes of the last table, shared by all worker threads.

@@ -83,8 +83,7 @@ pub struct RoutedService {
 }
 
 /// Changes of single services and certificates of a [`Routing`].
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RoutingChange {
+pub(crate) struct RoutingChange {
     /// By id; `None` removes the routes of the service.
     pub services: BTreeMap<String, Option<RoutedService>>,
     /// By host; `None` removes the certificate.
@@ -219,11 +218,6 @@ pub struct ListenError {
 }
 
 impl Routing {
-    pub fn apply_change(&mut self, change: RoutingChange) {
-        apply_entries(&mut self.services, change.services);
-        apply_entries(&mut self.certificates, change.certificates);
-    }
-
     /// Adds and removes backends of a service. Does nothing if it has no routes.
     pub fn apply_delta(&mut self, delta: &RouteDelta) {
         if let Some(service) = self.services.get_mut(&delta.service) {

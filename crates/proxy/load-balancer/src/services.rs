@@ -1,6 +1,6 @@
 //! The services of the table, by id.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use crate::{HeldServices, Load, Policy, RequestOutcomes, Responses, Service, ServiceCounters, lock};
@@ -22,17 +22,31 @@ struct Entry {
 impl Services {
     /// Applies the policies of a table. `update_upstreams` has to [get](Services::get) the service of each upstream.
     pub fn update<T>(&self, policies: &BTreeMap<String, Policy>, update_upstreams: impl FnOnce() -> T) -> T {
+        let ids = lock(&self.entries).keys().chain(policies.keys()).cloned().collect();
+        self.update_only(&ids, policies, update_upstreams)
+    }
+
+    /// Does the same for some services, which include those of `policies`.
+    pub fn update_only<T>(
+        &self,
+        ids: &BTreeSet<String>,
+        policies: &BTreeMap<String, Policy>,
+        update_upstreams: impl FnOnce() -> T,
+    ) -> T {
         let mut entries = lock(&self.entries);
-        for id in policies.keys() {
-            entries.entry(id.clone()).or_insert_with(|| self.new_entry(id));
-        }
-        for (id, entry) in entries.iter_mut() {
+        for id in ids {
+            let entry = entries.entry(id.clone()).or_insert_with(|| self.new_entry(id));
             entry.service.set_policy(policies.get(id).copied().unwrap_or_default());
             entry.name = None;
         }
         drop(entries);
         let result = update_upstreams();
-        lock(&self.entries).retain(|id, entry| entry.name.is_some() || policies.contains_key(id));
+        let mut entries = lock(&self.entries);
+        for id in ids.iter().filter(|id| !policies.contains_key(*id)) {
+            if entries.get(id).is_some_and(|entry| entry.name.is_none()) {
+                entries.remove(id);
+            }
+        }
         result
     }
 
@@ -45,11 +59,6 @@ impl Services {
         let entry = entries.entry(id.to_owned()).or_insert_with(|| self.new_entry(id));
         entry.name = Some(name.to_owned());
         Some(entry.service.clone())
-    }
-
-    /// Forgets a service that has neither an upstream nor a policy any more.
-    pub fn remove(&self, id: &str) {
-        lock(&self.entries).remove(id);
     }
 
     /// Returns the load of each measured service, by id.

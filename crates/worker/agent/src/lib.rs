@@ -30,9 +30,10 @@ mod reconnection;
 mod recovery;
 mod restarted_tasks;
 mod restarter;
-mod routing_index;
 mod runner;
 mod runtime;
+mod service_change;
+mod service_index;
 mod session;
 mod session_sender;
 mod step;
@@ -47,7 +48,7 @@ pub use backoff::delay as backoff_delay;
 pub use config::{Config, Connection, DesiredCertificate};
 pub use drain::DrainScope;
 pub use journal::Error as JournalError;
-pub use network_change::{EndpointDelta, NetworkChange, OverlayChange, RoutingChange};
+pub use network_change::{EndpointDelta, NetworkChange, OverlayChange};
 pub use network_state::{
     Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
 };
@@ -58,6 +59,8 @@ pub use runtime::{
     ContainerPhase, Error as RuntimeError, Exit, HeldImage, LogLine, LogOptions, LogStream, Runtime,
     StartedContainer, TaskAssignment, TaskContainer, VolumeUser,
 };
+pub use service_change::ServiceChange;
+pub use service_index::ServiceIndex;
 pub use step::{RunnerStep, next_step};
 pub use tunnel::{Tunnel, TunnelPeer};
 pub use wire::assignment::AssignedImage;

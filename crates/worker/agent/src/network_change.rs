@@ -1,6 +1,6 @@
-//! The difference between two network states, for changes of tasks, routes and certificates. Pure.
+//! The difference between two network states, for changes of tasks, services and certificates. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use model::{NetworkId, NodeId, Protocol, ServiceId, TaskId};
@@ -8,35 +8,27 @@ use wire::assignment::{
     AssignedEndpoint, AssignedNetwork, AssignedNode, AssignmentItem, AssignmentItems, ItemKey, differences,
 };
 
-use crate::network_state::{Backend, Peer, Routing, ServiceEndpoint};
-use crate::routing_index::RoutingIndex;
+use crate::network_state::{Backend, Overlay, Peer, ServiceEndpoint};
+use crate::service_change::{Difference, Selection, ServiceChange};
+use crate::service_index::ServiceIndex;
 use crate::tunnel::{TunnelPeer, vtep};
 
-/// The difference between two network states with the same networks, services and ports. Its size depends on the
-/// changes, not on the number of tasks.
+/// The difference between two network states with the same networks and nodes. Its size depends on the
+/// changes, not on the number of tasks or services.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NetworkChange {
     /// The log index of the resulting state.
     pub log_index: u64,
     pub overlays: BTreeMap<NetworkId, OverlayChange>,
     pub ports: BTreeMap<(u16, Protocol), EndpointDelta<Backend>>,
-    pub routing: RoutingChange,
-    /// The backends of the services whose routes are unchanged.
+    /// The services that are replaced as a whole. Their tasks are in no delta but that of peers.
+    pub services: Option<ServiceChange>,
+    /// The backends of services with routes.
     pub routes: BTreeMap<ServiceId, EndpointDelta<Backend>>,
     /// The tasks whose nodes have gone down.
     pub lost_tasks: Vec<TaskId>,
     /// The existing peers of the tunnel whose `key` or `is_probed` has changed.
     pub tunnel_peers: Vec<TunnelPeer>,
-}
-
-/// The changes of routes and certificates.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct RoutingChange {
-    /// Those that are new or replaced.
-    pub put: Routing,
-    pub removed_services: Vec<ServiceId>,
-    /// The hosts of removed certificates.
-    pub removed_certificates: Vec<String>,
 }
 
 /// The changes of an overlay network.
@@ -73,14 +65,14 @@ impl<T: PartialEq> EndpointDelta<T> {
 }
 
 impl NetworkChange {
-    /// Returns the difference between two sets of items for node `own_node`, or `None` if the networks, services or
-    /// ports differ. `index` is a cache, which the caller keeps for the next call.
-    pub(crate) fn between(
+    /// Returns the difference between two sets of items for node `own_node`, or `None` if it needs the complete
+    /// state. `index` is a cache, which the caller keeps for the next call.
+    pub fn between(
         own_node: NodeId,
         log_index: u64,
         before: &AssignmentItems,
         after: &AssignmentItems,
-        index: &mut RoutingIndex,
+        index: &mut ServiceIndex,
     ) -> Option<Self> {
         index.update(before);
         let listen_ports = index.listen_ports();
@@ -90,72 +82,63 @@ impl NetworkChange {
             return None;
         }
         let mut change = Self { log_index, ..Self::default() };
-        let context = NetworkContext { own_node, items: after };
-        for (old, new) in differences(before, after) {
-            match (old, new) {
-                (
-                    Some(
-                        AssignmentItem::Task(_)
-                        | AssignmentItem::TaskTemplate(_)
-                        | AssignmentItem::Secret(_)
-                        | AssignmentItem::Image(_),
-                    ),
-                    _,
-                )
-                | (
-                    _,
-                    Some(
-                        AssignmentItem::Task(_)
-                        | AssignmentItem::TaskTemplate(_)
-                        | AssignmentItem::Secret(_)
-                        | AssignmentItem::Image(_),
-                    ),
-                ) => {}
-                (Some(AssignmentItem::Endpoint(old)), Some(AssignmentItem::Endpoint(new))) => {
-                    change.add(&context, Some(old), Some(new));
+        let differences: Vec<Difference<'_>> =
+            differences(before, after).map(|(old, new)| [old, new]).collect();
+        let selection = Selection::of(&differences, index);
+        let context = NetworkContext { own_node, items: after, index, replaced: &selection.services };
+        for [old, new] in differences {
+            match old.or(new)? {
+                AssignmentItem::Endpoint(_) => {
+                    change.add(&context, old.and_then(as_endpoint), new.and_then(as_endpoint))
                 }
-                (Some(AssignmentItem::Endpoint(removed)), None) => change.add(&context, Some(removed), None),
-                (None, Some(AssignmentItem::Endpoint(added))) => change.add(&context, None, Some(added)),
-                (Some(AssignmentItem::Node(old)), Some(AssignmentItem::Node(new)))
-                    if has_same_addresses(old, new) =>
-                {
+                AssignmentItem::Node(node) => {
+                    let new =
+                        context.node(node.id).filter(|new| old.is_some() && has_same_addresses(node, new))?;
                     change
                         .tunnel_peers
-                        .extend(TunnelPeer::of(new).filter(|_| old.data_path != new.data_path));
+                        .extend(TunnelPeer::of(new).filter(|_| node.data_path != new.data_path));
                 }
-                (_, Some(AssignmentItem::Routes(new))) => {
-                    change.routing.put.services.push((new.clone(), Vec::new()))
-                }
-                (Some(AssignmentItem::Routes(old)), None) if !context.has_port_or_policy(old.service) => {
-                    change.routing.removed_services.push(old.service);
-                }
-                (_, Some(AssignmentItem::Certificate(new))) => {
-                    change.routing.put.certificates.push(new.clone())
-                }
-                (Some(AssignmentItem::Certificate(old)), None) => {
-                    change.routing.removed_certificates.push(old.host.clone())
-                }
-                (_, _) => return None,
+                AssignmentItem::Network(_) => return None,
+                // These are in the selection.
+                AssignmentItem::Service(_)
+                | AssignmentItem::Port(_)
+                | AssignmentItem::Routes(_)
+                | AssignmentItem::Policy(_)
+                | AssignmentItem::Certificate(_) => {}
+                AssignmentItem::Task(_)
+                | AssignmentItem::TaskTemplate(_)
+                | AssignmentItem::Secret(_)
+                | AssignmentItem::Image(_) => {}
             }
         }
-        if change.routing != RoutingChange::default() {
-            change.add_all_backends(after, index, context.ingress()?);
+        if !selection.is_empty() {
+            // Without an address on the ingress network, the proxy starts and stops with the services that need it.
+            let (ingress, own) =
+                (context.ingress()?, context.node(own_node).filter(|own| own.number.is_some())?);
+            // A published port takes precedence over these.
+            if listen_ports.into_iter().chain(own.health.port).any(|port| selection.has_tcp_port(port)) {
+                return None;
+            }
+            let [before, after] =
+                [before, after].map(|items| selection.state(own_node, log_index, ingress, items));
+            change.services = Some(ServiceChange { before, after });
         }
         change.overlays.retain(|_, overlay| *overlay != OverlayChange::default());
         Some(change)
     }
 
-    /// Gives the services with changed routes all their backends, in place of a delta.
-    fn add_all_backends(&mut self, items: &AssignmentItems, index: &RoutingIndex, ingress: NetworkId) {
-        for (routes, backends) in &mut self.routing.put.services {
-            self.routes.remove(&routes.service);
-            for task in index.tasks(ingress, routes.service) {
-                if let Some(AssignmentItem::Endpoint(endpoint)) = items.get(&ItemKey::Endpoint(ingress, task))
-                {
-                    backends.extend(endpoint.serving.then(|| Backend::of_routes(endpoint)));
-                }
-            }
-        }
+    /// Returns the networks that the change concerns.
+    pub fn networks(&self) -> BTreeSet<NetworkId> {
+        // Both sides have the same ones.
+        let replaced = self.services.iter().flat_map(|services| &services.after.overlays);
+        let named = replaced.filter(|overlay| !overlay.is_ingress).map(|overlay| overlay.id);
+        named.chain(self.overlays.keys().copied()).collect()
+    }
+
+    /// Returns the replaced services of a network, before and after the change.
+    pub fn replaced_on(&self, network: NetworkId) -> [Option<&Overlay>; 2] {
+        let Some(ServiceChange { before, after }) = &self.services else { return [None, None] };
+        [before, after].map(|state| state.overlays.iter().find(|overlay| overlay.id == network))
     }
 
     fn add(
@@ -170,8 +153,8 @@ impl NetworkChange {
         let peer = |endpoint| context.peer(endpoint);
         overlay.peers.add(old.and_then(peer), new.and_then(peer));
         self.lost_tasks.extend(new.filter(|endpoint| endpoint.is_node_down).map(|endpoint| endpoint.task));
-        let [old, new] =
-            [old, new].map(|side| side.filter(|it| it.serving || it.is_waiting && !network.ingress));
+        let sides = [old, new].map(|side| side.filter(|it| !context.replaced.contains(&it.service)));
+        let [old, new] = sides.map(|side| side.filter(|it| it.serving || it.is_waiting && !network.ingress));
         if network.ingress {
             if context.ingress() == Some(key) {
                 self.add_backends(context, old, new);
@@ -212,7 +195,9 @@ impl NetworkChange {
                 .or_default()
                 .add(old.map(Backend::of_routes), new.map(Backend::of_routes));
         }
-        for port in context.ports() {
+        let services: BTreeSet<ServiceId> =
+            old.into_iter().chain(new).map(|endpoint| endpoint.service).collect();
+        for port in services.into_iter().flat_map(|service| context.index.ports(service)) {
             let backend = |endpoint: &AssignedEndpoint| {
                 (endpoint.service == port.service).then(|| Backend::of_port(endpoint, port))
             };
@@ -222,6 +207,10 @@ impl NetworkChange {
             }
         }
     }
+}
+
+fn as_endpoint(item: &AssignmentItem) -> Option<&AssignedEndpoint> {
+    if let AssignmentItem::Endpoint(endpoint) = item { Some(endpoint) } else { None }
 }
 
 /// Returns `true` if containers on the node are reachable in the same way as before, and its proxy has the same settings.
@@ -250,6 +239,9 @@ fn has_same_addresses(old: &AssignedNode, new: &AssignedNode) -> bool {
 struct NetworkContext<'a> {
     own_node: NodeId,
     items: &'a AssignmentItems,
+    index: &'a ServiceIndex,
+    /// The services that get no deltas.
+    replaced: &'a BTreeSet<ServiceId>,
 }
 
 impl<'a> NetworkContext<'a> {
@@ -285,11 +277,6 @@ impl<'a> NetworkContext<'a> {
         }
     }
 
-    /// Returns `true` if the proxy has state of a service even without its routes.
-    fn has_port_or_policy(&self, service: ServiceId) -> bool {
-        self.items.contains_key(&ItemKey::Policy(service)) || self.ports().any(|port| port.service == service)
-    }
-
     /// Returns the ingress network.
     fn ingress(&self) -> Option<NetworkId> {
         let range =
@@ -299,20 +286,10 @@ impl<'a> NetworkContext<'a> {
             _ => None,
         })
     }
-
-    fn ports(&self) -> impl Iterator<Item = &'a wire::assignment::AssignedPort> {
-        let range = ItemKey::Port(0, Protocol::Tcp)..=ItemKey::Port(u16::MAX, Protocol::Sctp);
-        self.items.range(range).filter_map(|(_, item)| match item {
-            AssignmentItem::Port(port) => Some(port),
-            _ => None,
-        })
-    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use model::{ForwardingMode, PortTimeouts};
     use proptest::prelude::*;
     use wire::assignment::{AssignedPort, AssignedRoutes, AssignedService};
@@ -481,7 +458,7 @@ mod tests {
         fn updated_index_equals_a_new_one(before in any_tasks(), after in any_tasks()) {
             let before = with_route(&items(&before), ServiceId::from_bits(1), "https://a.test");
             let after = with_route(&items(&after), ServiceId::from_bits(1), "http://a.test");
-            let (mut updated, mut new) = (RoutingIndex::default(), RoutingIndex::default());
+            let (mut updated, mut new) = (ServiceIndex::default(), ServiceIndex::default());
 
             updated.update(&before);
             updated.update(&after);
@@ -493,7 +470,7 @@ mod tests {
     }
 
     fn between(before: &AssignmentItems, after: &AssignmentItems) -> Option<NetworkChange> {
-        NetworkChange::between(NodeId::from_bits(1), 2, before, after, &mut RoutingIndex::default())
+        NetworkChange::between(NodeId::from_bits(1), 2, before, after, &mut ServiceIndex::default())
     }
 
     fn with_route(items: &AssignmentItems, service: ServiceId, url: &str) -> AssignmentItems {
@@ -526,11 +503,13 @@ mod tests {
         let change = between(&before, &after).unwrap();
 
         let complete = NetworkState::from_items(NodeId::from_bits(1), 2, &after).routing.unwrap();
-        assert_eq!(change.routing.put.services, complete.services[1..]);
+        assert_eq!(change.services.unwrap().after.routing.unwrap().services, complete.services[1..]);
         assert!(change.routes.is_empty());
-        assert_eq!(between(&after, &before).unwrap().routing.removed_services, [added]);
+        let removal = between(&after, &before).unwrap().services.unwrap();
+        assert_eq!(removal.before.routing.unwrap().services, complete.services[1..]);
+        assert!(removal.after.routing.unwrap().services.is_empty());
         assert_eq!((between(&before, &with_tls), between(&with_tls, &before)), (None, None));
-        assert_eq!(between(&with_port, &before), None);
+        assert_eq!(between(&with_port, &before).unwrap().services.unwrap().after.ports.len(), 1);
     }
 
     #[test]
@@ -551,7 +530,7 @@ mod tests {
     }
 
     #[test]
-    fn non_task_changes_require_a_full_recomputation() {
+    fn changes_of_nodes_and_networks_require_a_full_recomputation() {
         let before = items(&BTreeMap::new());
         let with = |item: AssignmentItem| before.update(item.key(), item);
         let without = |key: ItemKey| before.without(&key);
@@ -571,8 +550,6 @@ mod tests {
             with(node(7, None)),
             without(ItemKey::Node(NodeId::from_bits(2))),
             without(ItemKey::Network(BACK)),
-            without(ItemKey::Port(8000, Protocol::Tcp)),
-            without(ItemKey::Service(BACK, ServiceId::from_bits(0))),
         ] {
             assert_eq!(between(&after), None);
         }

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{NodeId, TaskId};
+use model::NodeId;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
-use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, ItemKey, differences};
+use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, differences};
 
 use crate::network_state::JOURNAL_INDEX;
-use crate::routing_index::RoutingIndex;
 use crate::runtime::{Error, Runtime};
+use crate::service_index::ServiceIndex;
 use crate::{NetworkChange, NetworkState};
 
 /// The pause after a failure.
@@ -53,7 +53,7 @@ async fn configure(
 ) {
     let mut last_items = AssignmentItems::default();
     let mut applied_items = None;
-    let mut index = RoutingIndex::default();
+    let mut index = ServiceIndex::default();
     let mut failed = false;
     loop {
         if failed {
@@ -71,7 +71,7 @@ async fn configure(
         failed = result.is_err();
         match result {
             Ok(()) => {
-                let lifetime = stale_answer_lifetime(&*runtime, &last_items, &items);
+                let lifetime = stale_answer_lifetime(&*runtime, &last_items, &items, &mut index);
                 last_items = items.clone();
                 // The routes of the proxy may differ from those in the items of the journal, which has none.
                 applied_items = (log_index != JOURNAL_INDEX).then_some(items);
@@ -88,10 +88,11 @@ fn stale_answer_lifetime(
     runtime: &dyn Runtime,
     before: &AssignmentItems,
     after: &AssignmentItems,
+    index: &mut ServiceIndex,
 ) -> Duration {
-    let has_substitute = |endpoint: &AssignedEndpoint| {
-        let key = |task| ItemKey::Endpoint(endpoint.network, TaskId::from_bits(task));
-        after.range(key(0)..=key(u128::MAX)).any(|(_, item)| matches!(item, AssignmentItem::Endpoint(it) if it.service == endpoint.service && it.serving))
+    let mut has_substitute = |endpoint: &AssignedEndpoint| {
+        index.update(after);
+        index.items(endpoint.service).any(|item| matches!(item, AssignmentItem::Endpoint(it) if it.network == endpoint.network && it.serving))
     };
     let mut longest = Duration::ZERO;
     for difference in differences(before, after) {
@@ -108,7 +109,7 @@ fn stale_answer_lifetime(
     longest
 }
 
-/// Applies the state of the networks. If only tasks, routes or certificates differ, only the difference is applied.
+/// Applies the state of the networks. If only tasks, services or certificates differ, only the difference is applied.
 async fn apply(
     own_node: NodeId,
     runtime: &dyn Runtime,

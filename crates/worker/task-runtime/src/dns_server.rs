@@ -1,20 +1,20 @@
 //! DNS for the containers of this host: each container sends its queries inside its own network namespace, and this
 //! process answers them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::os::fd::OwnedFd;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use agent::{EndpointDelta, NamedService, OverlayChange, ServiceEndpoint};
+use agent::{NamedService, NetworkChange, ServiceEndpoint};
 use async_trait::async_trait;
 use container_config::health::PROBE_VARIABLE;
 use dataplane::{Dataplane, FdStore};
 use dns::{Client, Server, Upstream, Zone};
 use engine::{DnsDefaults, NetworkLink};
 use engine_json::container_id;
-use model::{Attachment, NetworkId, PortSpec, ServiceId};
+use model::{Attachment, NetworkId, PortSpec};
 use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
 
 use crate::NetworkError;
@@ -30,8 +30,8 @@ pub struct DnsServer {
     /// Containers of an earlier process that wait until the zones of their overlays are set. Before that, the answer
     /// to their queries would be NXDOMAIN.
     pending: Arc<Mutex<BTreeMap<String, Option<ResolverSockets>>>>,
-    /// The services in the zone of each overlay, in their order there.
-    overlay_services: Arc<Mutex<BTreeMap<NetworkId, Vec<ServiceId>>>>,
+    /// The overlays that have a zone.
+    overlay_zones: Arc<Mutex<BTreeSet<NetworkId>>>,
     /// The stacks of tasks, by container.
     stacks: Arc<Mutex<BTreeMap<String, String>>>,
 }
@@ -46,7 +46,7 @@ impl DnsServer {
             defaults: Arc::new(defaults),
             fd_store: FdStore::new(dataplane),
             pending: Arc::default(),
-            overlay_services: Arc::default(),
+            overlay_zones: Arc::default(),
             stacks: Arc::default(),
         }
     }
@@ -218,40 +218,29 @@ impl DnsServer {
 
     /// Sets the zones of the cluster's overlays, and removes the former ones that are not among them.
     pub fn set_overlays(&self, overlays: &[agent::Overlay]) {
-        let mut overlay_services = self.lock_overlay_services();
+        let mut overlay_zones = self.lock_overlay_zones();
         let named_overlays = overlays.iter().filter(|overlay| !overlay.is_ingress);
         let named_overlays: BTreeMap<NetworkId, &agent::Overlay> =
             named_overlays.map(|overlay| (overlay.id, overlay)).collect();
-        for (id, _) in overlay_services.extract_if(.., |id, _| !named_overlays.contains_key(id)) {
+        for id in overlay_zones.extract_if(.., |id| !named_overlays.contains_key(id)) {
             self.server.remove_zone(&id.to_string());
         }
         for (id, agent::Overlay { name, services, endpoints, attachments, .. }) in named_overlays {
             self.server.put_zone(&id.to_string(), zone(name, services, endpoints, attachments));
-            overlay_services.insert(id, services.iter().map(|service| service.id).collect());
+            overlay_zones.insert(id);
         }
     }
 
-    /// Applies added and removed tasks to the zones of overlays.
-    pub fn apply_changes(&self, overlays: &BTreeMap<NetworkId, OverlayChange>) {
-        let overlay_services = self.lock_overlay_services();
-        for (id, OverlayChange { endpoints, .. }) in overlays {
-            let Some(services) = overlay_services.get(id).filter(|_| *endpoints != EndpointDelta::default())
-            else {
-                continue;
-            };
-            self.server.change_zone(&id.to_string(), |zone| {
-                endpoints.removed.iter().for_each(|endpoint| zone.remove(endpoint.address));
-                for endpoint in &endpoints.added {
-                    let service = services.iter().position(|service| *service == endpoint.service);
-                    add_task(zone, endpoint, service);
-                }
-            });
+    /// Applies changes of tasks and services to the zones of overlays. Queries see none or all of the change of a zone.
+    pub fn apply_change(&self, change: &NetworkChange) {
+        for id in change.networks() {
+            self.server.change_zone(&id.to_string(), |zone| change_zone(zone, id, change));
         }
     }
 
-    fn lock_overlay_services(&self) -> MutexGuard<'_, BTreeMap<NetworkId, Vec<ServiceId>>> {
+    fn lock_overlay_zones(&self) -> MutexGuard<'_, BTreeSet<NetworkId>> {
         // Each zone is replaced as a whole.
-        self.overlay_services.lock().unwrap_or_else(PoisonError::into_inner)
+        self.overlay_zones.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -310,40 +299,58 @@ pub fn parse_resolver(servers: &[String]) -> Resolver {
     Resolver { servers: servers.iter().filter_map(|server| server.parse::<IpAddr>().ok()).collect() }
 }
 
-fn zone(
+pub(crate) fn zone(
     network: &str,
     services: &[NamedService],
     endpoints: &[ServiceEndpoint],
     attachments: &[Attachment],
 ) -> Zone {
-    let indexes: BTreeMap<ServiceId, usize> = services.iter().map(|service| service.id).zip(0..).collect();
-    let services: Vec<dns::Service> = services
-        .iter()
-        .map(|service| dns::Service {
+    let standalone = attachments.iter().map(|attachment| dns::ContainerRecord {
+        names: attachment.names.clone(),
+        address: attachment.address,
+    });
+    let mut zone = Zone::new(network, &[], &standalone.collect::<Vec<_>>());
+    add_records(&mut zone, services, endpoints);
+    zone
+}
+
+/// Applies a change to the zone of a network. Removals come first, since an address may pass to another service.
+pub(crate) fn change_zone(zone: &mut Zone, id: NetworkId, change: &NetworkChange) {
+    let [before, after] = change.replaced_on(id);
+    let delta = change.overlays.get(&id).map(|overlay| &overlay.endpoints);
+    let removed = before.into_iter().flat_map(|overlay| &overlay.endpoints);
+    for endpoint in removed.chain(delta.into_iter().flat_map(|delta| &delta.removed)) {
+        zone.remove(endpoint.address);
+    }
+    for service in before.into_iter().flat_map(|overlay| &overlay.services) {
+        zone.remove_service(service.id.bits());
+    }
+    if let Some(overlay) = after {
+        add_records(zone, &overlay.services, &overlay.endpoints);
+    }
+    if let Some(delta) = delta {
+        add_records(zone, &[], &delta.added);
+    }
+}
+
+fn add_records(zone: &mut Zone, services: &[NamedService], endpoints: &[ServiceEndpoint]) {
+    for service in services {
+        let record = dns::Service {
             names: [std::slice::from_ref(&service.name), &service.aliases].concat(),
             stack: service.stack.clone(),
             virtual_ip: service.virtual_ip,
             tasks: Vec::new(),
             ports: service.ports.iter().map(srv_port).collect(),
-        })
-        .collect();
-    let standalone = attachments.iter().map(|attachment| dns::ContainerRecord {
-        names: attachment.names.clone(),
-        address: attachment.address,
-    });
-    let mut zone = Zone::new(network, &services, &standalone.collect::<Vec<_>>());
+        };
+        zone.add_service(service.id.bits(), record);
+    }
     for endpoint in endpoints {
-        add_task(&mut zone, endpoint, indexes.get(&endpoint.service).copied());
-    }
-    zone
-}
-
-fn add_task(zone: &mut Zone, endpoint: &ServiceEndpoint, service: Option<usize>) {
-    if endpoint.is_running {
-        zone.add(dns_record(endpoint), service);
-    }
-    if let Some(service) = service.filter(|_| !endpoint.is_ready) {
-        zone.add_starting(dns_record(endpoint), service);
+        if endpoint.is_running {
+            zone.add(dns_record(endpoint), Some(endpoint.service.bits()));
+        }
+        if !endpoint.is_ready {
+            zone.add_starting(dns_record(endpoint), endpoint.service.bits());
+        }
     }
 }
 

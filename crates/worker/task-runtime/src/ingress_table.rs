@@ -12,6 +12,8 @@ use model::{
     ForwardingMode, PortTimeouts, Protocol, ProxyProtocolVersion, SecretData, ServiceId, TrafficPolicy,
 };
 
+use crate::proxied_services;
+
 /// Returns the table with the published ports of a state, and with those of the routes.
 pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
     let mut table = Table::default();
@@ -26,6 +28,22 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
             Some(TcpPort { carries: AppProtocol::Health, backends: Vec::new() });
     }
     table.routing = routing;
+    add_services(&mut table, state);
+    table
+}
+
+/// Returns the entries of the services in a restricted state, without the ports that all routes share.
+pub(crate) fn part(state: &NetworkState) -> Table {
+    let mut table = Table {
+        routing: state.routing.as_ref().map(routing).unwrap_or_default(),
+        virtual_ips: proxied_services::table_entries(proxied_services::virtual_ips(state)),
+        ..Table::default()
+    };
+    add_services(&mut table, state);
+    table
+}
+
+fn add_services(table: &mut Table, state: &NetworkState) {
     table.policies = policies(state);
     for port in &state.ports {
         let backends = port.backends.iter().map(backend).collect();
@@ -48,7 +66,6 @@ pub(crate) fn table(state: &NetworkState, routing: Routing) -> Table {
             Protocol::Sctp => {}
         }
     }
-    table
 }
 
 pub(crate) fn policies(state: &NetworkState) -> BTreeMap<String, Policy> {
@@ -158,12 +175,6 @@ pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
         routing.certificates.insert(assigned.host.clone(), certificate);
     }
     routing
-}
-
-pub(crate) fn routing_change(change: agent::RoutingChange) -> ingress::RoutingChange {
-    let agent::RoutingChange { put, removed_services, removed_certificates } = change;
-    let removed_services = removed_services.iter().map(ServiceId::to_string).collect();
-    ingress::RoutingChange::new(routing(&put), removed_services, removed_certificates)
 }
 
 fn pem(data: &SecretData) -> Pem {

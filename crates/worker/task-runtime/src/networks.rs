@@ -1,12 +1,14 @@
 //! The networks and published ports of this node, as managers assign them.
 
+mod change;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use agent::{DrainScope, NetworkChange, NetworkState, OverlayChange};
+use agent::{DrainScope, NetworkState};
 use blocking_task::spawn_blocking;
 use dataplane::{Dataplane, ListenFailure};
 use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
@@ -18,7 +20,7 @@ use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
 use crate::drain_progress::DrainProgress;
-use crate::ingress_table::{self, port_delta, route_delta, service_ports};
+use crate::ingress_table::{self, service_ports};
 use crate::lost_endpoints::LostEndpoints;
 use crate::network_monitor::{DataPathHealth, NetworkMonitor, ProbeTargets};
 use crate::node_tunnel::NodeTunnel;
@@ -62,8 +64,8 @@ pub struct Networks {
     cluster_networks: watch::Sender<Vec<model::Network>>,
     /// The services whose names and virtual IPs are applied.
     services: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
-    /// Those whose virtual IPs are in the table of the proxy.
-    proxied: watch::Sender<BTreeSet<(NetworkId, ServiceId)>>,
+    /// The virtual IPs in the table of the proxy. Their backends are not kept current.
+    proxied: watch::Sender<VirtualIps>,
     /// Written while `has_proxy_table` is locked, so that an older result never replaces a newer one.
     port_failures: watch::Sender<Vec<PortFailure>>,
     /// The TCP ports of the daemon.
@@ -335,48 +337,11 @@ impl Networks {
         Ok(redirected?)
     }
 
-    /// Applies changes of tasks, routes and certificates to the networks and published ports.
-    pub async fn change(&self, change: NetworkChange) -> Result<(), NetworkError> {
-        let NetworkChange { log_index, overlays, ports, routing, routes, lost_tasks, tunnel_peers } = change;
-        for (id, OverlayChange { peers, .. }) in &overlays {
-            self.lost_endpoints.lock().change(*id, &peers.removed, &peers.added, Instant::now());
-        }
-        self.tunnel.change_peers(&tunnel_peers).await?;
-        self.dns_server.apply_changes(&overlays);
-        let deltas: Vec<_> = overlays.iter().map(|(id, overlay)| endpoint_delta(*id, overlay)).collect();
-        if !deltas.is_empty() {
-            self.network.apply_deltas(deltas).await?;
-        }
-        let ports: Vec<_> = ports.iter().filter_map(|(port, backends)| port_delta(*port, backends)).collect();
-        let has_proxy_table = self.has_proxy_table.lock().await;
-        let routes: Vec<_> =
-            routes.iter().map(|(service, backends)| route_delta(*service, backends)).collect();
-        if *has_proxy_table {
-            if !ports.is_empty() {
-                self.change_table(move |dataplane| dataplane.apply_deltas(ports)).await?;
-            }
-            if routing != agent::RoutingChange::default() {
-                let routing = ingress_table::routing_change(routing);
-                self.change_table(move |dataplane| dataplane.change_routing(&routing)).await?;
-            }
-            if !routes.is_empty() {
-                self.change_table(move |dataplane| dataplane.apply_route_deltas(routes)).await?;
-            }
-            let virtual_ips = proxied_services::deltas(&self.proxied.borrow(), &overlays);
-            if !virtual_ips.is_empty() {
-                self.change_table(move |dataplane| dataplane.apply_virtual_ip_deltas(virtual_ips)).await?;
-            }
-            self.mark_lost(&lost_tasks).await?;
-        }
-        self.network.set_log_index(log_index);
-        Ok(())
-    }
-
     /// Serves the published ports through the ingress network, and the proxied virtual IPs.
     async fn publish(&self, state: &NetworkState, virtual_ips: VirtualIps) -> Result<(), NetworkError> {
         let mut has_proxy_table = self.has_proxy_table.lock().await;
         let dataplane = self.dataplane.clone();
-        self.proxied.send_replace(virtual_ips.keys().copied().collect());
+        self.proxied.send_replace(virtual_ips.clone());
         let virtual_ips = proxied_services::table_entries(virtual_ips);
         let Some(ingress_overlay) = state.overlays.iter().find(|overlay| overlay.ingress_number.is_some())
         else {
@@ -552,19 +517,6 @@ fn peer(peer: &agent::Peer) -> Peer {
 /// Returns the endpoint on the ingress network of the node with a number and a data path address.
 pub(crate) fn node_peer(&(number, node): &(u32, IpAddr)) -> Peer {
     Peer { address: node_address(number), mac: mac_of(node_address(number)), node }
-}
-
-fn endpoint_delta(id: NetworkId, change: &OverlayChange) -> network::EndpointDelta {
-    let OverlayChange { peers, endpoints: _, backends } = change;
-    let backends = backends.iter();
-    network::EndpointDelta {
-        network_id: id.to_string(),
-        removed: peers.removed.iter().map(peer).collect(),
-        added: peers.added.iter().map(peer).collect(),
-        backends: backends
-            .map(|(address, delta)| (*address, delta.removed.clone(), delta.added.clone()))
-            .collect(),
-    }
 }
 
 /// Returns the virtual IPs of services, with the addresses of their ready tasks as backends.

@@ -58,10 +58,15 @@ pub(crate) fn table_entries(virtual_ips: VirtualIps) -> BTreeMap<String, Virtual
 }
 
 pub(crate) fn deltas(
-    proxied: &BTreeSet<(NetworkId, ServiceId)>,
+    proxied: &VirtualIps,
     overlays: &BTreeMap<NetworkId, OverlayChange>,
 ) -> Vec<VirtualIpDelta> {
-    let deltas = proxied.iter().filter_map(|&(network, service)| {
+    let mut changed = BTreeSet::<(NetworkId, ServiceId)>::new();
+    for (network, OverlayChange { endpoints, .. }) in overlays {
+        let services = endpoints.removed.iter().chain(&endpoints.added).map(|it| (*network, it.service));
+        changed.extend(services.filter(|service| proxied.contains_key(service)));
+    }
+    let deltas = changed.into_iter().filter_map(|(network, service)| {
         let endpoints = &overlays.get(&network)?.endpoints;
         let (removed, added) = (backends(&endpoints.removed, service), backends(&endpoints.added, service));
         (removed != added).then(|| VirtualIpDelta { key: key(network, service), removed, added })

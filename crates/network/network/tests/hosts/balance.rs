@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream, UdpSo
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use network::{Network, Overlay, ProxiedDestinations, VirtualIp};
+use network::{EndpointDelta, Network, Overlay, ProxiedDestinations, VirtualIp};
 
 use crate::support::{
     DEADLINE, Lab, connect, differences, eventually, greeting, inside, is_reachable, on_overlay, overlay,
@@ -266,6 +266,24 @@ fn only_chains_and_elements_in_use_remain() {
     wait(one.apply(&[overlay("net", 4097, &[])])).unwrap();
     let table = lab.run_in(&a.namespace, "nft list table ip drover_balance");
     assert!(!table.contains("elements") && !table.contains("chain of_"), "{table}");
+}
+
+#[test]
+fn single_vip_is_added_and_removed_while_another_keeps_their_chain() {
+    let lab = Lab::new(1, 1500);
+    let (one, address) = (lab.open(1), Ipv4Addr::new(10, 0, 1, 3));
+    apply(&one, &[A]);
+    let a = wait(one.attach("a", &on_overlay("net", A))).unwrap();
+    serve_as(&a.namespace, "a");
+    let unchanged = EndpointDelta { network_id: "net".into(), ..EndpointDelta::default() };
+    let put_virtual_ips = vec![VirtualIp { address, backends: vec![A] }];
+
+    wait(one.apply_deltas(vec![EndpointDelta { put_virtual_ips, ..unchanged.clone() }])).unwrap();
+    wait(one.apply_deltas(vec![EndpointDelta { removed_virtual_ips: vec![WEB], ..unchanged }])).unwrap();
+
+    assert_eq!(answered(&a.namespace, address), format!("a {A}"));
+    let table = lab.run_in(&a.namespace, "nft list table ip drover_balance");
+    assert!(!table.contains(&WEB.to_string()), "{table}");
 }
 
 #[test]

@@ -39,29 +39,27 @@ pub(super) struct Destination {
 impl Destinations {
     pub(crate) fn apply(&self, virtual_ips: BTreeMap<String, VirtualIp>, registry: &Arc<BackendRegistry>) {
         self.0.send_modify(|state| {
-            let mut previous = std::mem::take(&mut state.ports);
+            let previous = std::mem::take(&mut state.ports);
             state.keys.clear();
-            for (key, virtual_ip) in virtual_ips {
-                let VirtualIp { network, address, service_id, service, http_ports, has_all_ports, backends } =
-                    virtual_ip;
-                let ports = http_ports.into_iter().chain(has_all_ports.then_some(OTHER_PORTS)).map(|port| {
-                    let kept = previous.get_mut(&key).and_then(|ports| ports.remove(&port));
-                    let destination = kept.unwrap_or_else(|| Destination::new(port, &service, registry));
-                    destination
-                        .upstream
-                        .replace(registry.services.get(&service_id, &service), at_port(&backends, port));
-                    (port, destination)
-                });
-                state.ports.insert(key.clone(), ports.collect());
-                state.keys.entry(network).or_default().insert(address, key);
-            }
-            for removed in previous.values().flat_map(BTreeMap::values) {
-                removed.is_removed.send_replace(true);
-                if !removed.upstream.has_backends() {
-                    // Held clients would wait for a backend that is never added.
-                    removed.upstream.replace(None, Vec::new());
+            state.replace(previous, virtual_ips, registry);
+        });
+    }
+
+    /// Replaces some virtual IPs, and leaves all others as they are.
+    pub(crate) fn change(
+        &self,
+        before: &BTreeMap<String, VirtualIp>,
+        after: BTreeMap<String, VirtualIp>,
+        registry: &Arc<BackendRegistry>,
+    ) {
+        self.0.send_modify(|state| {
+            for VirtualIp { network, address, .. } in before.values() {
+                if let Some(keys) = state.keys.get_mut(network) {
+                    keys.remove(address);
                 }
             }
+            let previous = before.keys().filter_map(|key| state.ports.remove_entry(key)).collect();
+            state.replace(previous, after, registry);
         });
     }
 
@@ -91,6 +89,36 @@ impl Destinations {
 }
 
 impl State {
+    /// Adds virtual IPs, which continue the destinations in `previous`. The rest of these ends.
+    fn replace(
+        &mut self,
+        mut previous: BTreeMap<String, BTreeMap<u16, Arc<Destination>>>,
+        virtual_ips: BTreeMap<String, VirtualIp>,
+        registry: &Arc<BackendRegistry>,
+    ) {
+        for (key, virtual_ip) in virtual_ips {
+            let VirtualIp { network, address, service_id, service, http_ports, has_all_ports, backends } =
+                virtual_ip;
+            let ports = http_ports.into_iter().chain(has_all_ports.then_some(OTHER_PORTS)).map(|port| {
+                let kept = previous.get_mut(&key).and_then(|ports| ports.remove(&port));
+                let destination = kept.unwrap_or_else(|| Destination::new(port, &service, registry));
+                destination
+                    .upstream
+                    .replace(registry.services.get(&service_id, &service), at_port(&backends, port));
+                (port, destination)
+            });
+            self.ports.insert(key.clone(), ports.collect());
+            self.keys.entry(network).or_default().insert(address, key);
+        }
+        for removed in previous.values().flat_map(BTreeMap::values) {
+            removed.is_removed.send_replace(true);
+            if !removed.upstream.has_backends() {
+                // Held clients would wait for a backend that is never added.
+                removed.upstream.replace(None, Vec::new());
+            }
+        }
+    }
+
     fn find(&self, container: u64, address: SocketAddrV4) -> Option<&Arc<Destination>> {
         // The last network comes first, as in the container's packet filter.
         self.networks.get(&container)?.iter().rev().find_map(|network| {

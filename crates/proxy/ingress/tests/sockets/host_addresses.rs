@@ -2,7 +2,7 @@
 
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 
-use ingress::{AppProtocol, Config, Ingress, Table};
+use ingress::{AppProtocol, Config, Ingress, ServiceChange, Table};
 
 use crate::support::{DEADLINE, datagrams, echo, eventually, line, publish, start, table, wait};
 
@@ -43,6 +43,25 @@ fn port_follows_its_addresses() {
 
         assert_open(&ingress, port, addresses);
     }
+}
+
+#[test]
+fn change_of_one_port_leaves_the_others_open() {
+    let (ingress, backend) = (start(), echo("a"));
+    let other = publish(&ingress, |port| tcp(&[], port, backend));
+    let port = publish(&ingress, |port| {
+        let mut both = tcp(&[], other, backend);
+        both.ports.extend(tcp(&[], port, backend).ports);
+        both
+    });
+    let after = tcp(&ADDRESSES[1..], port, backend);
+
+    ingress.change_services(ServiceChange { before: tcp(&[], port, backend), after: after.clone() });
+    assert_open(&ingress, port, &ADDRESSES[1..]);
+    ingress.change_services(ServiceChange { before: after, after: Table::default() });
+
+    assert_eq!(ingress.counters().len(), 1);
+    assert_open(&ingress, other, &[]);
 }
 
 #[test]

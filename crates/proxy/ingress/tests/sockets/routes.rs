@@ -250,10 +250,12 @@ fn change_of_one_service_leaves_the_routes_and_the_state_of_others() {
     let backends = pair(respond_with("second"));
     let limited = ("http://shop.test/limited", "rate_limit=1/h", &backends[..1]);
     let edge = EdgeProxy::start(&[limited]);
-    let set = |url: Option<&str>| {
+    let mut change = ingress::ServiceChange::default();
+    let mut set = |url: Option<&str>| {
         let routing = url.map(|url| edge.table(&[limited, (url, "", &backends[1..])]).routing);
-        let services = [("1".to_owned(), routing.map(|routing| routing.services["1"].clone()))].into();
-        edge.ingress.change_routing(ingress::RoutingChange { services, ..Default::default() });
+        change.before = std::mem::take(&mut change.after);
+        change.after.routing.services.extend(routing.and_then(|mut it| it.services.remove_entry("1")));
+        edge.ingress.change_services(change.clone());
     };
     edge.expect("http://shop.test/limited", &["first"]);
 
@@ -264,11 +266,9 @@ fn change_of_one_service_leaves_the_routes_and_the_state_of_others() {
     edge.expect("http://other.test", &["second"]);
     set(None);
     edge.expect("http://other.test", &[" 404"]);
-    edge.ingress.change_routing(ingress::RoutingChange::new(
-        Routing::default(),
-        Vec::new(),
-        vec![HOST.into()],
-    ));
+    let mut removal = ingress::ServiceChange::default();
+    removal.before.routing.certificates.insert(HOST.into(), Default::default());
+    edge.ingress.change_services(removal);
 
     edge.expect("https://shop.test", &["curl: (60)"]);
     edge.expect("http://shop.test/limited", &[" 429"]);

@@ -3,7 +3,7 @@ use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use agent::NetworkChange;
+use agent::OverlayChange;
 use dns::{LookupResult, QueryKind, look_up};
 use futures_util::FutureExt;
 use model::{AttachmentId, NetworkId, NodeId, ServiceId, TaskId};
