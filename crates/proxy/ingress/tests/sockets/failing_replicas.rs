@@ -137,6 +137,28 @@ fn delivered_request_is_retried_at_most_once() {
 }
 
 #[test]
+fn error_response_is_not_retried() {
+    static REQUESTS: AtomicUsize = AtomicUsize::new(0);
+    for status in [429_u16, 500, 502, 503, 504] {
+        let failing = || {
+            web(move |request| {
+                REQUESTS.fetch_add(usize::from(request.first.starts_with("GET ")), SeqCst);
+                Some(format!("HTTP/1.1 {status} Error\r\nContent-Length: 6\r\n\r\nfailed"))
+            })
+        };
+        let service = Service::start(Http, Policy::default(), &[failing(), failing()]);
+
+        assert_eq!(Client::new(service.port).ask(GET).body, "failed");
+        wait(async {
+            let mut client = http2::client(service.port).await;
+            assert_eq!(http2::ask(&mut client, http2::get("/")).await.0, status);
+        });
+
+        assert_eq!(REQUESTS.swap(0, SeqCst), 2, "{status}");
+    }
+}
+
+#[test]
 fn retries_end_with_the_budget() {
     let (backends, crashes) = crashing();
     let service = Service::start(Http, Policy::default(), &backends);
