@@ -89,6 +89,8 @@ risks! {
     UnplannedRun = "unplanned-run",
     /// A file calls a secret external that is deleted with its stack.
     OwnedSecret = "owned-secret",
+    /// A rollback undoes only a scaling, so the present version keeps running.
+    UnchangedVersion = "unchanged-version",
     /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.
     TraefikSettings = "traefik-settings",
 }
@@ -121,6 +123,7 @@ impl Risk {
                 | Self::ReplacedSecret
                 | Self::RemovedRestriction
                 | Self::UnplannedRun
+                | Self::UnchangedVersion
         )
     }
 

@@ -125,6 +125,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     found.extend(written_path::risks(view, spec));
     if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
         rollback::add(view, facts, &service.spec, spec, &mut found);
+        found.extend(rollback::unchanged_version(view, service, spec));
     }
     if spec.may_lose_anonymous_data() {
         let targets = spec.anonymous_targets(anonymous_data);
@@ -213,6 +214,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::FirewallRules
         | Risk::TraefikSettings
         | Risk::UnplannedRun
+        | Risk::UnchangedVersion
         | Risk::OwnedSecret
         | Risk::Rerun
         | Risk::ChangedPlaceholder

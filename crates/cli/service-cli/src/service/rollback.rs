@@ -46,24 +46,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 /// Returns `true` if the last change has only scaled the service, and a person asks. Scripts undo a scaling in this way.
-async fn passes_over_scaling(context: &mut Context, service: &str) -> Result<bool> {
+async fn passes_over_scaling(context: &Context, service: &str) -> Result<bool> {
     let revisions = match Subject::Service(service).revisions(context).await {
         Ok(revisions) => revisions,
         // Other daemons do not have the route.
         Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => return Ok(false),
         Err(error) => return Err(error.into()),
     };
-    let Some(target) = revisions.iter().find(|revision| revision.is_rollback_target) else {
-        return Ok(false);
-    };
-    let is_terminal = context.console.is_terminal();
-    if !is_terminal {
-        context.console.write_error_line(&format!(
-            "WARNING: this undoes only the scaling; `drover service rollback --to {} {service}` restores the previous version",
-            target.number
-        ));
-    }
-    Ok(is_terminal)
+    Ok(context.console.is_terminal() && revisions.iter().any(|revision| revision.is_rollback_target))
 }
 
 /// Reverts the last update of a service.

@@ -1,7 +1,7 @@
 //! The risks of going back to an earlier spec.
 
-use model::{RevisionOutcome, Risk, RiskFinding, SecretId, ServiceSpec};
-use orchestrator::revision::{replaced_mounts, replaced_secrets};
+use model::{RevisionOutcome, Risk, RiskFinding, SecretId, Service, ServiceSpec, Tuning};
+use orchestrator::revision::{replaced_mounts, replaced_secrets, target_after_scaling};
 use store::View;
 
 use super::RiskFacts;
@@ -35,6 +35,28 @@ pub(super) fn add(
     {
         found.extend(short_list(causes).map(|text| RiskFinding::new(risk, text, REMEDY)));
     }
+}
+
+/// Reports a return to the spec before a scaling, if there is an earlier version that the user may have meant.
+pub(super) fn unchanged_version(
+    view: &View,
+    service: &Service,
+    restored: &ServiceSpec,
+) -> Option<RiskFinding> {
+    let number = target_after_scaling(view, service)?;
+    let mut previous = ServiceSpec::clone(service.previous_spec()?.0);
+    // A rollback does not restore these.
+    previous.labels.edit(|labels| Risk::copy_acceptances(&restored.labels, labels));
+    previous.endpoint.route_format = restored.endpoint.route_format;
+    let is_previous =
+        Tuning::is_whole_change(&previous, restored) && Tuning::between(&previous, restored).is_empty();
+    is_previous.then(|| {
+        let remedy = format!(
+            "restore the previous version with `drover service rollback --to {number} {}`, or change the scaling with an update",
+            restored.name
+        );
+        RiskFinding::new(Risk::UnchangedVersion, "this rollback undoes only the scaling", remedy)
+    })
 }
 
 fn has_succeeded_with(view: &View, secret: SecretId) -> bool {

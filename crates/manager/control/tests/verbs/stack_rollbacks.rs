@@ -213,6 +213,28 @@ async fn scaled_service_returns_to_its_previous_release() {
 }
 
 #[tokio::test]
+async fn rollback_that_undoes_only_a_scaling_is_a_risk() {
+    let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
+    for words in ["web image=v2", "web image=v2 x2"] {
+        cluster.update(words).await;
+        cluster.run(20).await;
+    }
+    let mut settings = model::Cluster::clone(cluster.manager.view().cluster().unwrap());
+    settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), "true".into());
+    cluster.manager.put(vec![store::Change::Put(settings.into())]).await;
+    let (control, service) = (&cluster.manager.control, cluster.manager.service("web"));
+
+    let refused = control.rollback_service(service.id, service.meta.version).await.unwrap_err();
+
+    assert!(refused.message.contains("risk unchanged-version"), "{refused}");
+    let advised = RollbackTarget::Service { name: "web".into(), number: 1 };
+    control.plan_rollback(&cluster.manager.view(), &advised).unwrap();
+    let accepting = control.clone().with_accepted_risks([Risk::UnchangedVersion].into());
+    accepting.rollback_service(service.id, service.meta.version).await.unwrap();
+    assert_eq!(cluster.manager.service("web").spec.replicas(), Some(1));
+}
+
+#[tokio::test]
 async fn rollback_of_images_has_none_of_the_risks_of_a_whole_one() {
     let mut cluster = PlannedCluster::with(&[&format!("{ROUTED} image=v1 volume=old")]).await;
     cluster.deploy(&[&format!("{ROUTED} image=v2 volume=new drover.route.allow=::1"), "added"]).await;
