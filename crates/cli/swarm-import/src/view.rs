@@ -74,6 +74,7 @@ view! {"A network, or the request that creates it.", Network<'a> {
 view! {"A mount of a container.", Mount<'a> {
     kind: &'a str = "Type" => text,
     source: &'a str = "Source" => text,
+    target: &'a str = "Target" => text,
     read_only: bool = "ReadOnly" => flag,
 }}
 
@@ -100,6 +101,7 @@ view! {"The settings of a swarm.", Settings<'a> {
 view! {"The reference to a secret or config.", Reference<'a> {
     secret_id: Option<&'a str> = "SecretID" => Value::as_str,
     config_id: Option<&'a str> = "ConfigID" => Value::as_str,
+    file_name: &'a str = "File" "Name" => text,
 }}
 
 view! {"The version of an object.", Version<'a> {

@@ -49,11 +49,29 @@ fn builds_with_the_same_content_are_one_image() {
 }
 
 #[test]
+fn mounted_configuration_file_of_traefik_is_a_risk() {
+    for (target, is_risk) in [("/etc/traefik/", true), ("/traefik.toml", true), ("/certificates", false)] {
+        let mut sides = Sides::new();
+        let container = &mut sides.service("edge", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"];
+        container["Image"] = "traefik:3".into();
+        container["Args"] = json!(["--providers.swarm"]);
+        container["Mounts"] = json!([{"Type": "bind", "Source": "/srv/edge", "Target": target}]);
+        sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
+
+        let risks = sides.plan().group("edge").unwrap().risks();
+
+        assert_eq!(risks.contains(&Risk::TraefikSettings), is_risk, "{target}");
+    }
+}
+
+#[test]
 fn restrictions_in_the_settings_of_traefik_block_only_if_risks_are_refused() {
     for (image, field, setting, is_risk) in [
         ("traefik:3", "Args", "--entryPoints.web.http.middlewares=sso@file", true),
         ("traefik:3", "Command", "--providers.docker.constraints", true),
         ("traefik:3", "Env", "TRAEFIK_PROVIDERS_SWARM_CONSTRAINTS=Label(`a`,`b`)", true),
+        ("traefik:3", "Args", "--configFile=/edge.yml", true),
+        ("traefik:3", "Env", "TZ=UTC", true),
         ("traefik:3", "Args", "--entrypoints.web.address=:80", false),
         ("app:1", "Args", "--providers.docker.constraints", false),
     ] {
