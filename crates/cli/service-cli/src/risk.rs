@@ -75,9 +75,10 @@ impl RiskOptions {
         &self,
         context: &mut Context,
         removed: Vec<String>,
+        own: &RiskReport,
     ) -> Result<RiskReport> {
         let request = DryRunRequest { removed, ..DryRunRequest::default() };
-        let report = self.assess(context, request, &RiskReport::default()).await?;
+        let report = self.assess(context, request, own).await?;
         report.warn(context);
         Ok(report)
     }

@@ -7,7 +7,9 @@ use compose::export::{Objects, export, is_pinned};
 use serde_json::json;
 
 use super::prepare::fingerprint;
+use super::risks::add_deleted_secrets;
 use super::state::StackState;
+use crate::risk::RiskReport;
 
 /// Arguments of `stack export`.
 #[derive(Debug, Args)]
@@ -41,6 +43,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     context.console.write(&text)?;
     for warning in &export.warnings {
         context.console.write_error_line(&format!("warning: {warning}"));
+    }
+    if arguments.output == Output::File {
+        let mut risks = RiskReport::default();
+        add_deleted_secrets(&state, &mut risks);
+        for risk in &risks.open {
+            context.console.write_error_line(&format::escape::line(&risk.warning));
+        }
     }
     Ok(())
 }

@@ -7,7 +7,8 @@ use engine_json::{Risk, RiskFinding, SecretSpec, ServiceSpec};
 
 use super::dry_run;
 use super::prepare::{DeploymentPlan, diff_service};
-use crate::risk::RiskOptions;
+use super::state::StackState;
+use crate::risk::{RiskOptions, RiskReport};
 
 /// Completes the risks of a plan, and adds each acceptance to the services with that risk. Fails if one is refused.
 pub(super) async fn assess(
@@ -71,6 +72,21 @@ fn owned_secret(declared: &[compose::Secret], secret: &SecretSpec) -> Option<Ris
         );
         RiskFinding::new(Risk::OwnedSecret, text, "save its content, and replace `external` with `file`")
     })
+}
+
+/// Reports the secrets in use that `stack rm` deletes. The cluster does not know whether a file has their content.
+pub(super) fn add_deleted_secrets(state: &StackState, report: &mut RiskReport) {
+    for secret in state.secrets.iter().filter(|it| !it.spec.labels.contains_key(label::IMPORT_ID.name)) {
+        let text =
+            format!("`stack rm` deletes secret {}, which an exported file cannot restore", secret.spec.name);
+        let finding = RiskFinding::new(Risk::OwnedSecret, text, "save its content from a task first");
+        for service in &state.services {
+            let mut used = service.spec.task_template.container_spec.iter().flat_map(|it| &it.secrets);
+            if used.any(|it| it.secret_id == secret.id) {
+                report.add_of_files(&service.spec, &finding);
+            }
+        }
+    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use clap::Args;
 use client::{Context, Route, combine_failures};
 use engine_json::{Node, SecretKind, Service, Task};
 
+use super::risks::add_deleted_secrets;
 use super::state::StackState;
 use super::{release, stack_filter};
 use crate::risk::{RiskOptions, RiskReport};
@@ -33,12 +34,16 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let mut removed = Vec::new();
+    let (mut removed, mut own) = (Vec::new(), RiskReport::default());
     for stack in &arguments.stacks {
         let state = StackState::fetch(context, stack).await?;
         removed.extend(state.services.iter().map(|service| service.id.clone()));
+        // A warning would come too late to save them.
+        if arguments.risks.refuse_risks {
+            add_deleted_secrets(&state, &mut own);
+        }
     }
-    let risks = arguments.risks.check_removal(context, removed).await?;
+    let risks = arguments.risks.check_removal(context, removed, &own).await?;
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;

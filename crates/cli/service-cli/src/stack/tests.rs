@@ -125,6 +125,24 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
 }
 
 #[tokio::test]
+async fn secret_of_a_stack_is_a_risk_of_its_export_and_removal() {
+    for (line, is_named) in [
+        ("stack export shop", true),
+        ("stack rm --refuse-risks shop", true),
+        ("stack rm --refuse-risks --accept-risk owned-secret shop", false),
+        ("stack rm shop", false),
+    ] {
+        let mut fake_responses = deployed().await;
+        fake_responses.insert(RISKS.into(), (200, json!({})));
+
+        let outcome = run(line, "", fake_responses).await;
+
+        assert_eq!(outcome.err.contains("risk owned-secret"), is_named, "{line}: {}", outcome.err);
+        assert_eq!(write_requests(&outcome).is_empty(), is_named, "{line}");
+    }
+}
+
+#[tokio::test]
 async fn refused_risk_writes_nothing_and_an_accepted_one_is_stored() {
     for (flags, cluster_refuses, writes, is_reported) in [
         ("", false, 3, true),
