@@ -89,6 +89,8 @@ risks! {
     UnplannedRun = "unplanned-run",
     /// A file calls a secret external that is deleted with its stack.
     OwnedSecret = "owned-secret",
+    /// Local users of a node can replace the image of a service in the registry of the cluster.
+    RegistryWritable = "registry-writable",
     /// A rollback undoes only a scaling, so the present version keeps running.
     UnchangedVersion = "unchanged-version",
     /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.

@@ -216,6 +216,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::UnplannedRun
         | Risk::UnchangedVersion
         | Risk::OwnedSecret
+        | Risk::RegistryWritable
         | Risk::Rerun
         | Risk::ChangedPlaceholder
         | Risk::ChangedSpec

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::Risk;
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 
 use crate::Input;
@@ -16,6 +17,10 @@ pub(crate) fn advice(&Input { view, reports, .. }: &Input<'_>) -> Option<Detecte
     }
     let service = view
         .services()
+        .filter(|it| {
+            let accepted = it.requested_spec().labels.extensions().accepted_risks.as_ref();
+            accepted.is_none_or(|risks| !risks.contains(&Risk::RegistryWritable))
+        })
         .find(|it| local_port(&it.spec.task.container.image).is_some_and(|port| ports.contains(&port)))?;
     let cause = "local users of nodes can replace and delete the images in its registry";
     let remedy = Remedy::new(
@@ -25,7 +30,11 @@ pub(crate) fn advice(&Input { view, reports, .. }: &Input<'_>) -> Option<Detecte
     let detected = Detected::new(Kind::RegistryWritable, Severity::Warning, Object::cluster(), cause, remedy);
     Some(detected.evidence([
         format!("the port accepts writes on {}", name_some(nodes.iter().map(|node| node.name()))),
-        format!("service {} has an image from that port", service.spec.name),
+        format!(
+            "service {} has an image from that port, and does not accept the risk {}",
+            service.spec.name,
+            Risk::RegistryWritable
+        ),
     ]))
 }
 
