@@ -105,6 +105,15 @@ fn main() -> ExitCode {
         }
         Some(_) | None => {}
     }
+    run_command_line()
+}
+
+/// Parses the command line and runs its command.
+///
+/// The futures of the commands need about 100 KiB of stack, and a function writes to each page of its frame on entry. As
+/// part of `main`, these pages would be private memory of every shim.
+#[inline(never)]
+fn run_command_line() -> ExitCode {
     let args: Vec<OsString> = std::env::args_os().collect();
     let matches = match parse_frequent_command(&args)
         .map_or_else(|| definition().try_get_matches_from(&args), Ok)
