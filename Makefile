@@ -3,10 +3,11 @@
 
 CARGO ?= cargo
 NAME ?= lab
+BENCH = ./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask bench $(if $(DROVER),--drover $(DROVER))
 
 .NOTPARALLEL:
 
-.PHONY: programs-backups help build docs package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
+.PHONY: programs-backups programs-bench help build docs package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -56,22 +57,22 @@ test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu
 test-affected: root packages-test programs-backups ## Run the tests that a change in CRATE can make fail; needs root
 	@$(CARGO) xtask test --affected-by $(CRATE)
 
-bench: root packages-bench programs-backups ## Compare with Docker, etcd, HAProxy, nginx, Caddy and restic on this machine
-	@$(CARGO) xtask bench start
-	@$(CARGO) xtask bench container
-	@$(CARGO) xtask bench build
-	@$(CARGO) xtask bench stack
-	@$(CARGO) xtask bench import
-	@$(CARGO) xtask bench api
-	@$(CARGO) xtask bench raft
-	@$(CARGO) xtask bench net
-	@$(CARGO) xtask bench spike
-	@$(CARGO) xtask bench cluster
-	@$(CARGO) xtask bench scale
-	@$(CARGO) xtask bench distribution
-	@$(CARGO) xtask bench backup
-	@$(CARGO) xtask bench remote
-	@$(CARGO) xtask bench monitoring
+bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, Caddy and restic on this machine
+	@$(BENCH) start $(if $(CHART),--chart $(CHART))
+	@$(BENCH) container
+	@$(BENCH) build
+	@$(BENCH) stack
+	@$(BENCH) import
+	@$(BENCH) api
+	@$(BENCH) raft
+	@$(BENCH) net
+	@$(BENCH) spike
+	@$(BENCH) cluster
+	@$(BENCH) scale
+	@$(BENCH) distribution
+	@$(BENCH) backup
+	@$(BENCH) remote
+	@$(BENCH) monitoring
 
 # tidy also needs the entries of deny.toml for other platforms and for tests, which cargo-deny does not see.
 deny: ## Check bans, licences and sources of dependencies, with cargo-deny from the PATH or conda-forge
@@ -103,3 +104,6 @@ packages-package packages-demo packages-test packages-clients packages-vm packag
 # Debian 12 has a restic that is too old, and an rclone without an S3 server.
 programs-backups:
 	@./tests/with-programs.sh backups true
+
+programs-bench: packages-bench programs-backups
+	@./tests/with-programs.sh clients ./tests/with-programs.sh nomad ./tests/current-dockerd.sh true

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh backups|clients|deny|docs|workflows COMMAND…
+# Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh backups|clients|deny|docs|nomad|workflows COMMAND…
 # Unless all are on the PATH and recent enough, they are installed from conda-forge into the target directory.
 set -eu
 
@@ -9,6 +9,8 @@ backups) programs='restic rclone' packages="restic>=$restic rclone>=$rclone" ;;
 clients) programs='docker docker-buildx docker-compose traefik ntfy' packages="docker-cli>=$docker docker-buildx>=0.34 docker-compose>=5.5 traefik=$traefik ntfy>=2.17" ;;
 deny) programs=cargo-deny packages="cargo-deny=$deny" ;;
 docs) programs=mdbook packages="mdbook=$mdbook" ;;
+# Its version is not checked: only `bench start` runs it, without a network, since it checks for updates.
+nomad) programs=nomad packages='nomad=1.11' ;;
 workflows) programs='actionlint shellcheck' packages="actionlint>=$actionlint shellcheck" ;;
 *) echo "error: $1 is not a set of programs" >&2 && exit 2 ;;
 esac

@@ -105,7 +105,7 @@ fn measure(
 fn creates(side: &mut Side, image: &str, arguments: &Arguments, label: &str) -> Result<[Measurement; 2]> {
     let (mut p50s, mut p99s) = (Vec::new(), Vec::new());
     for _ in 0..arguments.rounds {
-        let (p50, p99) = percentiles(&measure_creates(side, image, arguments.creates.max(1))?);
+        let (p50, p99) = percentiles(&measure_creates(&mut side.api, image, arguments.creates.max(1))?);
         p50s.push(p50);
         p99s.push(p99);
     }

@@ -102,7 +102,8 @@ impl Lab {
 
     fn restic(&self, args: &[&str]) -> Result<Measurement> {
         let mut command = Command::new("restic");
-        command.args(["--no-cache", "-r", &self.path("restic"), "-p", &self.path("passphrase")]).args(args);
+        command.args(["--cache-dir", &self.path("restic-cache")]);
+        command.args(["-r", &self.path("restic"), "-p", &self.path("passphrase")]).args(args);
         measure(command, |pid| memory::process_memory(pid).pss)
     }
 

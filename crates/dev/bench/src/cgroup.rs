@@ -96,7 +96,7 @@ impl Cgroup {
     }
 
     /// Returns the directories of the cgroup in all hierarchies.
-    fn directories(&self) -> Vec<PathBuf> {
+    pub fn directories(&self) -> Vec<PathBuf> {
         let roots = fs::read_dir(MOUNT).into_iter().flatten().flatten().map(|entry| entry.path());
         let dirs = roots.chain([PathBuf::from(MOUNT)]).map(|root| root.join(&self.name));
         dirs.filter(|dir| dir.is_dir()).collect()

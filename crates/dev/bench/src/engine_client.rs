@@ -11,8 +11,8 @@ use crate::side::ADDRESS;
 use crate::work_dir::IMAGE;
 use xtask::http::{Body, Connection};
 
-/// The newest API version that Docker 20.10 supports.
-const API_VERSION: &str = "/v1.41";
+/// The version that the `drover` client uses, which dockerd 28 has too.
+const API_VERSION: &str = "/v1.50";
 
 /// A client of one side's Engine API, over one keep-alive connection.
 pub struct EngineClient {

@@ -1,4 +1,4 @@
-//! Benchmarks against Docker Swarm (start of containers and replicas, memory), etcd (replicated writes), and HAProxy, nginx
+//! Benchmarks against Docker Swarm and Nomad (start of containers and replicas, memory), etcd (replicated writes), and HAProxy, nginx
 //! and plain kernel networking (throughput and latency).
 //!
 //! They are run by hand, and measure the peer in the same run, since times depend on the machine. Docker and Drover each
@@ -10,6 +10,7 @@ mod backup;
 mod binary;
 mod build;
 mod cgroup;
+mod chart;
 mod cluster;
 mod container;
 mod distribution;
@@ -21,6 +22,7 @@ mod lab_hosts;
 mod memory;
 mod monitoring;
 mod net;
+mod nomad;
 mod raft;
 mod remote;
 mod report;
@@ -115,6 +117,9 @@ pub struct Start {
     /// How many services without replicas to create
     #[arg(long, default_value_t = 200)]
     creates: usize,
+    /// Draw the results into an SVG file
+    #[arg(long, value_name = "FILE")]
+    chart: Option<PathBuf>,
     #[command(flatten)]
     setting: CommonArguments,
 }
@@ -122,7 +127,7 @@ pub struct Start {
 /// Flags that all benchmarks against Docker share.
 #[derive(Debug, Clone, clap::Args)]
 pub struct CommonArguments {
-    /// Measure Drover only, without Docker
+    /// Measure Drover only
     #[arg(long)]
     alone: bool,
     /// The working directory, set by the parent process
@@ -227,16 +232,20 @@ fn start(arguments: &Start, environment: &Environment<'_>) -> Result<()> {
         creates: arguments.creates.max(1),
     };
     let image = work_dir.image(drover)?;
-    let swarm = match is_drover_only {
-        true => None,
-        false => {
-            Some(scaling::measure(swarm::start(work_dir)?, &image, &plan).context("measure Docker Swarm")?)
-        }
-    };
+    let mut peers = Vec::new();
+    if !is_drover_only {
+        let swarm = swarm::start(work_dir)?;
+        peers.push(scaling::measure_engine(swarm, &image, &plan).context("measure Docker Swarm")?);
+        peers.push(nomad::measure(work_dir, &image, &plan).context("measure Nomad")?);
+    }
     let drover_result =
-        scaling::measure(drover::start(work_dir, drover)?, &image, &plan).context("measure Drover")?;
+        scaling::measure_engine(drover::start(work_dir, drover)?, &image, &plan).context("measure Drover")?;
     let idle_memory = idle_memory::measure(drover).context("measure idle daemons")?;
-    report::print(&plan, swarm.as_ref(), &drover_result, &idle_memory);
+    report::print(&plan, &peers, &drover_result, &idle_memory);
+    if let Some(path) = &arguments.chart {
+        let chart = chart::draw(plan.replicas, &peers, &drover_result)?;
+        std::fs::write(path, chart).with_context(|| format!("write {}", path.display()))?;
+    }
     Ok(())
 }
 

@@ -8,11 +8,11 @@ use crate::scaling::{ScalingOptions, ScalingResult};
 
 const MEBIBYTE: f64 = (1 << 20) as f64;
 
-/// A line of the table, with the values of both sides in the same unit.
+/// A line of the table, with the values of all sides in the same unit.
 struct Row {
     label: String,
     unit: &'static str,
-    swarm: Option<f64>,
+    peers: Vec<f64>,
     drover: f64,
 }
 
@@ -28,18 +28,18 @@ pub fn warn_about_load() {
 }
 
 /// Prints the table, and compares Drover with its own targets.
-pub fn print(
-    plan: &ScalingOptions,
-    swarm: Option<&ScalingResult>,
-    drover: &ScalingResult,
-    idle: &IdleMemory,
-) {
-    let swarm_title = swarm.map_or("(not run)", |swarm| swarm.title);
-    println!("\n{:<46} {:>14} {:>14} {:>8}", "", swarm_title, drover.title, "ratio");
-    for Row { label, unit, swarm, drover } in rows(plan, swarm, drover) {
-        let swarm_value = swarm.map_or_else(String::new, |value| format!("{value:.2} {unit}"));
-        let ratio = swarm.map_or_else(String::new, |value| format!("{:.1}×", value / drover));
-        println!("{label:<46} {swarm_value:>14} {:>14} {ratio:>8}", format!("{drover:.2} {unit}"));
+pub fn print(plan: &ScalingOptions, peers: &[ScalingResult], drover: &ScalingResult, idle: &IdleMemory) {
+    print!("\n{:<46} {:>14}", "", drover.title);
+    for peer in peers {
+        print!(" {:>14} {:>7}", peer.title, "ratio");
+    }
+    println!();
+    for Row { label, unit, peers, drover } in rows(plan, peers, drover) {
+        print!("{label:<46} {:>14}", format!("{drover:.2} {unit}"));
+        for peer in peers {
+            print!(" {:>14} {:>6.1}×", format!("{peer:.2} {unit}"), peer / drover);
+        }
+        println!();
     }
     println!("\nratio: how many times faster or smaller Drover is; medians of {} rounds.", plan.rounds);
     println!(
@@ -64,7 +64,7 @@ pub fn print(
     }
 }
 
-fn rows(plan: &ScalingOptions, swarm: Option<&ScalingResult>, drover: &ScalingResult) -> Vec<Row> {
+fn rows(plan: &ScalingOptions, peers: &[ScalingResult], drover: &ScalingResult) -> Vec<Row> {
     let full = plan.replicas;
     let seconds = |time: Duration| time.as_secs_f64();
     let milliseconds = |time: Duration| time.as_secs_f64() * 1e3;
@@ -72,7 +72,7 @@ fn rows(plan: &ScalingOptions, swarm: Option<&ScalingResult>, drover: &ScalingRe
     let row = |label: String, unit, value: &dyn Fn(&ScalingResult) -> f64| Row {
         label,
         unit,
-        swarm: swarm.map(value),
+        peers: peers.iter().map(value).collect(),
         drover: value(drover),
     };
     vec![

@@ -10,14 +10,15 @@ mod table;
 mod verification;
 mod workload;
 
+use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::ValueEnum;
 
-use crate::report;
 use crate::simulated_nodes::{ProgramArguments, Programs};
+use crate::{binary, report};
 use lab::Lab;
 use table::{Column, Figure, Target};
 use xtask::demo::require_root;
@@ -37,6 +38,9 @@ pub struct Arguments {
     /// The last phase to run
     #[arg(long, value_name = "PHASE", default_value = "quorum")]
     until: Phase,
+    /// Another drover binary, which is compared with the measured one at the last number of nodes
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
     #[command(flatten)]
     programs: ProgramArguments,
 }
@@ -60,6 +64,7 @@ enum Phase {
 /// Runs the benchmark.
 pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
+    let baseline = arguments.baseline.as_deref().map(binary::absolute_path).transpose()?;
     let programs = arguments.programs.build_with(&["--package", "node-simulator"])?;
     report::warn_about_load();
     let mut columns = Vec::new();
@@ -70,7 +75,12 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         result.with_context(|| format!("measure {nodes} nodes"))
     });
     table::print(&columns);
-    result
+    result?;
+    let (Some(drover), Some(last)) = (baseline, columns.last()) else { return Ok(()) };
+    let mut column = Column { nodes: last.nodes, figures: Vec::new() };
+    let result = measure(&Programs { drover, ..programs }, arguments.until, &mut column);
+    table::print_comparison(last, &column);
+    result.context("measure the baseline")
 }
 
 fn measure(programs: &Programs, until: Phase, column: &mut Column) -> Result<()> {

@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
+use crate::engine_client::EngineClient;
 use crate::memory::{MemoryUsage, SideMemory};
-use crate::side::Side;
+use crate::side::{Side, SideConfig};
 
-/// The interval at which the API is polled. The requests cost both sides the same.
+/// The interval at which the API is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a daemon gets no requests before it counts as idle.
@@ -42,53 +43,93 @@ pub struct ScaleTimes {
     pub cpu: Duration,
 }
 
-/// Measures one side, and stops it.
-pub fn measure(mut side: Side, archive: &[u8], plan: &ScalingOptions) -> Result<ScalingResult> {
-    eprintln!("measuring {} …", side.config.title);
+/// The requests of the measurement.
+pub trait ServiceApi {
+    /// Creates a service, and returns its id.
+    fn create_service(&mut self, name: &str, image: &str, replicas: usize) -> Result<String>;
+    fn remove_service(&mut self, id: &str) -> Result<()>;
+    /// Sets the number of replicas, and returns the time at which that request was sent.
+    fn scale_service(&mut self, id: &str, replicas: usize) -> Result<Instant>;
+    fn running_replicas(&mut self, id: &str) -> Result<usize>;
+}
+
+impl ServiceApi for EngineClient {
+    fn create_service(&mut self, name: &str, image: &str, replicas: usize) -> Result<String> {
+        self.create(name, image, replicas)
+    }
+
+    fn remove_service(&mut self, id: &str) -> Result<()> {
+        self.remove(id)
+    }
+
+    fn scale_service(&mut self, id: &str, replicas: usize) -> Result<Instant> {
+        let service = self.service(id)?;
+        let sent_at = Instant::now();
+        self.scale(service, replicas).map(|()| sent_at)
+    }
+
+    fn running_replicas(&mut self, id: &str) -> Result<usize> {
+        self.count_running_tasks(id)
+    }
+}
+
+/// Measures a side through its Engine API, and stops it.
+pub fn measure_engine(mut side: Side, archive: &[u8], plan: &ScalingOptions) -> Result<ScalingResult> {
     side.api.init().context("initialize a cluster")?;
     side.api.load(archive).context("load the image")?;
     let image = side.api.image_id()?;
+    measure(&side.config, &mut side.api, &image, plan)
+}
+
+/// Measures a side that has the image.
+pub fn measure(
+    side: &SideConfig,
+    api: &mut dyn ServiceApi,
+    image: &str,
+    plan: &ScalingOptions,
+) -> Result<ScalingResult> {
+    eprintln!("measuring {} …", side.title);
     thread::sleep(IDLE_TIME);
-    let idle = measure_memory(&side).overhead();
-    let (create_p50, create_p99) = percentiles(&measure_creates(&mut side, &image, plan.creates)?);
-    let id = side.api.create("bench", &image, 1)?;
-    wait_for_replicas(&mut side, &id, 1)?;
+    let idle = measure_memory(side).overhead();
+    let (create_p50, create_p99) = percentiles(&measure_creates(api, image, plan.creates)?);
+    let id = api.create_service("bench", image, 1)?;
+    wait_for_replicas(side, api, &id, 1)?;
     let (mut scale_ups, mut scale_downs, mut full) = (Vec::new(), Vec::new(), SideMemory::default());
     for _ in 0..plan.rounds {
-        scale_ups.push(scale(&mut side, &id, plan.replicas)?);
-        full = measure_memory(&side);
+        scale_ups.push(scale(side, api, &id, plan.replicas)?);
+        full = measure_memory(side);
         thread::sleep(IDLE_TIME);
-        scale_downs.push(scale(&mut side, &id, 1)?);
+        scale_downs.push(scale(side, api, &id, 1)?);
         thread::sleep(IDLE_TIME);
     }
     let disk = |path: &PathBuf| std::fs::metadata(path).map_or(0, |metadata| metadata.len());
     Ok(ScalingResult {
-        title: side.config.title,
+        title: side.title,
         up: median(scale_ups),
         down: median(scale_downs),
         create_p50,
         create_p99,
         idle,
         full,
-        disk: side.config.programs.iter().map(disk).sum(),
+        disk: side.programs.iter().map(disk).sum(),
     })
 }
 
-fn measure_memory(side: &Side) -> SideMemory {
-    SideMemory::measure(&side.config.cgroup.processes(), side.config.shim)
+fn measure_memory(side: &SideConfig) -> SideMemory {
+    SideMemory::measure(&side.cgroup.processes(), side.shim)
 }
 
 /// Creates services without replicas sequentially, and returns the duration of each, sorted.
-pub fn measure_creates(side: &mut Side, image: &str, count: usize) -> Result<Vec<Duration>> {
+pub fn measure_creates(api: &mut dyn ServiceApi, image: &str, count: usize) -> Result<Vec<Duration>> {
     let mut times = Vec::with_capacity(count);
     let mut ids = Vec::with_capacity(count);
     for number in 0..count {
         let started = Instant::now();
-        ids.push(side.api.create(&format!("empty{number}"), image, 0)?);
+        ids.push(api.create_service(&format!("empty{number}"), image, 0)?);
         times.push(started.elapsed());
     }
     for id in ids {
-        side.api.remove(&id)?;
+        api.remove_service(&id)?;
     }
     times.sort_unstable();
     Ok(times)
@@ -99,29 +140,23 @@ pub fn percentiles(times: &[Duration]) -> (Duration, Duration) {
     (times[times.len() / 2], times[times.len() * 99 / 100])
 }
 
-fn scale(side: &mut Side, id: &str, replicas: usize) -> Result<ScaleTimes> {
-    let service = side.api.service(id)?;
-    let cpu = side.config.cgroup.cpu_time()?;
-    let started = Instant::now();
-    side.api.scale(service, replicas)?;
-    wait_for_replicas(side, id, replicas)?;
+fn scale(side: &SideConfig, api: &mut dyn ServiceApi, id: &str, replicas: usize) -> Result<ScaleTimes> {
+    let cpu = side.cgroup.cpu_time()?;
+    let started = api.scale_service(id, replicas)?;
+    wait_for_replicas(side, api, id, replicas)?;
     let wall = started.elapsed();
-    Ok(ScaleTimes { wall, cpu: side.config.cgroup.cpu_time()?.saturating_sub(cpu) })
+    Ok(ScaleTimes { wall, cpu: side.cgroup.cpu_time()?.saturating_sub(cpu) })
 }
 
-fn wait_for_replicas(side: &mut Side, id: &str, replicas: usize) -> Result<()> {
+fn wait_for_replicas(side: &SideConfig, api: &mut dyn ServiceApi, id: &str, replicas: usize) -> Result<()> {
     let started = Instant::now();
     loop {
-        let running = side.api.count_running_tasks(id)?;
+        let running = api.running_replicas(id)?;
         if running == replicas {
             return Ok(());
         }
         if started.elapsed() > TIMEOUT {
-            bail!(
-                "{} runs {running} of {replicas} replicas after {} s",
-                side.config.title,
-                TIMEOUT.as_secs()
-            );
+            bail!("{} runs {running} of {replicas} replicas after {} s", side.title, TIMEOUT.as_secs());
         }
         thread::sleep(POLL_INTERVAL);
     }

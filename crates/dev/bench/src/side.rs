@@ -1,4 +1,4 @@
-//! One of the two systems that are compared: a running daemon with its containers.
+//! One of the systems that are compared: a running daemon with its containers.
 
 use std::fs::File;
 use std::path::PathBuf;

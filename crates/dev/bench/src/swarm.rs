@@ -24,17 +24,21 @@ pub fn search_path() -> Result<String> {
     Ok(format!("{}:{}", directory()?.display(), std::env::var("PATH").context("read the PATH")?))
 }
 
-/// Starts dockerd, which starts its own containerd.
 pub fn start(work_dir: &WorkDir) -> Result<Side> {
+    start_dockerd(work_dir, "Docker Swarm", "swarm")
+}
+
+/// Starts dockerd, which starts its own containerd.
+pub fn start_dockerd(work_dir: &WorkDir, title: &'static str, path_name: &'static str) -> Result<Side> {
     let directory = directory()?;
     print!("{}", program::output(Command::new(directory.join("dockerd")).arg("--version"))?);
-    let dir = work_dir.path().join("swarm");
+    let dir = work_dir.path().join(path_name);
     fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
     let at = |name: &str| dir.join(name).display().to_string();
     let config = dir.join("daemon.json");
     fs::write(&config, "{}").with_context(|| format!("write {}", config.display()))?;
     let socket = dir.join("docker.sock");
-    let cgroup = work_dir.cgroup("swarm");
+    let cgroup = work_dir.cgroup(path_name);
     let flags = [
         ("--config-file", config.display().to_string()),
         ("--data-root", at("data")),
@@ -52,8 +56,5 @@ pub fn start(work_dir: &WorkDir) -> Result<Side> {
     let daemon = daemon.chain(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value])).collect();
     let programs = PROGRAMS.map(|name| directory.join(name)).into();
     let shim = "containerd-shim";
-    Side::start(
-        SideConfig { title: "Docker Swarm", path_name: "swarm", daemon, socket, programs, shim, cgroup },
-        work_dir,
-    )
+    Side::start(SideConfig { title, path_name, daemon, socket, programs, shim, cgroup }, work_dir)
 }

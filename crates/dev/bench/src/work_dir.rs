@@ -70,7 +70,7 @@ impl WorkDir {
 
     /// Kills every process, and removes cgroups and directory. Mounts of a side end with its mount namespace.
     pub fn clean_up(&self) -> Result<()> {
-        for side in ["swarm", "drover"] {
+        for side in ["swarm", "nomad", "drover"] {
             self.cgroup(side).kill_and_remove()?;
         }
         match fs::remove_dir_all(&self.path) {

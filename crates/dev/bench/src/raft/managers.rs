@@ -87,7 +87,7 @@ impl System for Managers<'_> {
 impl Client for ConfigClient {
     fn write(&mut self, key: &str) -> Result<()> {
         let body = format!(r#"{{"Name":"{key}","Data":"{}"}}"#, self.data);
-        let response = self.connection.request("POST", "/v1.41/configs/create", &Body::Json(&body))?;
+        let response = self.connection.request("POST", "/v1.50/configs/create", &Body::Json(&body))?;
         ensure!(response.status == 201, "create config {key}: {}", response.text());
         Ok(())
     }

@@ -75,3 +75,18 @@ pub fn print(columns: &[Column]) {
         );
     }
 }
+
+/// Prints the results of two binaries, with the ratio of the first to the second.
+pub fn print_comparison(measured: &Column, baseline: &Column) {
+    println!(
+        "\n{:<44}{:>13}{:>13}{:>8}",
+        format!("{} nodes", measured.nodes),
+        "measured",
+        "baseline",
+        "ratio"
+    );
+    for (new, old) in measured.figures.iter().zip(&baseline.figures) {
+        let ratio = if old.value > 0.0 { format!("{:>8.2}", new.value / old.value) } else { String::new() };
+        println!("{:<44}{:>13}{:>13}{ratio}", new.label, new.quantity(), old.quantity());
+    }
+}
