@@ -232,6 +232,9 @@ fn start(arguments: &Start, environment: &Environment<'_>) -> Result<()> {
         creates: arguments.creates.max(1),
     };
     let image = work_dir.image(drover)?;
+    // Other processes of the same file would share its pages, which lowers the measured memory.
+    let copy = work_dir.path().join("drover-copy");
+    std::fs::copy(drover, &copy).with_context(|| format!("copy {}", drover.display()))?;
     let mut peers = Vec::new();
     if !is_drover_only {
         let swarm = swarm::start(work_dir)?;
@@ -239,7 +242,7 @@ fn start(arguments: &Start, environment: &Environment<'_>) -> Result<()> {
         peers.push(nomad::measure(work_dir, &image, &plan).context("measure Nomad")?);
     }
     let drover_result =
-        scaling::measure_engine(drover::start(work_dir, drover)?, &image, &plan).context("measure Drover")?;
+        scaling::measure_engine(drover::start(work_dir, &copy)?, &image, &plan).context("measure Drover")?;
     let idle_memory = idle_memory::measure(drover).context("measure idle daemons")?;
     report::print(&plan, &peers, &drover_result, &idle_memory);
     if let Some(path) = &arguments.chart {
