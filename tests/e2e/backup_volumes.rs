@@ -26,6 +26,7 @@ fn volume_is_restored_and_its_backups_survive_failures() {
     unchanged_volume_is_not_uploaded(lab, &target);
     restic_checks_and_restores(lab, &target);
     restore_on_another_node_keeps_the_former_copy(lab);
+    export_on_a_worker_follows_max_pause(lab);
     failures_are_explained_and_add_no_backup(lab, &mut target);
     container_is_thawed_when_the_daemon_dies(lab);
     only_a_successful_dump_is_restored(lab);
@@ -125,6 +126,19 @@ fn restore_on_another_node_keeps_the_former_copy(lab: &Lab) {
     let former = text.lines().find_map(|line| line.strip_prefix(note)).expect(&text);
     assert_eq!(in_volume(lab, former, "cat file"), "unsaved");
     back_up(lab).prints(&["Saved data on w1"]);
+}
+
+fn export_on_a_worker_follows_max_pause(lab: &Lab) {
+    // No freeze starts within a millisecond.
+    for (limit, warns) in [("1ms", true), ("5m", false)] {
+        let update = format!("service update --detach --label-add drover.backup.max_pause={limit} app");
+        lab.drover("m1", &update).success();
+
+        eventually(60, &format!("an export has the limit {limit}"), || {
+            let text = lab.sh("w1", "drover volume export data 2>&1 >/dev/null").into_result()?;
+            if text.contains("pauses of at most 1ms") == warns { Ok(()) } else { Err(text) }
+        });
+    }
 }
 
 fn failures_are_explained_and_add_no_backup(lab: &Lab, target: &mut S3Target<'_>) {

@@ -227,6 +227,8 @@ pub struct AssignedNode {
     pub manager_address: Option<String>,
     /// Only for the node itself: its volumes that existing services are bound to, with the names of these.
     pub bound_volumes: model::Labels,
+    /// Only for the node itself: the `max_pause` of those of its volumes whose services set one.
+    pub max_pause_ms: BTreeMap<String, u32>,
     /// Only for the node itself.
     pub trusted_proxies: route::TrustedProxies,
     /// Only for the node itself: the subnet in which its tasks see the proxies.
@@ -503,6 +505,7 @@ mod tests {
                     number: Some(0),
                     manager_address: None,
                     bound_volumes: Default::default(),
+                    max_pause_ms: Default::default(),
                     trusted_proxies: Default::default(),
                     proxy_subnet: None,
                     health: Default::default(),

@@ -79,10 +79,6 @@ paths:
           in: query
           schema: {type: boolean}
           description: Without `node`, a manager that lacks the volume exports the bound copy, or the only one.
-        - name: maxPauseMs
-          in: query
-          schema: {type: integer}
-          description: The longest pause of the writers; by default that of the backup policy, or 5 seconds.
       responses:
         '200':
           description: The files. The header `Drover-Warning` says if replicas use another copy, or if the archive may be inconsistent.

@@ -28,14 +28,8 @@ pub type Archive = BoxStream<'static, io::Result<Bytes>>;
 
 impl NodeClient {
     /// Exports the contents of a volume, with the node's warning if they may be inconsistent.
-    pub async fn export_volume(
-        &self,
-        node: NodeId,
-        name: &str,
-        max_pause: Option<Duration>,
-    ) -> Result<(Archive, Option<String>), Error> {
-        let query = max_pause.map(|it| format!("?maxPauseMs={}", it.as_millis())).unwrap_or_default();
-        let request = http::Request::get(format!("{}{query}", export_path(name))).body(Body::empty());
+    pub async fn export_volume(&self, node: NodeId, name: &str) -> Result<(Archive, Option<String>), Error> {
+        let request = http::Request::get(export_path(name)).body(Body::empty());
         let response = self.send(node, request.map_err(|_invalid| Error::InvalidPath)?).await?;
         let warning =
             response.headers().get(INCONSISTENCY_HEADER).and_then(|it| it.to_str().ok()).map(str::to_owned);

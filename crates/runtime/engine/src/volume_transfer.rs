@@ -20,12 +20,8 @@ const TRANSFER_IDLE_MAX: Duration = Duration::from_secs(3600);
 
 impl Engine {
     /// Exports a volume as it is at one instant. If that is impossible, it exports the live files, with a warning.
-    pub async fn export_consistently(
-        &self,
-        name: &str,
-        max_pause: Option<Duration>,
-    ) -> Result<(ArchiveChunks, Option<String>), Error> {
-        let staged = self.stage_for_export(name, max_pause).await;
+    pub async fn export_consistently(&self, name: &str) -> Result<(ArchiveChunks, Option<String>), Error> {
+        let staged = self.stage_for_export(name).await;
         let warning = staged.as_ref().err().map(|error| {
             format!("containers can write to volume {name}, and the archive may be inconsistent: {error}")
         });
@@ -43,11 +39,7 @@ impl Engine {
     }
 
     /// Returns `None` for a volume without writers, which needs no copy.
-    async fn stage_for_export(
-        &self,
-        name: &str,
-        max_pause: Option<Duration>,
-    ) -> Result<Option<StagedVolumes>, Error> {
+    async fn stage_for_export(&self, name: &str) -> Result<Option<StagedVolumes>, Error> {
         if self.volume_writers(&[name.to_owned()]).is_empty() {
             return Ok(None);
         }
@@ -63,7 +55,7 @@ impl Engine {
         let volumes = vec![StagingSource { name: name.to_owned(), id: None, unchanged_since: None }];
         let request = StagingRequest {
             volumes,
-            max_pause: max_pause.unwrap_or(model::BackupPolicy::MAX_PAUSE_DEFAULT),
+            max_pause: self.volume_service().max_pause(name),
             copied_bytes: Arc::default(),
         };
         self.stage_volumes(request).await.map(Some)

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use engine_json::Filters;
@@ -36,11 +37,18 @@ pub struct VolumeService {
     events: Events,
     /// The volumes that existing services are bound to, with the names of these.
     bound_volumes: watch::Sender<engine_json::Labels>,
+    max_pause_ms: watch::Sender<BTreeMap<String, u32>>,
 }
 
 impl VolumeService {
     pub(crate) fn new(volumes: Volumes, table: SharedTable, events: Events) -> VolumeService {
-        VolumeService { volumes, table, events, bound_volumes: watch::Sender::default() }
+        VolumeService {
+            volumes,
+            table,
+            events,
+            bound_volumes: watch::Sender::default(),
+            max_pause_ms: watch::Sender::default(),
+        }
     }
 
     /// Returns all volumes, with the number of containers that use each. The status of an unreadable one has the reason.
@@ -96,6 +104,16 @@ impl VolumeService {
     /// without replicas has no container that would.
     pub fn set_bound_volumes(&self, volumes: engine_json::Labels) {
         self.bound_volumes.send_replace(volumes);
+    }
+
+    /// Sets the longest pause for an export of each volume that has such a limit.
+    pub fn set_max_pauses(&self, milliseconds: BTreeMap<String, u32>) {
+        self.max_pause_ms.send_replace(milliseconds);
+    }
+
+    pub(crate) fn max_pause(&self, name: &str) -> Duration {
+        let limit = self.max_pause_ms.borrow().get(name).copied();
+        limit.map_or(model::BackupPolicy::MAX_PAUSE_DEFAULT, |it| Duration::from_millis(it.into()))
     }
 
     fn describe_volume(&self, volume: Volume) -> Json {

@@ -536,6 +536,7 @@ impl Agent {
     fn update_bound_volumes(&self) {
         if let Some(AssignmentItem::Node(node)) = self.state.items.get(&ItemKey::Node(self.config.node)) {
             self.runtime.set_bound_volumes(node.bound_volumes.clone());
+            self.runtime.set_max_pauses(node.max_pause_ms.clone());
         }
     }
 

@@ -128,6 +128,9 @@ pub trait Runtime: Send + Sync + 'static {
     /// runtime that removes no volumes ignores this.
     fn set_bound_volumes(&self, _volumes: model::Labels) {}
 
+    /// Sets the longest pause for an export of each volume that has such a limit.
+    fn set_max_pauses(&self, _milliseconds: std::collections::BTreeMap<String, u32>) {}
+
     /// Returns the digest of this node's report, which is 0 while there is nothing to report.
     fn report_digest(&self) -> u64 {
         0

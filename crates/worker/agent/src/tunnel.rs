@@ -80,6 +80,7 @@ mod tests {
                 number: Some(number.into()),
                 manager_address: None,
                 bound_volumes: Default::default(),
+                max_pause_ms: Default::default(),
                 trusted_proxies: Default::default(),
                 proxy_subnet: None,
                 health: Default::default(),

@@ -346,6 +346,10 @@ impl agent::Runtime for Runtime {
         self.engine.volume_service().set_bound_volumes(volumes);
     }
 
+    fn set_max_pauses(&self, milliseconds: std::collections::BTreeMap<String, u32>) {
+        self.engine.volume_service().set_max_pauses(milliseconds);
+    }
+
     fn report_digest(&self) -> u64 {
         self.reporter.digest()
     }

@@ -80,6 +80,14 @@ impl<'a> Users<'a> {
     }
 }
 
+impl View {
+    /// Returns the `max_pause` that the existing services of a bound copy set.
+    pub fn max_pause(&self, name: &str, node: NodeId) -> Option<std::time::Duration> {
+        let users = Users::of(self, name, node, self.volume_binding(name)?.copies.get(&node)?);
+        if users.mounts.is_empty() { None } else { users.options().max_pause }
+    }
+}
+
 fn settings_of<'a>(spec: &'a ServiceSpec, mount: &Mount) -> Option<&'a BackupSettings> {
     spec.labels.extensions().backup.by_volume.get(&mount.source)
 }

@@ -72,6 +72,7 @@ fn assigned_node() -> impl Strategy<Value = assignment::AssignedNode> {
                 address,
                 number,
                 manager_address,
+                max_pause_ms: bound_volumes.keys().cloned().zip(number).collect(),
                 bound_volumes,
                 trusted_proxies: trusted.unwrap_or_default(),
                 proxy_subnet,

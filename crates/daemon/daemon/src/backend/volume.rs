@@ -14,10 +14,9 @@ impl RemoteVolumes for Daemon {
     async fn export_remote_volume(
         &self,
         volume: &RemoteVolume,
-        max_pause: Option<std::time::Duration>,
     ) -> Result<(ByteStream, Option<String>), ApiError> {
         let RemoteVolume { name, node, .. } = volume;
-        let exported = NodeClient::new(self.dispatcher()?).export_volume(*node, name, max_pause).await;
+        let exported = NodeClient::new(self.dispatcher()?).export_volume(*node, name).await;
         let (archive, warning) = exported.map_err(|error| remote_error(error, volume))?;
         let volume = volume.clone();
         let failed = move |error: std::io::Error| std::io::Error::other(describe(&error, &volume));

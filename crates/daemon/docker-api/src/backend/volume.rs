@@ -42,11 +42,7 @@ pub trait Volumes: Send + Sync + 'static {
     async fn prune_volumes(&self, filters: Filters) -> Result<VolumesPruned, Error>;
 
     /// Exports the content of a volume, with a warning if it may be inconsistent.
-    async fn export_volume(
-        &self,
-        name: &str,
-        max_pause: Option<std::time::Duration>,
-    ) -> Result<(ByteStream, Option<String>), Error>;
+    async fn export_volume(&self, name: &str) -> Result<(ByteStream, Option<String>), Error>;
 
     /// Returns the changes of the copy `source` since the previous pass of a transfer.
     async fn send_volume_changes(&self, pass: TransferPass, source: VolumeId) -> Result<ByteStream, Error>;
@@ -110,12 +106,8 @@ impl Volumes for engine::Engine {
         self.volume_service().prune(filters).await
     }
 
-    async fn export_volume(
-        &self,
-        name: &str,
-        max_pause: Option<std::time::Duration>,
-    ) -> Result<(ByteStream, Option<String>), Error> {
-        let (chunks, warning) = self.export_consistently(name, max_pause).await?;
+    async fn export_volume(&self, name: &str) -> Result<(ByteStream, Option<String>), Error> {
+        let (chunks, warning) = self.export_consistently(name).await?;
         Ok((stream::from_chunks(chunks), warning))
     }
 
@@ -153,7 +145,6 @@ pub trait RemoteVolumes: Send + Sync + 'static {
     async fn export_remote_volume(
         &self,
         volume: &RemoteVolume,
-        max_pause: Option<std::time::Duration>,
     ) -> Result<(ByteStream, Option<String>), ApiError>;
 
     /// Imports an archive, compressed or not, into a volume, which is created if it does not exist.

@@ -21,9 +21,6 @@ use crate::respond;
 const WARNING_HEADER: &str = "Drover-Warning";
 const WARNING_CHARS_MAX: usize = 1000;
 
-/// The highest `max_pause` of a backup policy.
-const PAUSE_MS_MAX: u64 = 300_000;
-
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Administer, "/drover/volumes/{name}/export", export).post(
         Permission::Administer,
@@ -39,27 +36,10 @@ async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
     // The view of this manager suffices, so that a backup is possible without a quorum.
     let view = membership.control.map(|control| control.view());
     let cluster = view.as_ref().zip(membership.node).filter(|_| node.is_empty());
-    // A worker knows no policies, so a manager sends the limit with its request.
-    let requested = query
-        .text("maxPauseMs")
-        .parse::<u64>()
-        .ok()
-        .map(|it| std::time::Duration::from_millis(it.clamp(1, PAUSE_MS_MAX)));
-    let groups = view.as_ref().map(store::BackupGroup::all).unwrap_or_default();
-    let max_pause = |holder: Option<model::NodeId>| {
-        let copy = groups
-            .iter()
-            .flat_map(|group| &group.copies)
-            .find(|it| it.name == name && Some(it.node) == holder);
-        requested.or(copy.map(|it| it.policy.max_pause))
-    };
     let mut warnings: Vec<String> = Vec::new();
     let ((archive, inconsistency), source) = match remote {
-        Some(remote) => (
-            app.backend.export_remote_volume(&remote, max_pause(Some(remote.node))).await?,
-            Some(remote.node),
-        ),
-        None => match (app.engine.export_volume(&name, max_pause(membership.node)).await, cluster) {
+        Some(remote) => (app.backend.export_remote_volume(&remote).await?, Some(remote.node)),
+        None => match (app.engine.export_volume(&name).await, cluster) {
             (Ok(archive), cluster) => {
                 warnings
                     .extend(cluster.and_then(|(view, own)| volume_choice::export_warning(view, &name, own)));
@@ -68,10 +48,7 @@ async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
             (Err(error), Some((view, own))) if may_locate && error.kind() == ErrorKind::NotFound => {
                 let node = volume_choice::locate(view, &name, own)?.ok_or(error)?;
                 let remote = RemoteVolume { name: name.clone(), node: node.id, node_name: node.name() };
-                (
-                    app.backend.export_remote_volume(&remote, max_pause(Some(remote.node))).await?,
-                    Some(node.id),
-                )
+                (app.backend.export_remote_volume(&remote).await?, Some(node.id))
             }
             (Err(error), _) => return Err(error.into()),
         },

@@ -53,15 +53,13 @@ async fn reports_and_archives_are_requests_to_the_engine_api() {
         "/drover/networks/report" => (StatusCode::OK, r#"[{"Node": "api"}]"#.to_owned()),
         _ => (StatusCode::NOT_FOUND, format!(r#"{{"message": "{uri}"}}"#)),
     });
-    let paths = [
-        "/drover/volumes/a%2Fb%3F/export?maxPauseMs=2000",
-        "/drover/volumes/a%2Fb%3F/import?merge=true&labels=%7B%7D",
-    ];
+    let paths =
+        ["/drover/volumes/a%2Fb%3F/export", "/drover/volumes/a%2Fb%3F/import?merge=true&labels=%7B%7D"];
 
     let (client, node) = (start(api).await, node_id("w1"));
 
     let reports = client.network_reports().await.unwrap();
-    let export = client.export_volume(node, "a/b?", Some(std::time::Duration::from_secs(2))).await.err();
+    let export = client.export_volume(node, "a/b?").await.err();
     let import =
         client.import_volume(node, "a/b?", &ImportMode::Merge.into(), stream::empty().boxed()).await.err();
 
@@ -78,7 +76,7 @@ async fn interrupted_export_ends_with_an_error() {
     let for_node = signal.clone();
     let api = Router::new().fallback(move || async { Body::from_stream(failing_archive(for_node)) });
     let client = start(api).await;
-    let (mut archive, _) = client.export_volume(node_id("w1"), "data", None).await.unwrap();
+    let (mut archive, _) = client.export_volume(node_id("w1"), "data").await.unwrap();
     assert_eq!(archive.try_next().await.unwrap().unwrap(), "first");
 
     signal.notify_one();

@@ -104,6 +104,7 @@ impl Snapshot {
             number: node.number,
             manager_address: self.managers.get(&node.id).cloned(),
             bound_volumes: Default::default(),
+            max_pause_ms: Default::default(),
             data_path: data_path::of_peer(&self.view, node, is_probing),
             trusted_proxies: Default::default(),
             proxy_subnet: None,

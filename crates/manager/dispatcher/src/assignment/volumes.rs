@@ -1,4 +1,4 @@
-//! The volumes that a node must not take for unused.
+//! The volumes that a node must not take for unused, and the limits of their pauses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,9 +43,37 @@ pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
     used.map(|(volume, services)| (volume.to_owned(), Vec::from_iter(services).join(", "))).collect()
 }
 
+/// Returns the `max_pause` of each volume of a node that has one.
+pub(super) fn max_pause_ms(view: &View, node: &Node) -> BTreeMap<String, u32> {
+    let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
+    let limits = volumes.filter_map(|volume| {
+        let limit = view.max_pause(&volume.name, node.id)?;
+        Some((volume.name.clone(), u32::try_from(limit.as_millis()).ok()?))
+    });
+    limits.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn node_gets_the_pause_limits_of_its_volumes() {
+        for (labels, expected) in [
+            ("", None),
+            ("drover.backup.max_pause=30s", Some(30_000)),
+            ("drover.backup.max_pause=30s drover.backup.enabled=false", Some(30_000)),
+            ("drover.backup.max_pause=30s drover.backups.p.max_pause=1ms", Some(1)),
+        ] {
+            let view = testkit::notation::parse(&format!(
+                "node a volume=p | db volume=p {labels} | bound p a:x=db.1"
+            ));
+
+            let limits = max_pause_ms(&view, view.nodes().next().unwrap());
+
+            assert_eq!(limits.get("p").copied(), expected, "{labels}");
+        }
+    }
 
     #[test]
     fn volumes_of_services_without_replicas_are_kept_also_with_mount_options() {

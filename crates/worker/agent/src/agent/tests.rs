@@ -47,6 +47,7 @@ fn node(id: NodeId) -> AssignmentItem {
         number: None,
         manager_address: None,
         bound_volumes,
+        max_pause_ms: Default::default(),
         trusted_proxies: Default::default(),
         proxy_subnet: None,
         health: Default::default(),

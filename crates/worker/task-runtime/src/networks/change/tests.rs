@@ -28,6 +28,7 @@ fn cluster() -> AssignmentItems {
             number: Some(number.into()),
             manager_address: None,
             bound_volumes: Default::default(),
+            max_pause_ms: Default::default(),
             trusted_proxies: Default::default(),
             proxy_subnet: None,
             health: route::NodeHealth { port: Some(HEALTH_PORT), ..Default::default() },

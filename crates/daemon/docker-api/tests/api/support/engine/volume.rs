@@ -76,11 +76,7 @@ impl Volumes for FakeEngine {
         Ok(VolumesPruned { volumes_deleted: vec!["old".into()], space_reclaimed: 1_000 })
     }
 
-    async fn export_volume(
-        &self,
-        name: &str,
-        _max_pause: Option<std::time::Duration>,
-    ) -> Result<(ByteStream, Option<String>), Error> {
+    async fn export_volume(&self, name: &str) -> Result<(ByteStream, Option<String>), Error> {
         self.volume(name).await?;
         Ok((exported_tree(), None))
     }
@@ -123,7 +119,6 @@ impl RemoteVolumes for FakeEngine {
     async fn export_remote_volume(
         &self,
         volume: &RemoteVolume,
-        _max_pause: Option<std::time::Duration>,
     ) -> Result<(ByteStream, Option<String>), ApiError> {
         let RemoteVolume { name, node, node_name } = volume;
         self.record(format!("export {name} of {node}, called {node_name}"));
