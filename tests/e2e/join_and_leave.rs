@@ -19,6 +19,7 @@ fn joining_and_leaving_behave_as_in_docker() {
 
     lab.drover("w1", &format!("swarm join --token {worker} {remote}"))
         .prints(&["joined a swarm as a worker"]);
+    lab.drover("m1", "node inspect w1").success();
     lab.drover("w1", &format!("swarm join --token {worker} {remote}"))
         .fails_with(&["already part of a swarm"]);
     lab.drover("w1", "node ls").fails_with(&["This node is not a swarm manager"]);

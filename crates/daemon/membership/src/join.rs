@@ -65,7 +65,11 @@ impl Member {
         };
         match start.await {
             Ok(node) => {
+                let registered = node.worker.wait_until_registered();
                 self.activate(&mut active, node);
+                drop(active);
+                // Scripts continue with commands that name the node.
+                registered.await;
                 Ok(())
             }
             Err(error) => {

@@ -18,6 +18,8 @@ use super::state_dir::{NodeRecord, StateDir};
 
 /// The pause after the managers could not be saved.
 const SAVE_BACKOFF: Duration = Duration::from_secs(5);
+/// The longest wait for the registration. Managers accumulate joins for up to 5 s.
+const REGISTRATION_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A running agent.
 pub struct Worker {
@@ -29,6 +31,7 @@ pub struct Worker {
     pub desired_certificate: watch::Receiver<Option<DesiredCertificate>>,
     /// The reasons why the agent has no session.
     pub connection_error: watch::Receiver<String>,
+    is_registered: watch::Receiver<bool>,
     tls: Tls,
     host: Arc<dyn WorkerEnvironment>,
     stop: watch::Sender<bool>,
@@ -65,6 +68,7 @@ impl Worker {
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());
         let (manager_nodes, connection_error) = (agent.manager_nodes(), agent.connection_error());
+        let is_registered = agent.is_registered();
         let saving_managers = save_managers(state_dir.clone(), agent.assigned_managers());
         let running = tokio::spawn(async move {
             tokio::select! {
@@ -79,11 +83,25 @@ impl Worker {
             manager_nodes,
             desired_certificate,
             connection_error,
+            is_registered,
             tls: tls.clone(),
             host,
             stop,
             running,
         })
+    }
+
+    /// Waits until the managers list this node with its name, unless the agent reaches none or that takes too long.
+    pub fn wait_until_registered(&self) -> impl Future<Output = ()> + use<> {
+        let (mut is_registered, mut error) = (self.is_registered.clone(), self.connection_error.clone());
+        async move {
+            tokio::select! {
+                biased;
+                _ = async { is_registered.wait_for(|it| *it).await.is_ok() } => {}
+                _ = async { error.wait_for(|text| !text.is_empty()).await.is_ok() } => {}
+                () = tokio::time::sleep(REGISTRATION_TIMEOUT) => {}
+            }
+        }
     }
 
     /// Stops the agent; containers keep running.

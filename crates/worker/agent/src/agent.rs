@@ -1,5 +1,7 @@
 //! The main loop of the agent, which processes messages of the manager and reports of the runners.
 
+mod own_node;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -92,6 +94,7 @@ pub struct Agent {
     /// The desired certificate of this node, as sent in the last session.
     desired_certificate: watch::Sender<Option<DesiredCertificate>>,
     connection_error: watch::Sender<String>,
+    is_registered: watch::Sender<bool>,
     preferred: Vec<String>,
     latency: identity::Latency,
     session: Option<SessionSender>,
@@ -149,6 +152,7 @@ impl Agent {
             cluster_nodes: watch::Sender::default(),
             desired_certificate: watch::channel(None).0,
             connection_error: watch::Sender::default(),
+            is_registered: watch::Sender::default(),
             preferred: Vec::new(),
             latency: identity::Latency::default(),
             session: None,
@@ -260,7 +264,7 @@ impl Agent {
     fn restore(&mut self) {
         self.reconcile(self.known_tasks());
         self.update_known_nodes();
-        self.update_bound_volumes();
+        self.apply_own_node();
         if !self.state.items.is_empty() {
             self.publish_networks(JOURNAL_INDEX);
         }
@@ -358,7 +362,7 @@ impl Agent {
             self.remove_orphaned_containers();
         }
         if affects_nodes {
-            self.update_bound_volumes();
+            self.apply_own_node();
             self.update_known_nodes();
             self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }
@@ -530,13 +534,6 @@ impl Agent {
             status.at = (self.config.clock)();
             status.err = "the agent panicked while it ran this task: see the daemon's log".into();
             self.on_report(StatusReport { task, status });
-        }
-    }
-
-    fn update_bound_volumes(&self) {
-        if let Some(AssignmentItem::Node(node)) = self.state.items.get(&ItemKey::Node(self.config.node)) {
-            self.runtime.set_bound_volumes(node.bound_volumes.clone());
-            self.runtime.set_max_pauses(node.max_pause_ms.clone());
         }
     }
 
