@@ -255,7 +255,11 @@ fn tasks_and_nodes_continue_after_a_restore() {
 fn wait_for_status(lab: &Lab, host: &str, expected: &str) {
     eventually(60, &format!("{host} is {expected}"), || {
         let nodes = lab.nodes("m2")?;
-        if nodes[host].0 == expected { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get(host).is_some_and(|node| node.0 == expected) {
+            Ok(())
+        } else {
+            Err(format!("{nodes:?}"))
+        }
     });
 }
 

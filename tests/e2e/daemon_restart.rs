@@ -40,7 +40,7 @@ fn restarted_worker_does_not_start_with_the_failed_manager_of_its_join() {
     lab.run_lab("kill", &["m1"]).success();
     eventually(60, "m1 is down", || {
         let nodes = lab.nodes("m2")?;
-        if nodes["m1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get("m1").is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     run_on_worker("before");
     lab.run_lab("kill", &["--daemon", "w1"]).success();
@@ -71,7 +71,7 @@ fn worker_daemon_exit_fails_no_request(lab: &Lab, web: Service<'_>, signal: &str
     println!("after SIG{signal} w1 served {} after its start", format_duration(started.elapsed()));
     eventually(20, "w1 is ready", || {
         let nodes = lab.nodes("m1")?;
-        if nodes["w1"].0 == "Ready" { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get("w1").is_some_and(|node| node.0 == "Ready") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     web.wait_until_running(6);
     println!("meanwhile: {}", load.stop().assert_no_failures());

@@ -71,7 +71,7 @@ fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
     wait_until_resources_are_removed(lab, "w1");
     eventually(30, "w1 is down", || {
         let nodes = lab.nodes("m1")?;
-        if nodes["w1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get("w1").is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     lab.drover("m1", "node rm w1").prints(&["w1"]);
     lab.drover("m1", "node rm w1").fails_with(&["w1"]);

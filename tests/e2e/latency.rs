@@ -42,7 +42,7 @@ fn distant_nodes_join_serve_update_and_fail_over() {
     lab.write(follower, "later").unwrap();
     eventually(90, "the former leader is down", || {
         let mut nodes = lab.nodes(follower)?;
-        let (state, _) = nodes.remove(&leader).unwrap();
+        let (state, _) = nodes.remove(&leader).ok_or("it is not listed")?;
         assert!(nodes.values().all(|(state, _)| state == "Ready"), "{nodes:?}");
         if state == "Down" { Ok(()) } else { Err(state) }
     });

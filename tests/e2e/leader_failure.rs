@@ -88,7 +88,7 @@ fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
     lab.run_lab("kill", &["--daemon", &leader]).success();
     let (_, time) = eventually(60, "the failed manager is reported", || {
         let nodes = lab.nodes(other_manager)?;
-        let status = &nodes[leader.as_str()];
+        let status = nodes.get(&leader).ok_or("it is not listed")?;
         if status.0 == "Down" && status.1 == "Unreachable" { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     println!("{leader} was reported as down after {}", format_duration(time));

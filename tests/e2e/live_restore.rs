@@ -103,7 +103,7 @@ fn start_attached_clients(client: Client<'_>, dir: &Path) -> Vec<BackgroundProce
     }
     for number in 0..COUNT {
         eventually(20, "the client prints something", || {
-            let size = fs::metadata(dir.join(number.to_string())).unwrap().len();
+            let size = fs::metadata(dir.join(number.to_string())).map_or(0, |file| file.len());
             if size > 0 { Ok(()) } else { Err(format!("client {number} has printed nothing")) }
         });
     }

@@ -28,7 +28,7 @@ fn only_the_manager_that_stays_frozen_is_down() {
 
     eventually(90, "the frozen manager is down", || {
         let mut nodes = lab.nodes(&leader)?;
-        let (state, _) = nodes.remove(frozen).unwrap();
+        let (state, _) = nodes.remove(frozen).ok_or("it is not listed")?;
         assert!(nodes.values().all(|(state, _)| state == "Ready"), "{nodes:?}");
         if state == "Down" { Ok(()) } else { Err(state) }
     });

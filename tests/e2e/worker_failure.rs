@@ -46,7 +46,7 @@ fn restarted_host_rejoins_without_its_old_containers(lab: &Lab, web: Service<'_>
     lab.run_lab("start", &["w2"]).success();
     eventually(20, "w2 is ready again", || {
         let nodes = lab.nodes("m1")?;
-        if nodes["w2"].0 == "Ready" { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get("w2").is_some_and(|node| node.0 == "Ready") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     println!("w2 was ready {} after its start", format_duration(started.elapsed()));
     web.wait_until_running(10);

@@ -105,6 +105,6 @@ fn run(lab: &Lab, host: &str, command: &str) {
 fn wait_until_down(lab: &Lab, manager: &str, host: &str) {
     eventually(MANAGER_SECONDS_MAX, &format!("{host} is down"), || {
         let nodes = lab.nodes(manager)?;
-        if nodes[host].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get(host).is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
 }

@@ -160,8 +160,11 @@ fn start_of_backup_problem(lab: &Lab, host: &str) -> i64 {
     eventually(60, "backups fail", || {
         let output = lab.drover(host, "why --format json");
         let list: Value = serde_json::from_str(&output.stdout).map_err(|_| output.stderr)?;
-        let problem =
-            list["Problems"].as_array().unwrap().iter().find(|problem| problem["Kind"] == "backup-failing");
+        let problem = list["Problems"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .find(|problem| problem["Kind"] == "backup-failing");
         problem
             .filter(|_| list["Incomplete"] == "")
             .and_then(|problem| problem["Since"].as_i64())

@@ -295,7 +295,7 @@ fn assert_states(lab: &Lab, expected: &[(&str, &str)]) {
     eventually(60, "the services have their states", || {
         let services = api(lab, "watch")["Services"].take();
         let has = |(name, state): &(&str, &str)| {
-            services.as_array().unwrap().iter().any(|it| it["Name"] == *name && it["State"] == *state)
+            services.as_array().into_iter().flatten().any(|it| it["Name"] == *name && it["State"] == *state)
         };
         if expected.iter().all(has) { Ok(()) } else { Err(services.to_string()) }
     });

@@ -56,7 +56,7 @@ fn stop_worker(lab: &Lab) {
     stop_daemons(lab, &["w1"]);
     eventually(30, "w1 is down", || {
         let nodes = lab.nodes("m1")?;
-        if nodes["w1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
+        if nodes.get("w1").is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
 }
 
