@@ -21,8 +21,8 @@ use crate::run::Run;
 const DEBOUNCE: Duration = Duration::from_millis(200);
 const DEBOUNCE_PER_SERVICE: Duration = Duration::from_micros(400);
 
-/// The end of a job.
-enum Ended {
+/// A job that has ended.
+enum FinishedJob {
     File { pause: Duration },
     Run(Vec<BackupSubject>),
 }
@@ -43,7 +43,7 @@ impl Backups {
 
     async fn run_jobs(&self, control: &Control, nodes: &NodeClient) {
         let proposer = control.proposer();
-        let mut pending: FuturesUnordered<BoxFuture<'_, Ended>> = FuturesUnordered::new();
+        let mut pending: FuturesUnordered<BoxFuture<'_, FinishedJob>> = FuturesUnordered::new();
         let (mut local, mut file_due_at) = (Local::default(), self.files().map(|_| Instant::now()));
         loop {
             let (status, view, now) = (proposer.status(), proposer.view(), proposer.now());
@@ -52,7 +52,7 @@ impl Backups {
             let Plan { is_file_due, jobs, pause } = plan(&view, &local, now);
             if is_file_due && let Some(files) = self.files() {
                 file_due_at = None;
-                pending.push(files.attempt(control).map(|pause| Ended::File { pause }).boxed());
+                pending.push(files.attempt(control).map(|pause| FinishedJob::File { pause }).boxed());
             }
             for job in jobs {
                 let Some(target) = view.backup_target().cloned() else { break };
@@ -60,13 +60,13 @@ impl Backups {
                 local.running.extend(subjects.iter().map(|subject| (subject.clone(), now)));
                 let run =
                     Run { backups: self, control, nodes, target, term: status.term, started_at: now, job };
-                pending.push(run.execute().map(|()| Ended::Run(subjects)).boxed());
+                pending.push(run.execute().map(|()| FinishedJob::Run(subjects)).boxed());
             }
             tokio::select! {
                 biased;
                 Some(ended) = pending.next() => match ended {
-                    Ended::File { pause } => file_due_at = Some(Instant::now() + pause),
-                    Ended::Run(subjects) => local.running.retain(|subject, _| !subjects.contains(subject)),
+                    FinishedJob::File { pause } => file_due_at = Some(Instant::now() + pause),
+                    FinishedJob::Run(subjects) => local.running.retain(|subject, _| !subjects.contains(subject)),
                 },
                 () = sleep(pause) => {}
                 is_open = changed(proposer, view, status.is_leader().then_some(status.term)) => if !is_open { return },

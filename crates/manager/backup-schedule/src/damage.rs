@@ -11,7 +11,7 @@ use store::{Change, View};
 
 use crate::retention::named;
 use crate::run::note_attempt;
-use crate::{At, Backups, Error, Manifest};
+use crate::{BackupSelector, Backups, Error, Manifest};
 
 /// A damaged snapshot that has, or may have, a manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,8 +22,10 @@ pub struct Unreadable {
 }
 
 /// Fails if a user has asked for the newest backup, and an unreadable one may be later than the chosen one.
-pub fn check_choice(chosen: &Manifest, at: &At, unreadable: &[Unreadable]) -> Result<(), Error> {
-    if *at == At::Newest && unreadable.iter().any(|it| it.time.is_none_or(|time| time > chosen.instant)) {
+pub fn check_choice(chosen: &Manifest, at: &BackupSelector, unreadable: &[Unreadable]) -> Result<(), Error> {
+    if *at == BackupSelector::Newest
+        && unreadable.iter().any(|it| it.time.is_none_or(|time| time > chosen.instant))
+    {
         return Err(Error::NewestUnknown { id: chosen.id.clone(), instant: chosen.instant });
     }
     Ok(())
@@ -98,11 +100,11 @@ mod tests {
     #[test]
     fn older_backup_replaces_an_unreadable_one_only_on_request() {
         for (written, at, is_accepted) in [
-            (Some("03-01T00"), At::Newest, true),
-            (Some("03-03T00"), At::Newest, false),
-            (None, At::Newest, false),
-            (None, At::Id("a".into()), true),
-            (Some("03-03T00"), At::Time(time("03-04T00")), true),
+            (Some("03-01T00"), BackupSelector::Newest, true),
+            (Some("03-03T00"), BackupSelector::Newest, false),
+            (None, BackupSelector::Newest, false),
+            (None, BackupSelector::Id("a".into()), true),
+            (Some("03-03T00"), BackupSelector::Time(time("03-04T00")), true),
         ] {
             let unreadable = [Unreadable { snapshot: "1".into(), time: written.map(time) }];
 

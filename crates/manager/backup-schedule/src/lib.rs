@@ -30,7 +30,7 @@ pub use encryption::Encryption;
 pub use error::{Error, is_damage};
 pub use files::{BackupConfig, BackupFiles};
 pub use handle::Backups;
-pub use manifest::{At, Content, Manifest, SavedMode, SavedState, SavedVolume, choose};
+pub use manifest::{BackupSelector, Content, Manifest, SavedMode, SavedState, SavedVolume, choose};
 pub use node_client::backup::{OnProgress as Progress, Progress as Step, SavedImage};
 pub use request::Outcome;
 pub use status::{ManagerState, Status};

@@ -147,7 +147,7 @@ impl Manifest {
 
 /// The backup that a user asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum At {
+pub enum BackupSelector {
     Newest,
     /// The newest backup that is not later.
     Time(Time),
@@ -155,7 +155,7 @@ pub enum At {
     Id(String),
 }
 
-impl At {
+impl BackupSelector {
     /// Parses an age such as `2h`, a time of RFC 3339, or the prefix of an id. An empty text means the newest backup.
     pub fn parse(text: &str, now: Time) -> Option<Self> {
         if text.is_empty() {
@@ -175,12 +175,15 @@ impl At {
 }
 
 /// Returns the backup that is meant. A prefix of several ids means none.
-pub fn choose<'a>(manifests: impl IntoIterator<Item = &'a Manifest>, at: &At) -> Option<&'a Manifest> {
+pub fn choose<'a>(
+    manifests: impl IntoIterator<Item = &'a Manifest>,
+    at: &BackupSelector,
+) -> Option<&'a Manifest> {
     let manifests = manifests.into_iter();
     match at {
-        At::Newest => manifests.max_by_key(|it| it.instant),
-        At::Time(time) => manifests.filter(|it| it.instant <= *time).max_by_key(|it| it.instant),
-        At::Id(prefix) => {
+        BackupSelector::Newest => manifests.max_by_key(|it| it.instant),
+        BackupSelector::Time(time) => manifests.filter(|it| it.instant <= *time).max_by_key(|it| it.instant),
+        BackupSelector::Id(prefix) => {
             let mut matches = manifests.filter(|it| it.id.starts_with(prefix.as_str()));
             let first = matches.next()?;
             matches.next().is_none().then_some(first)
@@ -207,12 +210,12 @@ mod tests {
             ("b", Some("b3")),
             ("a", None),
         ] {
-            let at = At::parse(text, time("03-03T12")).unwrap();
+            let at = BackupSelector::parse(text, time("03-03T12")).unwrap();
 
             assert_eq!(choose(&manifests, &at).map(|it| it.id.as_str()), expected, "{text}");
         }
         for text in ["yesterday", "-2h", "12"] {
-            assert_eq!(At::parse(text, time("03-03T12")), None, "{text}");
+            assert_eq!(BackupSelector::parse(text, time("03-03T12")), None, "{text}");
         }
     }
 
@@ -231,7 +234,8 @@ mod tests {
             [Manifest { instant: "2026-03-01T00:00:01.5Z".parse().unwrap(), ..manifest("a 03-01T00") }];
 
         for (seconds, is_chosen) in [("00", false), ("01", true), ("01.4", false), ("01.5", true)] {
-            let at = At::parse(&format!("2026-03-01T00:00:{seconds}Z"), time("03-03T12")).unwrap();
+            let at =
+                BackupSelector::parse(&format!("2026-03-01T00:00:{seconds}Z"), time("03-03T12")).unwrap();
 
             assert_eq!(choose(&manifests, &at).is_some(), is_chosen, "{seconds}");
         }

@@ -126,7 +126,7 @@ impl Stamp {
 
 /// An entry of the destination.
 #[derive(Debug, Clone, Copy)]
-struct Copied {
+struct DestinationEntry {
     stamp: Stamp,
     /// Whether each write that the copy lacks changes the stamp.
     is_settled: bool,
@@ -134,7 +134,7 @@ struct Copied {
     pass: u64,
 }
 
-impl Copied {
+impl DestinationEntry {
     /// A hard link is always dirty, since the copy of its first name may have been replaced.
     fn is_dirty(&self, current: Stamp) -> bool {
         !self.is_settled || self.stamp != current || current.kind == EntryKind::HardLink
@@ -144,7 +144,7 @@ impl Copied {
 /// The entries of one destination, which is empty at first.
 #[derive(Debug, Default)]
 pub struct Tracker {
-    copied: BTreeMap<Vec<u8>, Copied>,
+    copied: BTreeMap<Vec<u8>, DestinationEntry>,
     pub(super) passes: u64,
 }
 
@@ -217,7 +217,7 @@ impl Tracker {
         }
         let content = if former == Some(EntryKind::File) { Content::Outdated } else { Content::Absent };
         let put = destination.put(&entry, file.as_ref().map(|file| (file, content)), pass.progress);
-        let copied = Copied { stamp, is_settled: is_settled && put.is_ok(), pass: self.passes };
+        let copied = DestinationEntry { stamp, is_settled: is_settled && put.is_ok(), pass: self.passes };
         self.copied.insert(entry.path, copied);
         put.map(|()| is_settled)
     }
@@ -259,7 +259,7 @@ mod tests {
             (link, true, file, true),
             (link, true, link, true),
         ] {
-            let copied = Copied { stamp, is_settled, pass: 1 };
+            let copied = DestinationEntry { stamp, is_settled, pass: 1 };
             assert_eq!(copied.is_dirty(current), expected, "{copied:?} {current:?}");
         }
     }

@@ -5,7 +5,7 @@ mod state;
 
 use std::time::Duration;
 
-use backup_schedule::{At, Manifest};
+use backup_schedule::{BackupSelector, Manifest};
 use control::{Control, CutoverStep};
 use engine_json::{OperationProgress, RestoreReport, StateRestoreRequest, Time};
 use model::BackupTarget;
@@ -58,16 +58,17 @@ async fn restore(app: App, query: Query) -> RouteResult {
     }))
 }
 
-fn parse_at(text: &str) -> Result<At, ApiError> {
-    At::parse(text, Time::now()).ok_or_else(|| {
+fn parse_at(text: &str) -> Result<BackupSelector, ApiError> {
+    BackupSelector::parse(text, Time::now()).ok_or_else(|| {
         ApiError::bad_request(format!("{text:?} is not an age such as 2h, a time, or the id of a backup"))
     })
 }
 
 /// Replaces an id by the instant of its backup, which also selects among those of other subjects.
-fn resolve_id(manifests: &[Manifest], at: At) -> Result<At, ApiError> {
-    let At::Id(id) = &at else { return Ok(at) };
-    let instant = backup_schedule::choose(manifests, &at).map(|manifest| At::Time(manifest.instant));
+fn resolve_id(manifests: &[Manifest], at: BackupSelector) -> Result<BackupSelector, ApiError> {
+    let BackupSelector::Id(id) = &at else { return Ok(at) };
+    let instant =
+        backup_schedule::choose(manifests, &at).map(|manifest| BackupSelector::Time(manifest.instant));
     instant.ok_or_else(|| ApiError::bad_request(format!("the target has no backup {id}")))
 }
 
@@ -81,12 +82,12 @@ struct Recovery {
 
 impl Recovery {
     /// Continues after the failure of a part, so that one damaged backup does not delay the others.
-    async fn run(&self, scope: &Scope, at: At) -> Result<RestoreReport, ApiError> {
+    async fn run(&self, scope: &Scope, at: BackupSelector) -> Result<RestoreReport, ApiError> {
         self.reporter.report(OperationProgress::new("backups", "reading the list"));
         let (manifests, unreadable) = self.app.backend.backups()?.list_all(&self.target).await?;
         let at = state::end_of_round(&manifests, &at)
             .filter(|_| *scope == Scope::Unavailable)
-            .map_or(at, At::Time);
+            .map_or(at, BackupSelector::Time);
         let at = resolve_id(&manifests, at)?;
         let notes = self.control.replace_lost_nodes().await?;
         let view = self.control.linearizable_view().await?;

@@ -4,7 +4,7 @@ mod choice;
 
 use std::collections::BTreeMap;
 
-use backup_schedule::{At, Backups, Manifest, SavedMode, SavedVolume};
+use backup_schedule::{BackupSelector, Backups, Manifest, SavedMode, SavedVolume};
 use control::{
     BackupContent, Control, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup,
     VolumeRestore,
@@ -30,7 +30,7 @@ pub(super) fn routes() -> Routes {
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
     let [at, from, node, new_name] = ["at", "from", "node", "as"].map(|key| query.text(key).to_owned());
-    let at = At::parse(&at, Time::now()).ok_or_else(|| {
+    let at = BackupSelector::parse(&at, Time::now()).ok_or_else(|| {
         ApiError::bad_request(format!(
             "{at:?} is not an age such as 2h, a time of RFC 3339, or the id of a backup"
         ))
@@ -39,7 +39,7 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
     let target = configured(&view)?.clone();
     let has_several =
         view.volume_binding(&name).is_some_and(|it| it.copies.len() > 1 || !it.displaced.is_empty());
-    if has_several && from.is_empty() && !matches!(at, At::Id(_)) {
+    if has_several && from.is_empty() && !matches!(at, BackupSelector::Id(_)) {
         let message = format!("volume {name} has several copies: name the node of the saved one with --from");
         return Err(ApiError::new(Status::Conflict, message));
     }
@@ -102,7 +102,7 @@ fn present_group(view: &View, manifest: &Manifest, named: &SavedVolume) -> Manif
 fn choose<'a>(
     manifests: &'a [Manifest],
     name: &str,
-    at: &At,
+    at: &BackupSelector,
     from: &str,
 ) -> Result<(&'a Manifest, &'a SavedVolume), ApiError> {
     let candidates = manifests.iter().filter(|manifest| {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use backup_schedule::{At, Content, Manifest, SavedMode, SavedVolume, choose};
+use backup_schedule::{BackupSelector, Content, Manifest, SavedMode, SavedVolume, choose};
 use control::PlacedCopy;
 use engine_json::RestoreReport;
 use model::{BackupSubject, BoundCopy, NodeId};
@@ -45,7 +45,7 @@ pub fn groups(
     view: &View,
     manifests: &[Manifest],
     scope: &Scope,
-    at: &At,
+    at: &BackupSelector,
     report: &mut RestoreReport,
 ) -> Vec<Group> {
     let mut copies = PlacedCopy::all(view);
@@ -215,7 +215,7 @@ mod tests {
             let view =
                 parse(&format!("node old down | node new volume=data:z | db x2 volume=data | {bindings}"));
             let (at, mut report) =
-                (At::Time(Timestamp::from_seconds(seconds).into()), RestoreReport::default());
+                (BackupSelector::Time(Timestamp::from_seconds(seconds).into()), RestoreReport::default());
 
             let groups = groups(&view, &manifests, scope, &at, &mut report);
 

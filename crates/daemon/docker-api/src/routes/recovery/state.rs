@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use backup::Restored;
-use backup_schedule::{At, Manifest};
+use backup_schedule::{BackupSelector, Manifest};
 use control::StateOrigin;
 use engine_json::{InitRequest, OperationProgress, StateRestoreRequest, Time};
 use model::{Availability, NodeId, NodeSpec, NodeState, SavedBackup};
@@ -79,11 +79,11 @@ pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) 
 }
 
 /// The id of a backup of volumes means the state that ends its round, or else the nearest one.
-fn choose_state<'a>(manifests: &'a [Manifest], at: &At) -> Result<&'a Manifest, ApiError> {
+fn choose_state<'a>(manifests: &'a [Manifest], at: &BackupSelector) -> Result<&'a Manifest, ApiError> {
     let states = || manifests.iter().filter(|manifest| manifest.state().is_some());
     let chosen = match at {
-        At::Newest | At::Time(_) => backup_schedule::choose(states(), at),
-        At::Id(_) => backup_schedule::choose(manifests, at).and_then(|named| {
+        BackupSelector::Newest | BackupSelector::Time(_) => backup_schedule::choose(states(), at),
+        BackupSelector::Id(_) => backup_schedule::choose(manifests, at).and_then(|named| {
             states().filter(|state| state.cluster == named.cluster).min_by_key(|state| {
                 let distance =
                     Duration::from_nanos(state.instant.nanoseconds().abs_diff(named.instant.nanoseconds()));
@@ -105,8 +105,8 @@ fn choose_state<'a>(manifests: &'a [Manifest], at: &At) -> Result<&'a Manifest, 
 }
 
 /// Returns the end of the round of the backup with an id. A later backup of the same copy is of another round.
-pub(super) fn end_of_round(manifests: &[Manifest], at: &At) -> Option<Time> {
-    let At::Id(_) = at else { return None };
+pub(super) fn end_of_round(manifests: &[Manifest], at: &BackupSelector) -> Option<Time> {
+    let BackupSelector::Id(_) = at else { return None };
     let named = backup_schedule::choose(manifests, at)?;
     let end = choose_state(manifests, at).ok()?.instant;
     let mut later: Vec<&Manifest> =
@@ -170,12 +170,16 @@ mod tests {
             });
 
         for (id, expected) in [("a1", "a1"), ("b1", "a1"), ("b2", "a2"), ("b3", "a2"), ("b4", "a3")] {
-            assert_eq!(choose_state(&manifests, &At::Id(id.into())).unwrap().id, expected, "{id}");
+            assert_eq!(
+                choose_state(&manifests, &BackupSelector::Id(id.into())).unwrap().id,
+                expected,
+                "{id}"
+            );
         }
         for (id, expected) in [("b2", Some(manifests[3].instant)), ("a1", None), ("b3", None)] {
-            assert_eq!(end_of_round(&manifests, &At::Id(id.into())), expected, "{id}");
+            assert_eq!(end_of_round(&manifests, &BackupSelector::Id(id.into())), expected, "{id}");
         }
-        for at in [At::Id("c".into()), At::Time(Time::from_nanoseconds(1))] {
+        for at in [BackupSelector::Id("c".into()), BackupSelector::Time(Time::from_nanoseconds(1))] {
             assert!(
                 choose_state(&manifests, &at).unwrap_err().message.contains("a1 of 1970-01-01T00:02:00Z")
             );
