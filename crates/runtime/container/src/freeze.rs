@@ -1,12 +1,12 @@
 //! A freeze: a suspension with a deadline, during which the container counts as running.
 //!
 //! A process of its own, the freeze guard, freezes the container. It thaws it at the deadline, and when the daemon dies.
-//! If the guard dies, the daemon thaws it; if both die, the next daemon does.
+//! If the guard dies, the daemon thaws it; if both die, the container's shim does so at the deadline.
 
 use std::io::Read;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::{fs, io};
 
@@ -15,7 +15,8 @@ use cgroup::Cgroups;
 use nix::fcntl::OFlag;
 use shim::Phase;
 use shim::paths::ContainerPaths;
-use shim::protocol::FREEZE_OPTION;
+use shim::protocol::{FREEZE_OPTION, Request};
+use tokio::io::AsyncWriteExt;
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
@@ -28,12 +29,14 @@ pub struct Freeze {
     /// `None` if a user has paused the container, which stays paused.
     guard: Option<Guard>,
     pause_lock: Option<OwnedMutexGuard<()>>,
+    /// The shim may discard a closed connection before it has read the deadline.
+    _shim: tokio::net::UnixStream,
 }
 
 struct Guard {
     process: Child,
     connection: UnixStream,
-    marker: PathBuf,
+    paths: ContainerPaths,
 }
 
 impl Containers {
@@ -41,8 +44,10 @@ impl Containers {
     pub async fn freeze(&self, id: &str, deadline: Instant) -> Result<Freeze, Error> {
         let (entry, command) = (self.entry(id)?, self.shared.shim_binary.own_command());
         let pause_lock = Some(entry.pause_lock.clone().lock_owned().await);
+        let shim = send_deadline(&entry.paths, deadline).await.map_err(Error::io("freeze container", id))?;
         let task = spawn_blocking(move || -> io::Result<Freeze> {
-            let mut freeze = Freeze { cgroups: Cgroups::find(&entry.cgroup)?, guard: None, pause_lock };
+            let mut freeze =
+                Freeze { cgroups: Cgroups::find(&entry.cgroup)?, guard: None, pause_lock, _shim: shim };
             let is_paused = matches!(*entry.state.phase.borrow(), Phase::Paused(_));
             if !is_paused {
                 freeze.guard.insert(Guard::start(command, &entry, deadline)?).wait_until_frozen(deadline)?;
@@ -66,15 +71,23 @@ impl Containers {
     }
 }
 
+/// Awaits no reply, since the shim may be blocked by the disk of its log.
+async fn send_deadline(paths: &ContainerPaths, deadline: Instant) -> io::Result<tokio::net::UnixStream> {
+    let request = Request::LimitFreeze(deadline.saturating_duration_since(Instant::now()));
+    let line = serde_json::to_string(&request)? + "\n";
+    let mut stream = tokio::net::UnixStream::connect(&paths.socket).await?;
+    stream.write_all(line.as_bytes()).await?;
+    Ok(stream)
+}
+
 impl Guard {
     fn start(mut command: Command, entry: &ContainerEntry, deadline: Instant) -> io::Result<Self> {
         let (connection, other_end) = UnixStream::pair()?;
-        let marker = entry.paths.freeze_marker();
-        fs::write(&marker, "")?;
+        fs::write(entry.paths.freeze_marker(), "")?;
         let limit = deadline.saturating_duration_since(Instant::now());
         command.arg(FREEZE_OPTION).arg(&entry.cgroup).arg(limit.as_millis().to_string());
         let process = command.env_clear().stdin(OwnedFd::from(other_end)).stdout(Stdio::null()).spawn()?;
-        Ok(Self { process, connection, marker })
+        Ok(Self { process, connection, paths: entry.paths.clone() })
     }
 
     fn wait_until_frozen(&mut self, deadline: Instant) -> io::Result<()> {
@@ -95,7 +108,7 @@ impl Freeze {
 
 impl Drop for Freeze {
     fn drop(&mut self) {
-        let Some(Guard { mut process, connection, marker }) = self.guard.take() else { return };
+        let Some(Guard { mut process, connection, paths }) = self.guard.take() else { return };
         // It is repeated below, since a guard that has not replied may still freeze the container.
         let _ = self.cgroups.thaw();
         drop(connection);
@@ -103,7 +116,7 @@ impl Drop for Freeze {
         let finish = move || {
             // Until it has exited, the guard could end a later pause.
             let _status = process.kill().and_then(|()| process.wait());
-            end(Ok(cgroups), &marker);
+            end(Ok(cgroups), &paths);
             drop(pause_lock);
         };
         match tokio::runtime::Handle::try_current() {
@@ -115,14 +128,14 @@ impl Drop for Freeze {
 
 /// Ends a freeze that an earlier daemon has left.
 pub(crate) fn end_abandoned(paths: &ContainerPaths, cgroup: &Path) {
-    let marker = paths.freeze_marker();
-    if marker.exists() {
-        end(Cgroups::find(cgroup), &marker);
+    if paths.freeze_marker().exists() {
+        end(Cgroups::find(cgroup), paths);
     }
 }
 
-fn end(cgroups: io::Result<Cgroups>, marker: &Path) {
-    if let Err(error) = cgroups.and_then(|cgroups| cgroups.thaw()).and_then(|()| fs::remove_file(marker))
+fn end(cgroups: io::Result<Cgroups>, paths: &ContainerPaths) {
+    let (marker, _lock) = (paths.freeze_marker(), paths.lock_freeze_marker());
+    if let Err(error) = cgroups.and_then(|cgroups| cgroups.thaw()).and_then(|()| fs::remove_file(&marker))
         && error.kind() != io::ErrorKind::NotFound
     {
         tracing::warn!(%error, marker = %marker.display(), "cannot end a freeze");

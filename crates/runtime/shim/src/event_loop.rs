@@ -37,6 +37,8 @@ struct Shim {
     signals: SignalWatch,
     /// The time at which a container that the shim is stopping is killed.
     kill_at: Option<Instant>,
+    /// The deadline of the last freeze.
+    thaw_at: Option<Instant>,
     pid: i32,
     process: Pidfd,
     started: Option<Started>,
@@ -71,6 +73,7 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         joinable,
         signals: SignalWatch::new()?,
         kill_at: None,
+        thaw_at: None,
         pid,
         process,
         started: None,
@@ -152,6 +155,7 @@ impl Shim {
                 // Fails only if the container has exited.
                 let _ = self.process.signal(libc::SIGKILL);
             }
+            self.end_expired_freeze();
             self.clients.retain(|(_, client)| !client.is_disconnected);
             self.stdio_relay.sweep();
             self.execs.sweep();
@@ -184,7 +188,7 @@ impl Shim {
             .map(|((number, exec_source), fd)| (EventSource::Exec(number, exec_source), fd));
         let (sources, mut fds): (Vec<EventSource>, Vec<PollFd<'_>>) =
             watched.chain(clients).chain(streams).chain(execs).chain(forwarder).unzip();
-        let deadline = paused_until.into_iter().chain(self.kill_at).min();
+        let deadline = paused_until.into_iter().chain(self.kill_at).chain(self.thaw_at).min();
         loop {
             let timeout = deadline.map_or(PollTimeout::NONE, timeout_until);
             match poll(&mut fds, if self.recorder.is_compressing() { PollTimeout::ZERO } else { timeout }) {
@@ -210,6 +214,16 @@ impl Shim {
             diagnostic::warn(format_args!("stop {}: {error}", spec.id));
         }
         self.kill_at = Some(Instant::now() + spec.shutdown_timeout());
+    }
+
+    /// Thaws the container at the deadline of a freeze, since the daemon and the freeze guard may both have died.
+    fn end_expired_freeze(&mut self) {
+        if self.thaw_at.take_if(|at| *at <= Instant::now()).is_some()
+            && let Some(_lock) = self.launch.paths.lock_freeze_marker()
+            && let Err(error) = self.cgroups.thaw()
+        {
+            diagnostic::warn(format_args!("thaw {}: {error}", self.launch.spec.id));
+        }
     }
 
     /// Reaps children; returns the exit code of the container's init process if it has exited.
@@ -279,6 +293,10 @@ impl Shim {
             Request::ExecResize { id, size } => done(self.execs.resize(&id, size)),
             Request::ExecSignal { id, signal } => done(self.execs.signal(&id, signal.number())),
             Request::Execs => Message::Execs(self.execs.list()),
+            Request::LimitFreeze(limit) => {
+                self.thaw_at = Instant::now().checked_add(limit);
+                Message::Done
+            }
         })
     }
 

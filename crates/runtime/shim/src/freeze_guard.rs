@@ -1,6 +1,6 @@
 //! The freeze guard: a process that freezes a container, and thaws it at a deadline or when its connection ends.
 //!
-//! The container's own shim may be of an earlier release, or blocked by the disk of its log.
+//! The container's own shim holds the deadline too, but may be of an earlier release, or blocked by the disk of its log.
 
 use std::io;
 use std::os::fd::AsFd;

@@ -4,9 +4,11 @@ use std::collections::hash_map::DefaultHasher;
 use std::fs::{self, File};
 use std::hash::{Hash, Hasher};
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use file_system::atomic::SyncMode;
+use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
 use crate::{ExecStatus, Exit, Spec, Started};
@@ -73,6 +75,11 @@ impl ContainerPaths {
     /// Exists during a freeze, which it distinguishes from a pause.
     pub fn freeze_marker(&self) -> PathBuf {
         self.dir.join("freeze")
+    }
+    /// Locks the freeze marker, if it exists. It is removed only under this lock, so that its holder cannot end a later pause.
+    pub fn lock_freeze_marker(&self) -> Option<Flock<File>> {
+        let lock = Flock::lock(File::open(self.freeze_marker()).ok()?, FlockArg::LockExclusive).ok()?;
+        (lock.metadata().ok()?.nlink() > 0).then_some(lock)
     }
     /// The writable layer (overlayfs `upperdir`).
     pub fn upper(&self) -> PathBuf {

@@ -46,6 +46,9 @@ pub enum Request {
     ExecSignal { id: String, signal: Signal },
     /// Lists the exec processes.
     Execs,
+    /// Thaws the container after this time, if it then has a freeze marker. Replaces an earlier limit. A shim below format
+    /// version 5 refuses it.
+    LimitFreeze(std::time::Duration),
 }
 
 /// A reply or an event from the shim.

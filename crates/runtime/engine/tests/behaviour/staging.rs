@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -52,6 +53,17 @@ pub fn staging_copy_is_of_one_instant_and_keeps_a_pause(host: &TestHost) {
     host.block_on(host.engine().unpause("writer")).unwrap();
 }
 
+/// Kills the freeze guard of a container, unless it has exited.
+fn kill_guard(id: &str) {
+    for process in fs::read_dir("/proc").unwrap().flatten() {
+        let line = fs::read_to_string(process.path().join("cmdline")).unwrap_or_default();
+        if line.contains("--freeze") && line.contains(id) {
+            let status = Command::new("sh").args(["-c", "kill -KILL $0"]).arg(process.file_name()).status();
+            assert!(status.unwrap().success());
+        }
+    }
+}
+
 pub fn freeze_ends_at_the_deadline_and_without_its_daemon(host: &TestHost) {
     let (id, engine) = (run_writer(host), host.engine());
     let freeze =
@@ -61,6 +73,12 @@ pub fn freeze_ends_at_the_deadline_and_without_its_daemon(host: &TestHost) {
     assert!(!host.inspect("writer").state.paused);
     wait_for_writes(host);
     assert!(!expiring.thaw());
+
+    // Like a dead daemon, this one does nothing until the freeze is dropped.
+    let unguarded = freeze(Duration::from_secs(3));
+    kill_guard(&id);
+    wait_for_writes(host);
+    assert!(!unguarded.thaw());
 
     drop(freeze(LONG));
     wait_for_writes(host);
