@@ -55,6 +55,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "drover.v1.RegistryAuth",
             "drover.v1.BackupSecret",
             "drover.v1.Secret",
+            "drover.v1.SnapshotEnvelope",
         ])
         .compile_fds(descriptors)?;
     Ok(())

@@ -91,6 +91,7 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
     // The first commits after a release still have its format.
     if previous < current {
         previous_release_is_refused(previous_client, previous, current);
+        backup_of_the_previous_client_is_complete(previous_client);
     }
 }
 
@@ -132,6 +133,22 @@ fn previous_release_is_refused(previous_client: Client, previous: u32, current: 
         let join = format!("swarm join --token {token} {}:2377", lab.address("m1"));
         Client { host: "w1", ..previous_client }.run(&join).fails_with(&[&refusal("this node")]);
     }
+}
+
+/// `w1` runs the previous release, outside of the cluster.
+fn backup_of_the_previous_client_is_complete(client: Client) {
+    let (lab, directory) = (client.lab, client.lab.host_dir(client.host).display().to_string());
+    let backup = format!("{directory}/later-backup --passphrase-file {directory}/passphrase");
+
+    client.run(&format!("swarm backup {backup}")).prints(&["and verified"]);
+
+    let verify = format!("swarm verify-backup --format json {backup}");
+    assert_eq!(client.run(&verify).success(), lab.drover(client.host, &verify).success());
+    let restore = format!("swarm init --advertise-addr {} --restore {backup}", lab.address("w1"));
+    Client { host: "w1", ..client }.run(&restore).fails_with(&["root certificate"]);
+    replace_by_hand(lab, "w1", &drover());
+    lab.drover("w1", &format!("{restore} --availability drain")).success();
+    lab.drover("w1", "service history shop_api").success();
 }
 
 /// Returns the lines of output that an upgrade must not change.

@@ -14,6 +14,7 @@
 use std::io::Read;
 
 use engine_json::Time;
+use model::FormatVersion;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use serde::{Deserialize, Serialize};
 
@@ -61,6 +62,15 @@ impl EncryptedBackup {
         Self::with_parameters(backup, passphrase, KdfParameters::generate())
     }
 
+    /// Encrypts a backup so that a client of this format version can verify it.
+    pub fn for_client(backup: &Backup, passphrase: &Passphrase, client: FormatVersion) -> Self {
+        if client >= backup.state.format() {
+            return Self::new(backup, passphrase);
+        }
+        let state = wire::snapshot::envelope::encode(&backup.state);
+        Self::encrypt(backup, state, passphrase, KdfParameters::generate())
+    }
+
     /// Encrypts a backup with a key that is fast to derive, and therefore easy to guess.
     #[cfg(any(test, feature = "simulation"))]
     pub fn with_weak_key(backup: &Backup, passphrase: &Passphrase) -> Self {
@@ -73,9 +83,17 @@ impl EncryptedBackup {
     }
 
     pub(crate) fn with_parameters(backup: &Backup, passphrase: &Passphrase, argon2id: KdfParameters) -> Self {
+        Self::encrypt(backup, wire::snapshot::encode(&backup.state), passphrase, argon2id)
+    }
+
+    fn encrypt(
+        backup: &Backup,
+        mut state: Vec<u8>,
+        passphrase: &Passphrase,
+        argon2id: KdfParameters,
+    ) -> Self {
         let key = argon2id.derive_key(passphrase).expect("our own parameters are valid");
-        let Backup { created_at, version, state } = backup;
-        let mut state = wire::snapshot::encode(state);
+        let Backup { created_at, version, state: _ } = backup;
         let header = Header {
             format: FORMAT,
             version: version.clone(),
@@ -139,7 +157,7 @@ impl EncryptedBackup {
         let content = &self.bytes[..self.bytes.len() - SHA256_OUTPUT_LEN];
         let (header, ciphertext) = content.split_at(self.ciphertext_start);
         let version = self.header.version.clone();
-        let state = wire::snapshot::decode(key.decrypt(header, &mut ciphertext.to_vec())?)
+        let state = wire::snapshot::envelope::decode(key.decrypt(header, &mut ciphertext.to_vec())?)
             .map_err(|source| OpenError::State { version: version.clone(), source })?;
         state.cluster().ok_or(OpenError::NoCluster)?;
         Ok(Backup { created_at: self.header.created_at, version, state })

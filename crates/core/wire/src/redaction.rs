@@ -28,6 +28,12 @@ impl fmt::Debug for pb::Secret {
     }
 }
 
+impl fmt::Debug for pb::SnapshotEnvelope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SnapshotEnvelope")
+    }
+}
+
 impl fmt::Debug for pb::BackupSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("BackupSecret")

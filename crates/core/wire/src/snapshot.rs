@@ -1,6 +1,8 @@
 //! The encoding of snapshots: a header, then one object after the other, so that neither side needs a second copy of
 //! all objects.
 
+pub mod envelope;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -192,6 +194,19 @@ mod tests {
 
             prop_assert_eq!(encode(&decoded), bytes);
             prop_assert_eq!(decoded, view);
+        }
+
+        #[test]
+        fn envelope_has_the_whole_view_and_shows_format_4_no_ca(view in any_view()) {
+            let bytes = envelope::encode(&view);
+
+            let header = pb::SnapshotHeader::decode_length_delimited(bytes.as_slice()).unwrap();
+            let outer = decode(&bytes).unwrap();
+
+            prop_assert_eq!([header.format, header.format_version], [4, 4]);
+            prop_assert_eq!(outer.service_count(), view.service_count());
+            prop_assert!(outer.cluster().is_none_or(|it| it.root_ca.key_pem.is_empty() && it.root_rotation.is_none()));
+            prop_assert_eq!(envelope::decode(&bytes).unwrap(), view);
         }
 
         #[test]
