@@ -35,6 +35,36 @@ fn volume_is_restored_and_its_backups_survive_failures() {
     assert_has_first_content(lab, &first, "after-failures");
 }
 
+#[test]
+fn backups_continue_after_a_full_target_and_a_lost_pack() {
+    let lab = &Lab::start("backup-repair", 1, 1);
+    start_service(lab);
+    let dir = format!("{}/target", lab.host_dir("m1").display());
+    fs::write(format!("{dir}.key"), "the passphrase of the test").unwrap();
+    lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=16m tmpfs {dir}")).success();
+    let set = format!("backup target set {dir} --passphrase-file {dir}.key --keep");
+    lab.drover("m1", &format!("{set} 100")).success();
+    let write = "head -c 1000000 /dev/urandom >large; md5sum large";
+    for script in [write, "rm large"] {
+        in_task(lab, "app", script);
+        back_up(lab).success();
+    }
+    lab.sh("m1", &format!("head -c 17M /dev/zero >{dir}/filler; truncate -s -500K {dir}/filler")).success();
+    let checksum = in_task(lab, "app", write);
+    back_up(lab).fails_with(&["the backup target is full"]);
+
+    lab.drover("m1", &format!("{set} 1")).success();
+    eventually(120, "the expired backup makes room", || back_up(lab).into_result());
+
+    let lose_pack = format!("rm {dir}/filler; find {dir}/volumes -type f -size +400k -print -delete");
+    lab.sh("m1", &lose_pack).prints(&["/data/"]);
+    eventually(120, "a backup repairs the repository", || back_up(lab).into_result());
+
+    lab.drover("m1", "volume restore data --node m1 --as repaired").success();
+    assert_eq!(in_volume(lab, "repaired", "md5sum large"), checksum);
+    lab.drover("m1", "backup verify").success();
+}
+
 /// Starts a service with a volume on `m1`, and gives `w1` a small disk for volumes.
 fn start_service(lab: &Lab) {
     lab.drover("m1", "swarm update --dispatcher-heartbeat 10s").success();
@@ -73,7 +103,6 @@ fn assert_has_first_content(lab: &Lab, backup: &str, new_volume: &str) {
     assert_eq!(in_volume(lab, new_volume, READ), FIRST_CONTENT);
 }
 
-/// This target is a directory, since rclone reports a full disk as an internal error.
 fn full_target_keeps_its_backups(lab: &Lab, target: &S3Target<'_>) {
     let (dir, passphrase) = (format!("{}/target", lab.host_dir("m1").display()), target.passphrase_file());
     lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=16m tmpfs {dir}")).success();

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http_client::{Proxies, ProxyUrl, Tls};
-use reqwest::{RequestBuilder, StatusCode, Url, header};
+use reqwest::{Method, RequestBuilder, StatusCode, Url, header};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
@@ -13,6 +13,7 @@ use rusty_s3::{Credentials, S3Action, UrlStyle};
 use tokio::time::timeout;
 
 use super::{ByteRange, Driver};
+use crate::error::optional;
 use crate::{Bucket, Error, ErrorKind, Secret};
 
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(15 * 60);
@@ -22,6 +23,8 @@ const MIN_UPLOAD_BYTES_PER_SECOND: usize = 32 * 1024;
 const INITIAL_RETRIES: u32 = 1;
 /// Their pauses add up to about half a minute.
 const RETRIES: u32 = 7;
+/// The retries of an upload for which the server seems to have no room.
+const FULL_RETRIES: u32 = 4;
 
 pub struct S3 {
     runtime: tokio::runtime::Runtime,
@@ -79,8 +82,7 @@ impl S3 {
                 Err(error) if error.kind == ErrorKind::Unreachable => {}
                 result => return result,
             }
-            let pause_millis: u64 = rand::random_range(200..300);
-            std::thread::sleep(Duration::from_millis(pause_millis << retry));
+            back_off(retry);
         }
         self.runtime.block_on(self.attempt(&object, request()))
     }
@@ -89,6 +91,7 @@ impl S3 {
         let failed = |error: reqwest::Error| Error::unreachable(format!("{object}: {}", root_cause(error)));
         let timed_out = |_: tokio::time::error::Elapsed| Error::unreachable(format!("{object}: timed out"));
         let request = request.build().map_err(failed)?;
+        let is_upload = *request.method() == Method::PUT;
         let size = request.body().and_then(reqwest::Body::as_bytes).map_or(0, <[u8]>::len);
         let limit = IDLE_TIMEOUT + Duration::from_secs((size / MIN_UPLOAD_BYTES_PER_SECOND) as u64);
         let mut response =
@@ -98,6 +101,11 @@ impl S3 {
             timeout(IDLE_TIMEOUT, response.chunk()).await.map_err(timed_out)?.map_err(failed)?
         {
             body.extend_from_slice(&chunk);
+        }
+        // This is all that rclone says about a full disk.
+        if is_upload && response.status() == StatusCode::INTERNAL_SERVER_ERROR {
+            let message = format!("the backup target is full, or its storage fails: {object}: status 500");
+            return Err(Error::new(ErrorKind::Full, message));
         }
         if !response.status().is_success() {
             return Err(response_error(object, response.status(), &String::from_utf8_lossy(&body)));
@@ -157,6 +165,14 @@ impl Driver for S3 {
             let request = self.http.put(action.sign(SIGNATURE_LIFETIME));
             request.header(header::CONTENT_LENGTH, content.len()).body(content.clone())
         };
+        for retry in 0..FULL_RETRIES {
+            match self.send(&key, &request) {
+                Err(error) if error.kind == ErrorKind::Full => back_off(retry),
+                result => return result.map(drop),
+            }
+            // A server that fails reads too is unreachable.
+            optional(self.read(path, None))?;
+        }
         self.send(&key, &request).map(drop)
     }
 
@@ -165,6 +181,11 @@ impl Driver for S3 {
         let action = self.bucket.delete_object(Some(&self.credentials), &key);
         self.send(&key, &|| self.http.delete(action.sign(SIGNATURE_LIFETIME))).map(drop)
     }
+}
+
+fn back_off(retry: u32) {
+    let pause_millis: u64 = rand::random_range(200..300);
+    std::thread::sleep(Duration::from_millis(pause_millis << retry));
 }
 
 fn relative(key: &str, prefix: &str) -> Result<String, Error> {

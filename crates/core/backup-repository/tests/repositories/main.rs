@@ -5,7 +5,7 @@ mod fixture;
 use std::io::{self, Write};
 use std::process::{ExitCode, Stdio};
 
-use backup_repository::{Access, ErrorKind, SaveOptions, Secret, Subset};
+use backup_repository::{Access, ErrorKind, SaveOptions, Secret, Subset, Target};
 use bytes::Bytes;
 use fixture::{Fixture, passphrase, s3_target};
 use futures_util::stream;
@@ -19,6 +19,7 @@ const TESTS: &[harness::Test<Fixture>] = &[
     ("lost_pack_and_damaged_snapshot_are_named", lost_pack_and_damaged_snapshot_are_named),
     ("target_without_its_marker_is_only_read", target_without_its_marker_is_only_read),
     ("full_target_is_freed_at_once", full_target_is_freed_at_once),
+    ("full_s3_target_is_reported_and_freed", full_s3_target_is_reported_and_freed),
     (
         "new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning",
         new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning,
@@ -181,7 +182,20 @@ fn full_or_unmounted_target_is_reported_and_keeps_its_snapshots(test: &Fixture) 
 
 fn full_target_is_freed_at_once(test: &Fixture) {
     test.shell("mount -t tmpfs -o size=1m tmpfs target");
-    let repository = test.initialize(&test.directory_target());
+    fill_and_free(test, &test.directory_target());
+    test.shell("umount target");
+}
+
+fn full_s3_target_is_reported_and_freed(test: &Fixture) {
+    test.shell("mount -t tmpfs -o size=1m tmpfs target");
+    let server = S3Server::start(&test.path(""));
+    fill_and_free(test, &s3_target(&server, S3Server::SECRET_ACCESS_KEY));
+    drop(server);
+    test.shell("umount target");
+}
+
+fn fill_and_free(test: &Fixture, target: &Target) {
+    let repository = test.initialize(target);
     let replace_file = "head -c 400K /dev/urandom >source/file";
     let [old, kept] = [(); 2].map(|()| {
         test.shell(replace_file);
@@ -190,12 +204,12 @@ fn full_target_is_freed_at_once(test: &Fixture) {
     test.shell(replace_file);
     test.fails(ErrorKind::Full, test.save(&repository));
 
+    assert_eq!(test.ok(test.client.read_bytes(&repository, &old[0], "data/file")).len(), 400 << 10);
     test.ok(test.client.forget(&repository, &old));
     test.ok(test.client.reclaim(&repository, &kept));
 
     test.ok(test.save(&repository));
     test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
-    test.shell("umount target");
 }
 
 fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {

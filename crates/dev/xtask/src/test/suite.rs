@@ -14,6 +14,7 @@ const DIFFERENTIAL: &str = "tests/differential::";
 const LONG: &[&str] = &[
     "tests/backup::thousand_services",
     "tests/backup_databases::",
+    "tests/backup_volumes::backups_continue",
     "tests/build_cache_property::",
     "tests/daemon_crashes::two_hundred_containers",
     "tests/manual::whole_tutorial",
