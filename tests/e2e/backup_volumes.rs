@@ -63,6 +63,16 @@ fn backups_continue_after_a_full_target_and_a_lost_pack() {
     lab.drover("m1", "volume restore data --node m1 --as repaired").success();
     assert_eq!(in_volume(lab, "repaired", "md5sum large"), checksum);
     lab.drover("m1", "backup verify").success();
+    failed_load_names_its_copy(lab);
+}
+
+fn failed_load_names_its_copy(lab: &Lab) {
+    let labels = "--label-add drover.backup.command=date --label-add drover.backup.restore_command=false";
+    lab.drover("m1", &format!("service update --detach {labels} app")).success();
+    back_up(lab).success();
+
+    lab.drover("m1", "volume restore data")
+        .fails_with(&["copy of volume data stays on node m1 as data.copy-"]);
 }
 
 /// Starts a service with a volume on `m1`, and gives `w1` a small disk for volumes.

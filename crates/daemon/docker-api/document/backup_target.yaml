@@ -51,8 +51,14 @@ paths:
       parameters:
         - {name: force, in: query, schema: {type: boolean}, description: Takes it over even if another cluster has written later backups.}
       responses:
-        '204':
-          description: The target belongs to this cluster.
+        '200':
+          description: The target belongs to this cluster. The warnings name the volumes that are not restored.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  Warnings: {type: array, items: {type: string}}
 
   /drover/backups/run:
     post:

@@ -3,11 +3,12 @@ import test from "node:test";
 
 import { niceMaximum, quantile } from "../assets/charts/chart.js";
 import { drainEffects, serviceEffects } from "../assets/components/forecast.js";
-import { bytes, duration, image, number } from "../assets/core/format.js";
+import { bytes, decimalBytes, duration, image, number } from "../assets/core/format.js";
 
 test("numbers are short", () => {
   assert.deepEqual([0, 0.123, 12.34, 123.4, 12345].map(number), ["0.00", "0.12", "12.3", "123", "12,345"]);
   assert.deepEqual([0, 1023, 1536, 5 << 20].map(bytes), ["0 B", "1023 B", "1.5 KiB", "5.0 MiB"]);
+  assert.deepEqual([0, 51e3, 2_139_000].map(decimalBytes), ["0B", "51kB", "2.14MB"]);
   assert.deepEqual([0, 59e3, 61e3, 90e6].map(duration), ["0 s", "59 s", "1 min", "1 d"]);
   assert.equal(image("nginx:1@sha256:abc"), "nginx:1");
   assert.deepEqual([0, 0.3, 1, 11, 99].map(niceMaximum), [1, 0.5, 1, 20, 100]);

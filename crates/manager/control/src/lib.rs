@@ -112,7 +112,9 @@ pub use network::is_used;
 pub use node_drain::{Quorum, check_drain_mode};
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
-pub use recovery::{PlacedCopy, restore_destination, unmet_constraints, unreplaced_services};
+pub use recovery::{
+    PlacedCopy, restore_destination, unmet_constraints, unreplaced_services, unrestored_volumes,
+};
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
 pub use release::{ReleaseRequest, check_release_format, find_release, release_wait_reason};

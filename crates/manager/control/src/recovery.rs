@@ -101,6 +101,19 @@ pub fn unmet_constraints(view: &View) -> Vec<String> {
     view.services().filter_map(describe).collect()
 }
 
+/// Describes each volume that services still wait for.
+pub fn unrestored_volumes(view: &View) -> Vec<String> {
+    let mut copies = PlacedCopy::all(view);
+    copies.retain(|it| {
+        !model::is_host_directory(&it.name) && it.is_unavailable(view) && !it.services(view).is_empty()
+    });
+    let names: BTreeSet<String> = copies.into_iter().map(|copy| copy.name).collect();
+    names
+        .iter()
+        .map(|name| format!("volume {name} is not restored: run `drover backup restore --all`"))
+        .collect()
+}
+
 /// Describes each service whose restart policy has replaced none of its lost replicas.
 pub fn unreplaced_services(view: &View) -> Vec<String> {
     let is_unreplaced = |service: &&Arc<Service>| {

@@ -57,12 +57,13 @@ async fn resume(app: App, query: Query) -> RouteResult {
     if !query.flag("force") {
         backups.check_abandoned(configured(&view)?, &view).await?;
     }
+    let warnings = control::unrestored_volumes(&view);
     run_to_completion(async move {
         let owner = backups.take_over(configured(&view)?, &view).await?;
         control.resume_backups(owner).await.map_err(ApiError::without_prefix)
     })
     .await?;
-    Ok(respond::no_content())
+    Ok(respond::ok(&serde_json::json!({"Warnings": warnings})))
 }
 
 /// Returns the target of a request. It keeps the current policy, so that new credentials do not shorten the retention.

@@ -23,6 +23,21 @@ export function bytes(value) {
 }
 
 /**
+ * Returns a size as the lists of the command line print it.
+ *
+ * @param {number} value
+ */
+export function decimalBytes(value) {
+  const units = ["B", "kB", "MB", "GB", "TB", "PB"];
+  let unit = 0;
+  while (value >= 1000 && unit < units.length - 1) {
+    value /= 1000;
+    unit += 1;
+  }
+  return `${Number(value.toPrecision(3))}${units[unit]}`;
+}
+
+/**
  * Returns the time that has passed, in its largest unit.
  *
  * @param {number} milliseconds

@@ -2,7 +2,7 @@
 
 import { facts, loaded, notice, pageHead, relativeTime, tag, withInlineCode } from "../components/page.js";
 import { table } from "../components/table.js";
-import { bytes } from "../core/format.js";
+import { decimalBytes } from "../core/format.js";
 
 /**
  * @typedef {{ Location: string, Endpoint: string, Schedule: string, Keep: string, ReadOnly: boolean, Restored: boolean }} Target
@@ -57,7 +57,12 @@ function content(app, { Target, Subjects }) {
           value: ({ Time }) => (Time ? Date.parse(Time) : 0),
           cell: ({ Time }) => (Time ? relativeTime(Date.parse(Time), app.state.now) : "none"),
         },
-        { title: "Size", class: "number hide-small", value: ({ SizeBytes }) => SizeBytes, cell: ({ SizeBytes }) => SizeBytes > 0 && bytes(SizeBytes) },
+        {
+          title: "Size",
+          class: "number hide-small",
+          value: ({ SizeBytes }) => SizeBytes,
+          cell: ({ Name, Time, SizeBytes }) => Boolean(Time) && Name !== "(verification)" && decimalBytes(SizeBytes),
+        },
         { title: "Status", value: ({ Status }) => Status, cell: ({ Status }) => tag(Status, MEANINGS[Status]) },
         { title: "Details", class: "wide sentence", value: ({ Details }) => Details, cell: ({ Details }) => withInlineCode(Details) },
       ],

@@ -56,8 +56,10 @@ impl Control {
         let operation = RestoreOperation { control: self, nodes, content, request, records, ids, progress };
         match operation.run(&view).await {
             Ok(before) => notes.extend(operation.rename_copies(&before).await),
-            Err(error) => {
-                let _remains = operation.abort().await;
+            Err(mut error) => {
+                for note in operation.abort(&view).await.unwrap_or_default() {
+                    error.message = format!("{}; {note}", error.message);
+                }
                 return Err(error);
             }
         }
@@ -188,19 +190,27 @@ impl RestoreOperation<'_> {
         notes
     }
 
-    /// Undoes the cutover, and removes the standby copies that it has not bound.
-    async fn abort(&self) -> Result<(), Error> {
+    /// Undoes the cutover, and removes the standby copies that it has not bound. Returns notes on the others.
+    async fn abort(&self, before: &View) -> Result<Vec<String>, Error> {
         let (view, node) = (self.control.abort_cutover(&self.records).await?, self.records.destination);
-        for (name, id) in self.records.names.iter().zip(&self.ids) {
-            let bound = view.volume_binding(name).and_then(|binding| binding.copies.get(&node)?.state.id());
-            let standby = standby_name(name, *id);
-            if bound != Some(*id)
-                && let Some(copy) = self.nodes.status(node, &standby).await?
-            {
-                self.nodes.remove(node, &standby, &copy).await?;
+        let mut notes = Vec::new();
+        for (volume, id) in self.request.volumes.iter().zip(&self.ids) {
+            let name = &volume.name;
+            let (binding, standby) = (view.volume_binding(name), standby_name(name, *id));
+            let status = self.nodes.status(node, &standby).await?;
+            if binding.and_then(|binding| binding.copies.get(&node)?.state.id()) != Some(*id) {
+                if let Some(copy) = status {
+                    self.nodes.remove(node, &standby, &copy).await?;
+                }
+            } else if binding.and_then(|binding| binding.cutover).is_some_and(|it| it.id == self.records.id) {
+                // A former copy on this node gets its name back.
+                let is_standby =
+                    status.is_some() || volume.former_copy(before).is_some_and(|it| it.node == node);
+                let (kept, host) = (if is_standby { &standby } else { name }, node_name(&view, node));
+                notes.push(format!("the incomplete copy of volume {name} stays on node {host} as {kept}"));
             }
         }
-        Ok(())
+        Ok(notes)
     }
 }
 

@@ -115,3 +115,12 @@ fn volume_that_another_service_has_taken_over_is_not_restored_along() {
         assert_eq!(log.accompanies(&data, &view), expected, "{rest}");
     }
 }
+
+#[test]
+fn volumes_that_services_wait_for_are_named() {
+    let view = testkit::notation::parse("node a down | db volume=p | bound p a:x=db.1 | bound q a:y=gone.1");
+
+    let warnings = crate::unrestored_volumes(&view);
+
+    assert_eq!(warnings, ["volume p is not restored: run `drover backup restore --all`"]);
+}
