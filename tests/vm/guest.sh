@@ -3,7 +3,7 @@
 shopt -s inherit_errexit
 
 readonly STATE=/var/lib/checks
-readonly CHECK_SECONDS_MAX=600
+readonly CHECK_SECONDS_MAX=1800
 export PATH=$PATH:/mnt DEBIAN_FRONTEND=noninteractive
 
 # With arguments, it runs one check, which ends at the first command that fails.

@@ -36,7 +36,8 @@ cp "$@" "$work/files/checks/"
 mke2fs -q -t ext4 -d "$work/files" "$work/files.disk" 2G >/dev/null
 
 # Changes of the disk go to a temporary file. The kernel would distrust the emulated TSC, and its other clocks are slow.
-TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max -smp 2 -m 3G \
+# With ERMS and FSRM, memory is copied with `rep movsb`, which QEMU emulates byte by byte.
+TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max,erms=off,fsrm=off -smp 2 -m 3G \
     -nodefaults -display none -serial stdio -nic none -device virtio-rng-pci \
     -kernel "$machine/kernel" -initrd "$machine/initrd" \
     -append "root=/dev/vda rw console=ttyS0 quiet loglevel=2 systemd.show_status=0 mitigations=off tsc=reliable clocksource=tsc panic=-1 ${KERNEL_ARGUMENTS:-}" \

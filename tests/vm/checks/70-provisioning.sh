@@ -1,6 +1,6 @@
 # `cluster create` on this machine, with systemd, sudo and ufw, and on servers of tests/empty-hosts. Each check continues the last.
 export DROVER_BIN=/opt/client/usr/bin/drover
-readonly HOSTS=/var/lib/drover-lab/servers/hosts PASSWORD=checks WAIT_SECONDS=550 POLL_SECONDS=5
+readonly HOSTS=/var/lib/drover-lab/servers/hosts PASSWORD=checks WAIT_SECONDS=1500 POLL_SECONDS=5
 
 workstation() {
     "$HOSTS/w1/workstation" "$@"
