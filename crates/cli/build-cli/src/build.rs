@@ -52,7 +52,12 @@ async fn start_with_session(
     request: &Request,
     files: &BuildContext,
 ) -> Result<Option<(Session, ResponseStream)>> {
-    let Some(body) = definition(files).filter(|_| request.placement.is_confirmed) else { return Ok(None) };
+    // The prompt for the passphrase of a key may take longer than the daemon waits for a session.
+    let may_prompt = request.ssh.values().any(|paths| !paths.is_empty());
+    if may_prompt || !request.placement.is_confirmed {
+        return Ok(None);
+    }
+    let Some(body) = definition(files) else { return Ok(None) };
     let id = Session::new_id();
     let route = request.route_with_session(files, &id).with_flag("definition", true);
     let route = request.placement.apply(route).with_registry_config(registry_config(files, request));
