@@ -24,7 +24,7 @@ if [ ! -S /run/containerd/containerd.sock ]; then
 fi
 
 # Tasks would ask Docker Hub for images that the tests have loaded.
-export DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=1
+export DOCKER_SERVICE_PREFER_OFFLINE_IMAGE="${DOCKER_SERVICE_PREFER_OFFLINE_IMAGE-1}"
 # Containers below the cgroup of the host end with it.
 cgroup=$(dirname "$(sed -n 's/^0:://p' /proc/self/cgroup)")
 setsid dockerd --containerd /run/containerd/containerd.sock --exec-opt native.cgroupdriver=cgroupfs \

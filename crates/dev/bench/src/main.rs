@@ -13,6 +13,7 @@ mod cgroup;
 mod chart;
 mod cluster;
 mod container;
+mod deploy;
 mod distribution;
 mod drover;
 mod engine_client;
@@ -78,6 +79,8 @@ enum Bench {
     Raft(raft::Arguments),
     /// Deploy stacks from compose files
     Stack(stack::Arguments),
+    /// Build and deploy a changed application on three nodes, over SSH from a distant client
+    Deploy(deploy::Arguments),
     /// Compare published ports with HAProxy and nginx, virtual IPs and overlays with plain kernel networking
     Net(net::Arguments),
     /// Measure autoscaling under a traffic spike and from zero, and compare outlier detection with HAProxy
@@ -157,6 +160,7 @@ fn main() -> Result<()> {
             run_in_child(&arguments.setting, |environment| stack::run(&arguments, environment))
         }
         Bench::Raft(arguments) => raft::run(&arguments),
+        Bench::Deploy(arguments) => deploy::run(&arguments),
         Bench::Net(arguments) => net::run(&arguments),
         Bench::Spike(arguments) => spike::run(&arguments),
         Bench::Cluster(arguments) => cluster::run(&arguments),

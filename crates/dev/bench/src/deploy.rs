@@ -1,0 +1,167 @@
+//! The time from a change of an application until all replicas serve it, for a distant client.
+
+mod testbed;
+
+use std::fs;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Context, Result, ensure};
+use xtask::demo::{require_root, wait_for};
+
+use crate::{binary, report};
+use testbed::{CLIENT, MANAGER, Orchestrator, Testbed};
+
+/// The scale of the benchmark.
+#[derive(Debug, clap::Args)]
+pub struct Arguments {
+    /// Number of rounds; medians are printed
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    /// Size of the changed layer in megabytes
+    #[arg(long, default_value_t = 200)]
+    megabytes: usize,
+    /// Measure Drover only, without Docker
+    #[arg(long)]
+    alone: bool,
+}
+
+const ROUND_TRIP: Duration = Duration::from_millis(50);
+/// Added to count round trips: long enough that variations of CPU time do not change the result.
+const ADDED_DELAY: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// As in the compose file.
+const REPLICAS: usize = 6;
+const MONITOR_SECONDS: f64 = 1.0;
+const DOCKERFILE: &str = "FROM python\nCOPY layer /\nCOPY app.py /\nCMD [\"python3\", \"/app.py\"]\n";
+
+#[derive(Clone, Copy)]
+enum Change {
+    Line,
+    Layer { megabytes: usize },
+}
+
+/// The labels and values of one round.
+type Sample = Vec<(&'static str, f64)>;
+
+/// Runs the benchmark.
+pub fn run(arguments: &Arguments) -> Result<()> {
+    require_root()?;
+    let drover = binary::path()?;
+    report::warn_about_load();
+    let mut testbeds = vec![Testbed::start(&drover, Orchestrator::Drover)?];
+    if !arguments.alone {
+        testbeds.push(Testbed::start(&drover, Orchestrator::Swarm)?);
+    }
+    testbeds.iter().try_for_each(prepare)?;
+    let (rounds, megabytes) = (arguments.rounds.max(1), arguments.megabytes);
+    compare("One changed line, in seconds", &testbeds, rounds, |it| measure(it, Change::Line))?;
+    compare("No change, in seconds", &testbeds, rounds, |it| {
+        Ok(vec![("until the command ends", it.deploy()?.as_secs_f64())])
+    })?;
+    compare("No change, in round trips", &testbeds, 1, count_round_trips)?;
+    let title = format!("A changed layer of {megabytes} MB, in seconds");
+    compare(&title, &testbeds, rounds, |it| measure(it, Change::Layer { megabytes }))
+}
+
+/// Measures the testbeds in alternation, and prints the medians.
+fn compare(
+    title: &str,
+    testbeds: &[Testbed],
+    rounds: usize,
+    round: impl Fn(&Testbed) -> Result<Sample>,
+) -> Result<()> {
+    let mut sides = vec![Vec::new(); testbeds.len()];
+    for _ in 0..rounds {
+        for (testbed, samples) in testbeds.iter().zip(&mut sides) {
+            samples.push(round(testbed)?);
+        }
+    }
+    println!("\n{title:<44} {:>8} {:>8} {:>8}", "Drover", "Swarm", "ratio");
+    for (row, (label, _)) in sides[0][0].iter().enumerate() {
+        let median = |samples: &Vec<Sample>| {
+            let mut values = Vec::from_iter(samples.iter().map(|sample| sample[row].1));
+            values.sort_by(f64::total_cmp);
+            values[values.len() / 2]
+        };
+        let drover = median(&sides[0]);
+        let swarm = sides.get(1).map(median).map(|swarm| format!(" {swarm:>8.2} {:>7.1}×", swarm / drover));
+        println!("  {label:<42} {drover:>8.2}{}", swarm.unwrap_or_default());
+    }
+    Ok(())
+}
+
+/// Creates the project of the client and a copy for the manager, and fills the caches of all nodes.
+fn prepare(testbed: &Testbed) -> Result<()> {
+    for project in ["client", "manager"] {
+        testbed.sh(MANAGER, &format!("mkdir {project}; : >{project}/layer"))?;
+        testbed.write(&format!("{project}/Dockerfile"), DOCKERFILE)?;
+    }
+    testbed.write("client/compose.yaml", include_str!("deploy/compose.yaml"))?;
+    testbed.set_round_trip(ROUND_TRIP)?;
+    measure(testbed, Change::Line)?;
+    let nodes =
+        testbed.sh(MANAGER, "$CLI stack ps -f desired-state=running --format '{{.Node}}' app | sort -u")?;
+    ensure!(nodes.lines().count() == 3, "the replicas run only on these nodes:\n{nodes}");
+    Ok(())
+}
+
+/// Changes a project, and returns its new version.
+fn edit(testbed: &Testbed, project: &str, change: Change) -> Result<String> {
+    let version = SystemTime::UNIX_EPOCH.elapsed()?.as_nanos().to_string();
+    testbed
+        .write(&format!("{project}/app.py"), &include_str!("deploy/app.py").replace("{version}", &version))?;
+    if let Change::Layer { megabytes } = change {
+        // Hexadecimal digits compress to about half of their size, as programs do.
+        testbed.sh(
+            MANAGER,
+            &format!("head -c {} /dev/urandom | basenc --base16 -w 0 >{project}/layer", megabytes * 500_000),
+        )?;
+    }
+    // All hosts share one disk, and should not wait for what was written before the measurement.
+    testbed.sh(MANAGER, "sync -f .")?;
+    Ok(version)
+}
+
+fn measure(testbed: &Testbed, change: Change) -> Result<Sample> {
+    edit(testbed, "manager", change)?;
+    let build = || testbed.time(MANAGER, "$CLI build -t baseline manager");
+    let (changed, cached) = (build()?, build()?);
+    let build_step = changed.saturating_sub(cached).as_secs_f64();
+
+    let version = edit(testbed, "client", change)?;
+    let started = SystemTime::UNIX_EPOCH.elapsed()?.as_secs_f64();
+    let command = testbed.deploy()?.as_secs_f64();
+    let (answered, program_start) = last_answer(testbed, &version)?;
+    let serving = answered - started;
+    // Docker's client can end before the update has begun.
+    let ended = command.max(serving + MONITOR_SECONDS);
+    Ok(vec![
+        ("build step", build_step),
+        ("start of the program, with its probe", program_start),
+        ("until all replicas serve", serving),
+        ("  overhead", serving - build_step - program_start),
+        ("until the command and `monitor` end", ended),
+        ("  overhead", ended - build_step - program_start - MONITOR_SECONDS),
+    ])
+}
+
+/// Returns when the last replica of a version has first answered, and the age of its process by then.
+fn last_answer(testbed: &Testbed, version: &str) -> Result<(f64, f64)> {
+    let path = testbed.path("answers").join(version);
+    let (line, _) = wait_for("all replicas answer", TIMEOUT, || {
+        Ok(fs::read_to_string(&path).unwrap_or_default().lines().nth(REPLICAS - 1).map(str::to_owned))
+    })?;
+    let (time, age) = line.split_once(' ').context("a replica has recorded no times")?;
+    Ok((time.parse()?, age.parse()?))
+}
+
+/// Counts the round trips that follow each other: each makes a command longer by the added delay.
+fn count_round_trips(testbed: &Testbed) -> Result<Sample> {
+    let times = |round_trip| {
+        testbed.set_round_trip(round_trip)?;
+        anyhow::Ok([testbed.time(CLIENT, "ssh $MANAGER true")?, testbed.deploy()?])
+    };
+    let (far, near) = (times(ROUND_TRIP + ADDED_DELAY)?, times(ROUND_TRIP)?);
+    let [session, all] = [0, 1].map(|at| far[at].saturating_sub(near[at]).div_duration_f64(ADDED_DELAY));
+    Ok(vec![("with an open login", all), ("of these, to open the first session", session)])
+}
