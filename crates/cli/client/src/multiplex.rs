@@ -21,8 +21,8 @@ pub const OFFER: &[u8] = b"GET /_ping HTTP/1.1\r\nHost: drover\r\nDrover-Multipl
 /// The line with which a server accepts the offer.
 pub const ACCEPTANCE: &[u8] = b"Drover-Multiplex: 1\r\n";
 
-/// As large as the window of an SSH channel.
-const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+/// Twice the window of an SSH channel, so that it stays full: HTTP/2 returns capacity only in large steps.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// Large enough that streams without a reader do not block the others.
 const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 const FRAME_BYTES: u32 = 256 << 10;

@@ -20,7 +20,8 @@ use crate::Error;
 
 /// The size of the messages of a byte stream.
 pub(crate) const CHUNK_BYTES: usize = 64 << 10;
-pub(crate) const STREAM_WINDOW_BYTES: u32 = 2 << 20;
+/// Twice the window of an SSH channel, so that it does not limit an upload through one.
+pub(crate) const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// Many times that of a stream, so that streams which are not being read do not block the others.
 pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 128 << 20;
 
