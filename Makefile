@@ -62,6 +62,7 @@ bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, 
 	@$(BENCH) container
 	@$(BENCH) build
 	@$(BENCH) stack
+	@$(BENCH) deploy
 	@$(BENCH) import
 	@$(BENCH) api
 	@$(BENCH) raft
