@@ -216,7 +216,8 @@ impl Resources {
         let has_memory_limit = self.limits.as_ref().is_some_and(|limits| limits.memory_bytes != 0);
         if matches!(self.swap, Some(SwapLimit::Bytes(_))) && !has_memory_limit {
             return Err(Invalid::because(
-                "a swap limit needs a memory limit: set --limit-memory, or --memory-swap -1 for unlimited swap",
+                "memory swap provided, but no memory-limit was set: a swap limit needs a memory limit; \
+                 set --limit-memory, or --memory-swap -1 for unlimited swap",
             ));
         }
         match self.swappiness {
@@ -294,6 +295,15 @@ mod tests {
 
         assert_eq!(gpus(3).excess_over(&gpus(1)), gpus(2));
         assert!(gpus(1).excess_over(&gpus(3)).is_empty());
+    }
+
+    #[test]
+    fn swap_without_a_memory_limit_is_refused_in_the_words_of_swarm() {
+        let resources = Resources { swap: Some(SwapLimit::Bytes(1 << 20)), ..Resources::default() };
+
+        let refusal = resources.validate().unwrap_err().to_string();
+
+        assert!(refusal.contains("memory swap provided, but no memory-limit was set"), "{refusal}");
     }
 
     #[test]
