@@ -165,6 +165,17 @@ impl Zone {
         service.is_some_and(|service| service.tasks.iter().all(|task| self.starting.contains_key(task)))
     }
 
+    /// Returns the name, the virtual IP and the running tasks of each service.
+    pub fn services(&self) -> impl Iterator<Item = (&str, Option<Ipv4Addr>, Vec<ContainerRecord>)> {
+        self.services.values().map(|service| {
+            let tasks = service.tasks.iter().map(|&address| {
+                let names = self.members.get(&address).cloned().unwrap_or_default();
+                ContainerRecord { names, address }
+            });
+            (service.names.first().map_or("", String::as_str), service.virtual_ip, tasks.collect())
+        })
+    }
+
     /// Adds the IPv6 address of the container with an IPv4 address.
     pub fn add_ipv6_address(&mut self, member: Ipv4Addr, address: Ipv6Addr) {
         self.ipv6_addresses.insert(member, address);

@@ -13,7 +13,7 @@ use container_config::health::PROBE_VARIABLE;
 use dataplane::{Dataplane, FdStore};
 use dns::{Client, Server, Upstream, Zone};
 use engine::{DnsDefaults, NetworkLink};
-use engine_json::container_id;
+use engine_json::{NetworkService, NetworkTask, container_id};
 use model::{Attachment, NetworkId, PortSpec};
 use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
 
@@ -238,6 +238,11 @@ impl DnsServer {
         }
     }
 
+    /// Returns the services whose names resolve on an overlay, by name.
+    pub(crate) fn services_on(&self, network: NetworkId) -> BTreeMap<String, NetworkService> {
+        self.server.zone(&network.to_string()).as_deref().map(services_json).unwrap_or_default()
+    }
+
     fn lock_overlay_zones(&self) -> MutexGuard<'_, BTreeSet<NetworkId>> {
         // Each zone is replaced as a whole.
         self.overlay_zones.lock().unwrap_or_else(PoisonError::into_inner)
@@ -352,6 +357,20 @@ fn add_records(zone: &mut Zone, services: &[NamedService], endpoints: &[ServiceE
             zone.add_starting(dns_record(endpoint), endpoint.service.bits());
         }
     }
+}
+
+fn services_json(zone: &Zone) -> BTreeMap<String, NetworkService> {
+    let task_json = |task: dns::ContainerRecord| NetworkTask {
+        name: task.names.into_iter().next().unwrap_or_default(),
+        endpoint_ip: task.address.to_string(),
+        ..NetworkTask::default()
+    };
+    let services = zone.services().map(|(name, virtual_ip, tasks)| {
+        let vip = virtual_ip.map(|address| address.to_string()).unwrap_or_default();
+        let tasks = tasks.into_iter().map(task_json).collect();
+        (name.to_owned(), NetworkService { vip, ports: Vec::new(), local_lb_index: 0, tasks })
+    });
+    services.collect()
 }
 
 fn srv_port(port: &PortSpec) -> dns::Port {

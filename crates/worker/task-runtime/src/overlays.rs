@@ -86,6 +86,14 @@ impl Overlays {
         });
     }
 
+    /// Returns the services that this host knows on an overlay, by name.
+    pub fn services_on(&self, network: NetworkId) -> BTreeMap<String, engine_json::NetworkService> {
+        match &*self.access.borrow() {
+            ClusterAccess::Active(cluster) => cluster.networks.dns_server.services_on(network),
+            ClusterAccess::Unknown | ClusterAccess::Inactive | ClusterAccess::Stopped => BTreeMap::new(),
+        }
+    }
+
     /// Returns the networks of the cluster that are in use on this host.
     pub fn in_use(&self) -> Vec<model::Network> {
         match &*self.access.borrow() {

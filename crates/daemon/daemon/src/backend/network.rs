@@ -1,10 +1,13 @@
 //! The cluster's networks on its nodes, for the Engine API.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use docker_api::ApiError;
 use docker_api::backend::NodeNetworks;
+use engine_json::NetworkService;
 use engine_json::container::{NetworkReport, NetworkReportItem};
-use model::{Network, Node};
+use model::{Network, NetworkId, Node};
 use node_client::NodeClient;
 
 use super::Daemon;
@@ -14,6 +17,10 @@ use task_runtime::network_report;
 impl NodeNetworks for Daemon {
     fn networks_of_cluster(&self) -> Vec<Network> {
         self.overlays.in_use()
+    }
+
+    fn services_on(&self, network: NetworkId) -> BTreeMap<String, NetworkService> {
+        self.overlays.services_on(network)
     }
 
     async fn report_own_networks(&self) -> Result<NetworkReport, ApiError> {

@@ -1,10 +1,12 @@
 //! Networks of this host, and the cluster's networks on its nodes.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use engine::Error;
 use engine_json::container::{NetworkConnect, NetworkDisconnect, NetworkReport};
-use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect};
-use model::Network;
+use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect, NetworkService};
+use model::{Network, NetworkId};
 
 use crate::backend::error::ApiError;
 
@@ -76,6 +78,9 @@ impl Networks for engine::Engine {
 pub trait NodeNetworks: Send + Sync + 'static {
     /// Returns the networks of the cluster that are in use on this host, which it also knows as a worker.
     fn networks_of_cluster(&self) -> Vec<Network>;
+
+    /// Returns the services that this host knows on an overlay, by name.
+    fn services_on(&self, network: NetworkId) -> BTreeMap<String, NetworkService>;
 
     /// Reports on the networks of this host.
     async fn report_own_networks(&self) -> Result<NetworkReport, ApiError>;

@@ -43,11 +43,15 @@ async fn inspect(app: App, Name(id): Name, query: Query, Version(version): Versi
         response = json::NetworkInspect { created: response.created, ..instance };
     }
     response.containers = network_usage::containers(&containers, &response.id);
-    if let FoundNetwork::Cluster(Some(view), network) = &found_network
+    if let FoundNetwork::Cluster(view, network) = &found_network
         && query.flag("verbose")
     {
-        response.services = network_usage::services(view, network);
-        response.peers = network_usage::peers(view, network);
+        if let Some(view) = view {
+            response.services = network_usage::services(view, network);
+            response.peers = network_usage::peers(view, network);
+        } else {
+            response.services = app.backend.services_on(network.id);
+        }
     }
     let allocated = match &found_network {
         _ if version < json::ApiVersion::new(1, 52) => return Ok(respond::ok(&response)),

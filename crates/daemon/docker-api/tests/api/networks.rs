@@ -192,6 +192,7 @@ async fn workers_show_cluster_networks_that_are_in_use_locally() {
 
     let list = host.get("/networks").await.json();
     let inspected = host.get("/networks/front").await.json();
+    let verbose = host.get("/networks/front?verbose=true").await.json();
     let removal = host.delete("/networks/front").await.error();
     for network in ["front", "back"] {
         let body = json!({"Container": "box"});
@@ -201,6 +202,8 @@ async fn workers_show_cluster_networks_that_are_in_use_locally() {
     assert_eq!(names(&list), ["bridge", "host", "none", "front"]);
     assert_eq!((&inspected["Scope"], &inspected["Driver"]), (&json!("swarm"), &json!("overlay")));
     assert_eq!(inspected["IPAM"]["Config"][0]["Subnet"], "10.9.0.0/24");
+    assert!(inspected["Services"]["web"].is_null());
+    assert_eq!(verbose["Services"]["web"]["VIP"], "10.9.0.2");
     assert!(removal.0 == 503 && removal.1.contains("not a swarm manager"), "{removal:?}");
     assert_eq!(
         host.engine.calls(),

@@ -82,6 +82,20 @@ fn services_and_containers_are_found_by_all_their_names() {
 }
 
 #[test]
+fn services_of_a_zone_are_listed_with_their_running_tasks() {
+    let starting = ServiceEndpoint { is_running: false, is_ready: false, ..member(4, C) };
+    let mut zone = zone("back", &[service(Some(VIRTUAL))], &[member(2, A), member(3, B), starting], &[]);
+    zone.remove(B);
+
+    let services = services_json(&zone);
+
+    let task =
+        NetworkTask { name: "app_web.2.x".into(), endpoint_ip: A.to_string(), ..NetworkTask::default() };
+    let web = NetworkService { vip: VIRTUAL.to_string(), tasks: vec![task], ..NetworkService::default() };
+    assert_eq!(services, BTreeMap::from([("app_web".to_owned(), web)]));
+}
+
+#[test]
 fn invalid_nameservers_are_ignored() {
     let servers = ["192.0.2.1".to_owned(), "x".to_owned(), "2001:db8::1".to_owned()];
 

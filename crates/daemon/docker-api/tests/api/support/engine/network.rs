@@ -1,11 +1,13 @@
 //! Fake networks.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use docker_api::ApiError;
 use docker_api::backend::{Networks, NodeNetworks};
 use engine::{Error, ErrorKind};
 use engine_json::container::{NetworkConnect, NetworkDisconnect, NetworkReport, NetworkReportItem};
-use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect};
+use engine_json::{Filters, NetworkCreate, NetworkCreated, NetworkInspect, NetworkService};
 
 use super::FakeEngine;
 
@@ -74,6 +76,10 @@ impl Networks for FakeEngine {
 impl NodeNetworks for FakeEngine {
     fn networks_of_cluster(&self) -> Vec<model::Network> {
         self.inner.lock().unwrap().networks_of_cluster.clone()
+    }
+
+    fn services_on(&self, _network: model::NetworkId) -> BTreeMap<String, NetworkService> {
+        [("web".to_owned(), NetworkService { vip: "10.9.0.2".into(), ..NetworkService::default() })].into()
     }
 
     async fn report_own_networks(&self) -> Result<NetworkReport, ApiError> {
