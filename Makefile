@@ -70,6 +70,7 @@ bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, 
 	@$(BENCH) spike
 	@$(BENCH) cluster
 	@$(BENCH) scale
+	@$(BENCH) storm
 	@$(BENCH) distribution
 	@$(BENCH) backup
 	@$(BENCH) remote

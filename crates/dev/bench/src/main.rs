@@ -34,6 +34,7 @@ mod side;
 mod simulated_nodes;
 mod spike;
 mod stack;
+mod storm;
 mod swarm;
 mod work_dir;
 
@@ -89,6 +90,8 @@ enum Bench {
     Cluster(cluster::Arguments),
     /// Measure three managers with up to 5,000 simulated nodes and 100,000 tasks
     Scale(scale::Arguments),
+    /// Let real agents reconnect to managers that are short of CPU time
+    Storm(storm::Arguments),
     /// The time to add a service with a route or a port to a cluster with 10 and with 5,000
     Routes(routes::Arguments),
     /// Start a large image on five nodes, each for itself and as a cluster
@@ -165,6 +168,7 @@ fn main() -> Result<()> {
         Bench::Spike(arguments) => spike::run(&arguments),
         Bench::Cluster(arguments) => cluster::run(&arguments),
         Bench::Scale(arguments) => scale::run(&arguments),
+        Bench::Storm(arguments) => storm::run(&arguments),
         Bench::Routes(arguments) => routes::run(&arguments),
         Bench::Distribution(arguments) => distribution::run(&arguments),
         Bench::Remote(arguments) => remote::run(&arguments),
