@@ -37,6 +37,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
             "image",
             "builder",
             "lab",
+            "bench",
             "task-runtime",
             "membership",
             "drover",
