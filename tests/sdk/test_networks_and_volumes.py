@@ -22,7 +22,7 @@ class Networks(TestCase):
 
         network.reload()
         self.assertEqual([pool["Subnet"] for pool in network.attrs["IPAM"]["Config"]], subnets)
-        self.assertIn(b"10.73.0.9/24", client.exec_run("ip address").output)
+        self.assertEqual(client.exec_run("sh -c 'ip address | grep -F 10.73.0.9/24'").exit_code, 0)
         eventually("the service answers", lambda: client.exec_run("timeout 5 wget -qO- wide/hosts").exit_code == 0)
 
     def test_connected_container_has_its_address_and_alias(self) -> None:
