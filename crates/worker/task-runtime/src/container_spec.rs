@@ -55,7 +55,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
             stack: assignment.spec.service_labels.get(model::STACK_LABEL).cloned(),
         },
         volume_ids: volume_ids(assignment),
-        host_config: defaults.apply(inspect::host_config(assignment, &settings)),
+        host_config: inspect::with_defaults(inspect::host_config(assignment, &settings), defaults),
         settings: defaults.apply_to_task(settings),
         addresses: hostname_addresses(assignment, on_bridge),
         networks: inspect::endpoints(assignment),

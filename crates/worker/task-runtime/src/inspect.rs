@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use agent::TaskAssignment;
 use container::{Device, Seccomp};
+use container_config::DaemonDefaults;
 use container_config::spec::HostSettings;
 use engine_json::container::{DeviceMapping, DeviceRequest, EndpointSettings, HostConfig, Resources};
 
@@ -33,6 +34,12 @@ pub fn host_config(assignment: &TaskAssignment, settings: &HostSettings) -> Host
         resources: resources(assignment, settings),
         ..HostConfig::default()
     }
+}
+
+/// Adds the defaults of the daemon. As in Docker, `Init` stays absent if the task leaves it to the daemon.
+pub fn with_defaults(config: HostConfig, defaults: &DaemonDefaults) -> HostConfig {
+    let init = config.init;
+    HostConfig { init, ..defaults.apply(config) }
 }
 
 /// Converts a line of `/etc/hosts` to the format of `--add-host`.

@@ -140,6 +140,23 @@ fn tasks_get_the_defaults_of_the_daemon_that_inspect_shows() {
 }
 
 #[test]
+fn init_of_the_daemon_applies_to_a_task_without_being_shown() {
+    let defaults = DaemonDefaults { init: true, ..DaemonDefaults::default() };
+    for (task, expected) in [
+        (r#"{"ContainerSpec": {"Image": "a"}}"#, (None, true)),
+        (EVERYTHING, (Some(true), true)),
+        (UNCONFINED, (Some(false), false)),
+    ] {
+        let assignment = parse_assignment(task);
+        let settings = settings(&assignment, &defaults).unwrap();
+
+        let shown = inspect::with_defaults(inspect::host_config(&assignment, &settings), &defaults);
+
+        assert_eq!((shown.init, settings.init), expected, "{task}");
+    }
+}
+
+#[test]
 fn volume_whose_name_fits_two_stacks_gets_the_label_of_its_own() {
     for (stack, source, is_labelled) in
         [("a_b", "a_b_c", true), ("a_b", "shared", false), ("a", "a_c", false)]
