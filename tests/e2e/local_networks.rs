@@ -41,6 +41,10 @@ fn services_use_a_bridge_with_the_configuration_of_their_node() {
     let fetch = || docker.run("exec near timeout 3 wget -q -O - http://web/").into_result().map(drop);
     eventually(30, "the task answers", fetch);
     assert!(docker.address("near", "lan").starts_with("10.98.0."));
+    let task = docker.run("ps -q --filter label=com.docker.swarm.service.name=web").success();
+    let template = "{{json .NetworkSettings.Networks.lan.Aliases}}";
+    let aliases = docker.run(&format!("container inspect --format '{template}' {task}")).success();
+    assert!(!aliases.contains("web"), "{aliases}");
 
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();

@@ -255,6 +255,8 @@ fn local_endpoint(
 /// Returns the DNS names of a container on a network.
 pub(crate) fn dns_names(record: &Record, network: &str) -> Vec<String> {
     let settings = record.networking.endpoints_config.get(network);
-    let aliases = settings.map(|settings| settings.aliases.as_slice()).unwrap_or_default();
-    endpoints::dns_names(&record.name, aliases, &record.id, &record.config.hostname)
+    // The names of a service resolve to its tasks, but are not aliases of their containers.
+    let is_task = record.origin == Origin::Task;
+    let names = settings.map(|it| if is_task { it.dns_names.as_slice() } else { it.aliases.as_slice() });
+    endpoints::dns_names(&record.name, names.unwrap_or_default(), &record.id, &record.config.hostname)
 }

@@ -27,11 +27,10 @@ impl Runtime {
         let interfaces = service.join_instances(&task.id, &spec.node_networks).await?;
         for (network, interface) in spec.node_networks.iter().zip(interfaces) {
             let attachments = spec.task.networks.iter().filter(|it| it.target == interface.network);
-            let aliases =
-                attachments.flat_map(|it| &it.aliases).chain([&spec.service_name]).cloned().collect();
+            let mut dns_names = inspect::dns_names(assignment);
+            dns_names.extend(attachments.flat_map(|it| &it.aliases).chain([&spec.service_name]).cloned());
             let endpoint = EndpointSettings {
-                aliases,
-                dns_names: inspect::dns_names(assignment),
+                dns_names,
                 endpoint_id: endpoint_id(&task.id, &interface.network),
                 network_id: interface.network.clone(),
                 gateway: if network.spec.internal { String::new() } else { interface.gateway.to_string() },
