@@ -214,7 +214,7 @@ impl Network {
             ipam_options: network.subnet.map(|_| IpamOptions {
                 driver: Driver {
                     name: ipam_driver(&network.spec.ipam),
-                    options: network.spec.ipam.options.clone(),
+                    options: ipam_options(&network.spec),
                 },
                 configs: network.subnets().map(|subnet| allocated(network, subnet)).collect(),
             }),
@@ -255,7 +255,7 @@ impl NetworkInspect {
             enable_ipv6: false,
             ipam: NetworkIpam {
                 driver: ipam_driver(ipam),
-                options: (!ipam.options.is_empty()).then(|| ipam.options.clone()),
+                options: (!ipam.options.is_empty()).then(|| ipam_options(&network.spec)),
                 config: config.collect(),
             },
             internal: *internal,
@@ -298,6 +298,15 @@ fn driver_state(network: &model::Network) -> Driver {
 
 fn ipam_driver(ipam: &model::Ipam) -> String {
     if ipam.driver.is_empty() { "default".into() } else { ipam.driver.clone() }
+}
+
+/// Returns the IPAM options. As in Swarm, an overlay that has any also reports its order of allocation.
+fn ipam_options(spec: &model::NetworkSpec) -> Labels {
+    let mut options = spec.ipam.options.clone();
+    if spec.is_overlay() && !options.is_empty() {
+        options.entry(model::NetworkSpec::SERIAL_OPTION.to_owned()).or_insert_with(|| "true".to_owned());
+    }
+    options
 }
 
 fn auxiliary(pool: &model::IpamPool) -> Labels {

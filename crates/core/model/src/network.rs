@@ -212,6 +212,8 @@ impl NetworkSpec {
     pub const MTU_OPTION: &str = "com.docker.network.driver.mtu";
     /// The driver option with which a user chooses the VNI.
     pub const VNI_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
+    /// The IPAM option with which Swarm reports that released addresses are reused last.
+    pub const SERIAL_OPTION: &str = "com.docker.network.ipam.serial";
     /// The driver option that requires an encrypted cluster.
     pub const ENCRYPTED_OPTION: &str = "encrypted";
     /// The reason for refusing a network that has both `config_from` and settings.

@@ -47,6 +47,9 @@ impl<'a> Definitions<'a> {
         for network in objects.networks {
             let mut network = network.clone();
             network.options.remove(model::NetworkSpec::VNI_OPTION);
+            if let Some(options) = &mut network.ipam.options {
+                options.remove(model::NetworkSpec::SERIAL_OPTION);
+            }
             let key = definitions.define("networks", &network.name, convert(&json!(network), NETWORK));
             definitions.keys["networks"][&network.name] = key.into();
         }

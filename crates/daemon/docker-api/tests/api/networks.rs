@@ -93,6 +93,17 @@ async fn cluster_network_is_created_inspected_and_removed() {
 }
 
 #[tokio::test]
+async fn overlay_with_ipam_options_reports_serial_allocation() {
+    let host = Host::manager().await;
+    let body = json!({"Name": "back", "Driver": "overlay", "IPAM": {"Options": {"a": "b"}}});
+    host.post("/networks/create", &body).await;
+
+    let network = host.get("/networks/back").await.json();
+
+    assert_eq!(network["IPAM"]["Options"], json!({"a": "b", "com.docker.network.ipam.serial": "true"}));
+}
+
+#[tokio::test]
 async fn invalid_networks_are_refused_with_docker_status_codes() {
     let host = Host::manager().await;
     host.post("/networks/create", &json!({"Name": "mine"})).await;
