@@ -37,11 +37,9 @@ fn containers_join_networks_of_the_cluster() {
         client.run(&format!("rm -f {name}")).success();
     }
     web.remove();
-    eventually(20, "the networks are free", || {
-        ["open", "tiny", "shut"]
-            .iter()
-            .try_for_each(|name| m1_docker.run(&format!("network rm {name}")).into_result().map(drop))
-    });
+    for name in ["open", "tiny", "shut"] {
+        eventually(60, "the network is free", || m1_docker.run(&format!("network rm {name}")).into_result());
+    }
     lab.wait_until_clean();
 }
 

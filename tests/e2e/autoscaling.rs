@@ -1,12 +1,12 @@
 //! Autoscaling by each source of load, from and to zero, across a change of the leader, and in stacks.
 
 use std::io::{ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{Ipv4Addr, TcpStream};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Lab, Service, eventually, fetch, fetch_from_replicas, fetch_path, image_archive};
+use crate::support::{Lab, Service, eventually, fetch, fetch_from_replicas, image_archive};
 
 const PORT: u16 = 8080;
 const HTTP: &str = "--publish 8080:8080 --label drover.port.8080.app_protocol=http";
@@ -19,6 +19,16 @@ fn wait_for_why(lab: &Lab, host: &str, service: &str, expected: &[&str]) {
     });
 }
 
+/// Sends a request, which may wait in the queue of the proxy until a replica has started.
+fn assert_served(address: Ipv4Addr, path: &str) {
+    let mut stream = TcpStream::connect((address, PORT)).unwrap();
+    stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    let request = format!("GET {path} HTTP/1.1\r\nHost: lab\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).unwrap();
+    let response = std::io::read_to_string(stream).unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
+}
+
 /// Keeps 24 requests in flight on a host during `steps`, none of which may fail.
 fn with_clients(lab: &Lab, host: &str, steps: impl FnOnce()) {
     let (address, is_done) = (lab.address(host), AtomicBool::new(false));
@@ -26,7 +36,7 @@ fn with_clients(lab: &Lab, host: &str, steps: impl FnOnce()) {
         for _ in 0..24 {
             scope.spawn(|| {
                 while !is_done.load(Ordering::Relaxed) {
-                    fetch_path(address, PORT, "/?wait=100").unwrap();
+                    assert_served(address, "/?wait=100");
                 }
             });
         }
@@ -45,7 +55,7 @@ fn replicas_follow_requests_down_to_zero_and_across_a_change_of_the_leader() {
     Service::create(&lab, "m1", "shop", &format!("{HTTP} {flags} drover/whoami"));
     wait_for_why(&lab, follower, "shop", &["0 replicas", "no traffic for 1s"]);
 
-    fetch(lab.address(follower), PORT).unwrap();
+    assert_served(lab.address(follower), "/");
     with_clients(&lab, follower, || {
         wait_for_why(
             &lab,

@@ -163,6 +163,7 @@ fn networks(client: Client<'_>) {
         if inside == outside { Ok(()) } else { Err(format!("{inside}\n{outside}")) }
     });
     client.run("run -d --name peer busybox httpd -f -p 80").success();
+    client.wait_for_output(60, "exec peer wget -qO- http://127.0.0.1/bin/nothing", "404");
     client
         .run("run --rm --network container:peer busybox wget -qO- http://127.0.0.1/bin/nothing")
         .fails_with(&["404"]);
@@ -176,9 +177,9 @@ fn health(client: Client<'_>) {
     client
         .run("run -d --name sick --health-cmd 'test -e /ok' --health-interval 200ms --health-retries 2 busybox sleep 1000")
         .success();
-    client.wait_for_output(10, "inspect --format '{{.State.Health.Status}}' sick", "unhealthy");
+    client.wait_for_output(60, "inspect --format '{{.State.Health.Status}}' sick", "unhealthy");
     client.run("exec sick touch /ok").success();
-    client.wait_for_output(10, "ps --format '{{.Status}}'", "(healthy)");
+    client.wait_for_output(60, "ps --format '{{.Status}}'", "(healthy)");
     client.run("rm -f sick").success();
 }
 

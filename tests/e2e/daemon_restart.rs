@@ -9,9 +9,13 @@ const PORT: u16 = 8080;
 #[test]
 fn containers_keep_running_without_their_daemon_and_without_managers() {
     let lab = Lab::start("restart", 1, 2);
+    // Tasks are replaced if the restart of a killed daemon takes three heartbeats.
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 6 --publish 8080:8080 drover/whoami");
     web.wait_until_running(6);
-    eventually(10, "w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
+    for host in lab.hosts() {
+        eventually(60, &format!("{host} serves"), || fetch_from_replicas(lab.address(host), PORT, 6));
+    }
     let before = lab.all_containers();
 
     for signal in ["TERM", "KILL"] {

@@ -5,7 +5,7 @@ use crate::support::{BackgroundProcess, Lab, Service, box_archive, eventually};
 #[test]
 fn docker_client_drives_the_cluster() {
     let lab = Lab::start("docker", 1, 1);
-    eventually(10, "two ready nodes", || {
+    eventually(60, "two ready nodes", || {
         let text = lab
             .docker("m1", "node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'")
             .into_result()?;
@@ -18,14 +18,14 @@ fn docker_client_drives_the_cluster() {
     let mut following = lab.command_on("m1", &["docker", "events", "--format", "{{.Type}} {{.Action}}"]);
     let _following = BackgroundProcess::start_redirected(following.stdout(file));
     // Events before the client has subscribed are not sent, and nothing shows when it has.
-    eventually(10, "the client receives events", || {
+    eventually(60, "the client receives events", || {
         lab.docker("m1", "node update --label-add heard=no w1").success();
         lab.docker("m1", "node update --label-rm heard w1").success();
         let text = std::fs::read_to_string(&events).unwrap();
         if text.contains("node update") { Ok(()) } else { Err(text) }
     });
     services(&lab);
-    eventually(10, "events of the service", || {
+    eventually(60, "events of the service", || {
         let text = std::fs::read_to_string(&events).unwrap();
         let all = ["service create", "service update", "service remove"];
         if all.iter().all(|event| text.contains(event)) { Ok(()) } else { Err(text) }

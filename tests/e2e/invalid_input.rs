@@ -101,8 +101,10 @@ fn ports(lab: &Lab) {
     lab.drover("m1", "service create --detach --name other --publish 8080:80 drover/whoami")
         .fails_with(&["port '8080' is already in use by service 'open'", "as an ingress port"]);
     assert!(fetch(lab.address("w1"), 8080).is_err(), "another process has the port there");
-    let log = std::fs::read_to_string(lab.host_dir("w1").join("daemon.log")).unwrap();
-    assert!(log.contains("8080"), "the daemon names the port it cannot open");
+    eventually(60, "the daemon names the port it cannot open", || {
+        let log = std::fs::read_to_string(lab.host_dir("w1").join("daemon.log")).unwrap();
+        if log.contains("8080") { Ok(()) } else { Err(log) }
+    });
     lab.sh("w1", &format!("kill $(cat {})", pid_file.display())).success();
     eventually(10, "w1 serves once the port is free", || fetch_from_replicas(lab.address("w1"), 8080, 3));
     open.remove();

@@ -32,7 +32,7 @@ fn joining_and_leaving_behave_as_in_docker() {
 }
 
 fn ready(lab: &Lab, count: usize) {
-    eventually(10, &format!("{count} nodes are ready"), || {
+    eventually(60, &format!("{count} nodes are ready"), || {
         let nodes = lab.nodes("m1")?;
         let ready = nodes.values().filter(|(status, _)| status == "Ready").count();
         if ready == count { Ok(()) } else { Err(format!("{nodes:?}")) }

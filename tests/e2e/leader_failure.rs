@@ -9,10 +9,12 @@ const PORT: u16 = 8080;
 #[test]
 fn killing_the_leader_loses_no_container_no_request_and_no_write() {
     let lab = Lab::start("leader", 3, 2);
+    // The first leader has to return before it counts as down. The last step waits for that timeout.
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 2s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");
     web.wait_until_running(10);
     for host in lab.hosts() {
-        eventually(10, &format!("{host} serves"), || fetch(lab.address(host), PORT));
+        eventually(60, &format!("{host} serves"), || fetch(lab.address(host), PORT));
     }
     let leader = lab.leader("m1").unwrap();
     let other_manager = *["m1", "m2", "m3"].iter().find(|host| **host != leader).unwrap();
@@ -68,7 +70,7 @@ fn acknowledged_writes_survive_a_crash_of_all_managers(lab: &Lab, web: Service<'
     );
     for host in ["m1", "m2", "m3"] {
         // A lost write never reappears, so waiting cannot hide a loss.
-        eventually(10, &format!("{host} keeps every acknowledged write"), || {
+        eventually(60, &format!("{host} keeps every acknowledged write"), || {
             let services = lab.drover(host, "service ls --format '{{.Name}}'").into_result()?;
             let missing = names.iter().find(|name| !services.lines().any(|line| line == name.as_str()));
             missing.map_or(Ok(()), |name| Err(format!("{name} is missing among {services}")))

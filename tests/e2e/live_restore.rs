@@ -56,8 +56,6 @@ fn containers_keep_running_while_the_daemon_is_replaced() {
     client.wait_for_output(20, "inspect --format '{{.State.Status}}' again", "running");
     client.wait_for_output(10, "exec box0 cat /ended", "done");
     assert_eq!(pids_and_start_times(client), before, "no container was restarted");
-    // The last container started shortly before the daemon was killed. Its log has to contain later lines, too.
-    client.wait_for_output(20, &format!("logs box{}", COUNT - 1), "line 100");
     for number in 0..COUNT {
         lines_are_whole(client, number);
     }
@@ -112,11 +110,13 @@ fn start_attached_clients(client: Client<'_>, dir: &Path) -> Vec<BackgroundProce
 
 #[track_caller]
 fn lines_are_whole(client: Client<'_>, number: usize) {
-    let text = client.run(&format!("logs box{number}")).success();
-    let lines: Vec<&str> = text.lines().collect();
-    assert!(lines.len() >= 100, "box{number} logged {} lines", lines.len());
-    for (index, line) in lines.iter().enumerate() {
-        assert_eq!(*line, format!("line {}", index + 1), "box{number} lost a line");
+    // The last containers started shortly before the daemon was killed. Their logs have to contain later lines, too.
+    let (text, _) = eventually(60, &format!("box{number} has logged 100 lines"), || {
+        let text = client.run(&format!("logs box{number}")).success();
+        if text.lines().count() >= 100 { Ok(text) } else { Err(text) }
+    });
+    for (index, line) in text.lines().enumerate() {
+        assert_eq!(line, format!("line {}", index + 1), "box{number} lost a line");
     }
 }
 

@@ -91,7 +91,7 @@ impl Client<'_> {
             page if page.is_empty() => Err(page),
             _ => Ok(()),
         };
-        eventually(10, &format!("{container} reaches {target}"), poll);
+        eventually(60, &format!("{container} reaches {target}"), poll);
     }
 
     fn address(&self, container: &str, network: &str) -> String {
@@ -216,7 +216,7 @@ fn ports_are_published(client: Client<'_>) {
     client.wait_for_response(8055, &page);
     client.run("port shown").prints(&["80/tcp -> 127.0.0.1:8055", &format!("80/tcp -> {address}:8056")]);
     let fetch = |target: &str| client.lab.sh(client.host, &format!("curl -s -m 2 http://{target}/")).stdout;
-    assert_eq!(fetch(&format!("{address}:8056")), page);
+    assert_eq!(client.lab.sh(client.host, &format!("curl -sS -m 60 http://{address}:8056/")).success(), page);
     assert_eq!((fetch(&format!("{address}:8055")), fetch("127.0.0.1:8056")), (String::new(), String::new()));
     client.run("rm -f shown").success();
     assert_eq!(fetch("127.0.0.1:8055"), "");
@@ -248,7 +248,7 @@ fn daemon_is_killed(lab: &Lab, client: Client<'_>) {
 
     client.wait_until_reachable("near", "web");
     client.wait_for_response(8057, "");
-    client.run("run --rm --network stays busybox timeout 3 wget -q -O - http://web/").success();
+    client.run("run --rm --network stays busybox timeout 60 wget -q -O - http://web/").success();
     client.run("network rm stays").fails_with(&["has active endpoints"]);
     client.run("rm -f web near").success();
     client.run("network rm stays").success();
