@@ -97,6 +97,23 @@ impl<'a> Spec<'a> {
 }
 
 impl Network<'_> {
+    pub fn copy_settings(self, from: crate::view::Network<'_>) {
+        const FIELDS: [&str; 9] = [
+            "Name",
+            "Driver",
+            "Labels",
+            "Options",
+            "IPAM",
+            "EnableIPv6",
+            "Internal",
+            "Attachable",
+            "Ingress",
+        ];
+        for field in FIELDS {
+            self.0[field] = from.json()[field].clone();
+        }
+    }
+
     pub fn set_option(self, name: &str, value: &str) {
         self.0["Options"][name] = value.into();
     }

@@ -11,9 +11,6 @@ use crate::finding::Findings;
 use crate::json::import_id;
 use crate::{Action, Cluster, Kind, Level, Object};
 
-const FIELDS: [&str; 9] =
-    ["Name", "Driver", "Labels", "Options", "IPAM", "EnableIPv6", "Internal", "Attachable", "Ingress"];
-
 /// Returns `true` for the networks `host` and `bridge`.
 pub(crate) fn is_predefined(network: &crate::swarm_state::Object) -> bool {
     network.json.network_view().labels()["com.docker.swarm.predefined"].is_string()
@@ -57,9 +54,7 @@ fn convert(network: &crate::swarm_state::Object, cluster: &Cluster) -> Object {
     let mut findings = Findings::with_unknown_fields("network", network);
     let mut body = Value::Null;
     edit::Network(&mut body).set_scope("swarm");
-    for field in FIELDS {
-        body[field] = network.json[field].clone();
-    }
+    edit::Network(&mut body).copy_settings(network.json.network_view());
     edit::Network(&mut body).remove_option(NetworkSpec::VNI_OPTION);
     if matches!(body.network_view().driver(), "" | "overlay") {
         convert_mtu(&mut body, &mut findings);

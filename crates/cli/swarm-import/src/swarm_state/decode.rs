@@ -8,6 +8,7 @@ use crate::swarm_state::budget::Budget;
 use crate::swarm_state::protobuf::{Fields, Wire, first_fields};
 use crate::swarm_state::schema::{Field, Kind, Presence, Schema};
 use crate::swarm_state::{Corruption, Error, Object};
+use crate::view::View;
 
 /// The approximate memory of a JSON object, and of any value with its key.
 const MAP_BYTES: usize = 640;
@@ -25,7 +26,7 @@ pub fn object(message: &[u8], schema: Schema, budget: &mut Budget) -> Result<Obj
     let mut json = Value::Null;
     decoder.message(message, schema, &mut json)?;
     move_pids_limit(&mut json);
-    let version = json["Version"]["Index"].as_u64().unwrap_or(0);
+    let version = json.object_view().version().index();
     Ok(Object {
         id: id(message)?.to_owned(),
         version,

@@ -4,6 +4,8 @@ use std::fmt;
 
 use serde_json::Value;
 
+use crate::view::View;
+
 /// The cluster state. Each list of objects is sorted by id.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct State {
@@ -41,8 +43,9 @@ pub struct Object {
 impl Object {
     /// Returns the name; that of a node is its host name, and that of a task its id.
     pub fn name(&self) -> &str {
-        let names = [&self.json["Description"]["Hostname"], &self.json["Spec"]["Name"], &self.json["Name"]];
-        names.into_iter().find_map(Value::as_str).unwrap_or(&self.id)
+        let object = self.json.object_view();
+        let names = [object.description().hostname(), object.spec().name(), self.json.network_view().name()];
+        names.into_iter().find(|name| !name.is_empty()).unwrap_or(&self.id)
     }
 }
 
