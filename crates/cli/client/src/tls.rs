@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use rustls::crypto::ring::default_provider;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{CertificateError, ClientConfig, RootCertStore};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use serde::{Deserialize, Serialize};
@@ -55,6 +55,14 @@ impl Certificates {
     }
 }
 
+/// The certificate of a daemon is not from the CA that the client has.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "its certificate is from another CA: check the address; after `swarm ca --rotate`, ask an administrator for new \
+     credentials from `drover user renew`"
+)]
+pub(crate) struct OtherCa;
+
 /// Connects to `HOST:PORT`.
 pub(crate) async fn connect(address: &str, certificates: &Certificates) -> io::Result<TlsStream<TcpStream>> {
     let config = client_config(&certificates.load()?)?;
@@ -63,7 +71,15 @@ pub(crate) async fn connect(address: &str, certificates: &Certificates) -> io::R
     let stream = TcpStream::connect(address).await?;
     // Otherwise the request waits until the end of the handshake is acknowledged.
     stream.set_nodelay(true)?;
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await
+    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(explain_handshake)
+}
+
+/// Adds the remedy to the error of a handshake. A new root with the name of the former one causes a bad signature.
+pub(crate) fn explain_handshake(error: io::Error) -> io::Error {
+    use CertificateError::{BadSignature, UnknownIssuer};
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    let is_other_ca = matches!(cause, Some(rustls::Error::InvalidCertificate(BadSignature | UnknownIssuer)));
+    if is_other_ca { io::Error::new(error.kind(), OtherCa) } else { error }
 }
 
 fn client_config(identity: &TlsIdentity) -> io::Result<ClientConfig> {

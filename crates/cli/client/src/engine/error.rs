@@ -5,6 +5,7 @@ use http::StatusCode;
 
 use crate::DaemonHost;
 use crate::managers::NoManager;
+use crate::tls::OtherCa;
 
 /// An error of a request to the daemon.
 #[derive(Debug, thiserror::Error)]
@@ -48,8 +49,9 @@ fn unreachable_text(host: &DaemonHost, cause: &std::io::Error) -> String {
     if cause.get_ref().is_some_and(|cause| cause.is::<NoManager>()) {
         return cause.to_string();
     }
-    if matches!(host.current(), DaemonHost::Ssh(_)) {
-        // ssh or the remote client has printed the reason.
+    // ssh or the remote client has printed the reason.
+    let is_ssh = matches!(host.current(), DaemonHost::Ssh(_));
+    if is_ssh || cause.get_ref().is_some_and(|cause| cause.is::<OtherCa>()) {
         return format!("Cannot connect to the Drover daemon at {host}: {cause}");
     }
     match cause.kind() {
@@ -78,5 +80,19 @@ mod tests {
         let text = unreachable_text(&"ssh://m1".parse().unwrap(), &std::io::Error::other("refused"));
 
         assert_eq!(text, "Cannot connect to the Drover daemon at ssh://m1: refused");
+    }
+
+    #[test]
+    fn certificate_of_another_ca_suggests_new_credentials() {
+        use rustls::CertificateError::{BadSignature, Expired, UnknownIssuer};
+        let host = DaemonHost::Tcp("m1:2376".into());
+
+        for (reason, is_other_ca) in [(BadSignature, true), (UnknownIssuer, true), (Expired, false)] {
+            let cause = std::io::Error::other(rustls::Error::InvalidCertificate(reason));
+
+            let text = unreachable_text(&host, &crate::tls::explain_handshake(cause));
+
+            assert_eq!(text.ends_with("`drover user renew`"), is_other_ca, "{text}");
+        }
     }
 }
