@@ -4,6 +4,10 @@ use image_reference::Digest;
 
 use crate::{ImageTagId, Meta, NodeId, Timestamp};
 
+/// Precedes the stack in the names of its images. Any other name may be the base of another user's build, or the image
+/// of a privileged container, which the cluster state does not show.
+pub const STACK_IMAGE_PREFIX: &str = "localhost:5000/stacks/";
+
 /// The images that a name means in the cluster. Written by: `control`; once by `content-tracker`, after format 4.
 /// `scheduler` removes the targets without nodes once no service needs the name.
 #[derive(Debug, Clone, PartialEq, Eq)]

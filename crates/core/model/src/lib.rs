@@ -132,7 +132,7 @@ pub use id::{
     VolumeId,
 };
 pub use image_reference::ProjectArchive;
-pub use image_tag::{ImageTag, TagChange, TagTarget};
+pub use image_tag::{ImageTag, STACK_IMAGE_PREFIX, TagChange, TagTarget};
 pub use invalid::Invalid;
 pub use kept_image::{KeeperState, KeptImage, ResolvedImage};
 pub use label_update::LabelUpdate;

@@ -30,6 +30,6 @@ use crate::api_http::{
 
 pub use access::Access;
 pub use audit::ApiUser;
-pub use authorization::STACK_IMAGE_PREFIX;
 pub use backend::{ApiError, Backend, LocalState, Membership, Status};
+pub use model::STACK_IMAGE_PREFIX;
 pub use server::{Listener, serve};

@@ -3,13 +3,9 @@
 //! A manager determines the stack of a build. All further decisions depend on that name alone, so that a worker makes
 //! them too, while it reads the Dockerfile.
 
-use model::{BuildAccess, User, UserRole};
+use model::{BuildAccess, STACK_IMAGE_PREFIX, User, UserRole};
 
 use crate::{Denied, container, refuse};
-
-/// Precedes the stack in the names of its images. Any other name may be the base of another user's build, or the image
-/// of a privileged container, which the cluster state does not show.
-pub const STACK_IMAGE_PREFIX: &str = "localhost:5000/stacks/";
 
 /// Returns the stack to which a build of the user is restricted; `None` for an administrator.
 pub fn build_stack<'a>(user: &'a User, requested: Option<&'a str>) -> Result<Option<&'a str>, Denied> {

@@ -28,7 +28,7 @@ mod volumes;
 use model::{Task, User, UserRole};
 use store::{Change, Object, View};
 
-pub use crate::build::{STACK_IMAGE_PREFIX, authorize_build, authorize_tag, build_stack, may_tag};
+pub use crate::build::{authorize_build, authorize_tag, build_stack, may_tag};
 use crate::scope::Scope;
 
 /// A client that has authenticated with a certificate.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 use image::{CachedStep, Digest, Image, Platform, ProgressReporter, Reference};
+use model::STACK_IMAGE_PREFIX;
 use tokio::sync::mpsc;
 
 use crate::Error;
@@ -78,10 +79,12 @@ impl Build<'_> {
         Ok(imported)
     }
 
-    /// Returns the image of the cluster's tag for a forwarded build. The tag of this node may be an earlier copy.
+    /// Returns the image of the cluster's tag for a forwarded build, or for the name of a stack, which any manager
+    /// builds. The tag of this node may be an earlier copy.
     async fn find_in_cluster(&self, name: &str, platform: Option<&Platform>) -> Result<Option<Image>, Error> {
         let tag = name.parse::<Reference>().ok().filter(|tag| tag.digest().is_none());
-        let Some(tag) = tag.filter(|_| self.request.is_forwarded && !self.request.pull) else {
+        let is_cluster_wide = self.request.is_forwarded || name.starts_with(STACK_IMAGE_PREFIX);
+        let Some(tag) = tag.filter(|_| is_cluster_wide && !self.request.pull) else {
             return Ok(None);
         };
         let platform = platform.cloned().unwrap_or_else(Platform::host);
