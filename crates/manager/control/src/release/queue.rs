@@ -9,7 +9,7 @@ use model::{
     RevisionState, Service, ServiceSpec, TaskState, Timestamp,
 };
 use orchestrator::revision;
-use store::View;
+use store::{Draft, Env, Touched, View};
 
 use super::step;
 
@@ -158,10 +158,17 @@ pub(super) fn may_get_resources(view: &View, release: &Release, now: Timestamp) 
     services_of(view, release).any(|service| match &service.pending {
         Some(pending) => !pending.has_failed(),
         None => {
-            is_being_planned(service, now)
-                && service.endpoint.ports.iter().any(|port| wanted.contains(&port.published))
+            service.endpoint.ports.iter().any(|port| wanted.contains(&port.published))
+                && (is_being_planned(service, now) || is_allocation_due(view, service, now))
         }
     })
+}
+
+/// Returns `true` if the next pass changes the ports of a service. After a time without a leader, it is late.
+fn is_allocation_due(view: &View, service: &Service, now: Timestamp) -> bool {
+    let (mut draft, mut next_id) = (Draft::new(view.clone()), rand::random::<u128>);
+    allocator::plan(&mut draft, &Touched::Everything, &mut Env::new(now, &mut next_id));
+    draft.view().service(service.id).is_some_and(|planned| planned.endpoint.ports != service.endpoint.ports)
 }
 
 /// Returns the services of the executed steps.

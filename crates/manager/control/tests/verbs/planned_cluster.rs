@@ -107,6 +107,13 @@ impl PlannedCluster {
         }
     }
 
+    /// Runs the allocator, which the other passes omit.
+    pub async fn allocate(&self) {
+        let (mut draft, mut next_id) = (Draft::new(self.manager.view()), rand::random::<u128>);
+        allocator::plan(&mut draft, &Touched::Everything, &mut Env::new(self.now(), &mut next_id));
+        self.commit(draft.into_plan().changes).await;
+    }
+
     /// Lets a millisecond pass without planning, so that two writes have different times.
     pub fn tick(&self) {
         NOW.set(self.now().plus(Duration::from_millis(1)));

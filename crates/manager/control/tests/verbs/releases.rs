@@ -90,6 +90,23 @@ async fn refused_release_changes_nothing() {
 }
 
 #[tokio::test]
+async fn port_moves_between_services_however_late_it_is_freed() {
+    let mut cluster = deployed("new x0 image=v1 | old x0 image=v1 publish=82:80").await;
+    cluster.allocate().await;
+
+    let id = release(&cluster, "new x0 image=v1 publish=82:80 | old x0 image=v1").await;
+    cluster.run(20).await;
+    assert_eq!(states(&cluster, [id]), [Running]);
+    for _ in 0..2 {
+        cluster.allocate().await;
+        cluster.run(10).await;
+    }
+
+    assert_eq!(states(&cluster, [id]), [Succeeded]);
+    assert_eq!(["new", "old"].map(|name| cluster.manager.service(name).endpoint.ports.len()), [1, 0]);
+}
+
+#[tokio::test]
 async fn releases_queue_behind_a_running_migration() {
     let mut cluster = deployed(&shop("v1", "v1")).await;
     let second = release(&cluster, &shop("v2", "v2")).await;
