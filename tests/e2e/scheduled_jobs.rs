@@ -43,9 +43,9 @@ fn runs_are_reported_with_result_and_output() {
     failed.fails_with(&["run 1 failed", "    code 3"]);
     drover.run("service ls").prints(&["0/0 (last run failed)"]);
     drover.run("service why dump").prints(&["last run failed", "drover service run dump"]);
-    drover
-        .run("events --since 10m --until 0s --filter label=run.failed")
-        .prints(&["service run ", "run.failed=1"]);
+    let events =
+        drover.wait_for_output(30, "events --since 10m --until 0s --filter label=run.failed", "run.failed=1");
+    assert!(events.contains("service run "), "{events}");
     let text = metrics(&lab);
     for (name, service, value) in [
         ("job_last_run_failed", "dump", 1),

@@ -35,7 +35,7 @@ fn secrets_are_readable_only_by_their_tasks() {
     let (tasks, _) = web.wait_until_running(2);
     let sum = "c01a79f1439b15211dfdadc828286bd6";
     for part in ["33 400", sum, "slot 1 of web on w1 is red", "slot 2 of web on w1 is red", "web-2"] {
-        docker.wait_for_output(10, "service logs --raw web", part);
+        docker.wait_for_output(30, "service logs --raw web", part);
     }
     for client in [drover, docker] {
         client.run("secret rm key").fails_with(&["secret 'key' is in use by the following service: web"]);

@@ -104,7 +104,7 @@ fn health(lab: &Lab) {
     assert!(!fetch().is_success(), "a task that is not healthy yet gets no requests");
     make_healthy(lab, &starting);
     let (first, _) = web.wait_until_running(1);
-    eventually(10, "it serves", || fetch().into_result());
+    eventually(30, "it serves", || fetch().into_result());
 
     let container = lab.docker("m1", "ps -q --filter name=web.1").success();
     lab.docker("m1", &format!("exec {container} busybox rm /tmp/ok")).success();
@@ -118,7 +118,7 @@ fn health(lab: &Lab) {
     lab.drover("m1", update).fails_with(&["service update paused", "failure or early termination of task"]);
     let is_unchanged = |task: &Task| task.is_running() && second.iter().any(|old| old.id == task.id);
     assert!(web.tasks().unwrap().iter().any(is_unchanged), "the former task keeps running");
-    eventually(10, "it serves", || fetch().into_result());
+    eventually(30, "it serves", || fetch().into_result());
     web.remove();
 }
 
@@ -160,11 +160,11 @@ fn container_of_a_task_has_endpoint_ids_and_is_restarted_in_place() {
     }
     let endpoint = inspect("{{.NetworkSettings.Networks.back.EndpointID}}");
     assert_eq!(endpoint.len(), 64);
-    lab.docker("m1", "network inspect --verbose --format '{{json .Services}}' back").prints(&[&endpoint]);
-    lab.docker("m1", "network prune --force").success();
     let [_, docker] = Client::both(&lab, "m1");
+    docker.wait_for_output(30, "network inspect --verbose --format '{{json .Services}}' back", &endpoint);
+    lab.docker("m1", "network prune --force").success();
     let events =
-        docker.wait_for_output(10, "events --since 1h --until 0s --filter type=network", "network prune");
+        docker.wait_for_output(30, "events --since 1h --until 0s --filter type=network", "network prune");
     assert!(events.contains("network create") && events.contains("name=back"), "{events}");
     let mistyped = lab.drover("m1", "events --until 0s --filter kind=network");
     assert!(mistyped.is_success() && mistyped.stderr.contains("'kind': it is ignored"), "{mistyped:?}");

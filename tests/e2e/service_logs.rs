@@ -16,6 +16,9 @@ fn followed_logs_survive_failures_of_daemons_and_hosts() {
     let (tasks, _) = service.wait_until_running(3);
     let (flood, _stalled) = flood(&lab);
     let clients = Client::both(&lab, "m1");
+    for task in &tasks {
+        clients[0].wait_for_output(30, &format!("service logs --raw {}", task.id), "line 2");
+    }
     clients.iter().for_each(|client| options(*client, &tasks.first().unwrap().id));
     let followed = clients.map(|client| FollowedLog::start(client, dir.path()));
     followed.iter().for_each(|log| log.wait_for_more_lines(&["m1", "w1", "w2"]));

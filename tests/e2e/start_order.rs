@@ -16,6 +16,7 @@ fn stack_starts_in_dependency_order_and_is_removed_in_reverse() {
     web.wait_until("both are made ready", |tasks| {
         tasks.len() == 2 && tasks.iter().all(|task| task.state.starts_with("Ready "))
     });
+    web.wait_for_error("waits for shop_migrate to complete");
     docker.run("service ps --no-trunc shop_web").prints(&["waits for shop_migrate to complete"]);
     drover.run("service why shop_web").prints(&["waits for shop_migrate to complete"]);
 
@@ -34,6 +35,10 @@ fn stack_starts_in_dependency_order_and_is_removed_in_reverse() {
 
     // A later failure of a dependency does not prevent scaling.
     drover.run("service scale --detach shop_db=0").success();
+    eventually(60, "the database has stopped", || {
+        let running = lab.drover("w1", "ps -q --filter name=shop_db").into_result()?;
+        if running.is_empty() { Ok(()) } else { Err(running) }
+    });
     drover.run("service scale --detach shop_web=3").success();
     web.wait_until("a third one was started", |tasks| {
         tasks.iter().any(|task| task.state.starts_with("Failed "))

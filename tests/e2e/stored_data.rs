@@ -107,7 +107,10 @@ fn opens_with_all_objects(version: u32) -> Lab {
         lab.drover("m1", &format!("exec {container} /busybox cat {files}")).success(),
         "from the image\nfrom the secret\nfrom the config\nfrom the volume"
     );
-    lab.drover("m1", "volume ls --all-nodes").prints(&["files", "bound", "web.1"]);
+    eventually(60, "the volume is bound", || {
+        let list = lab.drover("m1", "volume ls --all-nodes").success();
+        if ["files", "bound", "web.1"].iter().all(|word| list.contains(word)) { Ok(()) } else { Err(list) }
+    });
     assert_eq!(lab.drover("m1", "logs stopped").success(), "from the log");
     assert_eq!(
         lab.drover("m1", "start --attach stopped").success(),

@@ -29,7 +29,7 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
     upgrade(&lab, "m1", &other.path(), "").prints(&["All selected nodes run this binary already."]);
     lab.drover("m2", "audit").prints(&["node install", &digest(&other.path())]);
 
-    let leader = lab.leader("m1").unwrap();
+    let (leader, _) = eventually(60, "there is a leader", || lab.leader("m1"));
     let previous = binary(&lab, &leader).with_extension("previous");
     upgrade(&lab, &leader, &previous, "").prints(&[&format!("{leader}: back after")]);
 

@@ -88,6 +88,7 @@ fn killed_move_is_repeated(lab: &Lab, service: &Service<'_>, from: &str, to: &st
     lab.docker("m1", "exec db.1 dd if=/dev/urandom of=/data/large bs=1M count=32").success();
     let expected = lab.docker("m1", checksum).success();
     lab.drover("m1", "service scale --detach db=0").success();
+    service.wait_until_running(0);
     let entries = || fs::read_dir(lab.host_dir(to).join("data/volumes")).unwrap().count();
     let entries_before = entries();
 

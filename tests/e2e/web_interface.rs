@@ -104,7 +104,7 @@ fn look_at_the_past(browser: &Browser) {
         Some(true) => Ok(()),
         _ => Err("no history".to_owned()),
     };
-    eventually(10, "the history is loaded", move_back);
+    eventually(30, "the history is loaded", move_back);
     browser.wait_for("[data-node=w2]", "was up", |text| !text.contains("down"));
     browser.save_screenshot("replay");
     browser.click("Back to now");

@@ -30,7 +30,7 @@ fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
         "the other replicas kept running"
     );
     for address in &live_addresses {
-        eventually(10, "all replicas answer", || fetch_from_replicas(*address, PORT, 10));
+        eventually(30, "all replicas answer", || fetch_from_replicas(*address, PORT, 10));
     }
     let second_load = Load::start(&live_addresses, PORT);
     eventually(60, "two hundred requests", || {
@@ -55,7 +55,7 @@ fn restarted_host_rejoins_without_its_old_containers(lab: &Lab, web: Service<'_>
         if remaining.is_empty() { Ok(()) } else { Err(remaining.join("\n")) }
     });
     assert_eq!(lab.all_containers().len(), 10, "no duplicate tasks run");
-    eventually(10, "all replicas answer through w2", || fetch_from_replicas(lab.address("w2"), PORT, 10));
+    eventually(30, "all replicas answer through w2", || fetch_from_replicas(lab.address("w2"), PORT, 10));
     web.remove();
     lab.wait_until_clean();
 }

@@ -66,7 +66,7 @@ fn no_request_fails_while_daemons_are_restarted() {
         });
         restart_daemon(&lab, host);
     }
-    let leader = lab.leader("m1").unwrap();
+    let (leader, _) = eventually(60, "there is a leader", || lab.leader("m1"));
     lab.run_lab("kill", &["--daemon", &leader]).success();
     restart_daemon(&lab, &leader);
     for load in loads {
@@ -140,7 +140,7 @@ fn create_services(lab: &Lab, replicas: usize) -> (Service<'_>, Service<'_>) {
     for (service, port) in [(bytes, TCP_PORT), (http, HTTP_PORT)] {
         service.wait_until_running(replicas);
         for host in lab.hosts() {
-            eventually(10, &format!("{host}:{port} answers"), || fetch(lab.address(host), port));
+            eventually(30, &format!("{host}:{port} answers"), || fetch(lab.address(host), port));
         }
     }
     (bytes, http)

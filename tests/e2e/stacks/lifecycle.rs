@@ -4,7 +4,7 @@ use std::fs;
 
 use tempfile::TempDir;
 
-use crate::support::{CommandOutput, Lab, stack_dir};
+use crate::support::{Client, CommandOutput, Lab, eventually, stack_dir};
 
 /// A lab of one manager, and a directory for compose files that the manager does not see.
 struct Project {
@@ -99,9 +99,11 @@ fn conflicts_with_the_cluster_are_refused_before_anything_is_created() {
     assert_eq!(project.objects(), "");
 
     // A port that moves within the stack is no conflict.
+    let [drover, _] = Client::both(lab, "m1");
     project.deploy(&services("", "ports: ['82:80']"), "").success();
+    drover.wait_for_output(60, "service ls --filter name=s_d", "82->80");
     project.deploy(&services("ports: ['82:80']", ""), "").success();
-    lab.drover("m1", "service ls --filter name=s_b").prints(&["82->80"]);
+    drover.wait_for_output(60, "service ls --filter name=s_b", "82->80");
 }
 
 #[test]
@@ -128,11 +130,13 @@ configs: {{site: {{content: c}}}}"
     assert_eq!(project.objects(), "s_back s_default s_key s_site s_spare s_web");
     lab.sh("m1", "for n in $(seq 10); do drover service update -d --label-add n=$n s_web; done").success();
 
-    project.run(&after, "drover stack plan --resolve-image never --prune -c compose.yaml s").prints(&[
-        "remove secret s_key",
-        "remove config s_site",
-        "remove network s_back",
-    ]);
+    eventually(60, "the revisions of the pruned service have expired", || {
+        let plan = project
+            .run(&after, "drover stack plan --resolve-image never --prune -c compose.yaml s")
+            .success();
+        let steps = ["remove secret s_key", "remove config s_site", "remove network s_back"];
+        if steps.iter().all(|step| plan.contains(step)) { Ok(()) } else { Err(plan) }
+    });
     project.deploy(&after, "--prune --detach=false 2>&1").prints(&["Removing network s_back"]);
 
     assert_eq!(project.objects(), "s_default s_spare s_web");

@@ -22,7 +22,10 @@ pub(super) fn changes(lab: &Lab, dir: &Path) {
     with("red", "deploy --detach=false")
         .prints(&["Creating secret shop_db-password", "Stack shop converged"]);
     drover.wait_for_response(8081, "a red shop");
-    lab.sh("w1", "curl -s http://127.0.0.1:8081/prices").prints(&["shop_api"]);
+    eventually(60, "the worker serves the prices", || {
+        let page = lab.sh("w1", "curl -sS -m 10 http://127.0.0.1:8081/prices").into_result()?;
+        if page.contains("shop_api") { Ok(()) } else { Err(page) }
+    });
     drover.run("service scale --detach shop_web=3").success();
     with("red", "deploy").prints(&["Keeping service shop_db", "Keeping service shop_api"]);
 

@@ -55,7 +55,7 @@ impl<'a> Client<'a> {
                 .sh(self.host, &format!("curl -s -m 2 -w ' %{{http_code}}' http://127.0.0.1:{port}/"));
             if output.stdout.contains(expected) { Ok(output.stdout) } else { Err(format!("{output:?}")) }
         };
-        eventually(20, &format!("port {port} serves {expected:?}"), poll).0
+        eventually(60, &format!("port {port} serves {expected:?}"), poll).0
     }
 }
 

@@ -70,6 +70,9 @@ fn volume_moves_only_while_unused(swarm: &Swarm, image: &str) {
     let command = "sh -c 'echo drover >> /data/log; sleep 1000'";
     lab.drover("m1", &format!("service create --name db {flags} {image} {command}")).success();
     wait_for_task(swarm, "db", &format!("w1 {image} Running"));
+    eventually(60, "the task has written", || {
+        lab.drover("m1", "exec db.1 grep drover /data/log").into_result()
+    });
     lab.drover("m1", "service rm db").success();
 
     for _ in 0..2 {

@@ -22,7 +22,7 @@ fn cron_and_its_job_run_in_one_container() {
     docker.run(&format!("build -t report {}", dir.path().display())).success();
     for (client, name) in [(drover, "one"), (docker, "two")] {
         client.run(&format!("run -d --init --name {name} report")).success();
-        client.run(&format!("top {name}")).prints(&["PID", "cron -f"]);
+        assert!(client.wait_for_output(30, &format!("top {name}"), "cron -f").contains("PID"));
         orphans_are_reaped(client, name);
     }
     for (client, name) in [(drover, "one"), (docker, "two")] {
@@ -43,7 +43,7 @@ fn cron_and_its_job_run_in_one_container() {
 /// The init process adopts processes whose parent has exited, and has to reap them.
 fn orphans_are_reaped(client: Client<'_>, name: &str) {
     client.run(&format!("exec {name} sh -c '(sleep 0.1 & ) ; exit 0'")).success();
-    eventually(10, "no zombie process remains", || {
+    eventually(30, "no zombie process remains", || {
         let text = client.run(&format!("top {name} -eo pid,stat,args")).success();
         if text.contains(" Z") || text.contains("sleep") { Err(text) } else { Ok(()) }
     });

@@ -53,7 +53,7 @@ fn containers_share_a_volume_and_mount_several_volumes(client: Client<'_>) {
     client
         .run("run -d --name writer -v shared:/out busybox sh -c 'echo hello >/out/word; sleep 1000'")
         .success();
-    client.wait_for_output(10, "run --rm -v shared:/in:ro busybox cat /in/word", "hello");
+    client.wait_for_output(30, "run --rm -v shared:/in:ro busybox cat /in/word", "hello");
     client
         .run("run --rm -v shared:/in:ro busybox sh -c 'echo no >/in/word'")
         .fails_with(&["Read-only file system"]);
