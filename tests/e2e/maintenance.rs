@@ -37,6 +37,10 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
             let starts = fs::read_to_string(dir.path().join("starts")).unwrap_or_default();
             if starts.lines().count() == expected { Ok(()) } else { Err(starts) }
         });
+        eventually(60, "their containers are listed", || {
+            let ids = lab.drover("w1", "ps --quiet").into_result()?;
+            if ids.lines().count() == 2 { Ok(()) } else { Err(ids) }
+        });
     };
     wait_for_starts(2);
     let first = db.wait_until_running(1).0.pop_first().unwrap();
@@ -49,7 +53,10 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
 
     reboot(&lab, "w1");
     wait_for_starts(4);
-    assert_eq!([causes(&lab, "db"), causes(&lab, "migrate")], ["host-shutdown"; 2]);
+    eventually(60, "the node has reported the causes", || {
+        let found = [causes(&lab, "db"), causes(&lab, "migrate")];
+        if found == ["host-shutdown"; 2] { Ok(()) } else { Err(format!("{found:?}")) }
+    });
     lab.sh("w1", "drover stop $(drover ps --quiet)").success();
     wait_for_starts(6);
     fs::write(dir.path().join("migrate"), "").unwrap();

@@ -91,9 +91,11 @@ fn prometheus_finds_and_reads_all_nodes() {
             targets.iter().filter_map(|target| target["metric"]["node"].as_str()).collect();
         if nodes == ["m1", "w1", "w2"].into() { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
-    let containers =
-        query(&lab, "container_memory_usage_bytes{container_label_com_docker_swarm_service_name=\"web\"}");
-    assert_eq!(containers.unwrap().len(), 3);
+    let memory = "container_memory_usage_bytes{container_label_com_docker_swarm_service_name=\"web\"}";
+    eventually(60, "each replica has a series", || {
+        let series = query(&lab, memory)?;
+        if series.len() == 3 { Ok(()) } else { Err(format!("{series:?}")) }
+    });
     for name in ["container_fs_usage_bytes", "container_oom_events_total", "machine_cpu_cores"] {
         eventually(60, "public dashboards have data", || query(&lab, name));
     }
@@ -159,18 +161,11 @@ fn traces_of_clients_continue_in_the_proxy() {
         format!("curl -sS -f -H 'traceparent: 00-{trace}-{span}-01' http://127.0.0.1:8080/shop?secret=x");
     eventually(20, "the service answers", || lab.sh("m1", &request).into_result());
 
+    let parent = format!("\"parentSpanId\":\"{span}\"");
+    let expected = [trace, "/v1/traces key 1", "\"127.0.0.1\"", parent.as_str(), "\"GET web\"", "\"/shop\""];
     let received = eventually(30, "the trace is exported", || {
         let text = fs::read_to_string(&traces).unwrap_or_default();
-        if text.contains(trace) { Ok(text) } else { Err(text) }
+        if expected.iter().all(|part| text.contains(part)) { Ok(text) } else { Err(text) }
     });
-    for expected in [
-        "/v1/traces key 1",
-        "\"127.0.0.1\"",
-        &format!("\"parentSpanId\":\"{span}\""),
-        "\"GET web\"",
-        "\"/shop\"",
-    ] {
-        assert!(received.0.contains(expected), "{expected} in {}", received.0);
-    }
     assert!(!received.0.contains("secret"), "{}", received.0);
 }

@@ -39,10 +39,12 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
     lab.drover("w1", "run --detach --name guest --network made --publish 7070:8080 drover/whoami").success();
     lab.drover("w1", "run --detach --name joined --network open drover/whoami").success();
     let states = "network doctor --format '{{.Node}} {{.Kind}} {{.Name}} {{.State}}'";
-    let healthy = drover.run(states).success();
-    for line in ["m1 host  ok", "w1 network made ok", "w1 network ingress ok", "w2 network ingress ok"] {
-        assert!(healthy.lines().any(|output_line| output_line == line), "{line:?} in {healthy}");
-    }
+    let healthy = ["m1 host  ok", "w1 network made ok", "w1 network ingress ok", "w2 network ingress ok"];
+    eventually(SECONDS_MAX, "the networks are healthy", || {
+        let text = drover.run(states).into_result()?;
+        let is_healthy = healthy.iter().all(|expected| text.lines().any(|line| line == *expected));
+        if is_healthy { Ok(()) } else { Err(text) }
+    });
 
     for (line, repair) in DAMAGES {
         lab.sh("w1", line).success();

@@ -49,15 +49,12 @@ fn nodes_behind_nat_connect_or_are_named() {
     web.wait_until_running(3);
     wait_for_replicas(&lab, &["m1"], 3);
     for command in ["why", "network doctor"] {
-        let (text, _) = eventually(60, "the pair is named", || {
+        eventually(60, "only that pair is named", || {
             let text = lab.drover("m1", command).stdout;
-            if text.contains("have no WireGuard handshake") { Ok(text) } else { Err(text) }
+            let parts = ["have no WireGuard handshake", "4790/udp", "w1 (203.0.113.2)", "w2 (192.168.3.2)"];
+            let is_named = parts.iter().all(|it| text.contains(it)) && !text.contains("m1 (203.0.113.1)");
+            if is_named { Ok(()) } else { Err(text) }
         });
-        assert!(
-            ["4790/udp", "w1 (203.0.113.2)", "w2 (192.168.3.2)"].iter().all(|it| text.contains(it)),
-            "{text}"
-        );
-        assert!(!text.contains("m1 (203.0.113.1)"), "{text}");
     }
 
     router.sh("nft flush chain nat closed");

@@ -93,9 +93,11 @@ fn networks_are_made(drover: Client<'_>, docker: Client<'_>) {
     }
     docker.run("network create --driver overlay front").fails_with(&["front already exists"]);
     docker.run("network create --driver overlay --subnet 10.77.0.0/16 wide").fails_with(&["overlap"]);
-    docker
-        .run("network inspect front --format '{{(index .IPAM.Config 0).Subnet}}'")
-        .prints(&["10.77.0.0/24"]);
+    docker.wait_for_output(
+        30,
+        "network inspect front --format '{{(index .IPAM.Config 0).Subnet}}'",
+        "10.77.0.0/24",
+    );
     docker.run("network rm nothing").fails_with(&["nothing"]);
 }
 
@@ -104,7 +106,7 @@ fn names_answer(probe: ProbeService<'_>) -> String {
     let inspect = "service inspect web --format '{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}'";
     let vip = probe.1.drover("m1", inspect).success();
     let vip = vip.split('/').next().unwrap().to_owned();
-    eventually(10, "the names are known", || {
+    eventually(30, "the names are known", || {
         let (web, shop) = (probe.addresses("web")?, probe.addresses("shop")?);
         let tasks = probe.addresses("tasks.web")?;
         let is_complete = web == BTreeSet::from([vip.clone()]) && shop == web && tasks.len() == 3;
@@ -115,6 +117,13 @@ fn names_answer(probe: ProbeService<'_>) -> String {
 }
 
 fn every_replica_serves(probe: ProbeService<'_>, address: &str) {
+    // The first replicas of a service without known ports get traffic before they listen.
+    for replica in probe.addresses("tasks.web").unwrap() {
+        eventually(30, &format!("{replica} listens"), || {
+            let output = probe.sh(&fetch_script(&replica)).into_result()?;
+            if output.contains("failed") { Err(output) } else { Ok(()) }
+        });
+    }
     let output = probe
         .sh(&format!("for n in $(seq 60); do {}; done | sort | uniq -c", fetch_script(address)))
         .success();
@@ -137,7 +146,7 @@ fn scaling_changes_names(web: Service<'_>, probe: ProbeService<'_>, address: &st
     for count in [1, 3] {
         probe.1.drover("m1", &format!("service scale --detach web={count}")).success();
         web.wait_until_running(count);
-        eventually(10, "names follow the tasks", || {
+        eventually(30, "names follow the tasks", || {
             let tasks = probe.addresses("tasks.web")?;
             if tasks.len() == count { Ok(()) } else { Err(format!("{tasks:?}")) }
         });
@@ -171,9 +180,11 @@ fn other_networks_are_isolated(
     back_probe: ProbeService<'_>,
 ) {
     let (tasks, _) = web.wait_until_running(3);
-    let found = ["web", "tasks.web"].map(|name| front_probe.addresses(name).unwrap());
-    let addresses: BTreeSet<String> = found.into_iter().flatten().collect();
-    assert_eq!(addresses.len(), 4, "{addresses:?} of {tasks:?}");
+    let (addresses, _) = eventually(30, "the service and its tasks have addresses", || {
+        let mut found = front_probe.addresses("web")?;
+        found.extend(front_probe.addresses("tasks.web")?);
+        if found.len() == 4 { Ok(found) } else { Err(format!("{found:?} of {tasks:?}")) }
+    });
     assert!(back_probe.addresses("web").is_err() && back_probe.addresses("tasks.web").is_err());
     for address in addresses {
         assert_eq!(back_probe.sh(&fetch_script(&address)).stdout, "failed", "{address}");

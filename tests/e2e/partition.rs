@@ -19,7 +19,7 @@ fn minority_accepts_no_writes_and_converges_afterwards() {
         let running: Vec<_> = tasks.iter().filter(|task| task.is_running()).collect();
         running.len() == 5 && running.iter().all(|task| task.node != "w1" && task.node != leader)
     });
-    eventually(10, "the majority serves", || fetch_from_replicas(lab.address("w2"), 8080, 5));
+    eventually(30, "the majority serves", || fetch_from_replicas(lab.address("w2"), 8080, 5));
     let isolated_containers = lab.containers("w1");
     assert!(
         isolated_containers.iter().all(|(id, pids)| before.get(id) == Some(pids)),

@@ -31,8 +31,9 @@ fn every_host_pulls_from_a_registry() {
     service.remove();
 
     unknown_images_are_refused(&lab);
-    images_with_the_same_name_are_distinguished(&lab, dir.path());
+    // This counts the files of w2, which may get a copy of the next image in the background.
     broken_archives_are_refused(&lab, dir.path());
+    images_with_the_same_name_are_distinguished(&lab, dir.path());
     lab.wait_until_clean();
 }
 

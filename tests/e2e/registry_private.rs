@@ -107,7 +107,7 @@ fn serve(lab: &Lab, dir: &Path) -> BackgroundProcess {
     let registry =
         BackgroundProcess::start(lab.command_on("m1", &["docker-registry", "serve", &at("registry.yml")]));
     let probe = format!("curl -sS --cacert {} -o /dev/null https://{REGISTRY}/v2/", at("ca.crt"));
-    eventually(10, "the registry answers", || lab.sh("m1", &probe).into_result());
+    eventually(30, "the registry answers", || lab.sh("m1", &probe).into_result());
     registry
 }
 

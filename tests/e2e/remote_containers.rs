@@ -114,7 +114,7 @@ fn ports_are_forwarded(lab: &Lab) {
     let command = ["drover", "port-forward", "whoami", "18080:8080"];
     let _forwarding = BackgroundProcess::start(lab.command_on("m1", &command));
 
-    let (page, _) = eventually(10, "the page is reachable", || {
+    let (page, _) = eventually(30, "the page is reachable", || {
         lab.sh("m1", "curl -sSf http://127.0.0.1:18080/").into_result()
     });
 

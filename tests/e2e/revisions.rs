@@ -160,6 +160,9 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
     )
     .success();
     service("update --image drover/whoami --replicas 1 web").success();
+    eventually(60, "the target of the rollback has succeeded", || {
+        service("history --format '{{.Revision}} {{.Outcome}}' web | grep '^2 succeeded'").into_result()
+    });
     service("update --env-add BAD=1 web").success();
     service("scale -d web=2").success();
 

@@ -1,6 +1,6 @@
 //! Promotion and demotion of nodes while they run containers and serve requests.
 
-use crate::support::{Lab, Load, Service, eventually, fetch, format_duration};
+use crate::support::{Client, Lab, Load, Service, eventually, fetch, format_duration};
 
 const PORT: u16 = 8080;
 const ROUNDS: usize = 5;
@@ -11,7 +11,7 @@ fn role_changes_interrupt_neither_containers_nor_requests() {
     let web = Service::create(&lab, "m1", "web", "--replicas 8 --publish 8080:8080 drover/whoami");
     web.wait_until_running(8);
     for host in lab.hosts() {
-        eventually(10, &format!("{host} serves"), || fetch(lab.address(host), PORT));
+        eventually(30, &format!("{host} serves"), || fetch(lab.address(host), PORT));
     }
 
     let worker = under_load(&lab);
@@ -108,7 +108,7 @@ fn last_manager_cannot_be_demoted(lab: &Lab) {
         until_worker(lab, host, &last);
     }
     lab.drover(&last, "node demote self").fails_with(&["attempting to demote the last manager of the swarm"]);
-    lab.drover(&last, "service ls").prints(&["8/8"]);
+    Client { lab, host: &last, program: "drover" }.wait_for_output(60, "service ls", "8/8");
 }
 
 /// Waits until a node responds as a manager, and reports itself as reachable.

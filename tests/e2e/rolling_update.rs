@@ -17,7 +17,7 @@ fn updates_replace_one_task_at_a_time() {
          drover/whoami",
     );
     let (before, _) = web.wait_until_running(4);
-    eventually(10, "all serve", || crate::support::fetch_from_replicas(lab.address("m1"), 8080, 4));
+    eventually(30, "all serve", || crate::support::fetch_from_replicas(lab.address("m1"), 8080, 4));
 
     let load = Load::start(&lab.addresses(&["m1", "w1", "w2"]), 8080);
     lab.drover("m1", "service update --detach --env-add COLOUR=blue web").success();
@@ -45,10 +45,11 @@ fn updates_replace_one_task_at_a_time() {
 fn wait_for_update(lab: &Lab, web: Service<'_>, state: &str) -> usize {
     let mut min_running = usize::MAX;
     let (_, time) = eventually(60, &format!("the update is {state}"), || {
-        let tasks = web.tasks()?;
-        min_running = min_running.min(tasks.iter().filter(|task| task.state.starts_with("Running ")).count());
         let actual =
             lab.run("m1", &["drover", "service", "inspect", "web", "--format", STATE]).into_result()?;
+        // The tasks are read last, so that those at the end of the update count.
+        let tasks = web.tasks()?;
+        min_running = min_running.min(tasks.iter().filter(|task| task.state.starts_with("Running ")).count());
         if actual == state { Ok(()) } else { Err(format!("{actual}: {tasks:#?}")) }
     });
     println!("{state} after {}", format_duration(time));

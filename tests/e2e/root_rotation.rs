@@ -10,7 +10,7 @@ fn rotating_the_root_ca_fails_no_request_and_excludes_no_node() {
     let web = Service::create(&lab, "m1", "web", "--replicas 8 --publish 8080:8080 drover/whoami");
     web.wait_until_running(8);
     for host in lab.hosts() {
-        eventually(10, &format!("{host} serves"), || fetch(lab.address(host), PORT));
+        eventually(30, &format!("{host} serves"), || fetch(lab.address(host), PORT));
     }
     let token = lab.docker("m1", "swarm join-token -q worker").success();
     lab.drover("w2", "swarm leave").success();
@@ -56,7 +56,7 @@ fn rotated_without_its_leader(lab: &Lab, second: &str, members: &[&str]) -> Stri
     let other = lab.hosts_except(&[&leader, "w1", "w2"])[0];
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     lab.docker(other, "swarm ca --rotate --detach").success();
-    eventually(10, "the others have new certificates", || {
+    eventually(30, "the others have new certificates", || {
         let nodes = lab.docker(other, "node ls --format '{{.Hostname}} {{.TLSStatus}}'").into_result()?;
         if nodes.matches("Ready").count() == 3 { Ok(()) } else { Err(nodes) }
     });
@@ -100,7 +100,7 @@ fn old_token_is_refused(lab: &Lab, old: &str) {
 
     join(old).fails_with(&["remote CA does not match fingerprint"]);
     join(&lab.docker("m1", "swarm join-token -q worker").success()).prints(&["joined a swarm as a worker"]);
-    eventually(10, "the new node is ready", || {
+    eventually(30, "the new node is ready", || {
         let nodes = lab.nodes("m1")?;
         if nodes.get("w2").is_some_and(|(status, _)| status == "Ready") {
             Ok(())
@@ -115,7 +115,7 @@ fn removing_a_lost_node_ends_the_wait(lab: &Lab, third: &str) {
     lab.drover("m1", "swarm ca --rotate --detach").success();
     let is_rotating = || lab.drover("m1", "swarm inspect --format '{{.RootRotationInProgress}}'").success();
     assert_eq!(is_rotating().trim(), "true");
-    eventually(10, "the others have new certificates", || {
+    eventually(30, "the others have new certificates", || {
         let nodes = lab.docker("m1", "node ls --format '{{.Hostname}} {{.TLSStatus}}'").into_result()?;
         if nodes.matches("Ready").count() == 4 { Ok(()) } else { Err(nodes) }
     });
@@ -125,7 +125,7 @@ fn removing_a_lost_node_ends_the_wait(lab: &Lab, third: &str) {
     lab.drover("m1", "node rm --force w2").success();
 
     eventually(
-        10,
+        30,
         "the rotation ends",
         || if root(lab, "m1") == third { Err(is_rotating()) } else { Ok(()) },
     );

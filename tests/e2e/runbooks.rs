@@ -9,7 +9,7 @@ mod lost_quorum;
 mod patching_hosts;
 pub mod runbook;
 
-use crate::support::{Lab, eventually};
+use crate::support::{Client, Lab, eventually};
 
 fn stop_daemons(lab: &Lab, hosts: &[&str]) {
     lab.run_lab("kill", &[&["--daemon"], hosts].concat()).success();
@@ -35,4 +35,7 @@ fn demote_m2_and_m3(lab: &Lab) {
         let managers = nodes.values().filter(|(_, manager)| !manager.is_empty());
         if managers.count() == 1 { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
+    for host in ["m2", "m3"] {
+        Client { lab, host, program: "docker" }.wait_for_output(60, "node ls", "Worker nodes can't be used");
+    }
 }

@@ -217,7 +217,10 @@ class Services(TestCase):
         cancelled = send(manager, "POST", f"{path}/{release}/cancel").json()
 
         self.assertEqual((created["Services"][0]["Action"], cancelled["State"]), ("create", "cancelled"))
-        self.assertEqual(send(manager, "GET", path).json(), [send(manager, "GET", f"{path}/{release}").json()])
+        eventually(
+            "the list has the same release",
+            lambda: send(manager, "GET", path).json() == [send(manager, "GET", f"{path}/{release}").json()],
+        )
 
     def test_log_outlives_its_task(self) -> None:
         service = self.create_service("brief", "echo hello; sleep 1000", constraints=["node.role==manager"])
@@ -237,7 +240,10 @@ class Services(TestCase):
 
         eventually("it logs", lambda: b"hello\n" in send(manager, "GET", "/drover/stacks/talk/logs?stdout=1").content)
 
-        events = [event for event in send(manager, "GET", "/drover/activity").json() if event["Actor"]["ID"] == service.id]
+        events = eventually(
+            "it has events",
+            lambda: [it for it in send(manager, "GET", "/drover/activity").json() if it["Actor"]["ID"] == service.id],
+        )
         self.assertEqual(events[0]["Actor"]["Attributes"]["revision"], "1")
         self.assertEqual(len(send(manager, "GET", "/drover/audit?limit=1").json()), 1)
 

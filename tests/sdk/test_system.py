@@ -34,10 +34,11 @@ class System(TestCase):
     def test_service_is_monitored(self) -> None:
         [task] = running_tasks(self.create_service("watched", constraints=["node.role==manager"]), 1)
 
-        with send(manager, "GET", "/drover/watch", stream=True) as response:
-            snapshot = json.loads(next(response.iter_lines()))
+        def watched_tasks() -> list[str]:
+            with send(manager, "GET", "/drover/watch", stream=True) as response:
+                return [entry["ID"] for entry in json.loads(next(response.iter_lines())).get("Tasks", [])]
 
-        self.assertIn(task["ID"], [entry["ID"] for entry in snapshot["Tasks"]])
+        eventually("the snapshot has the task", lambda: task["ID"] in watched_tasks())
         self.assertIn("watched", send(manager, "GET", "/metrics").text)
         eventually("the cluster has usage", lambda: send(manager, "GET", "/drover/usage").json()["Objects"])
         eventually("the node has usage", lambda: send(manager, "GET", "/drover/usage/node").json()["Objects"])

@@ -29,7 +29,11 @@ impl Receiver {
         lab.sh("w1", &format!("cd {home} && install -D script cgi-bin/t0ken && touch login requests"))
             .success();
         let server = lab.command_on("w1", &["busybox", "httpd", "-f", "-p", "9000", "-h", &home]);
-        Self { dir, _server: BackgroundProcess::start(server) }
+        let receiver = Self { dir, _server: BackgroundProcess::start(server) };
+        eventually(30, "the receiver listens", || {
+            lab.sh("w1", "ss -Hltn sport = :9000 | grep .").into_result()
+        });
+        receiver
     }
 
     fn requests(&self) -> String {
@@ -66,6 +70,7 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     let flags = "--label com.docker.stack.namespace=shop --constraint node.labels.a==b drover/whoami";
     let web = Service::create(&lab, drover.host, "web", flags);
     drover.wait_for_output(60, "why", "302 Found");
+    drover.wait_for_output(60, "why --format {{.Kind}}", "unschedulable");
     let of_stack = drover.run("why shop --format {{.Kind}}");
     assert!(!of_stack.is_success() && of_stack.stdout.contains("unschedulable"), "{}", of_stack.stderr);
     assert!(!of_stack.stdout.contains("webhook-failing"), "{}", of_stack.stdout);
@@ -90,7 +95,7 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     web.remove();
     receiver.wait_for("unschedulable", &["open", "close"]);
     let events = "events --since 1h --until 0s --filter label=kind=unschedulable --format {{.Action}}";
-    assert_eq!(drover.run(events).success(), "open\nclose");
+    assert_eq!(drover.wait_for_output(60, events, "close"), "open\nclose");
 
     receiver.wait_for("node-down", &["open"]);
     drover.run(&format!("swarm update --webhook-url {url}?second")).success();

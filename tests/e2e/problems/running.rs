@@ -45,6 +45,7 @@ fn requests<'a>(lab: &'a Lab, clients: &'a Clients) -> Vec<Failure<'a>> {
             .says(&["not valid HTTP (502)"])
             .repair("serves HTTP", update(lab, &format!("--args '{SERVER}' cache"))),
         failing("frozen server", "frozen", &frozen)
+            .wait_for(&exec("frozen", "test -s /tmp/pid"))
             .induce(&exec("frozen", "kill -STOP $(cat /tmp/pid)"))
             .says(&["replicas do not answer"])
             .repair(

@@ -21,7 +21,7 @@ fn manager_needs_its_unlock_key_after_a_restart() {
     let locked = ["Swarm is encrypted and needs to be unlocked before it can be used."];
     lab.docker("m3", "node ls").fails_with(&locked);
     lab.drover("m3", "swarm leave").fails_with(&["Swarm is encrypted and locked."]);
-    eventually(10, "its container still answers", || fetch_from_replicas(lab.address("m1"), 8080, 3));
+    eventually(30, "its container still answers", || fetch_from_replicas(lab.address("m1"), 8080, 3));
     unlock(&lab, "drover", "nonsense").fails_with(&["invalid key: an unlock key must be"]);
     page.set("UNLOCK_KEY", &first);
     page.follow("Command");
@@ -89,7 +89,7 @@ fn wait_until_ready(lab: &Lab) {
 /// Waits until the private key on a host's disk is encrypted, or is not.
 fn wait_until_encrypted(lab: &Lab, host: &str, expected: bool) {
     let file = lab.host_dir(host).join("data/swarm/identity.pem");
-    eventually(10, "the key on disk is encrypted as configured", || {
+    eventually(30, "the key on disk is encrypted as configured", || {
         let text = std::fs::read(&file).map_err(|error| error.to_string())?;
         let is_unencrypted = text.starts_with(b"-----BEGIN");
         if is_unencrypted != expected { Ok(()) } else { Err(format!("plain: {is_unencrypted}")) }

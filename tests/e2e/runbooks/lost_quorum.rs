@@ -20,6 +20,7 @@ fn cluster_recovers_from_a_lost_quorum() {
 
     stop_daemons(&lab, &["m2"]);
     page.follow("The managers are lost for good");
+    eventually(30, "w1 answers as a manager", || lab.leader("w1"));
     lab.drover("w1", "service ls").prints(&["web", "before"]);
     lab.write("w1", "after").unwrap();
 
