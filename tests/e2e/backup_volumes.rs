@@ -41,7 +41,7 @@ fn backups_continue_after_a_full_target_and_a_lost_pack() {
     start_service(lab);
     let dir = format!("{}/target", lab.host_dir("m1").display());
     fs::write(format!("{dir}.key"), "the passphrase of the test").unwrap();
-    lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=16m tmpfs {dir}")).success();
+    lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=48m tmpfs {dir}")).success();
     let set = format!("backup target set {dir} --passphrase-file {dir}.key --keep");
     lab.drover("m1", &format!("{set} 100")).success();
     let write = "head -c 1000000 /dev/urandom >large; md5sum large";
@@ -49,7 +49,7 @@ fn backups_continue_after_a_full_target_and_a_lost_pack() {
         in_task(lab, "app", script);
         back_up(lab).success();
     }
-    lab.sh("m1", &format!("head -c 17M /dev/zero >{dir}/filler; truncate -s -500K {dir}/filler")).success();
+    lab.sh("m1", &format!("head -c 49M /dev/zero >{dir}/filler; truncate -s -500K {dir}/filler")).success();
     let checksum = in_task(lab, "app", write);
     back_up(lab).fails_with(&["the backup target is full"]);
 
@@ -87,6 +87,17 @@ fn start_service(lab: &Lab) {
     Service::create(lab, "m1", "app", &flags).wait_until_running(1);
     lab.drover("m1", "node update --availability active w1").success();
     in_task(lab, "app", WRITE);
+    wait_until_covered(lab, "data");
+}
+
+/// Waits until the node has reported a new volume, which backups omit before that.
+fn wait_until_covered(lab: &Lab, volume: &str) {
+    let prefix = format!("{volume}:");
+    eventually(60, "the volume is covered", || {
+        let text = lab.drover("m1", "backup ls --format {{.Name}}:{{.Status}}").into_result()?;
+        let status = text.lines().find_map(|line| line.strip_prefix(&prefix));
+        if status.is_some_and(|it| it != "not covered") { Ok(()) } else { Err(text) }
+    });
 }
 
 fn small_disk(lab: &Lab) -> String {
@@ -115,12 +126,12 @@ fn assert_has_first_content(lab: &Lab, backup: &str, new_volume: &str) {
 
 fn full_target_keeps_its_backups(lab: &Lab, target: &S3Target<'_>) {
     let (dir, passphrase) = (format!("{}/target", lab.host_dir("m1").display()), target.passphrase_file());
-    lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=16m tmpfs {dir}")).success();
+    lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=48m tmpfs {dir}")).success();
     lab.drover("m1", &format!("backup target set {dir} --passphrase-file {passphrase} --keep 100")).success();
     back_up(lab).success();
     let before = lab.backup_ids("data");
     in_task(lab, "app", "head -c 100000 /dev/urandom >large");
-    lab.sh("m1", &format!("head -c 17M /dev/zero >{dir}/filler")).fails_with(&[]);
+    lab.sh("m1", &format!("head -c 49M /dev/zero >{dir}/filler")).fails_with(&[]);
 
     back_up(lab).fails_with(&["the backup target is full"]);
 
@@ -262,6 +273,7 @@ fn only_a_successful_dump_is_restored(lab: &Lab) {
     );
     Service::create(lab, "m1", "db", &flags).wait_until_running(1);
     in_task(lab, "db", "echo complete >rows");
+    wait_until_covered(lab, "rows");
     eventually(60, "backups succeed again", || back_up(lab).into_result());
     in_task(lab, "db", "echo truncated >rows");
     back_up(lab).fails_with(&["the command exited with status 1"]);

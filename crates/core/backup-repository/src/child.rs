@@ -12,6 +12,7 @@ mod process;
 mod progress;
 mod reader;
 mod repository;
+mod reserve;
 mod restore;
 mod save;
 mod walk;
@@ -67,11 +68,15 @@ fn execute(Request { target, proxy, operation }: Request) -> Result<Value, Error
         TargetOperation::Initialize => Ok(Value::Null),
         TargetOperation::Owner => encode(Ok(marker.owner)),
         TargetOperation::SetOwner(owner) => encode(write_marker(&storage, Some(owner))),
+        TargetOperation::ReleaseReserve => encode(reserve::release(&storage)),
         TargetOperation::ListRepositories { folder } => encode(repository::list(&storage, &folder)),
         TargetOperation::Open { name, passphrase, cached_key, if_absent } => {
             encode(repository::master_key(&storage.folder(&name)?, passphrase, cached_key, if_absent))
         }
         TargetOperation::InRepository { name, key, operation } => {
+            if matches!(operation, Operation::SaveDirectory { .. } | Operation::SaveStream { .. }) {
+                reserve::fill(&storage)?;
+            }
             execute_in(&OpenRepository::new(storage.folder(&name)?, &key)?, operation)
         }
     }
@@ -123,7 +128,8 @@ fn initialize(storage: &Storage) -> Result<(), Error> {
         write_marker(storage, None)?;
     }
     storage.write(PROBE, PROBE.into())?;
-    storage.remove(PROBE)
+    storage.remove(PROBE)?;
+    reserve::fill(storage)
 }
 
 fn write_marker(storage: &Storage, owner: Option<String>) -> Result<(), Error> {

@@ -16,8 +16,8 @@ use tokio::sync::Mutex;
 
 use crate::protocol::{IfAbsent, Operation, Request, TargetOperation};
 use crate::{
-    CLUSTER_REPOSITORY, Error, Inspection, Location, Progress, Repository, SaveOptions, Secret, Snapshot,
-    SnapshotListing, Subset, Target, storage,
+    CLUSTER_REPOSITORY, Error, ErrorKind, Inspection, Location, Progress, Repository, SaveOptions, Secret,
+    Snapshot, SnapshotListing, Subset, Target, storage,
 };
 use process::Streams;
 
@@ -50,7 +50,7 @@ impl Client {
         Self { program, proxies, caches: Arc::default() }
     }
 
-    /// Creates the marker and [`CLUSTER_REPOSITORY`] if they are absent, and checks the passphrase and the permissions.
+    /// Creates the marker, the reserve and [`CLUSTER_REPOSITORY`] if they are absent, and checks the passphrase and the permissions.
     pub async fn initialize_target(&self, target: &Target, passphrase: &Secret) -> Result<(), Error> {
         self.run::<()>(target, TargetOperation::Initialize, Streams::default()).await?;
         self.open_or_create(target, CLUSTER_REPOSITORY, passphrase).await.map(drop)
@@ -226,9 +226,16 @@ impl Client {
         self.run_in(repository, Operation::Prune { required: required.to_vec() }, Streams::default()).await
     }
 
-    /// Like [`Self::prune`], for a full target: deletes unused packs at once, and writes no pack.
+    /// Like [`Self::prune`], for a full target: deletes unused data at once. If there is no room for that, it releases
+    /// the reserve of the target, which the next save has to write again.
     pub async fn reclaim(&self, repository: &Repository, required: &[String]) -> Result<(), Error> {
-        self.run_in(repository, Operation::Reclaim { required: required.to_vec() }, Streams::default()).await
+        let operation = || Operation::Reclaim { required: required.to_vec() };
+        match self.run_in::<()>(repository, operation(), Streams::default()).await {
+            Err(error) if error.kind == ErrorKind::Full => {}
+            result => return result,
+        }
+        self.run::<()>(&repository.target, TargetOperation::ReleaseReserve, Streams::default()).await?;
+        self.run_in(repository, operation(), Streams::default()).await
     }
 
     /// Checks the keys, snapshots, index and trees, and the content of some packs. After a repair, it leaves incomplete

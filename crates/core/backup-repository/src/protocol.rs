@@ -24,6 +24,7 @@ pub enum TargetOperation {
     Initialize,
     Owner,
     SetOwner(String),
+    ReleaseReserve,
     ListRepositories { folder: String },
     Open { name: String, passphrase: Secret, cached_key: Option<Secret>, if_absent: IfAbsent },
     InRepository { name: String, key: Secret, operation: Operation },

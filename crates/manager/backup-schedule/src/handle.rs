@@ -1,6 +1,6 @@
 //! The access of a host to targets. It needs no cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use backup::{Backup, EncryptedBackup, Passphrase};
@@ -29,6 +29,8 @@ pub struct Backups {
     pub(crate) cache: watch::Sender<BTreeMap<String, Manifest>>,
     /// The current steps of the runs of this manager, by their first subjects.
     pub(crate) steps: watch::Sender<BTreeMap<BackupSubject, Step>>,
+    /// The subjects whose last attempts on this manager have found the target full.
+    pub(crate) lacking_space: watch::Sender<BTreeSet<BackupSubject>>,
     /// All runs write to the cluster's repository. They wait here instead of failing on its exclusive lock.
     pub(crate) cluster_lock: Arc<RwLock<()>>,
 }
@@ -55,8 +57,8 @@ impl Backups {
         encryption: Arc<dyn Encryption>,
     ) -> Self {
         let files = files.map(|config| BackupFiles::new(config, file_system.clone(), encryption.clone()));
-        let (cache, steps, cluster_lock) = Default::default();
-        Self { storage, file_system, encryption, files, cache, steps, cluster_lock }
+        let (cache, steps, lacking_space, cluster_lock) = Default::default();
+        Self { storage, file_system, encryption, files, cache, steps, lacking_space, cluster_lock }
     }
 
     /// Returns the backups that the settings of the daemon ask for.

@@ -79,6 +79,12 @@ impl Run<'_> {
             }
             Err(error) => (None, Some(error)),
         };
+        self.backups.lacking_space.send_modify(|subjects| {
+            subjects.retain(|subject| !self.job.subjects.contains_key(subject));
+            if error.as_ref().is_some_and(Error::is_full_target) {
+                subjects.extend(self.job.subjects.keys().cloned());
+            }
+        });
         let error = error.map(|error| error_chain(&error));
         if error.is_some() {
             tracing::error!(subjects = ?self.job.subjects.keys(), error, "a backup has failed; retrying");
@@ -237,7 +243,17 @@ impl Run<'_> {
         }
     }
 
-    /// Without a `saved` backup, counts from the newest one in the target, and frees the space at once.
+    /// Returns `true` if another job fails because the target is full.
+    fn is_space_awaited(&self) -> bool {
+        let view = self.control.view();
+        let subjects = self.backups.lacking_space.borrow();
+        subjects.iter().any(|subject| {
+            !self.job.subjects.contains_key(subject)
+                && view.backup_record(subject).is_some_and(|record| record.error.is_some())
+        })
+    }
+
+    /// Without a `saved` backup, counts from the newest one in the target. On a full target, frees the space at once.
     async fn remove_old(
         &self,
         saved: Option<&Manifest>,
@@ -254,7 +270,8 @@ impl Run<'_> {
         let id = self.confirm().await?.cluster().ok_or(Error::NoCluster)?.id.to_string();
         let Some(newest) = saved.or_else(|| retention::newest(&listing, &id, rules)) else { return Ok(()) };
         let mut removal = retention::plan(&listing, newest, rules);
-        if saved.is_none() {
+        let is_full = saved.is_none() || self.is_space_awaited();
+        if is_full {
             removal.include_expired(&listing);
         }
         if !removal.manifests.is_empty() {
@@ -264,13 +281,14 @@ impl Run<'_> {
         let mut required = retention::named([newest]);
         for (repository, snapshots) in candidates {
             let garbage = removal.garbage(&repository.name, snapshots, self.started_at.into());
-            if !garbage.is_empty() || saved.is_none() {
+            if !garbage.is_empty() || is_full {
                 let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());
                 let _exclusive = self.lock(repository).await;
                 storage.forget(repository, &garbage).await?;
-                let pruned = match saved {
-                    Some(_) => storage.prune(repository, &required).await,
-                    None => storage.reclaim(repository, &required).await,
+                let pruned = if is_full {
+                    storage.reclaim(repository, &required).await
+                } else {
+                    storage.prune(repository, &required).await
                 };
                 // A verification may hold a lock. The next pruning also removes this data.
                 if let Err(error) = pruned {

@@ -10,8 +10,8 @@ use rustic_core::{
 use super::backend::{CONFIG, path};
 use super::inspection::{Trees, is_repaired};
 use super::lock::{self, Mode};
-use super::map_concurrently;
 use super::repository::{OpenRepository, parse_id, summarize};
+use super::{map_concurrently, reserve};
 use crate::error::optional;
 use crate::{Error, ErrorKind, Subset};
 
@@ -24,9 +24,33 @@ pub fn prune(repository: &OpenRepository, required: &[String]) -> Result<(), Err
     prune_with(repository, required, &PruneOptions::default())
 }
 
+/// Works in rounds, each of which makes room for the next. A round deletes packs only after it has written their
+/// replacements and the index, so it can be interrupted.
 pub fn reclaim(repository: &OpenRepository, required: &[String]) -> Result<(), Error> {
-    let options = PruneOptions::default().instant_delete(true).max_repack(LimitOption::Percentage(0));
-    prune_with(repository, required, &options)
+    let stored_bytes = || -> Result<u64, Error> {
+        Ok(repository.storage().files("data")?.iter().map(|(_, size)| *size).sum())
+    };
+    let initial_bytes = stored_bytes()?;
+    let mut options = PruneOptions::default()
+        .instant_delete(true)
+        .no_resize(true)
+        .max_unused(LimitOption::Percentage(1))
+        .max_repack(LimitOption::Percentage(0));
+    prune_with(repository, required, &options)?;
+    loop {
+        let before = stored_bytes()?;
+        let free_bytes = reserve::SIZE_BYTES + initial_bytes.saturating_sub(before);
+        // The other half is for the index. `rustic_core` does not export the type of a size.
+        options.max_repack = (free_bytes / 2).to_string().parse::<LimitOption>()?;
+        let plan = repository.rustic.prune_plan(&options)?;
+        if plan.repack_packs().is_empty() {
+            return Ok(());
+        }
+        repository.rustic.prune(&options, plan)?;
+        if stored_bytes()? >= before {
+            return Ok(());
+        }
+    }
 }
 
 fn prune_with(repository: &OpenRepository, required: &[String], options: &PruneOptions) -> Result<(), Error> {

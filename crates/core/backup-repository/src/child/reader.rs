@@ -1,9 +1,10 @@
 //! Reads the trees and blobs of snapshots.
 //!
-//! It takes no lock, so that it works on a full or read-only target. Pruning keeps packs for another 23 hours.
+//! It takes no lock, so that it works on a full or read-only target. Pruning keeps packs for another 23 hours,
+//! unless the target is full.
 
-use std::sync::OnceLock;
 use std::sync::atomic::Ordering;
+use std::sync::{OnceLock, PoisonError, RwLock};
 
 use bytes::Bytes;
 use rustic_core::repofile::{BlobType, Node};
@@ -16,7 +17,7 @@ type Indexed = Repository<IndexedFullStatus>;
 
 pub struct Reader<'a> {
     repository: &'a OpenRepository,
-    indexed: Indexed,
+    indexed: RwLock<Indexed>,
     quarantine: OnceLock<Option<Indexed>>,
 }
 
@@ -29,16 +30,30 @@ impl<'a> Reader<'a> {
             repository.backend.hides_index.store(true, Ordering::Relaxed);
             repository.reopen()?.to_indexed_checked().map_err(Error::from)
         })?;
-        Ok(Self { repository, indexed, quarantine: OnceLock::new() })
+        Ok(Self { repository, indexed: RwLock::new(indexed), quarantine: OnceLock::new() })
     }
 
-    /// Reads from the repository, or else from the packs that a repair has moved.
+    /// Reads from the repository, or else from the packs that a repair has moved or a prune has written meanwhile.
     fn read<T>(&self, read: impl Fn(&Indexed) -> RusticResult<T>) -> Result<T, Error> {
-        read(&self.indexed).or_else(|error| {
+        let result = read(&self.indexed.read().unwrap_or_else(PoisonError::into_inner));
+        result.or_else(|error| {
             let quarantine =
                 self.quarantine.get_or_init(|| self.repository.quarantine().ok()?.rustic.to_indexed().ok());
-            quarantine.as_ref().and_then(|indexed| read(indexed).ok()).ok_or_else(|| Error::from(error))
+            let moved = quarantine.as_ref().and_then(|indexed| read(indexed).ok());
+            moved.or_else(|| self.read_with_new_index(&read)).ok_or_else(|| Error::from(error))
         })
+    }
+
+    fn read_with_new_index<T>(&self, read: &impl Fn(&Indexed) -> RusticResult<T>) -> Option<T> {
+        let mut indexed = self.indexed.write().unwrap_or_else(PoisonError::into_inner);
+        // Another thread may have loaded it.
+        if let Ok(value) = read(&indexed) {
+            return Some(value);
+        }
+        let current = self.repository.reopen().ok()?.to_indexed().ok()?;
+        let value = read(&current).ok()?;
+        *indexed = current;
+        Some(value)
     }
 
     pub fn blob(&self, id: &DataId) -> Result<Bytes, Error> {

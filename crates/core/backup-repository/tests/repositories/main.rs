@@ -19,6 +19,10 @@ const TESTS: &[harness::Test<Fixture>] = &[
     ("lost_pack_and_damaged_snapshot_are_named", lost_pack_and_damaged_snapshot_are_named),
     ("target_without_its_marker_is_only_read", target_without_its_marker_is_only_read),
     ("full_target_is_freed_at_once", full_target_is_freed_at_once),
+    (
+        "target_without_any_room_frees_a_pack_that_is_partly_in_use",
+        target_without_any_room_frees_a_pack_that_is_partly_in_use,
+    ),
     ("full_s3_target_is_reported_and_freed", full_s3_target_is_reported_and_freed),
     (
         "new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning",
@@ -163,7 +167,7 @@ fn read_only_target_is_not_changed(test: &Fixture) {
 }
 
 fn full_or_unmounted_target_is_reported_and_keeps_its_snapshots(test: &Fixture) {
-    test.shell("mount -t tmpfs -o size=1m tmpfs target; echo old >source/file");
+    test.shell("mount -t tmpfs -o size=33m tmpfs target; echo old >source/file");
     let repository = test.initialize(&test.directory_target());
     let old = test.ok(test.save(&repository));
     test.shell("head -c 2M /dev/urandom >source/file");
@@ -181,17 +185,42 @@ fn full_or_unmounted_target_is_reported_and_keeps_its_snapshots(test: &Fixture) 
 }
 
 fn full_target_is_freed_at_once(test: &Fixture) {
-    test.shell("mount -t tmpfs -o size=1m tmpfs target");
+    test.shell("mount -t tmpfs -o size=33m tmpfs target");
     fill_and_free(test, &test.directory_target());
     test.shell("umount target");
 }
 
 fn full_s3_target_is_reported_and_freed(test: &Fixture) {
-    test.shell("mount -t tmpfs -o size=1m tmpfs target");
+    test.shell("mount -t tmpfs -o size=33m tmpfs target");
     let server = S3Server::start(&test.path(""));
     fill_and_free(test, &s3_target(&server, S3Server::SECRET_ACCESS_KEY));
     drop(server);
     test.shell("umount target");
+}
+
+fn target_without_any_room_frees_a_pack_that_is_partly_in_use(test: &Fixture) {
+    test.shell("mount -t tmpfs -o size=33m tmpfs target");
+    let repository = test.initialize(&test.directory_target());
+    test.shell("head -c 100K /dev/urandom >source/kept; head -c 500K /dev/urandom >source/expired");
+    let old = [test.ok(test.save(&repository)).id];
+    test.shell("rm source/expired");
+    let (kept, content) = (test.ok(test.save(&repository)), test.listing("source"));
+    let reclaim_without_room = || {
+        test.shell("cat /dev/zero >>target/filler || true");
+        test.ok(test.client.reclaim(&repository, std::slice::from_ref(&kept.id)));
+    };
+    test.shell("head -c 300K /dev/urandom >source/new");
+    reclaim_without_room();
+    // Nothing has expired, and a backup must not take the room of the reserve.
+    test.fails(ErrorKind::Full, test.save(&repository));
+
+    test.ok(test.client.forget(&repository, &old));
+    reclaim_without_room();
+
+    test.ok(test.restore(&repository, &kept, "restored"));
+    assert_eq!(test.listing("restored"), content);
+    test.ok(test.save(&repository));
+    test.shell("restic check --read-data; umount target");
 }
 
 fn fill_and_free(test: &Fixture, target: &Target) {
@@ -216,7 +245,7 @@ fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {
     let repository = test.initialize(&test.directory_target());
     test.shell("head -c 100K /dev/urandom >source/large; echo intact >source/small");
     let old = test.ok(test.save(&repository));
-    test.shell("dd if=/dev/zero of=$(find target -type f -size +90k) seek=100 count=1 conv=notrunc");
+    test.shell("dd if=/dev/zero of=$(find target/cluster -type f -size +90k) seek=100 count=1 conv=notrunc");
 
     test.fails(ErrorKind::Damaged, test.client.check(&repository, Subset::ALL, &|_| {}));
     test.fails(ErrorKind::Damaged, test.restore(&repository, &old, "failed"));
@@ -240,7 +269,7 @@ fn lost_pack_and_damaged_snapshot_are_named(test: &Fixture) {
     let old = test.ok(test.save(&repository)).id;
     assert_eq!(inspect(&old), (false, 0));
 
-    test.shell("find target -type f -size +90k -delete; echo new >source/file");
+    test.shell("find target/cluster -type f -size +90k -delete; echo new >source/file");
     assert_eq!(inspect(&old), (true, 1));
     test.ok(test.client.repair(&repository));
     let new = test.ok(test.save(&repository)).id;
