@@ -7,17 +7,17 @@ use anyhow::{Result, bail};
 use build_cli::{BuiltImage, Placement, Tagging};
 use clap::Args;
 use client::{Console, Context, Route, percent_encode_path};
-use compose::{BuildMode, FileReference, Network, ObjectKind, Stack};
+use compose::{BuildMode, FileReference, Network, ObjectKind, Problem, Stack};
 use engine_json::{
     ConfigReference, FileTarget, Info, NetworkCreate, NetworkInspect, PortConfig, Risk, SecretKind,
     SecretReference, Service, ServiceSpec,
 };
 use futures_util::future;
 
-use super::files::ComposeFileOptions;
+use super::files::{ComposeFileOptions, warn};
 use super::images::{ImageResolver, ResolveImage, tag_replacing_build};
 use super::objects::KnownObjects;
-use super::project_files::ProjectFiles;
+use super::project_files::{ProjectFiles, missing_paths};
 use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::upload::Upload;
@@ -59,6 +59,7 @@ pub(super) struct BuiltProject {
     stack: Stack,
     info: Info,
     built: BTreeMap<String, BuiltImage>,
+    host_path_warnings: Vec<Problem>,
 }
 
 /// The changes that a deployment makes.
@@ -148,11 +149,23 @@ impl DeployOptions {
         // The errors of the other requests are less helpful than that of a node which is no manager.
         let others = async { anyhow::Ok(tokio::join!(StackState::fetch(context, &self.stack), placement)) };
         let (info, (state, placement)) = future::try_join(manager_info(context), Box::pin(others)).await?;
-        let mut project = BuiltProject { stack, info, built: BTreeMap::new() };
-        let Some(placement) = placement else { return Ok((project, state?)) };
+        let mut project =
+            BuiltProject { stack, info, built: BTreeMap::new(), host_path_warnings: Vec::new() };
+        let state = state?;
+        let Some(placement) = placement else {
+            project.host_path_warnings =
+                missing_paths::warnings(context, &project.stack, &project.info).await;
+            return Ok((project, state));
+        };
         // Builds move tags of the cluster, so errors and refused risks come first.
         let images = || ImageResolver::before_builds(self.resolve_image, &project.stack.builds);
-        let risks = self.check(context, &project, state?, images).await?.risks;
+        let (checked, warnings) = future::join(
+            Box::pin(self.check(context, &project, state, images)),
+            missing_paths::warnings(context, &project.stack, &project.info),
+        )
+        .await;
+        project.host_path_warnings = warnings;
+        let risks = checked?.risks;
         let state = self.build_images(context, &mut project, &placement?, &risks, is_quiet).await?;
         Ok((project, state))
     }
@@ -215,6 +228,7 @@ impl DeployOptions {
         state: StackState,
         is_quiet: bool,
     ) -> Result<DeploymentPlan> {
+        warn(context, &project.host_path_warnings);
         let images = ImageResolver::new(self.resolve_image, project.built.clone());
         let plan = self.compare(context, project.stack.clone(), &project.info, state, images).await?;
         if !is_quiet {

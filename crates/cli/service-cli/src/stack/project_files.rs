@@ -7,7 +7,7 @@ mod conversion;
 mod decision;
 mod facts;
 mod host_directories;
-mod missing_paths;
+pub(super) mod missing_paths;
 mod names;
 mod orphans;
 mod record;
@@ -72,7 +72,6 @@ impl ProjectFiles {
         removed: &[Service],
         info: &Info,
     ) -> Result<Self> {
-        missing_paths::report(context, stack, info).await;
         let project = stack.project_mounts.clone();
         let Some(first) = project.mounts.first() else {
             return Ok(Self::default());

@@ -7,12 +7,11 @@ use engine_json::{HostPathQuery, Info, NodePaths};
 use super::facts::{BATCH_SIZE, has, lacks, query};
 use super::is_supported;
 use super::report::node_names;
-use crate::stack::files::warn;
 
-/// Prints a warning for each such mount, or a general one if the nodes cannot be asked.
-pub(super) async fn report(context: &mut Context, stack: &Stack, info: &Info) {
+/// Returns a warning for each such mount, or a general one if the nodes cannot be asked.
+pub(in crate::stack) async fn warnings(context: &Context, stack: &Stack, info: &Info) -> Vec<Problem> {
     let warnings = ask_nodes(context, stack, info).await;
-    warn(context, warnings.as_deref().unwrap_or(stack.project_mounts.host_path_warning.as_slice()));
+    warnings.unwrap_or_else(|| stack.project_mounts.host_path_warning.as_slice().to_vec())
 }
 
 async fn ask_nodes(context: &Context, stack: &Stack, info: &Info) -> Option<Vec<Problem>> {
