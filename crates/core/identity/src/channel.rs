@@ -14,6 +14,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use crate::latency::{self, Latency};
 use crate::monitored_stream::{KEEP_ALIVE_TIMEOUT_MAX, KeepAlive, MonitoredStream};
 use crate::peer::Peer;
+use crate::serve::RESET_STREAMS_MAX;
 use crate::tcp;
 use crate::tls::Tls;
 
@@ -112,6 +113,8 @@ fn open(address: &str, config: Arc<ClientConfig>, latency: Latency, options: Cha
         .initial_stream_window_size(window_bytes)
         .initial_connection_window_size(window_bytes)
         .max_frame_size(FRAME_BYTES_MAX)
+        // Each late response to a cancelled call counts.
+        .http2_max_local_error_reset_streams(RESET_STREAMS_MAX)
         .connect_with_connector_lazy(connector)
 }
 

@@ -49,6 +49,9 @@ const WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// The window of all streams together. A stream whose reader has stopped, such as a log in a pager, must leave room
 /// for the other calls of its node.
 const CONNECTION_WINDOW_BYTES: u32 = 16 * WINDOW_BYTES;
+/// The number of reset streams from which HTTP/2 closes a connection between managers. It carries the content sessions of
+/// thousands of nodes, which may all time out at once. By default, a server allows 20 that it has not accepted yet.
+pub(crate) const RESET_STREAMS_MAX: usize = 16_384;
 /// The time after which a connection with a rejected certificate is closed: enough to return the reason and to renew it.
 const REFUSAL_GRACE: Duration = Duration::from_secs(3);
 /// Running out of file descriptors makes `accept` fail at once, again and again.
@@ -95,12 +98,13 @@ pub async fn serve_with_options(
 ) -> Result<(), tonic::transport::Error> {
     let (abort, aborted) = watch::channel(false);
     let (stop, stopped) = watch::channel(false);
-    // The interval of pings is a setting of the HTTP/2 server, so there is one server for each.
-    let new_server = |keep_alive: KeepAlive| {
+    // These are settings of the HTTP/2 server, so there is one server for each combination.
+    let new_server = |keep_alive: KeepAlive, reset_streams_max: Option<usize>| {
         let (connections, incoming) = mpsc::channel(64);
         let server = Server::builder()
             .http2_keepalive_interval(Some(keep_alive.interval))
             .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT_MAX))
+            .http2_max_pending_accept_reset_streams(reset_streams_max)
             .max_connection_age(options.connection_age_max)
             .initial_stream_window_size(WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -108,17 +112,21 @@ pub async fn serve_with_options(
             .serve_with_incoming_shutdown(ReceiverStream::new(incoming), wait_until_set(stopped.clone()));
         (connections, Box::pin(server))
     };
-    let [(short, short_server), (long, long_server)] = [KeepAlive::SERVER, KeepAlive::LONG].map(new_server);
+    let (short, short_server) = new_server(KeepAlive::SERVER, None);
+    let (long, long_server) = new_server(KeepAlive::LONG, None);
+    let (managers, managers_server) = new_server(KeepAlive::SERVER, Some(RESET_STREAMS_MAX));
     let mut raft_server = JoinSet::new();
     let raft = options.raft_runtime.clone().map(|runtime| {
-        let (connections, server) = new_server(KeepAlive::SERVER);
+        let (connections, server) = new_server(KeepAlive::SERVER, None);
         raft_server.spawn_on(server, &runtime);
         (connections, runtime)
     });
     let raft_server = async { raft_server.join_all().await.pop().unwrap_or(Ok(())) };
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, tls, Servers { short, long, raft, open: Arc::default() }, aborted));
-    let server = async { tokio::try_join!(short_server, long_server, raft_server).map(drop) };
+    let servers = Servers { short, long, managers, raft, open: Arc::default() };
+    accepting.spawn(accept(listener, tls, servers, aborted));
+    let server =
+        async { tokio::try_join!(short_server, long_server, managers_server, raft_server).map(drop) };
     tokio::pin!(server);
     tokio::select! {
         result = &mut server => return result,
@@ -140,6 +148,8 @@ type ConnectionQueue = mpsc::Sender<io::Result<Connection>>;
 struct Servers {
     short: ConnectionQueue,
     long: ConnectionQueue,
+    /// The server for managers, which may reset more streams.
+    managers: ConnectionQueue,
     /// The server for Raft, if it has its own runtime.
     raft: Option<(ConnectionQueue, Handle)>,
     /// Each open connection holds one reference.
@@ -197,7 +207,7 @@ async fn handshake(
     stream: Box<dyn Stream>,
     remote: SocketAddr,
     mut slot: Slot,
-    Servers { short, long, raft, open }: Servers,
+    Servers { short, long, managers, raft, open }: Servers,
     aborted: watch::Receiver<bool>,
 ) -> io::Result<(Connection, ConnectionQueue)> {
     let round_trip = stream.round_trip();
@@ -211,7 +221,11 @@ async fn handshake(
     let keep_alive = keep_alive_for(role, Arc::strong_count(&open) - 1);
     let is_raft = role == Some(Role::Manager) && stream.get_ref().1.server_name() == Some(RAFT_SERVER_NAME);
     let (raft_queue, runtime) = raft.filter(|_| is_raft).unzip();
-    let queue = raft_queue.unwrap_or(if keep_alive == KeepAlive::LONG { long } else { short });
+    let queue = raft_queue.unwrap_or(match role {
+        Some(Role::Manager) => managers,
+        Some(Role::Worker) if keep_alive == KeepAlive::LONG => long,
+        Some(Role::Worker) | None => short,
+    });
     let entered = runtime.as_ref().map(Handle::enter);
     if entered.is_some()
         && let Err(error) = stream.get_mut().0.move_to_current_runtime()

@@ -53,6 +53,41 @@ async fn connections_that_were_open_end_when_their_node_is_removed() {
     );
 }
 
+#[tokio::test]
+async fn only_a_manager_keeps_its_connection_after_many_cancelled_calls() {
+    let [headers, reset, settings, ping] = [1u8, 3, 4, 6];
+    let frame = |kind: u8, flags: u8, stream: u8, payload: &[u8]| {
+        [[0, 0, payload.len() as u8, kind, flags, 0, 0, 0, stream].as_slice(), payload].concat()
+    };
+    // In one write, so that the server reads the resets before it accepts a call, as a busy one does.
+    let mut frames = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
+    frames.extend(frame(settings, 0, 0, &[]));
+    for stream in (1..200).step_by(2) {
+        // `POST /` with END_HEADERS, and CANCEL.
+        frames.extend(frame(headers, 4, stream, &[0x83, 0x86, 0x84]));
+        frames.extend(frame(reset, 0, stream, &[0, 0, 0, 8]));
+    }
+    frames.extend(frame(ping, 0, 0, b"answered"));
+    let cluster = Cluster::generate();
+    let manager = Manager::start(&cluster).await;
+
+    for role in [Role::Manager, Role::Worker] {
+        let connector = TlsConnector::from(Tls::new(cluster.identity("node", role)).client_config());
+        let stream = TcpStream::connect(&manager.address).await.unwrap();
+        let mut stream = connector.connect("manager.drover".try_into().unwrap(), stream).await.unwrap();
+        stream.write_all(&frames).await.unwrap();
+        stream.flush().await.unwrap();
+        let mut received = Vec::<u8>::new();
+        while !received.ends_with(b"answered")
+            && let Ok(byte) = stream.read_u8().await
+        {
+            received.push(byte);
+        }
+
+        assert_eq!(received.ends_with(b"answered"), role == Role::Manager, "{role:?}");
+    }
+}
+
 /// Never answers, so that calls go on as streams do.
 struct Unanswered;
 
