@@ -41,7 +41,7 @@ struct Table(BTreeMap<String, ServiceEntry>);
 struct ServiceEntry {
     current: Digest,
     previous: Option<Digest>,
-    /// The last use on this node in seconds since 1970, accurate to a day.
+    /// The last use on this node in seconds since 1970, accurate to a day. It orders entries, so it does not decrease.
     seen_s: u64,
 }
 
@@ -64,9 +64,14 @@ impl ServiceImages {
         };
         let lines: Vec<&[u8]> = log.split(|byte| *byte == b'\n').skip(1).collect();
         // A failed write leaves an incomplete line.
-        table.0.extend(
-            lines.iter().filter_map(|line| serde_json::from_slice::<(String, ServiceEntry)>(line).ok()),
-        );
+        let entries =
+            lines.iter().filter_map(|line| serde_json::from_slice::<(String, ServiceEntry)>(line).ok());
+        for (service, entry) in entries {
+            // After a downgrade, the file can be newer than the log.
+            if table.0.get(&service).is_none_or(|stored| stored.seen_s <= entry.seen_s) {
+                table.0.insert(service, entry);
+            }
+        }
         Ok(Self { path, state: Mutex::new(State { table, log_entries: lines.len() }) })
     }
 
@@ -133,7 +138,7 @@ impl Table {
         let entry = self.0.entry(service.to_owned()).or_insert_with(new_entry);
         if entry.current != image {
             entry.previous = Some(std::mem::replace(&mut entry.current, image));
-            entry.seen_s = now_s;
+            entry.seen_s = entry.seen_s.max(now_s);
         } else if now_s.saturating_sub(entry.seen_s) >= DAY_S {
             entry.seen_s = now_s;
         }
@@ -233,6 +238,25 @@ mod tests {
             assert_eq!(ServiceImages::open(path.clone()).unwrap().lock().table, table);
             assert_eq!(fs::read(&path).unwrap() == initial, number < 3, "{number}");
         }
+    }
+
+    #[test]
+    fn log_does_not_undo_the_later_changes_of_an_earlier_release() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("services.json");
+        let mut table = Table::default();
+        (0..4 * COMPACTION_RATIO).for_each(|number| table.record(&number.to_string(), Digest::of(b"1"), 10));
+        fs::write(&path, serde_json::to_vec(&table).unwrap()).unwrap();
+        let images = ServiceImages::open(path.clone()).unwrap();
+        images.record("0", Digest::of(b"2"), 20).unwrap();
+        // The clock was set back.
+        images.record("1", Digest::of(b"3"), 5).unwrap();
+
+        table.record("0", Digest::of(b"4"), 30);
+        fs::write(&path, serde_json::to_vec(&table).unwrap()).unwrap();
+
+        let in_use = ServiceImages::open(path).unwrap().images_in_use(&BTreeSet::new(), 30);
+        assert_eq!(in_use, BTreeSet::from([Digest::of(b"1"), Digest::of(b"3"), Digest::of(b"4")]));
     }
 
     #[test]
