@@ -8,7 +8,7 @@ use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 use timing::{ManagerLoad, Timing};
 
-use crate::overload::Overloads;
+use crate::overload::{Overloads, single_node_extension};
 use crate::planned_restart::{self, Restarts};
 
 /// The number of nodes that return within [`Timing::CATCH_UP_TIME`] while a large cluster is still reconnecting.
@@ -38,6 +38,8 @@ pub struct Liveness {
     /// The last time at which many nodes were returning.
     reconnecting_at: Option<Timestamp>,
     overloads: Overloads,
+    /// The parts of the overloads in which several nodes were silent, or the only one.
+    severe_overloads: Overloads,
     restarts: Restarts,
     /// The timeouts in a LAN at the last check.
     timing: Option<Timing>,
@@ -76,8 +78,25 @@ impl Liveness {
     }
 
     /// Records a time in which a manager was overloaded.
-    pub(crate) fn record_overload(&mut self, time: Range<Timestamp>) {
+    pub(crate) fn record_overload(&mut self, view: &View, time: Range<Timestamp>) {
+        let now = time.end;
+        let silent = self
+            .nodes_without_heartbeat(view, self.last_timing().period, now)
+            .filter(|id| self.overdue_since(*id, now).is_some())
+            .filter(|id| view.node(*id).is_some_and(|node| node.status.state != NodeState::Down))
+            .count();
+        if silent > 1 || silent + view.down_nodes().count() == view.node_count() {
+            self.severe_overloads.record(time.clone());
+        }
         self.overloads.record(time);
+    }
+
+    /// Returns the part of a node's silence that overloads do not explain.
+    fn counted_silence(&self, node: NodeId, since: Timestamp, check: &Check) -> Duration {
+        let timing = check.timing.with_round_trip(self.round_trip(node));
+        let extension = single_node_extension(timing.session, check.managers.len());
+        let minimum = self.severe_overloads.counted_silence(since..check.now).saturating_sub(extension);
+        self.overloads.counted_silence(since..check.now).max(minimum)
     }
 
     fn round_trip(&self, node: NodeId) -> Duration {
@@ -253,7 +272,7 @@ impl Liveness {
                 (NodeState::Ready, String::new())
             }
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
-                if self.overloads.counted_silence(*since..check.now) > self.timeout(node, check) =>
+                if self.counted_silence(node.id, *since, check) > self.timeout(node, check) =>
             {
                 let cause =
                     if was_restarting { "not back from a planned restart" } else { "heartbeat failure" };

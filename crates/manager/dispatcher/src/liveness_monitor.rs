@@ -96,7 +96,7 @@ impl LivenessMonitor {
                     liveness.record_heartbeat(node, now);
                 }
                 if !self.overload.remaining().is_zero() {
-                    liveness.record_overload(*last_check..now);
+                    liveness.record_overload(&self.proposer.view(), *last_check..now);
                 }
                 self.check_liveness(liveness, now).await;
                 *last_check = now;

@@ -15,6 +15,14 @@ const RECOVERY_FACTOR: u32 = 4;
 pub(crate) const RECOVERY_TIME_MAX: Duration = Duration::from_secs(10);
 /// Managers that stay overloaded still have to replace the tasks of failed nodes.
 const EXTENSION_MAX: Duration = Duration::from_secs(300);
+/// The fewest attempts to open a session for which a node is awaited.
+const ATTEMPTS_MIN: u32 = 3;
+
+/// Returns the silence that an overload explains while all other nodes are heard: a failed attempt with each manager.
+pub(crate) fn single_node_extension(timing: SessionTiming, managers: usize) -> Duration {
+    let attempt = SessionTiming::BACKOFF_MAX + timing.queueing_delay + timing.open_timeout();
+    attempt * ATTEMPTS_MIN.max(managers as u32)
+}
 
 /// Returns the time for which a manager counts as overloaded after a scheduling delay.
 pub(crate) fn recovery_time(delay: Duration) -> Duration {
