@@ -67,6 +67,7 @@ bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, 
 	@$(BENCH) api
 	@$(BENCH) raft
 	@$(BENCH) net
+	@$(BENCH) routes
 	@$(BENCH) spike
 	@$(BENCH) cluster
 	@$(BENCH) scale
