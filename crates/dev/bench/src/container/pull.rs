@@ -43,7 +43,9 @@ impl Registry {
             dir.join("data").display()
         );
         fs::write(&config, text).with_context(|| format!("write {}", config.display()))?;
-        let mut serve = side.command_in_network("docker-registry");
+        // An interrupted benchmark exits without dropping it.
+        let mut serve = side.command_in_network("setpriv");
+        serve.args(["--pdeathsig=KILL", "docker-registry"]);
         serve.arg("serve").arg(&config).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         Ok(Self(serve.spawn().context("start docker-registry")?))
     }
