@@ -19,7 +19,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How a successful transfer waits for the other end to close its stream.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Close {
+pub(crate) enum CloseMode {
     Awaited,
     /// Saves a round trip, for a process that outlives the transfer.
     InBackground,
@@ -62,7 +62,7 @@ impl Connection {
     /// Runs one end on a blocking thread.
     pub(crate) async fn run<T: Send + 'static>(
         self,
-        close: Close,
+        close: CloseMode,
         work: impl FnOnce(&mut Peer) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let Self { mut incoming, outgoing } = self;
@@ -103,7 +103,7 @@ impl Connection {
             future::join(closing, draining).await.1
         };
         match result {
-            Ok((value, ())) if close == Close::InBackground => {
+            Ok((value, ())) if close == CloseMode::InBackground => {
                 tokio::spawn(tokio::time::timeout(CLOSE_TIMEOUT, ending));
                 Ok(value)
             }

@@ -6,7 +6,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::connection::{Close, Message, Peer};
+use crate::connection::{CloseMode, Message, Peer};
 use crate::destination::{Destination, set_metadata};
 use crate::entry::{Entry, Kind};
 use crate::listing::Listing;
@@ -32,7 +32,7 @@ pub struct Mirrored {
 /// transfer, the next one starts anew. Needs root if the sender has read-only directories.
 pub async fn mirror(directory: &Path, limits: Limits, connection: Connection) -> Result<Mirrored, Error> {
     let directory = directory.to_owned();
-    receive(connection, limits, Close::InBackground, move |peer, listing| {
+    receive(connection, limits, CloseMode::InBackground, move |peer, listing| {
         update_mirror(&directory, peer, listing)
     })
     .await
@@ -41,7 +41,7 @@ pub async fn mirror(directory: &Path, limits: Limits, connection: Connection) ->
 /// Writes all entries into a directory. They replace files of the same name; other files stay.
 pub async fn merge(directory: &Path, limits: Limits, connection: Connection) -> Result<(), Error> {
     let directory = directory.to_owned();
-    receive(connection, limits, Close::Awaited, move |peer, listing| {
+    receive(connection, limits, CloseMode::Awaited, move |peer, listing| {
         let all: Vec<usize> = (0..listing.entries.len()).collect();
         create_entries(&Destination::open(&directory)?, peer, listing, &all)
     })
@@ -55,7 +55,7 @@ pub async fn read_files(
     connection: Connection,
 ) -> Result<Vec<Option<Vec<u8>>>, Error> {
     let paths: Vec<PathBuf> = paths.iter().map(PathBuf::from).collect();
-    receive(connection, Limits::default(), Close::InBackground, move |peer, listing| {
+    receive(connection, Limits::default(), CloseMode::InBackground, move |peer, listing| {
         let found = paths.iter().map(|path| listing.find_file(path)).collect::<Result<Vec<_>, _>>()?;
         let mut contents: BTreeMap<usize, Vec<u8>> =
             found.iter().flatten().map(|at| (*at, Vec::new())).collect();
@@ -77,14 +77,14 @@ pub async fn read_files(
 async fn receive<T: Send + 'static>(
     connection: Connection,
     limits: Limits,
-    close: Close,
+    close: CloseMode,
     work: impl FnOnce(&mut Peer, &Listing) -> Result<T, Error> + Send + 'static,
 ) -> Result<T, Error> {
     let transfer = move |peer: &mut Peer| {
         let listing = Listing::receive(peer, limits)?;
         let value = work(peer, &listing)?;
         peer.send([Message::End])?;
-        if close == Close::InBackground || matches!(peer.receive()?, Message::End) {
+        if close == CloseMode::InBackground || matches!(peer.receive()?, Message::End) {
             Ok(value)
         } else {
             Err(Error::UnexpectedPacket)

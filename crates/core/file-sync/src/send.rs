@@ -14,7 +14,7 @@ use bytes::Bytes;
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
 
-use crate::connection::{Close, Message, Peer};
+use crate::connection::{CloseMode, Message, Peer};
 use crate::entry::{Entry, Kind};
 use crate::{Connection, Error, source};
 
@@ -40,7 +40,7 @@ pub struct SendOptions {
 pub async fn send(root: &Root, options: SendOptions, connection: Connection) -> Result<(), Error> {
     let root = root.as_fd().try_clone_to_owned().map_err(Error::file("open", Path::new(".")))?;
     connection
-        .run(Close::Awaited, move |peer| {
+        .run(CloseMode::Awaited, move |peer| {
             serve(peer, source::list(&root, &options)?, |path| open(&root, path, &options))
         })
         .await
@@ -57,7 +57,7 @@ pub async fn send_files(files: BTreeMap<PathBuf, Vec<u8>>, connection: Connectio
     };
     let entries = files.iter().map(entry).collect();
     connection
-        .run(Close::Awaited, move |peer| {
+        .run(CloseMode::Awaited, move |peer| {
             serve(peer, entries, |path| Ok(files[path].as_slice().take(files[path].len() as u64)))
         })
         .await

@@ -136,12 +136,12 @@ struct AppliedOverlay {
 }
 
 #[derive(Debug, PartialEq)]
-struct Applied {
+struct AppliedNetworkState {
     overlays: BTreeMap<NetworkId, AppliedOverlay>,
     table: ingress::Table,
 }
 
-impl Applied {
+impl AppliedNetworkState {
     fn complete(state: &NetworkState) -> Self {
         let overlay = |it: &agent::Overlay| AppliedOverlay {
             zone: zone(&it.name, &it.services, &it.endpoints, &it.attachments),
@@ -201,7 +201,7 @@ proptest! {
         steps in vec(vec((0..KINDS, 0..3u16, 0..4u16, any::<[bool; 3]>(), 0..4u8), 1..5), 1..40),
     ) {
         let (mut items, mut index) = (cluster(), ServiceIndex::default());
-        let mut applied = Applied::complete(&NetworkState::from_items(OWN, 1, &items));
+        let mut applied = AppliedNetworkState::complete(&NetworkState::from_items(OWN, 1, &items));
         for step in steps {
             let before = items.clone();
             for (kind, service, slot, flags, operation) in step {
@@ -217,7 +217,7 @@ proptest! {
             let change = NetworkChange::between(OWN, 1, &before, &items, &mut index);
             applied = applied.changed(&change.expect("only services differ"), &proxied_services::virtual_ips(&state));
 
-            prop_assert_eq!(&applied, &Applied::complete(&state));
+            prop_assert_eq!(&applied, &AppliedNetworkState::complete(&state));
         }
     }
 }
