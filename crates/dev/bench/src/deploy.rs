@@ -58,7 +58,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     compare("No change, in seconds", &testbeds, rounds, |it| {
         Ok(vec![("until the command ends", it.deploy()?.as_secs_f64())])
     })?;
-    compare("No change, in round trips", &testbeds, 1, count_round_trips)?;
+    compare("No change, in round trips", &testbeds, rounds, count_round_trips)?;
     let title = format!("A changed layer of {megabytes} MB, in seconds");
     compare(&title, &testbeds, rounds, |it| measure(it, Change::Layer { megabytes }))
 }
