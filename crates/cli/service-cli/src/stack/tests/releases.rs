@@ -109,3 +109,12 @@ async fn log_of_a_deleted_task_is_read_from_the_archive() {
 
     assert!(outcome.err.contains("    no such table"), "{}", outcome.err);
 }
+
+#[tokio::test]
+async fn deployment_warns_once_of_absolute_host_paths() {
+    let file = "services: {web: {image: nginx, volumes: ['/srv/x:/x']}}";
+
+    let outcome = run(DEPLOY, file, manager_with(&release("running"))).await;
+
+    assert_eq!(outcome.err.matches("absolute host paths are neither").count(), 1, "{}", outcome.err);
+}
