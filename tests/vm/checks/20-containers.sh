@@ -58,6 +58,16 @@ test_image_of_the_daemon_runs_containers() {
     docker rmi drover
 }
 
+test_overlay_works_beside_a_link_with_the_name_of_its_device() {
+    ip link add vx0 type dummy
+    docker swarm init --advertise-addr eth0 --dispatcher-heartbeat 60s
+    docker network create --driver overlay --attachable --subnet 10.77.0.0/24 beside
+
+    expect_contains "$(docker run --rm --network beside busybox ip address)" "10.77.0."
+    docker swarm leave --force
+    ip link delete vx0
+}
+
 test_vlan_parent_exists_while_a_network_needs_it() {
     ip link add trunk0 up type dummy
     ip link add link trunk0 name trunk0.31 up type vlan id 31

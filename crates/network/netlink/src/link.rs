@@ -15,7 +15,7 @@ use rtnetlink::{
 use crate::reader::{Attributes, address, field, text, u32_at};
 use crate::route::{get_request, list_request};
 use crate::socket::Socket;
-use crate::{Error, Mac};
+use crate::{Batch, Error, Mac};
 
 /// A network link.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -318,13 +318,28 @@ pub struct Macvlan<'a> {
 }
 
 impl Macvlan<'_> {
-    /// Returns the message that creates the interface, in bridge mode.
-    pub fn message(&self) -> LinkMessage {
-        LinkMacVlan::new(self.name, self.parent, MacVlanMode::Bridge)
+    /// Creates the interface in bridge mode, with sockets of the parent's namespace and of its own.
+    ///
+    /// It is renamed afterwards, because older kernels, such as 6.1, refuse a name that the parent's namespace has too.
+    pub fn create(&self, outside: &Socket, inside: &Socket, description: &str) -> Result<(), Error> {
+        const TEMPORARY_NAME: &str = "drover-new";
+        let mut batch = Batch::default();
+        batch.remove_link("remove an unfinished interface", by_name(TEMPORARY_NAME));
+        batch.send(inside, description)?;
+
+        let link = LinkMacVlan::new(TEMPORARY_NAME, self.parent, MacVlanMode::Bridge)
             .address(self.mac.to_vec())
             .mtu(self.mtu)
-            .setns_by_fd(self.inside.as_raw_fd())
-            .build()
+            .setns_by_fd(self.inside.as_raw_fd());
+        let mut batch = Batch::default();
+        batch.add_link("make an interface", link.build());
+        batch.send(outside, description)?;
+
+        let not_found = || Error::during("find a new interface")(std::io::ErrorKind::NotFound.into());
+        let index = index_of(inside, TEMPORARY_NAME)?.ok_or_else(not_found)?;
+        let mut batch = Batch::default();
+        batch.set_link("rename an interface", LinkUnspec::new_with_index(index).name(self.name).build());
+        batch.send(inside, description)
     }
 }
 

@@ -281,17 +281,16 @@ impl NamespaceBuilder<'_> {
         }
     }
 
-    /// Creates an interface directly in the container's namespace and with its final name. The calling thread must be
-    /// in that namespace.
+    /// Creates an interface directly in the container's namespace. The calling thread must be in that namespace.
     pub(crate) fn make(&self, interface: &Interface, inside: &NamespaceHandle) -> Result<(), Error> {
         match interface.peer {
             InterfacePeer::BridgePort(port) => self.make_pair(interface, port, inside).map(drop)?,
             InterfacePeer::ParentLink(parent) => {
                 let Interface { name, mac, mtu, .. } = interface;
                 let macvlan = Macvlan { name, parent, mac: *mac, mtu: *mtu, inside: inside.fd() };
-                let mut batch = Batch::default();
-                batch.add_link("make an interface", macvlan.message());
-                batch.send(self.host.socket, &self.description())?;
+                let socket =
+                    Socket::open(Protocol::Route).map_err(Error::kernel("open a socket in the container"))?;
+                macvlan.create(self.host.socket, &socket, &self.description())?;
             }
         }
         if interface.ipv6.is_some() {

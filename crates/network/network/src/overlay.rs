@@ -26,6 +26,8 @@ use crate::{EndpointDelta, Error, Ipv4Net, Mac, Overlay};
 
 pub(crate) const BRIDGE: &str = "br0";
 pub(crate) const DEVICE: &str = "vx0";
+/// The kernel expands this to [`DEVICE`]. Older kernels, such as 6.1, refuse that name itself if a link of the host has it.
+const DEVICE_TEMPLATE: &str = "vx%d";
 const LOOPBACK_INDEX: u32 = 1;
 
 /// The namespace of an overlay.
@@ -355,7 +357,7 @@ impl OverlayNamespace {
     /// Creates the device from the host's namespace, where its UDP socket must be.
     fn make_device(&self, device: &VxlanDevice, host: &Socket) -> Result<(), Error> {
         let VxlanDevice { vni, local, port, mtu, is_static: _ } = *device;
-        let vxlan = Vxlan { name: DEVICE, vni, local, port, mtu, namespace: self.namespace.fd() };
+        let vxlan = Vxlan { name: DEVICE_TEMPLATE, vni, local, port, mtu, namespace: self.namespace.fd() };
         let mut batch = Batch::default();
         batch.add_link(format!("make a VXLAN device with VNI {vni}"), vxlan.message());
         batch.send(host, &self.description())?;

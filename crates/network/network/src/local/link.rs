@@ -144,17 +144,18 @@ impl ContainerNamespace<'_> {
         let found = links(outside.socket)?;
         let parent = link::find_by_name(&found, parent)
             .ok_or_else(|| Error::UnknownParentLink { link: parent.to_owned() })?;
-        let message = Macvlan {
+        let macvlan = Macvlan {
             name: &interface.name,
             parent: parent.index,
             mac: interface.mac,
             mtu: network.mtu.unwrap_or(parent.mtu).min(parent.mtu),
             inside: self.namespace.fd(),
-        }
-        .message();
-        let mut batch = Batch::default();
-        batch.add_link("make an interface", message);
-        batch.send(outside.socket, &format!("{} on {}", self.description(), parent.name))?;
+        };
+        macvlan.create(
+            outside.socket,
+            &self.socket,
+            &format!("{} on {}", self.description(), parent.name),
+        )?;
         Ok(())
     }
 
