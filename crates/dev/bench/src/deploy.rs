@@ -1,4 +1,4 @@
-//! The time from a change of an application until all replicas serve it, for a distant client.
+//! The time from a change of an application until all new replicas answer a probe, for a distant client.
 
 mod testbed;
 
@@ -56,7 +56,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let (rounds, megabytes) = (arguments.rounds.max(1), arguments.megabytes);
     compare("One changed line, in seconds", &testbeds, rounds, |it| measure(it, Change::Line))?;
     compare("No change, in seconds", &testbeds, rounds, |it| {
-        Ok(vec![("until the command ends", it.deploy()?.as_secs_f64())])
+        Ok(vec![("until the command ends, with its waits", it.deploy()?.as_secs_f64())])
     })?;
     compare("No change, in round trips", &testbeds, rounds, count_round_trips)?;
     let title = format!("A changed layer of {megabytes} MB, in seconds");
@@ -138,7 +138,7 @@ fn measure(testbed: &Testbed, change: Change) -> Result<Sample> {
     Ok(vec![
         ("build step", build_step),
         ("start of the program, with its probe", program_start),
-        ("until all replicas serve", serving),
+        ("until all new replicas answer a probe", serving),
         ("  overhead", serving - build_step - program_start),
         ("until the command and `monitor` end", ended),
         ("  overhead", ended - build_step - program_start - MONITOR_SECONDS),

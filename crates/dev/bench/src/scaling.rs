@@ -5,13 +5,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use serde_json::Value;
 
-use crate::engine_client::EngineClient;
+use crate::engine_client::{EngineClient, filter};
 use crate::memory::{MemoryUsage, SideMemory};
 use crate::side::{Side, SideConfig};
 
-/// The interval at which the API is polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// How long a daemon gets no requests before it counts as idle.
 const IDLE_TIME: Duration = Duration::from_secs(3);
@@ -50,7 +50,12 @@ pub trait ServiceApi {
     fn remove_service(&mut self, id: &str) -> Result<()>;
     /// Sets the number of replicas, and returns the time at which that request was sent.
     fn scale_service(&mut self, id: &str, replicas: usize) -> Result<Instant>;
+    /// Returns the number of running replicas from a summary, which is cheap to poll.
     fn running_replicas(&mut self, id: &str) -> Result<usize>;
+    /// The same with the replicas that are still stopping, if the summary may omit them.
+    fn remaining_replicas(&mut self, id: &str) -> Result<usize> {
+        self.running_replicas(id)
+    }
 }
 
 impl ServiceApi for EngineClient {
@@ -69,6 +74,13 @@ impl ServiceApi for EngineClient {
     }
 
     fn running_replicas(&mut self, id: &str) -> Result<usize> {
+        let services: Vec<Value> =
+            self.get(&format!("/services?status=true&filters={}", filter("id", id)))?;
+        let running = services.first().and_then(|it| it["ServiceStatus"]["RunningTasks"].as_u64());
+        Ok(running.context("the service has no status")?.try_into()?)
+    }
+
+    fn remaining_replicas(&mut self, id: &str) -> Result<usize> {
         self.count_running_tasks(id)
     }
 }
@@ -152,14 +164,21 @@ fn wait_for_replicas(side: &SideConfig, api: &mut dyn ServiceApi, id: &str, repl
     let started = Instant::now();
     loop {
         let running = api.running_replicas(id)?;
-        if running == replicas {
+        if running == replicas && (replicas > 1 || api.remaining_replicas(id)? == replicas) {
             return Ok(());
         }
         if started.elapsed() > TIMEOUT {
+            // It also returns the error of a failed task.
+            let running = api.remaining_replicas(id)?;
             bail!("{} runs {running} of {replicas} replicas after {} s", side.title, TIMEOUT.as_secs());
         }
-        thread::sleep(POLL_INTERVAL);
+        thread::sleep(poll_interval(started.elapsed()));
     }
+}
+
+/// Returns 3 % of the elapsed time, so that a slow side does not answer many more requests than a fast one.
+pub fn poll_interval(elapsed: Duration) -> Duration {
+    (elapsed * 3 / 100).max(POLL_INTERVAL_MIN)
 }
 
 /// Returns the median by wall time.

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 
 use crate::container::runs::{ClientProgram, median};
+use crate::scaling::poll_interval;
 use crate::side::Side;
 use crate::work_dir::{IMAGE, WorkDir};
 use crate::{CommonArguments, Environment, drover, swarm};
@@ -33,7 +34,6 @@ pub struct Arguments {
 
 /// Replicas of each service of the small stack.
 const REPLICAS: usize = 2;
-const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(180);
 /// The number of lines in the table.
 const ROWS: usize = 3;
@@ -136,7 +136,7 @@ fn wait_for_running_tasks(side: &mut Side, stack: &str, expected: usize) -> Resu
         if started.elapsed() > TIMEOUT {
             bail!("{running} of {expected} tasks of {stack} run after {} s", TIMEOUT.as_secs());
         }
-        thread::sleep(POLL_INTERVAL);
+        thread::sleep(poll_interval(started.elapsed()));
     }
 }
 

@@ -16,6 +16,8 @@ use xtask::demo::require_root;
 use xtask::program;
 
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];
+/// The worker that is killed with the leader.
+const DEAD_WORKER: &str = "w1";
 /// The most workers that a lab can have.
 const AGENTS_MAX: u64 = 150;
 /// The memory of a host with two containers, with a margin.
@@ -32,14 +34,14 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
     /// The number of workers; by default as many as the available memory holds, up to 150
-    #[arg(long, value_parser = clap::value_parser!(u64).range(1..=AGENTS_MAX))]
+    #[arg(long, value_parser = clap::value_parser!(u64).range(2..=AGENTS_MAX))]
     agents: Option<u64>,
     /// The share of a core that each manager gets
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1000))]
     cpu_percent: u32,
 }
 
-/// Runs the benchmark, and fails if a healthy node is marked down.
+/// Runs the benchmark, and fails if a healthy node is marked down, or a dead one is not.
 pub fn run(arguments: &Arguments) -> Result<()> {
     require_root()?;
     let (drover, percent) = (binary::path()?, arguments.cpu_percent);
@@ -52,11 +54,11 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let lab = |verb, arguments: &[&str]| program::output(hosts.cluster.lab_command(verb).args(arguments));
     let limit_managers = || MANAGERS.iter().try_for_each(|host| limit_cpu(hosts.daemon_pid(host)?, percent));
 
-    let after_kill = measure(&hosts, "leader-killed", &survivors, || {
+    let after_kill = measure(&hosts, "leader-killed", &survivors, &[leader.as_str(), DEAD_WORKER], || {
         limit_managers()?;
-        lab("kill", &[&leader]).map(drop)
+        lab("kill", &[leader.as_str(), DEAD_WORKER]).map(drop)
     })?;
-    let after_restart = measure(&hosts, "managers-restarted", &MANAGERS, || {
+    let after_restart = measure(&hosts, "managers-restarted", &MANAGERS, &[], || {
         lab("kill", &[&["--daemon"], &survivors[..]].concat())?;
         lab("start", &MANAGERS)?;
         limit_managers()
@@ -71,26 +73,50 @@ fn measure(
     hosts: &LabHosts,
     name: &str,
     managers: &[&str],
+    killed: &[&str],
     fault: impl FnOnce() -> Result<()>,
 ) -> Result<BTreeSet<String>> {
     let (earlier, start) = (down_messages(hosts)?, Instant::now());
     fault()?;
-    // `Ready` would not show that a node has a session.
-    while let Err(error) = run_on_all_workers(hosts, managers[0], name) {
-        ensure!(start.elapsed() < TIMEOUT, "{name}: the cluster has not recovered: {error:#}");
+    let (mut undetected, mut has_recovered) = (killed.to_vec(), false);
+    while !has_recovered || !undetected.is_empty() {
+        // `Ready` would not show that a node has a session.
+        if !has_recovered {
+            match run_on_all_workers(hosts, managers[0], name) {
+                Ok(()) => {
+                    println!("{name}: all agents run a new task after {} s", start.elapsed().as_secs());
+                    has_recovered = true;
+                }
+                Err(error) => {
+                    ensure!(start.elapsed() < TIMEOUT, "{name}: the cluster has not recovered: {error:#}")
+                }
+            }
+        }
+        let messages = &down_messages(hosts)? - &earlier;
+        for host in undetected.iter().filter(|host| is_named(&messages, host)) {
+            println!("{name}: the dead node {host} is down after {} s", start.elapsed().as_secs());
+        }
+        undetected.retain(|host| !is_named(&messages, host));
+        ensure!(
+            undetected.is_empty() || start.elapsed() < TIMEOUT,
+            "{name}: dead nodes are not down: {undetected:?}"
+        );
         sleep(POLL_INTERVAL);
     }
-    let seconds = start.elapsed().as_secs();
     sleep(OBSERVATION_TIME);
     let messages = &down_messages(hosts)? - &earlier;
-    let was_down = |host: &&str| messages.iter().any(|line| line.contains(&format!("name={host:?}")));
-    let healthy = hosts.workers().chain(managers.iter().copied());
-    let down: BTreeSet<_> = healthy.filter(was_down).map(str::to_owned).collect();
-    println!("{name}: all agents run a new task after {seconds} s; {} healthy nodes marked down", down.len());
-    for dead in MANAGERS.iter().filter(|host| !managers.contains(host)) {
-        println!("  the dead manager is {}", if was_down(dead) { "down" } else { "not down yet" });
-    }
+    let healthy = healthy_workers(hosts).chain(managers.iter().copied());
+    let down: BTreeSet<_> = healthy.filter(|host| is_named(&messages, host)).map(str::to_owned).collect();
+    println!("{name}: {} healthy nodes marked down", down.len());
     Ok(down)
+}
+
+fn healthy_workers(hosts: &LabHosts) -> impl Iterator<Item = &str> {
+    hosts.workers().filter(|host| *host != DEAD_WORKER)
+}
+
+fn is_named(messages: &BTreeSet<String>, host: &str) -> bool {
+    messages.iter().any(|line| line.contains(&format!("name={host:?}")))
 }
 
 /// Creates a global service unless it exists, and fails until all its tasks run.
@@ -109,7 +135,7 @@ fn run_on_all_workers(hosts: &LabHosts, manager: &str, name: &str) -> Result<()>
         }))?;
     }
     let running = services.first().and_then(|it| it["ServiceStatus"]["RunningTasks"].as_u64()).unwrap_or(0);
-    ensure!(running >= hosts.workers().count() as u64, "only {running} tasks run");
+    ensure!(running >= healthy_workers(hosts).count() as u64, "only {running} tasks run");
     Ok(())
 }
 
@@ -158,7 +184,7 @@ fn agents_that_fit() -> Result<u64> {
     let available =
         text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.split_whitespace().next());
     let kib: u64 = available.context("/proc/meminfo lacks MemAvailable")?.parse()?;
-    Ok((kib / AGENT_KIB).clamp(1, AGENTS_MAX))
+    Ok((kib / AGENT_KIB).clamp(2, AGENTS_MAX))
 }
 
 fn read(path: &Path) -> Result<String> {
