@@ -73,6 +73,23 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
         .prints(&["busybox:latest is not assigned", "image: localhost:5000/stacks/shop/base:1"]);
     check_later_tags(admin, ci, write);
     check_image_commands(admin, write);
+    check_moved_base(admin, |command| worker.run(command), write);
+}
+
+/// The manager does not use its own image for a tag of a stack that another node has moved.
+fn check_moved_base(
+    admin: impl Fn(&str) -> CommandOutput,
+    worker: impl Fn(&str) -> CommandOutput,
+    write: impl Fn(&str, &str),
+) {
+    let name = "localhost:5000/stacks/shop/moved:1";
+    admin(&format!("tag busybox {name}")).success();
+    worker(&format!("tag localhost:5000/shared:1 {name}")).success();
+    write("Dockerfile", &format!("FROM {name}\nRUN ls /score\n"));
+
+    admin("build .").success();
+
+    admin(&format!("tag {name} other")).fails_with(&["but not on this node"]);
 }
 
 /// Builds and deployments follow a tag that moves, and the role changes only its own.

@@ -47,7 +47,9 @@ fn tasks_see_the_address_of_the_client() {
             format!("bash -c 'exec 3<>/dev/udp/{}/9000; echo >&3; timeout 1 cat <&3; true'", address(node));
         expect("m1", &ask, &address("m1"));
     }
-    lab.drover("w1", "network doctor").success();
+    eventually(60, "the networks are as desired", || {
+        lab.drover("w1", "network doctor --exit-code").into_result()
+    });
 }
 
 /// Serves two ports on the address of the host name. Its CGI script ends the lines of its header with LF alone.
@@ -90,7 +92,9 @@ fn server_on_its_host_name_is_served_from_the_proxy_subnet() {
         .fails_with(&["proxy subnet"]);
     expect(80, "10.254.");
     expect(3000, &node);
-    lab.drover("m1", "network doctor").success();
+    eventually(60, "the networks are as desired", || {
+        lab.drover("m1", "network doctor --exit-code").into_result()
+    });
 
     lab.drover("m1", "swarm update --proxy-subnet=").success();
     expect(80, PROXY);

@@ -113,7 +113,9 @@ fn daemons_are_restarted_and_upgraded(lab: &Lab, traffic: &Traffic<'_>) {
     traffic.assert_open("the end of the daemons");
     lab.run_lab("start", &["m1", "w1"]).success();
     wait_until_ready(lab, "m1");
-    eventually(60, "the networks are intact", || lab.drover("m1", "network doctor").into_result());
+    eventually(60, "the networks are intact", || {
+        lab.drover("m1", "network doctor --exit-code").into_result()
+    });
     traffic.assert_open("a restart");
     assert_eq!(tunnel_process(lab), process);
 
