@@ -39,7 +39,7 @@ risks! {
     MountOptions = "mount-options",
     /// Import: a tag stands for several images.
     AmbiguousImage = "ambiguous-image",
-    /// Import: tasks that still have the previous spec get the newest one.
+    /// The version of a paused update keeps its traffic. Import: tasks that still have the previous spec get the newest one.
     UnfinishedUpdate = "unfinished-update",
     /// Import: a task that has exited starts again.
     Rerun = "rerun",
@@ -87,7 +87,7 @@ risks! {
     DockerPaths = "docker-paths",
     /// A job loses its schedule and runs at once, or its pause ends as a side effect.
     UnplannedRun = "unplanned-run",
-    /// A file calls a secret external that is deleted with its stack.
+    /// A file calls a secret or config external that is deleted with its stack.
     OwnedSecret = "owned-secret",
     /// Local users of a node can replace the image of a service in the registry of the cluster.
     RegistryWritable = "registry-writable",

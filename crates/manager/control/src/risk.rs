@@ -5,8 +5,10 @@ mod directory;
 mod docker_path;
 mod enforcement;
 mod exposure;
+mod paused_update;
 mod placement;
 mod project_mount;
+mod registry;
 mod report;
 mod rollback;
 mod schedule;
@@ -120,7 +122,9 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     found.extend(directory::risks(view, spec));
     found.extend(docker_path::risks(view, spec));
     found.extend(exposure::risks(view, spec, facts));
+    found.extend(paused_update::risk(view, spec));
     found.extend(placement::risks(view, spec));
+    found.extend(registry::risk(view, spec));
     found.extend(schedule::risk(view, spec, facts));
     found.extend(written_path::risks(view, spec));
     if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {

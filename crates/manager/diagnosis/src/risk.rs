@@ -50,8 +50,8 @@ fn facts(view: &View, reports: &Reports, service: &Service) -> RiskFacts {
 
 fn of_service(view: &View, reports: &Reports, service: &Service) -> Vec<Detected> {
     let mut risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
-    // A volume with several copies is a problem of its own.
-    risks.retain(|open| open.finding.risk != Risk::OlderCopy);
+    // A volume with several copies and a writable registry are problems of their own.
+    risks.retain(|open| !matches!(open.finding.risk, Risk::OlderCopy | Risk::RegistryWritable));
     risks
         .chunk_by(|a, b| a.finding.risk == b.finding.risk)
         .filter_map(|group| detected(service, group))

@@ -3,11 +3,12 @@
 use anyhow::Result;
 use client::Context;
 use compose::Stack;
-use engine_json::{Risk, RiskFinding, SecretSpec, ServiceSpec};
+use engine_json::{Risk, RiskFinding, Secret, SecretKind, SecretSpec, ServiceSpec};
 
 use super::dry_run;
 use super::prepare::{DeploymentPlan, diff_service};
 use super::state::StackState;
+use super::versions::first_name;
 use crate::risk::{RiskOptions, RiskReport};
 
 /// Completes the risks of a plan, and adds each acceptance to the services with that risk. Fails if one is refused.
@@ -17,11 +18,13 @@ pub(super) async fn assess(
     plan: &mut DeploymentPlan,
 ) -> Result<()> {
     for change in &plan.services {
-        let used = change.spec.task_template.container_spec.iter().flat_map(|container| &container.secrets);
-        let owned =
-            used.filter_map(|it| plan.current.secrets.iter().find(|secret| secret.id == it.secret_id));
-        for finding in owned.filter_map(|secret| owned_secret(&plan.stack.secrets, &secret.spec)) {
-            plan.risks.add_of_files(&change.spec, &finding);
+        for (kind, declared) in
+            [(SecretKind::Secret, &plan.stack.secrets), (SecretKind::Config, &plan.stack.configs)]
+        {
+            let owned = plan.current.secrets_of_kind(kind).iter().filter(|it| uses(&change.spec, it));
+            for finding in owned.filter_map(|secret| owned_secret(kind, declared, &secret.spec)) {
+                plan.risks.add_of_files(&change.spec, &finding);
+            }
         }
         let Some(current) = &change.current else { continue };
         for finding in changed_variables(&plan.stack, &current.spec, &change.spec) {
@@ -62,36 +65,75 @@ fn changed_variables(stack: &Stack, current: &ServiceSpec, new: &ServiceSpec) ->
     names.map(finding).collect()
 }
 
-/// Reports a secret of the stack that `stack rm` deletes, and that the files cannot restore.
-fn owned_secret(declared: &[compose::Secret], secret: &SecretSpec) -> Option<RiskFinding> {
+/// Reports a secret or config of the stack that `stack rm` deletes, and that the files cannot restore.
+fn owned_secret(kind: SecretKind, declared: &[compose::Secret], secret: &SecretSpec) -> Option<RiskFinding> {
     let name = &secret.name;
     let is_external = declared.iter().any(|it| it.name == *name && it.content.is_none());
     (is_external && !secret.labels.contains_key(label::IMPORT_ID.name)).then(|| {
         let text = format!(
-            "secret {name} is declared as external, but belongs to the stack, so `stack rm` deletes it"
+            "{kind} {name} is declared as external, but belongs to the stack, so `stack rm` deletes it"
         );
         RiskFinding::new(Risk::OwnedSecret, text, "save its content, and replace `external` with `file`")
     })
 }
 
-/// Reports the secrets in use that `stack rm` deletes. The cluster does not know whether a file has their content.
+/// Reports the secrets and configs in use that `stack rm` deletes, and an export lacks. The cluster does not know
+/// whether a file has their content.
 pub(super) fn add_deleted_secrets(state: &StackState, report: &mut RiskReport) {
-    for secret in state.secrets.iter().filter(|it| !it.spec.labels.contains_key(label::IMPORT_ID.name)) {
+    let secrets = state.secrets.iter().map(|it| (SecretKind::Secret, it));
+    let configs =
+        state.configs.iter().filter(|it| !is_exported(state, it)).map(|it| (SecretKind::Config, it));
+    for (kind, secret) in
+        secrets.chain(configs).filter(|(_, it)| !it.spec.labels.contains_key(label::IMPORT_ID.name))
+    {
         let text =
-            format!("`stack rm` deletes secret {}, which an exported file cannot restore", secret.spec.name);
+            format!("`stack rm` deletes {kind} {}, which an exported file cannot restore", secret.spec.name);
         let finding = RiskFinding::new(Risk::OwnedSecret, text, "save its content from a task first");
-        for service in &state.services {
-            let mut used = service.spec.task_template.container_spec.iter().flat_map(|it| &it.secrets);
-            if used.any(|it| it.secret_id == secret.id) {
-                report.add_of_files(&service.spec, &finding);
-            }
+        for service in state.services.iter().filter(|it| uses(&it.spec, secret)) {
+            report.add_of_files(&service.spec, &finding);
         }
     }
 }
 
+/// Returns `true` if an export has the content of a config in use: it is text, and no other version is in use.
+fn is_exported(state: &StackState, config: &Secret) -> bool {
+    let mut others =
+        state.configs.iter().filter(|it| it.id != config.id && first_name(it) == first_name(config));
+    str::from_utf8(&config.spec.data.0).is_ok()
+        && !others.any(|other| state.services.iter().any(|it| uses(&it.spec, other)))
+}
+
+/// Returns `true` if a service refers to a secret or config.
+fn uses(spec: &ServiceSpec, secret: &Secret) -> bool {
+    spec.task_template.container_spec.iter().any(|container| {
+        container.secrets.iter().any(|it| it.secret_id == secret.id)
+            || container.configs.iter().any(|it| it.config_id == secret.id)
+    })
+}
+
 #[cfg(test)]
 mod tests {
+    use serde_json::{from_value, json};
+
     use super::*;
+
+    #[test]
+    fn config_that_an_export_lacks_is_a_risk() {
+        for (data, used, expected) in [("YQ==", "c1", 0), ("/w==", "c1", 1), ("/w==", "c2", 0)] {
+            let config = json!({"ID": "c1", "Spec": {"Name": "s_store", "Data": data}});
+            let task = json!({"ContainerSpec": {"Configs": [{"ConfigID": used}]}});
+            let state = StackState {
+                configs: vec![from_value(config).unwrap()],
+                services: vec![from_value(json!({"Spec": {"TaskTemplate": task}})).unwrap()],
+                ..StackState::default()
+            };
+            let mut report = RiskReport::default();
+
+            add_deleted_secrets(&state, &mut report);
+
+            assert_eq!(report.open.len(), expected, "{data} {used}");
+        }
+    }
 
     #[test]
     fn external_secret_that_is_deleted_with_its_stack_is_a_risk() {
@@ -102,7 +144,11 @@ mod tests {
             let mut secret = SecretSpec { name: name.to_owned(), ..SecretSpec::default() };
             secret.labels.insert(key.to_owned(), "a".to_owned());
 
-            assert_eq!(owned_secret(&declared, &secret).is_some(), is_risk, "{name} {key}");
+            assert_eq!(
+                owned_secret(SecretKind::Secret, &declared, &secret).is_some(),
+                is_risk,
+                "{name} {key}"
+            );
         }
     }
 }

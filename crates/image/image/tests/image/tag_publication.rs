@@ -208,3 +208,16 @@ async fn image_that_its_registry_takes_back_during_the_pull_is_not_recorded() {
 
     assert_eq!((pulled, *log.resolved.lock().unwrap()), (expected, Some(expected)));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn build_after_the_restored_backup_is_reported() {
+    let (log, store) = node().await;
+    let mut saved = log.tag.lock().unwrap().clone();
+    saved.targets[0].tagged_at = Timestamp(0);
+    store.load(archive(SHOP, "new")).await.unwrap();
+
+    *log.tag.lock().unwrap() = saved;
+    *log.version.lock().unwrap() = Version(Version::RESTORE_GAP);
+
+    assert_eq!(store.images.offer_tags("w1").await.unwrap(), [SHOP]);
+}
