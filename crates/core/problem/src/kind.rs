@@ -56,6 +56,7 @@ kinds! {
     ImageUnavailable = "image-unavailable",
     IpVersionMismatch = "ip-version-mismatch",
     JobFailed = "job-failed",
+    ManagerOverloaded = "manager-overloaded",
     ManagerUnreachable = "manager-unreachable",
     MtuTooLarge = "mtu-too-large",
     NameUnresolved = "name-unresolved",

@@ -35,6 +35,7 @@ use crate::liveness::SilentNodes;
 use crate::liveness_monitor::LivenessMonitor;
 use crate::log_broker::{self, LogBroker};
 use crate::log_collector::{LINE_QUEUE_CAPACITY, LogClient, LogCollector, STREAM_STARTED};
+use crate::overload::Manager;
 use crate::overload_monitor::OverloadMonitor;
 use crate::planned_restart;
 use crate::report_batcher::{ReportBatcher, ReportSender};
@@ -80,6 +81,7 @@ pub struct Dispatcher {
     heartbeats: HeartbeatSender,
     report_digests: ReportDigests,
     overload: OverloadMonitor,
+    excused_nodes: watch::Receiver<BTreeMap<NodeId, Vec<NodeId>>>,
     silent_nodes: watch::Receiver<Option<SilentNodes>>,
     applied_indexes: AppliedIndexes,
     logs: LogBroker,
@@ -97,6 +99,7 @@ thread_safe::declare!(Dispatcher {
     heartbeats,
     report_digests,
     overload,
+    excused_nodes,
     silent_nodes,
     applied_indexes,
     logs,
@@ -116,6 +119,7 @@ impl Dispatcher {
         let (silent_sender, silent_nodes) = watch::channel(None);
         let report_digests = ReportDigests::default();
         let overload = OverloadMonitor::default();
+        let (excused_sender, excused_nodes) = watch::channel(BTreeMap::new());
         let liveness_monitor = LivenessMonitor {
             proposer: proposer.clone(),
             tls: tls.clone(),
@@ -123,6 +127,8 @@ impl Dispatcher {
             heartbeats: received,
             report_digests: report_digests.clone(),
             overload: overload.clone(),
+            overload_logged_at: BTreeMap::new(),
+            excused_nodes: excused_sender,
             silent_nodes: silent_sender,
         };
         let revocation = Revocation::new(proposer.clone(), tls.clone());
@@ -153,6 +159,7 @@ impl Dispatcher {
                 heartbeats,
                 report_digests,
                 overload,
+                excused_nodes,
                 silent_nodes,
                 applied_indexes,
                 logs: LogBroker::default(),
@@ -162,7 +169,7 @@ impl Dispatcher {
         )
     }
 
-    /// Spawns the loops that suspend failure detection while the current runtime is overloaded. They never end.
+    /// Spawns the loops that measure and report overloads of the current runtime. They never end.
     pub fn monitor_overload(&self, tasks: &mut JoinSet<()>, raft_runtime: &Handle) {
         tasks.spawn(self.overload.clone().probe());
         tasks.spawn_on(self.overload.clone().report(self.proposer.clone(), self.tls.clone()), raft_runtime);
@@ -182,6 +189,11 @@ impl Dispatcher {
     pub fn silence_lookup(&self) -> impl Fn(NodeId) -> Option<Timestamp> + use<> {
         let nodes = self.silent_nodes.clone();
         move |node| nodes.borrow().as_ref().map_or(Some(Timestamp(0)), |nodes| nodes.get(&node).copied())
+    }
+
+    /// Returns the overloaded managers, each with the silent nodes that stay ready because of it. Only the leader calls it.
+    pub fn excused_nodes(&self) -> BTreeMap<NodeId, Vec<NodeId>> {
+        self.excused_nodes.borrow().clone()
     }
 
     /// Returns the digests of reports that have arrived since the last call. Only the leader calls it.
@@ -366,8 +378,9 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             return Err(Status::failed_precondition("this manager is not the leader"));
         }
         let view = self.proposer.view();
+        let follower = Manager::Follower(caller::calling_node(&request)?);
         let pb::RelayRequest { live, reports, round_trips, overloaded_for_ms } = request.into_inner();
-        self.overload.record(Duration::from_millis(overloaded_for_ms.into()));
+        self.overload.record(follower, Duration::from_millis(overloaded_for_ms.into()));
         for pb::NodeRoundTrip { node_id, round_trip_ms } in round_trips {
             if node_id.parse().is_ok_and(|id| view.node(id).is_some()) {
                 // Elections depend only on the distances that this manager measures itself.
@@ -384,7 +397,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             }
         }
         for node in live.iter().filter_map(|id| view.node(id.parse().ok()?)) {
-            self.heartbeats.send(node.id, node.status.state == NodeState::Ready);
+            self.heartbeats.send(node.id, follower, node.status.state == NodeState::Ready);
         }
         let round_trip_max_ms = self.latency().to_any_node().as_millis() as u32;
         Ok(Response::new(pb::RelayResponse { round_trip_max_ms }))

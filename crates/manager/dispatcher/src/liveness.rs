@@ -8,7 +8,7 @@ use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 use timing::{ManagerLoad, Timing};
 
-use crate::overload::{Overloads, single_node_extension};
+use crate::overload::{Manager, Overloads, Silence};
 use crate::planned_restart::{self, Restarts};
 
 /// The number of nodes that return within [`Timing::CATCH_UP_TIME`] while a large cluster is still reconnecting.
@@ -38,8 +38,8 @@ pub struct Liveness {
     /// The last time at which many nodes were returning.
     reconnecting_at: Option<Timestamp>,
     overloads: Overloads,
-    /// The parts of the overloads in which several nodes were silent, or the only one.
-    severe_overloads: Overloads,
+    /// The manager that received each node's last heartbeat, unless it has failed since.
+    sessions: BTreeMap<NodeId, Manager>,
     restarts: Restarts,
     /// The timeouts in a LAN at the last check.
     timing: Option<Timing>,
@@ -77,26 +77,55 @@ impl Liveness {
         self.round_trip_max = round_trip;
     }
 
-    /// Records a time in which a manager was overloaded.
-    pub(crate) fn record_overload(&mut self, view: &View, time: Range<Timestamp>) {
-        let now = time.end;
-        let silent = self
-            .nodes_without_heartbeat(view, self.last_timing().period, now)
-            .filter(|id| self.overdue_since(*id, now).is_some())
-            .filter(|id| view.node(*id).is_some_and(|node| node.status.state != NodeState::Down))
-            .count();
-        if silent > 1 || silent + view.down_nodes().count() == view.node_count() {
-            self.severe_overloads.record(time.clone());
-        }
-        self.overloads.record(time);
+    pub(crate) fn set_session(&mut self, node: NodeId, manager: Manager) {
+        self.sessions.insert(node, manager);
     }
 
-    /// Returns the part of a node's silence that overloads do not explain.
-    fn counted_silence(&self, node: NodeId, since: Timestamp, check: &Check) -> Duration {
-        let timing = check.timing.with_round_trip(self.round_trip(node));
-        let extension = single_node_extension(timing.session, check.managers.len());
-        let minimum = self.severe_overloads.counted_silence(since..check.now).saturating_sub(extension);
-        self.overloads.counted_silence(since..check.now).max(minimum)
+    /// Records the managers that were overloaded since the last check.
+    pub(crate) fn record_overload(&mut self, time: Range<Timestamp>, managers: BTreeSet<Manager>) {
+        self.overloads.record(time, managers);
+    }
+
+    /// Returns the nodes that are still ready after a long silence, by the managers whose overload excuses it.
+    pub(crate) fn excused_nodes(&self, view: &View, now: Timestamp) -> BTreeMap<Manager, Vec<NodeId>> {
+        let timing = self.last_timing().with_round_trip(self.round_trip_max);
+        let timeout = timing.failover_timeout(ManagerLoad::Normal, 1);
+        let mut excused: BTreeMap<Manager, Vec<NodeId>> = BTreeMap::new();
+        for id in self.nodes_without_heartbeat(view, timeout, now) {
+            let since = self.last_contact(id);
+            let is_ready = view.node(id).is_some_and(|node| node.status.state == NodeState::Ready);
+            if is_ready && !self.restarts.is_awaited(id) && now.duration_since(since) > timeout {
+                for manager in self.overloads.causes(&self.silence(id, since..now)) {
+                    excused.entry(manager).or_default().push(id);
+                }
+            }
+        }
+        excused
+    }
+
+    fn last_contact(&self, node: NodeId) -> Timestamp {
+        *self.last_heartbeats.get(&node).or(self.admitted_at.get(&node)).unwrap_or(&self.leader_since)
+    }
+
+    fn silence(&self, node: NodeId, time: Range<Timestamp>) -> Silence {
+        Silence {
+            time,
+            session: self.sessions.get(&node).copied().filter(|_| self.has_fresh_heartbeat(node)),
+        }
+    }
+
+    /// Forgets the sessions of other nodes with a follower that is silent, restarts, or was demoted.
+    fn forget_lost_sessions(&mut self, view: &View) {
+        let working: Vec<_> = view
+            .managers()
+            .filter(|node| node.role == Role::Manager && node.status.restart_deadline.is_none())
+            .map(|node| node.id)
+            .filter(|id| self.last_heartbeats.get(id) > self.manager_failures.get(id))
+            .collect();
+        self.sessions.retain(|node, manager| match *manager {
+            Manager::Local => true,
+            Manager::Follower(id) => id == *node || working.contains(&id),
+        });
     }
 
     fn round_trip(&self, node: NodeId) -> Duration {
@@ -171,6 +200,7 @@ impl Liveness {
             .managers()
             .filter_map(|node| Some((node.id, self.last_failure(node, timing, now)?)))
             .collect();
+        self.forget_lost_sessions(view);
         let others = view.unready_nodes().chain(view.restarting_nodes()).map(|node| node.id);
         let mut candidates: BTreeSet<_> =
             self.nodes_without_heartbeat(view, period, now).chain(others).collect();
@@ -192,7 +222,8 @@ impl Liveness {
         let timing = check.timing.with_round_trip(round_trip);
         let has_failed_within = |manager: NodeId, timeout: Duration| {
             self.manager_failures.get(&manager).is_some_and(|since| {
-                self.overloads.counted_silence(*since..now) < timeout + timing.heartbeat_skew_max()
+                self.overloads.counted_silence(&self.silence(node.id, *since..now))
+                    < timeout + timing.heartbeat_skew_max()
             })
         };
         let other_managers = || check.managers.iter().copied().filter(|id| *id != node.id);
@@ -263,8 +294,8 @@ impl Liveness {
     fn update_status(&self, node: &Node, check: &Check) -> Option<Node> {
         let was_restarting = node.status.restart_deadline.is_some();
         let last_heartbeat = self.last_heartbeats.get(&node.id);
-        let since = last_heartbeat.or(self.admitted_at.get(&node.id)).unwrap_or(&self.leader_since);
-        let silence = check.now.duration_since(*since);
+        let since = self.last_contact(node.id);
+        let silence = check.now.duration_since(since);
         let (state, message) = match node.status.state {
             NodeState::Down | NodeState::Unknown | NodeState::Disconnected
                 if last_heartbeat.is_some() && silence <= check.timing.heartbeat_validity() =>
@@ -272,7 +303,8 @@ impl Liveness {
                 (NodeState::Ready, String::new())
             }
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
-                if self.counted_silence(node.id, *since, check) > self.timeout(node, check) =>
+                if self.overloads.counted_silence(&self.silence(node.id, since..check.now))
+                    > self.timeout(node, check) =>
             {
                 let cause =
                     if was_restarting { "not back from a planned restart" } else { "heartbeat failure" };

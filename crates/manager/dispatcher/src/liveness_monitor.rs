@@ -17,6 +17,7 @@ use wire::pb::dispatcher_client::DispatcherClient;
 use crate::heartbeats::HeartbeatReceiver;
 use crate::liveness::{Liveness, SilentNodes};
 use crate::outage::OutageDetector;
+use crate::overload::Manager;
 use crate::overload_monitor::OverloadMonitor;
 use crate::report_digests::ReportDigests;
 
@@ -24,6 +25,8 @@ use crate::report_digests::ReportDigests;
 const FORWARD_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// Larger clusters are checked only once per period, since a check visits all nodes.
 const IMMEDIATE_CHECK_NODES_MAX: usize = 100;
+/// The shortest time between two warnings about the same manager.
+const OVERLOAD_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The heartbeat loop of a manager.
 pub(crate) struct LivenessMonitor {
@@ -34,6 +37,8 @@ pub(crate) struct LivenessMonitor {
     pub heartbeats: HeartbeatReceiver,
     pub report_digests: ReportDigests,
     pub overload: OverloadMonitor,
+    pub overload_logged_at: BTreeMap<Manager, Instant>,
+    pub excused_nodes: watch::Sender<BTreeMap<NodeId, Vec<NodeId>>>,
     /// Absent unless this manager detects failures.
     pub silent_nodes: watch::Sender<Option<SilentNodes>>,
 }
@@ -65,6 +70,7 @@ impl LivenessMonitor {
                 woken = self.heartbeats.wait_for_unready_node(), if is_small => if woken.is_none() { return },
                 _ = tick.tick() => {}
             }
+            self.log_overloads();
             self.process_heartbeats(&mut role, &mut recent, &mut outages).await;
         }
     }
@@ -79,7 +85,8 @@ impl LivenessMonitor {
         let now = (self.clock)();
         let follows_outage = status.leader.is_some() && outages.record_leader(now);
         // Heartbeats that were received during a long proposal count as well.
-        record(recent, self.heartbeats.drain(), now);
+        let sessions = self.heartbeats.drain();
+        record(recent, sessions.keys().copied().collect(), now);
         let latency = self.tls.latency();
         let to_managers = latency.to_managers();
         // Failure detection also restarts after the clock was set back.
@@ -95,9 +102,10 @@ impl LivenessMonitor {
                     liveness.set_round_trip(node, round_trip.max(to_managers));
                     liveness.record_heartbeat(node, now);
                 }
-                if !self.overload.remaining().is_zero() {
-                    liveness.record_overload(&self.proposer.view(), *last_check..now);
+                for (node, manager) in sessions {
+                    liveness.set_session(node, manager);
                 }
+                liveness.record_overload(*last_check..now, self.overload.managers());
                 self.check_liveness(liveness, now).await;
                 *last_check = now;
             }
@@ -130,10 +138,36 @@ impl LivenessMonitor {
         }
     }
 
+    fn log_overloads(&mut self) {
+        self.overload_logged_at.retain(|_, time| time.elapsed() < OVERLOAD_LOG_INTERVAL);
+        let mut managers = self.overload.managers();
+        managers.retain(|manager| !self.overload_logged_at.contains_key(manager));
+        for manager in managers {
+            self.overload_logged_at.insert(manager, Instant::now());
+            let view = self.proposer.view();
+            let Some(node) = self.node_id(manager).and_then(|id| view.node(id)) else { continue };
+            tracing::warn!(name = node.name(), node = %node.id, "manager is overloaded, which can delay failovers");
+        }
+    }
+
+    fn node_id(&self, manager: Manager) -> Option<NodeId> {
+        match manager {
+            Manager::Local => self.tls.identity().node_id().parse().ok(),
+            Manager::Follower(id) => Some(id),
+        }
+    }
+
     async fn check_liveness(&self, liveness: &mut Liveness, now: Timestamp) {
         let view = self.proposer.view();
         self.silent_nodes.send_replace(Some(liveness.silent_nodes(&view, now)));
         let changes = liveness.changes(&view, now);
+        self.excused_nodes.send_replace(
+            liveness
+                .excused_nodes(&view, now)
+                .into_iter()
+                .filter_map(|(manager, nodes)| Some((self.node_id(manager)?, nodes)))
+                .collect(),
+        );
         if changes.is_empty() {
             return;
         }

@@ -1,5 +1,6 @@
 //! Measures the scheduling delay of this manager's runtime, and reports overloads to the leader.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use tonic::transport::Channel;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
-use crate::overload::{RECOVERY_TIME_MAX, recovery_time};
+use crate::overload::{Manager, RECOVERY_TIME_MAX, recovery_time};
 
 /// The overload of this manager, and on the leader also that of the others. Clones share it.
 #[derive(Clone, Default)]
@@ -22,24 +23,37 @@ pub(crate) struct OverloadMonitor(Arc<Mutex<State>>);
 struct State {
     /// Shows a delay to readers before the probe has run.
     probe_due_at: Option<Instant>,
-    overloaded_until: Option<Instant>,
+    overloaded_until: BTreeMap<Manager, Instant>,
 }
 
 impl OverloadMonitor {
-    /// Returns the time for which the overload still lasts; zero if there is none.
-    pub fn remaining(&self) -> Duration {
+    /// Returns the time for which the overload of this manager still lasts; zero if there is none.
+    fn remaining(&self) -> Duration {
         let (state, now) = (self.lock(), Instant::now());
         let delay = state.probe_due_at.map_or(Duration::ZERO, |time| now.saturating_duration_since(time));
-        let recorded =
-            state.overloaded_until.map_or(Duration::ZERO, |time| time.saturating_duration_since(now));
+        let recorded = state
+            .overloaded_until
+            .get(&Manager::Local)
+            .map_or(Duration::ZERO, |time| time.saturating_duration_since(now));
         recorded.max(recovery_time(delay))
     }
 
+    /// Returns the managers that are overloaded now.
+    pub fn managers(&self) -> BTreeSet<Manager> {
+        let local = (!self.remaining().is_zero()).then_some(Manager::Local);
+        let (mut state, now) = (self.lock(), Instant::now());
+        state.overloaded_until.retain(|_, until| now < *until);
+        state.overloaded_until.keys().copied().chain(local).collect()
+    }
+
     /// Records an overload that lasts for this time.
-    pub fn record(&self, remaining: Duration) {
-        let mut state = self.lock();
-        state.overloaded_until =
-            state.overloaded_until.max(Some(Instant::now() + remaining.min(RECOVERY_TIME_MAX)));
+    pub fn record(&self, manager: Manager, remaining: Duration) {
+        let until = Instant::now() + remaining.min(RECOVERY_TIME_MAX);
+        self.lock()
+            .overloaded_until
+            .entry(manager)
+            .and_modify(|known| *known = until.max(*known))
+            .or_insert(until);
     }
 
     /// Measures the delays of the current runtime. Never returns.
@@ -49,7 +63,7 @@ impl OverloadMonitor {
             self.lock().probe_due_at = Some(due_at);
             tokio::time::sleep_until(due_at).await;
             wait_in_run_queue().await;
-            self.record(recovery_time(due_at.elapsed()));
+            self.record(Manager::Local, recovery_time(due_at.elapsed()));
         }
     }
 
@@ -71,7 +85,7 @@ impl OverloadMonitor {
             let call = client.relay(pb::RelayRequest { overloaded_for_ms, ..Default::default() });
             let limit = tls.latency().session_timing().forward_timeout();
             let is_reported = matches!(tokio::time::timeout(limit, call).await, Ok(Ok(_)));
-            tracing::debug!(overloaded_for_ms, is_reported, "this manager is overloaded");
+            tracing::debug!(overloaded_for_ms, is_reported, "sent an overload to the leader");
         }
     }
 

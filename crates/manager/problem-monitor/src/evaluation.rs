@@ -1,5 +1,6 @@
 //! The computation of the list; pure.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +20,8 @@ pub(crate) struct Observation {
     pub view: View,
     pub nodes: Coverage,
     pub traffic: diagnosis::Traffic,
+    /// The silent nodes that stay ready, by overloaded manager.
+    pub excused_nodes: BTreeMap<NodeId, Vec<NodeId>>,
     pub members: Arc<[Member]>,
     pub delivery_problem: Option<Detected>,
     pub now: Timestamp,
@@ -28,12 +31,14 @@ pub(crate) struct Observation {
 
 /// Runs the engine, and returns the problems that are open then.
 pub(crate) fn evaluate(engine: &mut Engine, tracker: &mut Tracker, observation: &Observation) -> ProblemList {
-    let Observation { view, nodes, traffic, members, delivery_problem, now, elapsed } = observation;
+    let Observation { view, nodes, traffic, excused_nodes, members, delivery_problem, now, elapsed } =
+        observation;
     let managers = manager::entries(view, members);
     let detected = engine
         .problems(&Input { traffic, ..Input::new(view, &nodes.reports, *now) })
         .into_iter()
         .chain(manager::unreachable(view, &nodes.reports, &managers))
+        .chain(excused_nodes.iter().filter_map(|(id, silent)| node::excused(view, *id, silent)))
         .chain(node::unreported(view, nodes))
         .chain(delivery_problem.clone());
     tracker.update(

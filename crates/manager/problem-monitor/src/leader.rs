@@ -64,6 +64,7 @@ impl Leader<'_> {
                 nodes,
                 traffic: diagnosis::Traffic { logs, saturated: self.monitor.autoscaling.saturated() },
                 view,
+                excused_nodes: self.monitor.dispatcher.excused_nodes(),
                 members: proposer.status().members,
                 delivery_problem: state.delivery_problem.borrow().clone(),
                 now: proposer.now(),

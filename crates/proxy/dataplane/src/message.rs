@@ -1,5 +1,6 @@
 //! The messages between the daemon and the process. Builds of different versions exchange them, so that the
-//! serialized names must stay.
+//! serialized names must stay. Only those that `Dataplane` sends solely over its own lasting connection, such as
+//! `ChangeServices`, stay within one build.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

@@ -293,7 +293,7 @@ fn tasks_of_a_node_that_is_down_for_a_day_are_orphaned() {
 }
 
 #[test]
-fn silence_counts_only_while_no_manager_is_overloaded_but_not_forever() {
+fn overload_of_the_leader_excuses_silence_but_not_forever() {
     let view = testkit::notation::parse("node m manager | node w");
     // Both are last heard at 10. Each case: the overloaded seconds, and when the manager and its worker are down.
     let cases = [
@@ -313,33 +313,12 @@ fn silence_counts_only_while_no_manager_is_overloaded_but_not_forever() {
                     view.node_ids().for_each(|node| liveness.record_heartbeat(node, now));
                 }
                 if overloads.iter().any(|seconds| seconds.contains(&(second - 1))) {
-                    liveness.record_overload(&view, Timestamp(now.0 - SECOND)..now);
+                    liveness.record_overload(Timestamp(now.0 - SECOND)..now, [Manager::Local].into());
                 }
                 liveness.changes(&view, now).len() >= nodes
             })
         };
 
         assert_eq!([1, 2].map(first_down), expected.map(Some), "{overloads:?}");
-    }
-}
-
-#[test]
-fn overload_explains_only_a_short_silence_while_all_other_nodes_are_heard() {
-    let view = testkit::notation::parse("node m manager | node a | node b");
-    let workers = Vec::from_iter(view.node_ids().filter(|id| view.node(*id).unwrap().role == Role::Worker));
-    // The overload does not end. Each case: the silence of one worker, and when the other, last heard at 10, is down.
-    for (silence, expected) in [(0..0, 41), (11..70, 103), (11..999, 314)] {
-        let mut liveness = Liveness::new(Timestamp(0));
-        let first_down = (1..999).find(|&second: &i64| {
-            let now = Timestamp(second * SECOND);
-            let is_silent = |id: NodeId| {
-                (id == workers[0] && second > 10) || (id == workers[1] && silence.contains(&second))
-            };
-            view.node_ids().filter(|id| !is_silent(*id)).for_each(|id| liveness.record_heartbeat(id, now));
-            liveness.record_overload(&view, Timestamp(now.0 - SECOND)..now);
-            !liveness.changes(&view, now).is_empty()
-        });
-
-        assert_eq!(first_down, Some(expected), "{silence:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes that send no reports.
+//! Nodes that send no reports or no heartbeats.
 
 use diagnosis::DAEMON_LOG;
 use model::NodeId;
@@ -37,6 +37,19 @@ pub(crate) fn unreported(view: &View, coverage: &Coverage) -> Option<Detected> {
             .related(nodes.iter().map(|(node, _)| Object::node(node)))
             .delay(validity(view)),
     )
+}
+
+/// Returns the problem of a manager whose overload keeps silent nodes ready.
+pub(crate) fn excused(view: &View, manager: NodeId, silent: &[NodeId]) -> Option<Detected> {
+    let manager = view.node(manager)?;
+    let names = name_some(names(view, silent.iter()));
+    let cause =
+        format!("{} is overloaded, which delays the failover of silent nodes: {names}", manager.name());
+    let remedy = Remedy::advice("give the manager more CPU time or memory, or move its tasks to other nodes");
+    let detected =
+        Detected::new(Kind::ManagerOverloaded, Severity::Warning, Object::node(manager), cause, remedy);
+    let related = silent.iter().filter_map(|id| Some(Object::node(view.node(*id)?)));
+    Some(detected.related(related).delay(validity(view)))
 }
 
 pub(crate) fn names<'a>(

@@ -28,6 +28,7 @@ fn observe(cluster: &str, host: Option<HostReport>) -> Observation {
         view,
         nodes,
         traffic: diagnosis::Traffic::default(),
+        excused_nodes: BTreeMap::new(),
         delivery_problem: None,
         now: NOW,
         elapsed: Duration::ZERO,
@@ -85,6 +86,17 @@ fn each_cause_is_one_problem() {
         assert_eq!(kinds(&list), expected, "{cluster}");
         assert_eq!(list.is_healthy(), expected.is_empty(), "{cluster}");
     }
+}
+
+#[test]
+fn overloaded_manager_is_named_with_the_nodes_whose_failover_it_delays() {
+    let mut observation = observe("node a manager | node b", Some(HostReport::default()));
+    observation.excused_nodes.insert(notation::node("a").id, vec![notation::node("b").id]);
+
+    let list = settle(&mut Tracker::default(), observation);
+
+    assert_eq!(kinds(&list), "manager-overloaded");
+    assert_eq!(list.problems[0].cause, "a is overloaded, which delays the failover of silent nodes: b");
 }
 
 #[test]
