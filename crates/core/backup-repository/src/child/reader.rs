@@ -50,8 +50,12 @@ impl<'a> Reader<'a> {
         if let Ok(value) = read(&indexed) {
             return Some(value);
         }
-        let current = self.repository.reopen().ok()?.to_indexed().ok()?;
-        let value = read(&current).ok()?;
+        // The next round of a prune may replace that index too.
+        let (value, current) = (0..3).find_map(|_| {
+            let current = self.repository.reopen().ok()?.to_indexed().ok()?;
+            let value = read(&current).ok()?;
+            Some((value, current))
+        })?;
         *indexed = current;
         Some(value)
     }

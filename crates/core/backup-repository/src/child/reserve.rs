@@ -13,18 +13,28 @@ pub const SIZE_BYTES: u64 = PART_COUNT * PART_BYTES;
 
 /// Writes the missing files of the reserve.
 pub fn fill(target: &Storage) -> Result<(), Error> {
-    let present = target.files(FOLDER)?;
-    for part in (0..PART_COUNT).filter(|part| !present.contains(&(part.to_string(), PART_BYTES))) {
+    let mut present = target.files(FOLDER)?;
+    for part in 0..PART_COUNT {
+        let complete = (part.to_string(), PART_BYTES);
+        if present.contains(&complete) {
+            continue;
+        }
         // The target may compress or deduplicate its files.
         let mut content = vec![0_u8; PART_BYTES as usize];
         File::open("/dev/urandom")
             .and_then(|mut file| file.read_exact(&mut content))
             .map_err(Error::other)?;
-        target.write(&format!("{FOLDER}/{part}"), content.into())?;
+        let written = target.write(&format!("{FOLDER}/{part}"), content.into());
+        // A concurrent save may have written the file, and left no room to replace it.
+        present = target.files(FOLDER)?;
+        if !present.contains(&complete) {
+            written?;
+        }
     }
     Ok(())
 }
 
+/// Removes the reserve, with the files of interrupted writes.
 pub fn release(target: &Storage) -> Result<(), Error> {
-    (0..PART_COUNT).try_for_each(|part| target.remove(&format!("{FOLDER}/{part}")))
+    target.files(FOLDER)?.iter().try_for_each(|(part, _)| target.remove(&format!("{FOLDER}/{part}")))
 }

@@ -28,6 +28,11 @@ const TESTS: &[harness::Test<Fixture>] = &[
         "new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning",
         new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning,
     ),
+    (
+        "interrupted_reclaim_loses_nothing_and_is_completed",
+        interrupted_reclaim_loses_nothing_and_is_completed,
+    ),
+    ("unfinished_file_of_the_reserve_is_released", unfinished_file_of_the_reserve_is_released),
     ("incomplete_source_leaves_no_snapshot", incomplete_source_leaves_no_snapshot),
     ("restic_and_drover_honour_the_locks_of_each_other", restic_and_drover_honour_the_locks_of_each_other),
     ("read_only_target_is_not_changed", read_only_target_is_not_changed),
@@ -159,6 +164,7 @@ fn read_only_target_is_not_changed(test: &Fixture) {
     test.fails(ErrorKind::ReadOnly, test.save(&repository));
     test.fails(ErrorKind::ReadOnly, test.client.forget(&repository, &[snapshot.id]));
     test.fails(ErrorKind::ReadOnly, test.client.prune(&repository, &[]));
+    test.fails(ErrorKind::ReadOnly, test.client.reclaim(&repository, &[]));
     test.fails(ErrorKind::ReadOnly, test.client.repair(&repository));
     test.fails(ErrorKind::ReadOnly, test.client.set_owner(&repository.target, "other"));
     test.fails(ErrorKind::ReadOnly, test.client.open_or_create(&repository.target, "new", &passphrase()));
@@ -221,6 +227,40 @@ fn target_without_any_room_frees_a_pack_that_is_partly_in_use(test: &Fixture) {
     assert_eq!(test.listing("restored"), content);
     test.ok(test.save(&repository));
     test.shell("restic check --read-data; umount target");
+}
+
+fn interrupted_reclaim_loses_nothing_and_is_completed(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    test.shell("head -c 100K /dev/urandom >source/kept; head -c 500K /dev/urandom >source/expired");
+    let old = [test.ok(test.save(&repository)).id];
+    test.shell("rm source/expired");
+    let kept = [test.ok(test.save(&repository)).id];
+    test.ok(test.client.forget(&repository, &old));
+    test.shell("cp -a target/cluster old");
+    test.ok(test.client.reclaim(&repository, &kept));
+    test.shell("cp -a target/cluster new");
+
+    for index in ["old/index", "old/index new/index", "new/index"] {
+        test.shell(&format!(
+            "rm -r target/cluster/index; for it in old/data new/data {index}; do cp -a $it target/cluster; done"
+        ));
+        assert_eq!(test.ok(test.client.read_bytes(&repository, &kept[0], "data/kept")).len(), 100 << 10);
+
+        test.ok(test.client.reclaim(&repository, &kept));
+
+        test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
+        assert_eq!(test.shell("find target/cluster -type f -size +400k"), "", "{index}");
+    }
+}
+
+fn unfinished_file_of_the_reserve_is_released(test: &Fixture) {
+    test.shell("mount -t tmpfs -o size=33m tmpfs target");
+    let repository = test.initialize(&test.directory_target());
+    test.shell("cd target/drover-reserve; mv 0 .0.tmp; rm 1 2 3; cat /dev/zero >../filler || true");
+
+    test.ok(test.client.reclaim(&repository, &[]));
+
+    test.shell("umount target");
 }
 
 fn fill_and_free(test: &Fixture, target: &Target) {
