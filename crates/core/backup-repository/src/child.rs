@@ -10,6 +10,7 @@ mod maintenance;
 mod mode;
 mod process;
 mod progress;
+mod prune_plan;
 mod reader;
 mod repository;
 mod reserve;

@@ -1,7 +1,8 @@
 //! The files of a repository, for `rustic_core`.
 
-use std::sync::OnceLock;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
 use rustic_core::{BytesList, FileType, Id, ReadBackend, RusticError, RusticResult, WriteBackend};
@@ -21,6 +22,8 @@ pub struct Backend {
     pub required: OnceLock<Vec<Id>>,
     /// Whether the index is listed as empty.
     pub hides_index: AtomicBool,
+    /// What `rustic_core` reads instead of these files of the index.
+    pub index_overrides: Mutex<BTreeMap<Id, Bytes>>,
 }
 
 pub fn path(kind: FileType, id: &Id) -> String {
@@ -40,7 +43,12 @@ pub fn digest(content: &[u8]) -> String {
 
 impl Backend {
     pub fn new(storage: Storage) -> Self {
-        Self { storage, required: OnceLock::new(), hides_index: AtomicBool::new(false) }
+        Self {
+            storage,
+            required: OnceLock::new(),
+            hides_index: AtomicBool::new(false),
+            index_overrides: Mutex::default(),
+        }
     }
 
     pub fn files(&self, kind: FileType) -> Result<Vec<(Id, u32)>, Error> {
@@ -123,7 +131,8 @@ impl ReadBackend for Backend {
     }
 
     fn read_full(&self, kind: FileType, id: &Id) -> RusticResult<Bytes> {
-        read_result(self.read_verified(kind, id))
+        let content = self.index_overrides.lock().unwrap_or_else(PoisonError::into_inner).get(id).cloned();
+        content.map_or_else(|| read_result(self.read_verified(kind, id)), Ok)
     }
 
     fn read_partial(

@@ -5,6 +5,7 @@ use std::{fs, thread};
 
 use aes256ctr_poly1305aes::aead::Aead;
 use aes256ctr_poly1305aes::{Aes256CtrPoly1305Aes, Key, Nonce};
+use bytes::Bytes;
 use nix::errno::Errno;
 use nix::sys::signal::kill;
 use nix::unistd::{Pid, gethostname};
@@ -78,14 +79,27 @@ struct Lock {
     mode: Mode,
 }
 
+pub fn cipher(repository: &OpenRepository) -> Aes256CtrPoly1305Aes {
+    let key = repository.rustic.key();
+    let key = [key.encrypt, key.mac.k, key.mac.r].concat();
+    Aes256CtrPoly1305Aes::new(&key.into_iter().collect::<Key>())
+}
+
+/// Returns a value as an encrypted file of a repository.
+pub fn encode(cipher: &Aes256CtrPoly1305Aes, value: &impl Serialize) -> Result<Bytes, Error> {
+    let json = serde_json::to_vec(value).map_err(Error::other)?;
+    let nonce: [u8; NONCE_BYTES] = rand::random();
+    let encrypted = cipher.encrypt(&Nonce::from(nonce), json.as_slice()).map_err(Error::other)?;
+    let content: Vec<u8> = [nonce.as_slice(), encrypted.as_slice()].concat();
+    Ok(content.into())
+}
+
 /// Locks the repository until the process exits.
 pub fn acquire(repository: &OpenRepository, mode: Mode) -> Result<(), Error> {
     let storage = repository.storage().clone();
     storage.check_writable()?;
     own_files().storage = Some(storage.clone());
-    let key = repository.rustic.key();
-    let key = [key.encrypt, key.mac.k, key.mac.r].concat();
-    let lock = Lock { storage, cipher: Aes256CtrPoly1305Aes::new(&key.into_iter().collect::<Key>()), mode };
+    let lock = Lock { storage, cipher: cipher(repository), mode };
     // Of two processes that write and then list, at least one sees the other.
     lock.write()?;
     let started = Instant::now();
@@ -130,13 +144,10 @@ impl Lock {
     /// Writes a lock file, and removes the previous one.
     fn write(&self) -> Result<(), Error> {
         let file = LockFile::own(self.mode)?;
-        let json = serde_json::to_vec(&file).map_err(Error::other)?;
-        let nonce: [u8; NONCE_BYTES] = rand::random();
-        let encrypted = self.cipher.encrypt(&Nonce::from(nonce), json.as_slice()).map_err(Error::other)?;
-        let content = [nonce.as_slice(), encrypted.as_slice()].concat();
+        let content = encode(&self.cipher, &file)?;
         let path = format!("locks/{}", digest(&content));
         let mut files = own_files();
-        self.storage.write(&path, content.into())?;
+        self.storage.write(&path, content)?;
         match files.lock.replace((path, SystemTime::from(file.time))) {
             Some((previous, _)) => self.storage.remove(&previous),
             None => Ok(()),

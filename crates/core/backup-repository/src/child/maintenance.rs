@@ -11,7 +11,7 @@ use super::backend::{CONFIG, path};
 use super::inspection::{Trees, is_repaired};
 use super::lock::{self, Mode};
 use super::repository::{OpenRepository, parse_id, summarize};
-use super::{map_concurrently, reserve};
+use super::{map_concurrently, prune_plan, reserve};
 use crate::error::optional;
 use crate::{Error, ErrorKind, Subset};
 
@@ -42,7 +42,7 @@ pub fn reclaim(repository: &OpenRepository, required: &[String]) -> Result<(), E
         let free_bytes = reserve::SIZE_BYTES + initial_bytes.saturating_sub(before);
         // The other half is for the index. `rustic_core` does not export the type of a size.
         options.max_repack = (free_bytes / 2).to_string().parse::<LimitOption>()?;
-        let plan = repository.rustic.prune_plan(&options)?;
+        let plan = prune_plan::create(repository, &options)?;
         if plan.repack_packs().is_empty() {
             return Ok(());
         }
@@ -57,7 +57,7 @@ fn prune_with(repository: &OpenRepository, required: &[String], options: &PruneO
     let required = required.iter().map(String::as_str).map(parse_id).collect::<Result<Vec<Id>, Error>>()?;
     repository.backend.required.get_or_init(|| required);
     lock::acquire(repository, Mode::Exclusive)?;
-    let plan = repository.rustic.prune_plan(options)?;
+    let plan = prune_plan::create(repository, options)?;
     // Interrupted writes to a directory leave these.
     for (file, _) in repository.storage().files("data")? {
         if file.ends_with(".tmp") {

@@ -1,5 +1,6 @@
 //! Writes snapshots.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -10,10 +11,10 @@ use rustic_core::jiff::tz::TimeZone;
 use rustic_core::repofile::{Metadata, Node, NodeType, SnapshotFile};
 use rustic_core::{BackupOptions, ParentOptions, ReadSource, RusticResult};
 
-use super::inspection::is_repaired;
+use super::inspection::{Trees, is_repaired};
 use super::lock::{self, Mode};
 use super::repository::{OpenRepository, describe};
-use super::walk::{Content, Entry, HAS_READ_EMPTY_TREE, ROOT, Walk};
+use super::walk::{Content, Entry, HAS_READ_TREE_END, ROOT, Walk};
 use crate::{Error, ErrorKind, SaveOptions, Snapshot};
 
 /// The host of all snapshots, so that they remain one series when a volume moves.
@@ -122,11 +123,21 @@ fn save(repository: &OpenRepository, source: &Source, options: SaveOptions) -> R
     let mut saved =
         archive(repository, source, file.clone(), ParentOptions::default().force(ignores_parent))?;
     // Of a new tree and a new file with equal content, `rustic_core` may store only one. A second pass adds the other.
-    if source.directory.is_some() && HAS_READ_EMPTY_TREE.load(Ordering::Relaxed) {
+    if source.directory.is_some() && lacks_blobs(repository, &saved) {
         repository.rustic.delete_snapshots(&[saved.id])?;
         saved = archive(repository, source, file, ParentOptions::default().force(true))?;
+        if lacks_blobs(repository, &saved) {
+            repository.rustic.delete_snapshots(&[saved.id])?;
+            return Err(Error::other("the new snapshot is incomplete"));
+        }
     }
     repository.snapshot(saved.id.into_inner()).map(|file| describe(&file))
+}
+
+/// Reads all trees of a new snapshot, if one of its files may equal one of them.
+fn lacks_blobs(repository: &OpenRepository, saved: &SnapshotFile) -> bool {
+    HAS_READ_TREE_END.load(Ordering::Relaxed)
+        && Trees::load(repository, BTreeSet::new()).is_none_or(|mut trees| !trees.is_complete(saved.tree))
 }
 
 fn archive(

@@ -29,10 +29,10 @@ const MAX_PATH_BYTES: usize = 3700;
 /// A file that changed so recently can change again without a new ctime.
 const CTIME_RESOLUTION_SECONDS: i64 = 2;
 
-/// The blob of an empty directory. Other trees have inodes and ctimes, which no file predicts.
-const EMPTY_TREE: &[u8] = b"{\"nodes\":[]}\n";
-/// Set once a file with that content has been read.
-pub static HAS_READ_EMPTY_TREE: AtomicBool = AtomicBool::new(false);
+/// The last bytes of the blob of each directory.
+const TREE_END: &[u8] = b"]}\n";
+/// Set once a file may have ended with them.
+pub static HAS_READ_TREE_END: AtomicBool = AtomicBool::new(false);
 
 pub type Entry = ReadSourceEntry<Content>;
 
@@ -54,8 +54,8 @@ impl Read for Content {
                 Err(error) => fail_to_read(&self.path, &error),
             }
         }
-        if buffer[..filled] == *EMPTY_TREE {
-            HAS_READ_EMPTY_TREE.store(true, Ordering::Relaxed);
+        if filled > 0 && TREE_END.ends_with(&buffer[filled.saturating_sub(TREE_END.len())..filled]) {
+            HAS_READ_TREE_END.store(true, Ordering::Relaxed);
         }
         Ok(filled)
     }

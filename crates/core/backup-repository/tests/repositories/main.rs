@@ -33,6 +33,10 @@ const TESTS: &[harness::Test<Fixture>] = &[
         interrupted_reclaim_loses_nothing_and_is_completed,
     ),
     ("unfinished_file_of_the_reserve_is_released", unfinished_file_of_the_reserve_is_released),
+    (
+        "file_that_equals_the_blob_of_a_directory_survives_pruning",
+        file_that_equals_the_blob_of_a_directory_survives_pruning,
+    ),
     ("incomplete_source_leaves_no_snapshot", incomplete_source_leaves_no_snapshot),
     ("restic_and_drover_honour_the_locks_of_each_other", restic_and_drover_honour_the_locks_of_each_other),
     ("read_only_target_is_not_changed", read_only_target_is_not_changed),
@@ -261,6 +265,27 @@ fn unfinished_file_of_the_reserve_is_released(test: &Fixture) {
     test.ok(test.client.reclaim(&repository, &[]));
 
     test.shell("umount target");
+}
+
+fn file_that_equals_the_blob_of_a_directory_survives_pruning(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    test.shell(r#"cd source; mkdir empty; echo '{"nodes":[]}' >file; echo old >other"#);
+    let old = [test.ok(test.save(&repository)).id];
+    test.shell("echo new >source/other");
+    let kept = test.ok(test.save(&repository));
+    let required = std::slice::from_ref(&kept.id);
+    test.ok(test.client.forget(&repository, &old));
+
+    test.ok(test.client.prune(&repository, required));
+    test.ok(test.restore(&repository, &kept, "pruned"));
+    test.ok(test.client.reclaim(&repository, required));
+    test.ok(test.restore(&repository, &kept, "reclaimed"));
+
+    assert_eq!(test.listing("reclaimed"), test.listing("source"));
+    test.shell("restic check --read-data");
+    test.ok(test.client.forget(&repository, required));
+    test.ok(test.client.reclaim(&repository, &[]));
+    assert_eq!(test.shell("find target/cluster/data -type f"), "");
 }
 
 fn fill_and_free(test: &Fixture, target: &Target) {
