@@ -31,6 +31,7 @@ fn volume_is_restored_and_its_backups_survive_failures() {
     container_is_thawed_when_the_daemon_dies(lab);
     only_a_successful_dump_is_restored(lab);
     damaged_pack_is_reported(lab, &target);
+    backups_of_a_removed_volume_are_deleted(lab, &target);
 
     assert_has_first_content(lab, &first, "after-failures");
 }
@@ -282,6 +283,18 @@ fn only_a_successful_dump_is_restored(lab: &Lab) {
 
     assert_eq!(in_task(lab, "db", "ls; cat loaded"), "loaded\ncomplete");
     in_task(lab, "db", "cp loaded rows");
+}
+
+fn backups_of_a_removed_volume_are_deleted(lab: &Lab, target: &S3Target<'_>) {
+    let packs = target.path(&target.repository("rows")).join("data");
+    lab.drover("m1", "backup rm --force rows").fails_with(&["backups still cover volume rows"]);
+
+    for command in ["service rm db", "volume rm rows", "backup rm --force rows"] {
+        eventually(60, command, || lab.drover("m1", command).into_result());
+    }
+
+    assert!(lab.backup_ids("rows").is_empty());
+    lab.sh("m1", &format!("! find {} -type f | grep .", packs.display())).success();
 }
 
 fn damaged_pack_is_reported(lab: &Lab, target: &S3Target<'_>) {

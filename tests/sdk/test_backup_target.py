@@ -41,6 +41,7 @@ class BackupTarget(TestCase):
         history = send(manager, "GET", f"{ROUTE}/history").json()
         self.assertIn("(state and images)", [entry["Name"] for entry in history])
         self.assertIn("has no such backup", send(manager, "POST", "/drover/volumes/unsaved/restore").text)
+        self.assertIn("no backup of", send(manager, "POST", f"{ROUTE}/remove", params={"volume": "unsaved"}).text)
         send(manager, "POST", f"{ROUTE}/resume")
         send(manager, "POST", f"{ROUTE}/resume", params={"force": "true"})
         send(manager, "DELETE", f"{ROUTE}/target")

@@ -4,6 +4,7 @@ mod credentials;
 mod ls;
 pub(crate) mod restore;
 mod resume;
+mod rm;
 mod run;
 mod target;
 pub(crate) mod target_flags;
@@ -23,6 +24,9 @@ pub enum Command {
     Restore(restore::Arguments),
     /// Let a restored cluster write to its target, and start its scheduled jobs
     Resume(resume::Arguments),
+    /// Delete all backups of volumes that are no longer covered
+    #[command(visible_alias = "remove")]
+    Rm(rm::Arguments),
     /// Back up volumes, images and the cluster state now
     Run(run::Arguments),
     /// Manage the bucket or directory that holds the backups
@@ -38,6 +42,7 @@ impl Command {
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Restore(arguments) => restore::run(context, arguments).await,
             Self::Resume(arguments) => resume::run(context, arguments).await,
+            Self::Rm(arguments) => rm::run(context, arguments).await,
             Self::Run(arguments) => run::run(context, arguments).await,
             Self::Target(command) => command.run(context).await,
             Self::Verify(arguments) => run::verify(context, arguments).await,

@@ -84,6 +84,18 @@ paths:
           description: The result is an array with the names of what was verified. Damage is an error.
           content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
 
+  /drover/backups/remove:
+    post:
+      operationId: removeBackups
+      summary: Delete all backups of volumes that are no longer covered
+      x-drover-extension: true
+      parameters:
+        - {name: volume, in: query, schema: {type: array, items: {type: string}}, description: The names of the volumes.}
+      responses:
+        '200':
+          description: The result is an array with these names. The removal continues without the client.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
 components:
   parameters:
     backupStack: {name: stack, in: query, schema: {type: string}, description: Only the volumes of this stack.}

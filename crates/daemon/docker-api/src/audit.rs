@@ -180,6 +180,7 @@ fn object_in_query(pattern: &str, uri: &Uri) -> String {
         "/build" => &["t"],
         "/build/cancel" => &["id"],
         "/drover/backups/run" | "/drover/backups/verify" => &["stack"],
+        "/drover/backups/remove" => &["volume"],
         "/commit" => &["container"],
         "/drover/nodes/{id}/dockerd/images/import" => &["name"],
         _ => return String::new(),

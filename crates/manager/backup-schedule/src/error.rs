@@ -69,6 +69,14 @@ pub enum Error {
     NoState(String),
     #[error("the target has no backup of a volume of stack {0}")]
     NoBackup(String),
+    #[error("the target has no backup of volume {0}")]
+    NoVolumeBackup(String),
+    #[error("backups still cover volume {0}: remove the volume or disable its backups first")]
+    StillCovered(String),
+    #[error("these backups also hold volume {0}, and can only be removed together with all of its backups")]
+    SharedBackup(String),
+    #[error("the backup target is read-only")]
+    ReadOnly,
 }
 
 /// The status of HTTP with which a node reports a full target.

@@ -17,6 +17,7 @@ mod manifest;
 mod ownership;
 mod plan;
 mod records;
+mod removal;
 mod request;
 mod retention;
 mod run;

@@ -15,6 +15,7 @@ pub trait Storage: Send + Sync {
     async fn initialize_target(&self, target: &Target, passphrase: &Secret) -> Result<(), Error>;
     async fn owner(&self, target: &Target) -> Result<Option<String>, Error>;
     async fn set_owner(&self, target: &Target, owner: &str) -> Result<(), Error>;
+    async fn list_repositories(&self, target: &Target, folder: &str) -> Result<Vec<String>, Error>;
     async fn open(&self, target: &Target, name: &str, passphrase: &Secret) -> Result<Repository, Error>;
     async fn open_or_create(
         &self,
@@ -68,6 +69,10 @@ impl Storage for Client {
 
     async fn set_owner(&self, target: &Target, owner: &str) -> Result<(), Error> {
         Client::set_owner(self, target, owner).await
+    }
+
+    async fn list_repositories(&self, target: &Target, folder: &str) -> Result<Vec<String>, Error> {
+        Client::list_repositories(self, target, folder).await
     }
 
     async fn open(&self, target: &Target, name: &str, passphrase: &Secret) -> Result<Repository, Error> {

@@ -32,7 +32,7 @@ pub(super) async fn verify(context: &mut Context, arguments: Arguments) -> Resul
         .into())
 }
 
-async fn follow(context: &mut Context, route: Route, verb: &str) -> Result<()> {
+pub(super) async fn follow(context: &mut Context, route: Route, verb: &str) -> Result<()> {
     let lines = context.engine.post_lines(route).await.map_err(explain_missing_route)?;
     let subjects: Vec<String> = operation::follow(&mut context.console, lines).await?;
     for subject in subjects {

@@ -1,4 +1,4 @@
-//! Routes that make and verify backups now.
+//! Routes that make, verify and remove backups now.
 
 use backup_schedule::{Outcome, Step};
 use engine_json::OperationProgress;
@@ -11,11 +11,10 @@ use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Administer, "/drover/backups/run", run).post(
-        Permission::Administer,
-        "/drover/backups/verify",
-        verify,
-    )
+    Routes::default()
+        .post(Permission::Administer, "/drover/backups/run", run)
+        .post(Permission::Administer, "/drover/backups/verify", verify)
+        .post(Permission::Administer, "/drover/backups/remove", remove)
 }
 
 async fn run(app: App, query: Query) -> RouteResult {
@@ -36,6 +35,17 @@ async fn verify(app: App, query: Query) -> RouteResult {
         let report = move |step: Step| reporter.report(progress(step));
         let outcomes = backups.verify(&control, stack.as_deref(), &report).await?;
         succeeded("verification", outcomes)
+    }))
+}
+
+async fn remove(app: App, query: Query) -> RouteResult {
+    configured(&current_view(&app).await?)?;
+    let (control, backups) = (app.control()?, app.backend.backups()?);
+    let volumes: Vec<String> = query.all("volume").to_vec();
+    Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+        let report = move |step: Step| reporter.report(progress(step));
+        backups.remove(&control, &volumes, &report).await?;
+        Ok::<_, ApiError>(volumes)
     }))
 }
 

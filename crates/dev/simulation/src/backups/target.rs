@@ -89,6 +89,12 @@ impl Storage for Client {
         write(target, |state| state.owner = Some(owner.to_owned())).await
     }
 
+    async fn list_repositories(&self, _: &Target, folder: &str) -> Result<Vec<String>, Error> {
+        let names: BTreeSet<String> =
+            with(|state| state.snapshots.values().map(|(name, ..)| name.clone()).collect());
+        Ok(names.into_iter().filter(|name| name.starts_with(folder)).collect())
+    }
+
     async fn open(&self, target: &Target, name: &str, key: &Secret) -> Result<Repository, Error> {
         Ok(Repository { target: target.clone(), name: name.to_owned(), key: key.clone() })
     }

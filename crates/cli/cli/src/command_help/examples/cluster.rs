@@ -35,6 +35,10 @@ pub(super) const EXAMPLES: &[Examples] = &[
         commands: &["backup run"],
         lines: &[("Save a stack before a migration", "drover backup run shop")],
     },
+    Examples {
+        commands: &["backup rm"],
+        lines: &[("Delete the backups of a removed volume", "drover backup rm shop_data")],
+    },
     Examples { commands: &["backup verify"], lines: &[("Check all backups", "drover backup verify")] },
     Examples {
         commands: &["backup resume"],
