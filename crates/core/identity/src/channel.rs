@@ -30,6 +30,8 @@ const WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 const SMALL_WINDOW_BYTES: u32 = 128 * 1024;
 /// The server name (SNI) of connections for Raft messages. Managers of earlier versions ignore it.
 pub(crate) const RAFT_SERVER_NAME: &str = "raft.drover";
+/// The server name of connections for which both ends use [`KeepAlive::LONG`]. Nodes of earlier versions ignore it.
+pub(crate) const TRANSFER_SERVER_NAME: &str = "transfer.drover";
 
 #[derive(Clone, Copy)]
 struct ChannelOptions {
@@ -81,9 +83,15 @@ pub fn long_keep_alive_channel(address: &str, tls: &Tls) -> Channel {
     open_to_manager(address, tls, ChannelOptions { keep_alive: KeepAlive::LONG, ..ChannelOptions::DEFAULT })
 }
 
-/// Returns a channel like [`channel`] to the node with this id, which need not be a manager.
+/// Returns a channel like [`long_keep_alive_channel`] to the node with this id, which need not be a manager: for
+/// transfers that detect a lack of progress themselves.
 pub fn node_channel(address: &str, node_id: &str, tls: &Tls) -> Channel {
-    open(address, tls.node_client_config(node_id), tls.latency().clone(), ChannelOptions::DEFAULT)
+    let options = ChannelOptions {
+        server_name: TRANSFER_SERVER_NAME,
+        keep_alive: KeepAlive::LONG,
+        ..ChannelOptions::DEFAULT
+    };
+    open(address, tls.node_client_config(node_id), tls.latency().clone(), options)
 }
 
 /// Returns a channel with this TLS configuration.

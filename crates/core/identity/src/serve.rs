@@ -22,7 +22,7 @@ use tonic::transport::Server;
 use tonic::transport::server::Connected;
 
 use crate::caller::Caller;
-use crate::channel::RAFT_SERVER_NAME;
+use crate::channel::{RAFT_SERVER_NAME, TRANSFER_SERVER_NAME};
 use crate::latency;
 use crate::monitored_stream::{KEEP_ALIVE_TIMEOUT_MAX, KeepAlive, MonitoredStream};
 use crate::peer::Peer;
@@ -218,12 +218,14 @@ async fn handshake(
     };
     let peer = Peer::of_connection(stream.get_ref().1);
     let role = peer.as_ref().map(|peer| peer.role);
-    let keep_alive = keep_alive_for(role, Arc::strong_count(&open) - 1);
+    let is_transfer = role.is_some() && stream.get_ref().1.server_name() == Some(TRANSFER_SERVER_NAME);
+    let keep_alive =
+        if is_transfer { KeepAlive::LONG } else { keep_alive_for(role, Arc::strong_count(&open) - 1) };
     let is_raft = role == Some(Role::Manager) && stream.get_ref().1.server_name() == Some(RAFT_SERVER_NAME);
     let (raft_queue, runtime) = raft.filter(|_| is_raft).unzip();
     let queue = raft_queue.unwrap_or(match role {
+        Some(Role::Manager | Role::Worker) if keep_alive == KeepAlive::LONG => long,
         Some(Role::Manager) => managers,
-        Some(Role::Worker) if keep_alive == KeepAlive::LONG => long,
         Some(Role::Worker) | None => short,
     });
     let entered = runtime.as_ref().map(Handle::enter);

@@ -9,6 +9,7 @@
 mod exchange;
 mod provider;
 mod request;
+mod retry;
 mod server;
 mod session;
 mod tags;

@@ -1,19 +1,22 @@
 //! A request for content, and its transfer from another node.
 
+use std::collections::BTreeMap;
 use std::io;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, TryStreamExt, stream};
 use image::{Content, ContentRequest, ContentSource, Digest, Fallback, NoRequest};
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Status};
 use wire::pb;
 use wire::pb::content_source::Kind as SourceKind;
 use wire::pb::content_store_client::ContentStoreClient;
 
 use crate::exchange::Connection;
+use crate::retry::{self, Failure};
 use crate::session::Command;
 
 /// The time without a leader after which a request uses its fallback.
@@ -29,17 +32,29 @@ pub(crate) struct NodeRequest {
     id: u64,
     digest: Digest,
     fallback: Fallback,
-    /// The node of the latest source.
-    current_node: Option<String>,
-    failed_nodes: Vec<String>,
+    /// The node of the latest source, and the failure of its transfer.
+    current_node: Option<(String, Arc<OnceLock<Failure>>)>,
+    failed_nodes: BTreeMap<String, Failure>,
+    /// The time at which no source was left for the first time.
+    failing_since: Option<Instant>,
     is_complete: bool,
 }
 
 impl NodeRequest {
     pub fn new(connection: Connection, digest: Digest, fallback: Fallback) -> Self {
         let id = connection.next_request_id();
-        let failed_nodes = connection.unreachable_nodes.list(fallback, Instant::now());
-        Self { connection, id, digest, fallback, current_node: None, failed_nodes, is_complete: false }
+        let unreachable = connection.unreachable_nodes.list(fallback, Instant::now());
+        let failed_nodes = unreachable.into_iter().map(|node| (node, Failure::Transient)).collect();
+        Self {
+            connection,
+            id,
+            digest,
+            fallback,
+            current_node: None,
+            failed_nodes,
+            failing_since: None,
+            is_complete: false,
+        }
     }
 
     /// Asks the leader for a source. Returns `None` if there is no leader.
@@ -48,7 +63,7 @@ impl NodeRequest {
             id: self.id,
             digest: self.digest.as_bytes().to_vec().into(),
             has_registry: self.fallback == Fallback::Registry,
-            failed_nodes: self.failed_nodes.clone(),
+            failed_nodes: self.failed_nodes.keys().cloned().collect(),
         };
         let (source, answer) = oneshot::channel();
         let ask = async {
@@ -61,27 +76,42 @@ impl NodeRequest {
         }
     }
 
-    async fn read(&self, node: &pb::NodeAddress) -> Result<Content, Status> {
+    /// Waits for the next attempt, which includes the nodes that did not answer. Returns `false` if there is none.
+    async fn wait_for_retry(&mut self, failure: Failure) -> bool {
+        let failing_for = self.failing_since.map(|since| since.elapsed());
+        let Some(delay) = retry::delay(self.fallback, failure, failing_for) else { return false };
+        self.failing_since.get_or_insert_with(Instant::now);
+        self.failed_nodes.retain(|_, failure| *failure == Failure::Permanent);
+        tokio::time::sleep(delay).await;
+        !self.connection.commands.is_closed()
+    }
+
+    /// Starts a transfer. If its stream fails later, it sets `failure`.
+    async fn read(&self, node: &pb::NodeAddress, failure: Arc<OnceLock<Failure>>) -> Result<Content, Status> {
         let channel = identity::node_channel(&node.address, &node.node_id, &self.connection.tls);
         let mut client = ContentStoreClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let digest = self.digest.as_bytes().to_vec().into();
-        let mut chunks = client.read(pb::ReadRequest { digest }).await?.into_inner();
-        let first = next_chunk(&mut chunks).await?.unwrap_or_default();
+        let mut chunks = unless_stalled(client.read(pb::ReadRequest { digest })).await?.into_inner();
+        let first = unless_stalled(chunks.message()).await?.unwrap_or_default();
         let rest = stream::unfold(Some(chunks), |chunks| async move {
             let mut chunks = chunks?;
-            match next_chunk(&mut chunks).await {
+            match unless_stalled(chunks.message()).await {
                 Ok(Some(chunk)) => Some((Ok(chunk.data), Some(chunks))),
                 Ok(None) => None,
-                Err(status) => Some((Err(io::Error::other(status)), None)),
+                Err(status) => Some((Err(status), None)),
             }
+        });
+        let rest = rest.map_err(move |status: Status| {
+            failure.get_or_init(|| Failure::of(&status));
+            io::Error::other(status)
         });
         let stream = stream::iter([Ok(first.data)]).chain(rest).boxed();
         Ok(Content { size_bytes: first.size_bytes, stream })
     }
 }
 
-async fn next_chunk(chunks: &mut Streaming<pb::ContentChunk>) -> Result<Option<pb::ContentChunk>, Status> {
-    let next = tokio::time::timeout(STALL_TIMEOUT, chunks.message()).await;
+async fn unless_stalled<T>(step: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    let next = tokio::time::timeout(STALL_TIMEOUT, step).await;
     next.unwrap_or_else(|_| {
         Err(Status::deadline_exceeded(format!("no data for {} s", STALL_TIMEOUT.as_secs())))
     })
@@ -111,17 +141,35 @@ async fn wait_until_disconnected(
 impl ContentRequest for NodeRequest {
     async fn next_source(&mut self) -> ContentSource {
         loop {
-            self.failed_nodes.extend(self.current_node.take());
+            if let Some((node, failure)) = self.current_node.take() {
+                // If the transfer has not failed, the caller has refused the content.
+                self.failed_nodes.insert(node, failure.get().copied().unwrap_or(Failure::Permanent));
+            }
             let node = match self.ask().await {
                 Some(SourceKind::Node(node)) => node,
                 Some(SourceKind::Registry(_)) => return ContentSource::Registry,
-                Some(SourceKind::Missing(_)) => return ContentSource::Missing,
-                None => return NoRequest(self.fallback).next_source().await,
+                Some(SourceKind::Missing(_)) => {
+                    let transient = self.failed_nodes.values().copied().find(|it| *it == Failure::Transient);
+                    if self.wait_for_retry(transient.unwrap_or(Failure::Permanent)).await {
+                        continue;
+                    }
+                    return ContentSource::Missing;
+                }
+                None => {
+                    if self.wait_for_retry(Failure::Transient).await {
+                        continue;
+                    }
+                    return NoRequest(self.fallback).next_source().await;
+                }
             };
-            self.current_node = Some(node.node_id.clone());
-            match self.read(&node).await {
-                Ok(content) => return ContentSource::Node(content),
+            let failure = Arc::new(OnceLock::new());
+            match self.read(&node, Arc::clone(&failure)).await {
+                Ok(content) => {
+                    self.current_node = Some((node.node_id.clone(), failure));
+                    return ContentSource::Node(content);
+                }
                 Err(status) => {
+                    self.failed_nodes.insert(node.node_id.clone(), Failure::of(&status));
                     if status.code() == Code::Unavailable {
                         self.connection.unreachable_nodes.add(node.node_id.clone(), Instant::now());
                     }

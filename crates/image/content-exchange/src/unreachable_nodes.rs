@@ -27,7 +27,7 @@ impl UnreachableNodes {
         nodes.retain(|_, since| now.duration_since(*since) < RETRY_AFTER);
         let retry_after = match fallback {
             Fallback::Registry => RETRY_AFTER,
-            Fallback::None => RETRY_AFTER_WITHOUT_FALLBACK,
+            Fallback::Retry | Fallback::None => RETRY_AFTER_WITHOUT_FALLBACK,
         };
         let is_recent = |since: &Instant| now.duration_since(*since) < retry_after;
         nodes.iter().filter(|(_, since)| is_recent(since)).map(|(node, _)| node.clone()).collect()

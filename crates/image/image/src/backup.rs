@@ -35,7 +35,7 @@ impl ImageStore {
         let (mut candidates, mut documents) = (vec![digest], Vec::new());
         while documents.len() < DOCUMENTS_MAX {
             let digest = candidates.pop()?;
-            let Some(document) = self.read_from_any_node(digest).await else { continue };
+            let Some(document) = self.read_from_any_node(digest, Fallback::None).await else { continue };
             documents.push(digest);
             if is_image_config(&document) {
                 let config: ConfigFile = parse_json("image configuration", &document).ok()?;

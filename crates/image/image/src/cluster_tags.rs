@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::image::Image;
 use crate::image_source::{ImageSource, is_image_config};
 use crate::inventory::TaggedImage;
-use crate::peers::NoLeader;
+use crate::peers::{Fallback, NoLeader};
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, no_such_image, run_blocking};
 use crate::{format4, timestamp};
@@ -175,7 +175,8 @@ impl ImageStore {
 
     /// Copies an image from another node, without a name. No registry is asked.
     pub async fn copy_by_id(&self, id: Digest) -> Result<Image, Error> {
-        let config = self.read_stored(id).await.filter(|document| is_image_config(document));
+        let config =
+            self.read_stored_with(id, Fallback::Retry).await.filter(|document| is_image_config(document));
         let config = config.ok_or_else(|| no_such_image(&id.to_string()))?;
         // An id has the syntax of a tag. This name appears only in errors.
         let name: Reference = id.to_string().parse()?;
@@ -255,7 +256,7 @@ impl ImageStore {
         let image = match self.find(&tagged.id.to_string()) {
             Some(image) => image,
             None => {
-                let Some(config) = self.read_stored(tagged.id).await else {
+                let Some(config) = self.read_stored_with(tagged.id, Fallback::Retry).await else {
                     return Err(known.lost(registry_error.unwrap_or_else(|| no_such_image(&name.familiar()))));
                 };
                 let registry = PullSource::new(name, None, self.registry_config());

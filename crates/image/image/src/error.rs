@@ -85,6 +85,8 @@ pub enum Error {
     Registry(#[from] registry_client::Error),
     #[error("read {digest} from another node")]
     ReadFromNode { digest: registry_client::Digest, source: std::io::Error },
+    #[error("the nodes with the image did not deliver its layer {}; check that they are up and reachable", .0.short())]
+    LayerNotDelivered(registry_client::Digest),
     #[error(transparent)]
     ReadBackup(std::io::Error),
     #[error("unpack {what}")]
@@ -170,7 +172,10 @@ impl Error {
             | Self::Reference(_)
             | Self::Document(_) => ErrorKind::Invalid,
             Self::Registry(error) => registry_error_kind(error),
-            Self::ReadFromNode { .. } | Self::ReadBackup(_) | Self::NoLeader(_) => ErrorKind::Unavailable,
+            Self::ReadFromNode { .. }
+            | Self::LayerNotDelivered(_)
+            | Self::ReadBackup(_)
+            | Self::NoLeader(_) => ErrorKind::Unavailable,
             Self::Unpack { source, .. } | Self::Archive(image_archive::Error::Read(source)) => {
                 unpack_error_kind(source)
             }

@@ -124,16 +124,20 @@ impl ImageStore {
 
     /// Reads a manifest or configuration from this node or another, and verifies it. Finds none of a project archive.
     pub(crate) async fn read_stored(&self, digest: Digest) -> Option<Bytes> {
-        self.read_from_any_node(digest)
+        self.read_stored_with(digest, Fallback::None).await
+    }
+
+    pub(crate) async fn read_stored_with(&self, digest: Digest, fallback: Fallback) -> Option<Bytes> {
+        self.read_from_any_node(digest, fallback)
             .await
             .filter(|document| ProjectArchive::from_config(document).is_none())
     }
 
-    pub(crate) async fn read_from_any_node(&self, digest: Digest) -> Option<Bytes> {
+    pub(crate) async fn read_from_any_node(&self, digest: Digest, fallback: Fallback) -> Option<Bytes> {
         if let Some(document) = self.read_document(digest).await {
             return Some(document);
         }
-        let mut request = peers::request(&*self.inner.config.peers, digest, Fallback::None);
+        let mut request = peers::request(&*self.inner.config.peers, digest, fallback);
         loop {
             let mut stream = match request.next_source().await {
                 ContentSource::Node(content) => content.stream,

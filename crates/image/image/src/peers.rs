@@ -62,6 +62,9 @@ pub(crate) fn request(peers: &dyn Peers, digest: Digest, fallback: Fallback) -> 
 pub enum Fallback {
     /// It downloads the content from its registry. Other nodes that need it wait, and then get it from here.
     Registry,
+    /// It has no other source. If a node with the content or the leader does not answer, it tries again for a limited time.
+    Retry,
+    /// It tries each node once.
     None,
 }
 
@@ -113,7 +116,7 @@ impl ContentRequest for NoRequest {
     async fn next_source(&mut self) -> ContentSource {
         match self.0 {
             Fallback::Registry => ContentSource::Registry,
-            Fallback::None => ContentSource::Missing,
+            Fallback::Retry | Fallback::None => ContentSource::Missing,
         }
     }
 

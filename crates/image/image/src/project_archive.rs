@@ -19,6 +19,7 @@ use crate::error::{Error, ErrorKind};
 use crate::image::Image;
 use crate::image_source::invalid_image;
 use crate::index::Tables;
+use crate::peers::Fallback;
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, NewImage, run_blocking};
 use crate::timestamp;
@@ -55,6 +56,15 @@ impl ImageStore {
 
     /// Returns an archive of this node or copies it from another one, and restarts its grace period. Asks no registry.
     pub async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<Image, Error> {
+        self.fetch_archive_with(archive, Fallback::None).await
+    }
+
+    /// Like [`Self::fetch_project_archive`], but waits for nodes that do not answer, since a task cannot upload the files.
+    pub async fn fetch_archive_for_task(&self, archive: &ProjectArchive) -> Result<Image, Error> {
+        self.fetch_archive_with(archive, Fallback::Retry).await
+    }
+
+    async fn fetch_archive_with(&self, archive: &ProjectArchive, fallback: Fallback) -> Result<Image, Error> {
         if self.project_archive(archive).is_ok()
             && let Err(error) = self.record_use(archive.digest()).await
         {
@@ -64,13 +74,14 @@ impl ImageStore {
         if let Ok(image) = self.project_archive(archive) {
             return Ok(image);
         }
-        let config = self.read_from_any_node(archive.digest()).await;
+        let config = self.read_from_any_node(archive.digest(), fallback).await;
         let config = config.filter(|config| ProjectArchive::from_config(config).as_ref() == Some(archive));
         // Without a manifest, the layer has no other source than nodes.
         let (name, config) = (archive.reference(), config.ok_or_else(|| lost(archive))?);
         let unused_registry = PullSource::new(name, None, self.registry_config());
         let source = self.complete_source(unused_registry, archive.digest(), None, None, config, None)?;
         match self.fetch_image(name, source, &ProgressReporter::none()).await {
+            Err(Error::LayerNotDelivered(_)) => Err(lost(archive)),
             Err(error) if error.kind() == ErrorKind::NotFound => Err(lost(archive)),
             result => result.map(|(image, _)| image),
         }

@@ -17,7 +17,7 @@ use crate::inventory::TaggedImage;
 use crate::layers::{self, Layer, LayerBlob, Pin};
 use crate::peers::{self, ContentRequest, ContentSource, Fallback};
 use crate::progress::{ProgressDetail, ProgressReporter};
-use crate::store::{ImageStore, NewImage, no_such_image, run_blocking};
+use crate::store::{ImageStore, NewImage, run_blocking};
 use crate::tag_publication::ChangeKind;
 use crate::unpack;
 
@@ -187,7 +187,7 @@ impl ImageStore {
             return Ok(pin);
         }
         let _request = requests.acquire().await.map_err(|_closed| Error::Canceled)?;
-        let fallback = if layer.blob.is_some() { Fallback::Registry } else { Fallback::None };
+        let fallback = if layer.blob.is_some() { Fallback::Registry } else { Fallback::Retry };
         let mut request = peers::request(&*self.inner.config.peers, diff_id, fallback);
         let layer = self.transfer(source, layer, &mut *request, reporter).await?;
         request.complete();
@@ -226,7 +226,7 @@ impl ImageStore {
                     return self.download(source, layer, blob, reporter).await;
                 }
                 (ContentSource::Registry | ContentSource::Missing, None) => {
-                    return Err(no_such_image(&source.registry.name().to_string()));
+                    return Err(Error::LayerNotDelivered(layer.diff_id));
                 }
             }
         }

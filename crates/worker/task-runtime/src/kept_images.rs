@@ -63,7 +63,7 @@ impl Runtime {
         &self,
         archive: &model::ProjectArchive,
     ) -> Result<image::Image, RuntimeError> {
-        let fetched = self.images.fetch_project_archive(archive).await;
+        let fetched = self.images.fetch_archive_for_task(archive).await;
         fetched.map_err(|error| {
             RuntimeError::with_cause(model::EndCause::ImageUnavailable, error.error_chain())
                 .with_detail(error.detail())

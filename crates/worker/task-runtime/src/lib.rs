@@ -438,7 +438,8 @@ impl Runtime {
         }
         pulled.map_err(|error| {
             let is_refused = !credentials.is_empty() && error.is_refusal();
-            let summary = if error.is_refusal() { "cannot pull" } else { "No such image:" };
+            let may_exist = error.is_refusal() || matches!(error, image::Error::LayerNotDelivered(_));
+            let summary = if may_exist { "cannot pull" } else { "No such image:" };
             let message = format!("{summary} {name}: {}", error.error_chain());
             let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));
             RuntimeError::with_cause(

@@ -11,7 +11,7 @@ impl Runtime {
         for mount in mounts {
             let Some(archive) = mount.initial_archive().and_then(ProjectArchive::parse) else { continue };
             if self.engine.volume_service().inspect(&mount.source).await.is_err() {
-                self.images.fetch_project_archive(&archive).await.map_err(|error| {
+                self.images.fetch_archive_for_task(&archive).await.map_err(|error| {
                     let message = format!("fill volume {}: {}", mount.source, error.error_chain());
                     RuntimeError::with_cause(EndCause::ImageUnavailable, message).with_detail(error.detail())
                 })?;

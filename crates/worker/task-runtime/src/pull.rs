@@ -44,6 +44,17 @@ pub(crate) async fn with_credentials(
             }
         }
     }
+    // The digest may be the id of an image that only nodes have, each of which was tried only once so far.
+    if matches!(result, Err(Error::Registry(_)))
+        && let Some(id) = name.digest()
+    {
+        match Box::pin(images.copy_by_id(id)).await {
+            // This transfers nothing, but records the tag.
+            Ok(_) => result = images.pull(name, None, None, &progress).await,
+            Err(Error::NoSuchImage(_)) => {}
+            Err(error) => result = Err(error),
+        }
+    }
     match (result, requester) {
         (Err(error), Requester::Task) => Err(images.with_last_holders(name, error).await),
         (result, Requester::Task | Requester::Keeper) => result,

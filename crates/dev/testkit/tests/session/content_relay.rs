@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use consensus::Config;
-use content_exchange::ContentExchange;
+use content_exchange::{ContentExchange, ContentProvider};
 use content_tracker::ContentTracker;
 use control::Control;
 use futures_util::{StreamExt, stream};
 use identity::{Role, Tls};
-use image::Peers;
+use image::{Content, ContentSource, Digest, Fallback, Peers};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tonic::service::Routes;
@@ -87,4 +87,65 @@ async fn only_a_current_manager_relays_the_session_of_another_node() {
         assert_eq!(probe(&address, &tls, Some("m1")).await, Err(Code::PermissionDenied));
     }
     assert!(matches!(probe(&address, &cluster.tls, Some("w")).await, Ok(Notice::Answer(_))));
+}
+
+/// A store whose only content is empty.
+struct EmptyContent(watch::Sender<()>);
+
+#[async_trait::async_trait]
+impl ContentProvider for EmptyContent {
+    fn digests(&self) -> BTreeSet<Digest> {
+        BTreeSet::from([Digest::of(b"")])
+    }
+
+    fn watch(&self) -> watch::Receiver<()> {
+        self.0.subscribe()
+    }
+
+    async fn read(&self, _digest: Digest) -> Option<Content> {
+        Some(Content { size_bytes: 0, stream: stream::empty().boxed() })
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn holder_that_fails_at_first_is_tried_again_unless_its_content_was_wrong() {
+    let cluster = Cluster::bootstrap().await;
+    let tls = cluster.add_worker_node("w").await;
+    let managers = watch::channel(vec![serve(&cluster.control, cluster.tls.clone()).await]).1;
+    let (known, nodes) = watch::channel(BTreeSet::from([node_id("m1").to_string()]));
+    let (holder, reader) = (ContentExchange::default(), ContentExchange::default());
+    let local = SocketAddr::from(([127, 0, 0, 1], 0));
+    let store: Box<dyn ContentProvider> = Box::new(EmptyContent(watch::Sender::new(())));
+    let joined = holder.join(
+        local,
+        local.ip(),
+        cluster.tls.clone(),
+        managers.clone(),
+        nodes.clone(),
+        vec![store].into(),
+    );
+    let (holding, _images) = joined.await.unwrap();
+    let (reading, _images) =
+        reader.join(local, local.ip(), tls, managers, nodes, Arc::new([])).await.unwrap();
+
+    let requests = async {
+        while !holder.announce().await {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let mut request = reader.request(Digest::of(b""), Fallback::Retry);
+        // The holder refuses an unknown reader after two seconds.
+        let (source, ()) = tokio::join!(request.next_source(), async {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            known.send_modify(|nodes| nodes.extend([node_id("w").to_string()]));
+        });
+        assert!(matches!(source, ContentSource::Node(_)));
+        assert!(matches!(request.next_source().await, ContentSource::Missing));
+        let mut unknown = reader.request(Digest::of(b"other"), Fallback::Retry);
+        assert!(matches!(unknown.next_source().await, ContentSource::Missing));
+    };
+    tokio::select! {
+        () = holding.run() => panic!("the exchange of the holder has ended"),
+        () = reading.run() => panic!("the exchange of the reader has ended"),
+        result = tokio::time::timeout(TIMEOUT, requests) => result.expect("the requests end"),
+    }
 }

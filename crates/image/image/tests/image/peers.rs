@@ -76,7 +76,7 @@ impl ContentRequest for Request {
     async fn next_source(&mut self) -> ContentSource {
         let is_first = !std::mem::replace(&mut self.is_repeated, true);
         match self.images.read_content(self.digest).await.filter(|_| is_first) {
-            Some(content) if self.corruption == Corruption::None || self.fallback == Fallback::None => {
+            Some(content) if self.corruption == Corruption::None || self.fallback != Fallback::Registry => {
                 ContentSource::Node(content)
             }
             Some(content) => {
