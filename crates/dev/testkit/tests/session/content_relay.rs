@@ -27,9 +27,13 @@ const TICK: Duration = Duration::from_millis(300);
 
 /// Serves the content sessions of a manager until the test ends, and returns their address.
 async fn serve(control: &Control, tls: Tls) -> String {
+    serve_tracker(ContentTracker::new(control.proposer().clone(), tls.clone()).0, tls).await
+}
+
+async fn serve_tracker(tracker: ContentTracker, tls: Tls) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let routes = Routes::new(ContentTracker::new(control.proposer().clone(), tls.clone()).0.service());
+    let routes = Routes::new(tracker.service());
     tokio::spawn(identity::serve(listener, tls, routes, std::future::pending()));
     address
 }
@@ -111,7 +115,9 @@ impl ContentProvider for EmptyContent {
 async fn holder_that_fails_at_first_is_tried_again_unless_its_content_was_wrong() {
     let cluster = Cluster::bootstrap().await;
     let tls = cluster.add_worker_node("w").await;
-    let managers = watch::channel(vec![serve(&cluster.control, cluster.tls.clone()).await]).1;
+    let (tracker, checks) = ContentTracker::new(cluster.control.proposer().clone(), cluster.tls.clone());
+    tokio::spawn(checks);
+    let managers = watch::channel(vec![serve_tracker(tracker, cluster.tls.clone()).await]).1;
     let (known, nodes) = watch::channel(BTreeSet::from([node_id("m1").to_string()]));
     let (holder, reader) = (ContentExchange::default(), ContentExchange::default());
     let local = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -135,7 +141,7 @@ async fn holder_that_fails_at_first_is_tried_again_unless_its_content_was_wrong(
         let mut request = reader.request(Digest::of(b""), Fallback::Retry);
         // The holder refuses an unknown reader after two seconds.
         let (source, ()) = tokio::join!(request.next_source(), async {
-            tokio::time::sleep(Duration::from_secs(3)).await;
+            tokio::time::sleep(Duration::from_secs(4)).await;
             known.send_modify(|nodes| nodes.extend([node_id("w").to_string()]));
         });
         assert!(matches!(source, ContentSource::Node(_)));
