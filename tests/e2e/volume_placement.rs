@@ -67,7 +67,15 @@ fn move_volume(lab: &Lab, service: &Service<'_>, from: &str, to: &str) {
     lab.docker(to, "volume create data").success();
     lab.drover("m1", &command).fails_with(&["already has a volume data"]);
     lab.docker(to, "volume rm data").success();
+    lab.docker("m1", "exec db.1 sh -c 'echo earlier > /proc/1/fd/1'").success();
     lab.drover("m1", &command).prints(&["data"]);
+    let tasks = "service ps --filter desired-state=running --format {{.Node}}:{{.CurrentState}} db";
+    lab.drover("m1", tasks).prints(&[&format!("{to}:Running")]);
+    for flags in ["--raw", "--raw --since 1h"] {
+        let logs = lab.drover("m1", &format!("service logs {flags} db"));
+        assert!(!logs.stderr.contains("no such container"), "{}", logs.stderr);
+        assert_eq!(logs.success(), "earlier");
+    }
     lab.drover("m1", &command).prints(&["data"]);
 
     assert_moved(lab, service, from, to);

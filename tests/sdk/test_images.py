@@ -14,6 +14,15 @@ from lab import IMAGE, TestCase, manager, pack, send, unpack, worker
 
 
 class Images(TestCase):
+    def test_image_is_copied_from_another_node_by_its_id(self) -> None:
+        image = str(self.create().commit("localhost:1/copied", "1", message="copied").id)
+        self.addCleanup(manager.images.remove, "localhost:1/copied:1")
+
+        send(worker, "POST", "/images/create", params={"fromCluster": image})
+
+        self.addCleanup(worker.images.remove, image, force=True)
+        self.assertEqual(worker.images.get(image).id, image)
+
     def test_build_from_a_directory(self) -> None:
         dockerfile = (
             f"FROM {IMAGE}\nARG WORD\nCOPY . /app\nRUN echo $WORD > /app/word\nUSER nobody\nEXPOSE 80\nVOLUME /data\n"

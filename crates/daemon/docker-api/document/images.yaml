@@ -23,6 +23,7 @@ paths:
       summary: Pull an image, or import a file system as one
       parameters:
         - {name: fromImage, in: query, schema: {type: string}, description: The name to pull.}
+        - {name: fromCluster, in: query, schema: {type: string}, description: 'An extension: the full ID of an image to copy from other nodes, without a name.'}
         - {name: fromSrc, in: query, schema: {type: string}, description: '`-` imports the body.'}
         - {name: repo, in: query, schema: {type: string}, description: The name of an imported image.}
         - {name: tag, in: query, schema: {type: string}, description: The tag or digest.}

@@ -175,7 +175,7 @@ fn describe(method: &Method, route: Option<&MatchedRoute<'_>>, uri: &Uri) -> (St
 /// Returns the images or the container of the routes that have them in their query.
 fn object_in_query(pattern: &str, uri: &Uri) -> String {
     let names: &[&str] = match pattern {
-        "/images/create" => &["fromImage", "repo", "tag"],
+        "/images/create" => &["fromImage", "fromCluster", "repo", "tag"],
         "/images/get" => &["names"],
         "/build" => &["t"],
         "/build/cancel" => &["id"],

@@ -43,13 +43,14 @@ mod pull;
 mod reserved_ports;
 mod restart;
 mod switch_probes;
+mod task_log;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent::{
-    ContainerPhase, DrainScope, Exit, LogLine, LogOptions, LogStream, NetworkChange, NetworkState,
-    RuntimeError, StartedContainer, TaskAssignment, TaskContainer,
+    ContainerPhase, DrainScope, Exit, LogOptions, LogStream, NetworkChange, NetworkState, RuntimeError,
+    StartedContainer, TaskAssignment, TaskContainer,
 };
 use async_trait::async_trait;
 use engine::{ContainerId, Engine, Health, HealthStatus};
@@ -297,21 +298,7 @@ impl agent::Runtime for Runtime {
             return Err(RuntimeError::new("configured logging driver does not support reading"));
         }
         let query = container::LogQuery { follow, tail, since, until, text, stdout, stderr };
-        let lines = self
-            .engine
-            .containers()
-            .logs(&container_id(task), query)
-            .map_err(|error| runtime_error(&error))?;
-        let lines = futures_util::stream::unfold(lines, |mut lines| async move {
-            let line = lines.recv().await?;
-            let stream = match line.stream {
-                container::LogStream::Stdout => 1,
-                container::LogStream::Stderr => 2,
-            };
-            let line = LogLine { stream, at: clock::timestamp(line.at), line: line.line.into() };
-            Some((Ok(line), lines))
-        });
-        Ok(Box::pin(lines))
+        Ok(task_log::read(self.engine.containers(), &self.log_archive, task, query).await)
     }
 
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {

@@ -93,6 +93,15 @@ impl LogArchive {
         self.unrequested_ends().remove(&task);
     }
 
+    /// Keeps the log of the container with this full id, if it is that of a task and has exited.
+    pub async fn add_container(self: &Arc<Self>, id: &str) {
+        let exited =
+            self.containers.status(id).ok().filter(|status| matches!(status.phase, Phase::Exited(_)));
+        if let Some(task) = exited.and_then(|status| task_of(&status)) {
+            self.add(task).await;
+        }
+    }
+
     /// Lists logs. Those of exited containers are included, since managers delete a task before its log is archived.
     pub async fn list(self: &Arc<Self>, filter: ArchiveFilter) -> Vec<ArchivedLog> {
         let listing = self.unblock(move |archive| {

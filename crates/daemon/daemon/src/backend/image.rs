@@ -51,6 +51,13 @@ impl Images for Daemon {
         self.transfer().pull(reference, auth, platform).await
     }
 
+    async fn copy_image(&self, id: &str) -> Result<(), ApiError> {
+        let id = id.parse::<::image::Digest>().map_err(|error| ApiError::bad_request(error.to_string()))?;
+        self.images.copy_by_id(id).await.map_err(|error| image_error(&error))?;
+        self.images.record_use(id).await.map_err(|error| image_error(&error))?;
+        Ok(())
+    }
+
     async fn push_image(
         &self,
         reference: &str,

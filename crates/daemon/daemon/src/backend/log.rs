@@ -27,6 +27,10 @@ impl TaskLogs for Daemon {
         receiver
     }
 
+    async fn archive_log(&self, container: &str) {
+        self.log_archive.add_container(container).await;
+    }
+
     async fn archived_logs(&self, filter: ArchiveFilter) -> Vec<ArchivedLog> {
         self.log_archive.list(filter).await
     }

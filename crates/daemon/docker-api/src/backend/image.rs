@@ -35,6 +35,9 @@ pub trait Images: Send + Sync + 'static {
         platform: Option<Platform>,
     ) -> Result<ProgressStream, ApiError>;
 
+    /// Copies the image with this full id from other nodes, without a name.
+    async fn copy_image(&self, id: &str) -> Result<(), ApiError>;
+
     /// Pushes an image to its registry, with all its tags if the name has none. Failures are returned as by a pull.
     async fn push_image(
         &self,

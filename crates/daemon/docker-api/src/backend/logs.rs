@@ -14,6 +14,9 @@ pub trait TaskLogs: Send + Sync + 'static {
     /// Streams the logs of tasks from all nodes. Ends when the receiver is dropped.
     fn task_logs(&self, tasks: Vec<TaskId>, request: LogsRequest) -> mpsc::Receiver<LogLine>;
 
+    /// Keeps the log of the container with this full id, if it is that of a task and has exited.
+    async fn archive_log(&self, container: &str);
+
     /// Lists the logs of ended tasks on this node.
     async fn archived_logs(&self, filter: ArchiveFilter) -> Vec<ArchivedLog>;
 

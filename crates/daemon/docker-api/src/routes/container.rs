@@ -130,6 +130,7 @@ async fn update(app: App, Name(id): Name, Json(body): Json<UpdateBody>) -> Route
 async fn remove(app: App, Name(id): Name, query: Query) -> RouteResult {
     let options =
         RemoveOptions { force: query.flag("force"), volumes: query.flag("v"), link: query.flag("link") };
+    app.backend.archive_log(&id).await;
     app.engine.remove_container(&id, options).await?;
     Ok(respond::no_content())
 }

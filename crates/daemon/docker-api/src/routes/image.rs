@@ -29,6 +29,12 @@ pub(super) fn routes() -> Routes {
 }
 
 async fn create(app: App, query: Query, Auth(auth): Auth, body: Body) -> RouteResult {
+    let id = query.text("fromCluster");
+    if !id.is_empty() {
+        app.backend.copy_image(id).await?;
+        let status = engine_json::Progress::status("Status: Copied");
+        return Ok(respond::progress(futures_util::stream::iter([status])));
+    }
     let progress = match query.text("fromImage") {
         "" => import(&app, &query, body).await?,
         name => {

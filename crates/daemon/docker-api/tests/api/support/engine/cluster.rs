@@ -75,6 +75,8 @@ impl Swarm for FakeEngine {
 
 #[async_trait]
 impl TaskLogs for FakeEngine {
+    async fn archive_log(&self, _: &str) {}
+
     async fn archived_logs(&self, _: ArchiveFilter) -> Vec<ArchivedLog> {
         Vec::new()
     }

@@ -35,6 +35,10 @@ impl Images for FakeEngine {
         Ok(vec![step])
     }
 
+    async fn copy_image(&self, id: &str) -> Result<(), ApiError> {
+        self.found_image(id).map(drop)
+    }
+
     async fn pull_image(
         &self,
         reference: &str,
