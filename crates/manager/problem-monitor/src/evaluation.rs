@@ -1,6 +1,6 @@
 //! The computation of the list; pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -34,12 +34,13 @@ pub(crate) fn evaluate(engine: &mut Engine, tracker: &mut Tracker, observation: 
     let Observation { view, nodes, traffic, excused_nodes, members, delivery_problem, now, elapsed } =
         observation;
     let managers = manager::entries(view, members);
+    let silent: BTreeSet<NodeId> = excused_nodes.values().flatten().copied().collect();
     let detected = engine
         .problems(&Input { traffic, ..Input::new(view, &nodes.reports, *now) })
         .into_iter()
-        .chain(manager::unreachable(view, &nodes.reports, &managers))
+        .chain(manager::unreachable(view, &nodes.reports, &managers, &silent))
         .chain(excused_nodes.iter().filter_map(|(id, silent)| node::excused(view, *id, silent)))
-        .chain(node::unreported(view, nodes))
+        .chain(node::unreported(view, nodes, &silent))
         .chain(delivery_problem.clone());
     tracker.update(
         detected.map(limits::shorten),

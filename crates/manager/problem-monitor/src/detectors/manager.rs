@@ -1,10 +1,11 @@
 //! The quorum, and managers that take no part in it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use consensus::Member;
 use diagnosis::{REDUNDANCY_PREFIX, redundancy};
-use model::{Node, NodeState, Role, Timestamp};
+use model::{Node, NodeId, NodeState, Role, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::network::Traffic;
 use problem::{Detected, Kind, ManagerEntry, Object, ProblemList, Remedy, Severity, name_some};
@@ -66,7 +67,12 @@ fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
 }
 
 /// Returns the managers that send heartbeats, but do not vote.
-pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry]) -> Vec<Detected> {
+pub(crate) fn unreachable(
+    view: &View,
+    reports: &Reports,
+    voters: &[ManagerEntry],
+    silent: &BTreeSet<NodeId>,
+) -> Vec<Detected> {
     let detect = |node: &Node| {
         let (cause, delay) = match voters.iter().find(|voter| voter.id == node.id.to_string()) {
             Some(voter) if voter.is_reachable => return None,
@@ -84,7 +90,7 @@ pub(crate) fn unreachable(view: &View, reports: &Reports, voters: &[ManagerEntry
     let managers = view
         .managers()
         .filter(|node| node.spec.role == Role::Manager && node.status.state != NodeState::Down)
-        .filter(|node| node.status.restart_deadline.is_none());
+        .filter(|node| node.status.restart_deadline.is_none() && !silent.contains(&node.id));
     // A drop by the firewall of a node is a problem of its own.
     let is_blocked = |node: &Node| {
         let mut drops = reports.get(&node.id).into_iter().flat_map(|report| &report.network.firewall_drops);

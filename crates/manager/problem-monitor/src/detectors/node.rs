@@ -1,5 +1,7 @@
 //! Nodes that send no reports or no heartbeats.
 
+use std::collections::BTreeSet;
+
 use diagnosis::DAEMON_LOG;
 use model::NodeId;
 use node_client::Error;
@@ -8,10 +10,10 @@ use store::View;
 
 use crate::reports::{Coverage, validity};
 
-/// Returns one problem for all nodes that are up, but whose reports the leader lacks.
-pub(crate) fn unreported(view: &View, coverage: &Coverage) -> Option<Detected> {
-    let nodes: Vec<_> =
-        coverage.missing.iter().filter_map(|(id, error)| Some((view.node(*id)?, error))).collect();
+/// Returns one problem for all nodes that send heartbeats, but whose reports the leader lacks.
+pub(crate) fn unreported(view: &View, coverage: &Coverage, silent: &BTreeSet<NodeId>) -> Option<Detected> {
+    let heard = coverage.missing.iter().filter(|(id, _)| !silent.contains(*id));
+    let nodes: Vec<_> = heard.filter_map(|(id, error)| Some((view.node(*id)?, error))).collect();
     let (first, first_error) = nodes.first()?;
     let remedy = match first_error {
         // A manager cannot report that it blocks the port through which its report is fetched.
@@ -26,7 +28,7 @@ pub(crate) fn unreported(view: &View, coverage: &Coverage) -> Option<Detected> {
         Some(error) => format!("{}: {error}", node.name()),
         None => format!("{}: its heartbeats announce no report", node.name()),
     });
-    let names = name_some(names(view, coverage.missing.keys()));
+    let names = name_some(names(view, nodes.iter().map(|(node, _)| &node.id)));
     let cause = format!(
         "there is no report from {names}, so that problems of tasks, networks and disks may go unnoticed"
     );

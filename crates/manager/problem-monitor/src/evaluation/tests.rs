@@ -90,13 +90,16 @@ fn each_cause_is_one_problem() {
 
 #[test]
 fn overloaded_manager_is_named_with_the_nodes_whose_failover_it_delays() {
-    let mut observation = observe("node a manager | node b", Some(HostReport::default()));
-    observation.excused_nodes.insert(notation::node("a").id, vec![notation::node("b").id]);
+    let mut observation =
+        observe("node a manager | node b manager | node cut manager", Some(HostReport::default()));
+    let cut = notation::node("cut").id;
+    observation.nodes.missing.insert(cut, None);
+    observation.excused_nodes.insert(notation::node("a").id, vec![cut]);
 
     let list = settle(&mut Tracker::default(), observation);
 
     assert_eq!(kinds(&list), "manager-overloaded");
-    assert_eq!(list.problems[0].cause, "a is overloaded, which delays the failover of silent nodes: b");
+    assert_eq!(list.problems[0].cause, "a is overloaded, which delays the failover of silent nodes: cut");
 }
 
 #[test]
