@@ -397,7 +397,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             }
         }
         for node in live.iter().filter_map(|id| view.node(id.parse().ok()?)) {
-            self.heartbeats.send(node.id, follower, node.status.state == NodeState::Ready);
+            self.heartbeats.send(node.id, node.status.state == NodeState::Ready);
         }
         let round_trip_max_ms = self.latency().to_any_node().as_millis() as u32;
         Ok(Response::new(pb::RelayResponse { round_trip_max_ms }))

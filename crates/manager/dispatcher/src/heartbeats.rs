@@ -1,12 +1,10 @@
 //! A queue of heartbeats that contains each node at most once, which limits its length.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use model::NodeId;
 use tokio::sync::mpsc;
-
-use crate::overload::Manager;
 
 /// The sending half, for sessions and for other managers.
 #[derive(Clone)]
@@ -23,7 +21,7 @@ pub(crate) struct HeartbeatReceiver {
 }
 
 #[derive(Clone, Default)]
-struct Nodes(Arc<Mutex<BTreeMap<NodeId, Manager>>>);
+struct Nodes(Arc<Mutex<BTreeSet<NodeId>>>);
 
 /// Creates an empty queue and returns its halves.
 pub(crate) fn channel() -> (HeartbeatSender, HeartbeatReceiver) {
@@ -33,9 +31,9 @@ pub(crate) fn channel() -> (HeartbeatSender, HeartbeatReceiver) {
 }
 
 impl HeartbeatSender {
-    /// Queues a heartbeat that a manager has received. It wakes the receiver only if the node is not ready.
-    pub fn send(&self, node: NodeId, manager: Manager, is_ready: bool) {
-        if self.nodes.lock().insert(node, manager).is_none() && !is_ready {
+    /// Queues a heartbeat. It wakes the receiver only if the node is not ready.
+    pub fn send(&self, node: NodeId, is_ready: bool) {
+        if self.nodes.lock().insert(node) && !is_ready {
             // A full channel wakes the receiver all the same, and a closed one belongs to a manager that stops.
             let _already_woken = self.wake.try_send(());
         }
@@ -49,14 +47,14 @@ impl HeartbeatReceiver {
     }
 
     /// Returns the nodes whose heartbeats are queued, without waiting.
-    pub fn drain(&self) -> BTreeMap<NodeId, Manager> {
+    pub fn drain(&self) -> BTreeSet<NodeId> {
         std::mem::take(&mut *self.nodes.lock())
     }
 }
 
 impl Nodes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Manager>> {
-        // The map is consistent after each operation, so poisoning can be ignored.
+    fn lock(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
+        // The set is consistent after each operation, so poisoning can be ignored.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -69,14 +67,14 @@ mod tests {
     async fn node_is_queued_once_for_any_number_of_heartbeats() {
         let (sender, mut receiver) = channel();
         for at in 0..10_000 {
-            sender.send(NodeId::from_bits(at % 2), Manager::Local, true);
+            sender.send(NodeId::from_bits(at % 2), true);
         }
 
         assert!(receiver.woken.is_empty());
-        assert_eq!(receiver.drain(), [0, 1].map(|bits| (NodeId::from_bits(bits), Manager::Local)).into());
-        sender.send(NodeId::from_bits(7), Manager::Local, false);
+        assert_eq!(receiver.drain(), [0, 1].map(NodeId::from_bits).into());
+        sender.send(NodeId::from_bits(7), false);
         assert_eq!(receiver.wait_for_unready_node().await, Some(()));
-        assert_eq!(receiver.drain(), [(NodeId::from_bits(7), Manager::Local)].into());
+        assert_eq!(receiver.drain(), [NodeId::from_bits(7)].into());
         drop(sender);
         assert_eq!(receiver.wait_for_unready_node().await, None);
     }

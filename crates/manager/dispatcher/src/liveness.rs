@@ -8,7 +8,7 @@ use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 use timing::{ManagerLoad, Timing};
 
-use crate::overload::{Manager, Overloads, Silence};
+use crate::overload::{MISSING_AFTER, Manager, Overloads};
 use crate::planned_restart::{self, Restarts};
 
 /// The number of nodes that return within [`Timing::CATCH_UP_TIME`] while a large cluster is still reconnecting.
@@ -38,8 +38,6 @@ pub struct Liveness {
     /// The last time at which many nodes were returning.
     reconnecting_at: Option<Timestamp>,
     overloads: Overloads,
-    /// The manager that received each node's last heartbeat, unless it has failed since.
-    sessions: BTreeMap<NodeId, Manager>,
     restarts: Restarts,
     /// The timeouts in a LAN at the last check.
     timing: Option<Timing>,
@@ -77,10 +75,6 @@ impl Liveness {
         self.round_trip_max = round_trip;
     }
 
-    pub(crate) fn set_session(&mut self, node: NodeId, manager: Manager) {
-        self.sessions.insert(node, manager);
-    }
-
     /// Records the managers that were overloaded since the last check.
     pub(crate) fn record_overload(&mut self, time: Range<Timestamp>, managers: BTreeSet<Manager>) {
         self.overloads.record(time, managers);
@@ -91,11 +85,9 @@ impl Liveness {
         let timing = self.last_timing().with_round_trip(self.round_trip_max);
         let timeout = timing.failover_timeout(ManagerLoad::Normal, 1);
         let mut excused: BTreeMap<Manager, Vec<NodeId>> = BTreeMap::new();
-        for id in self.nodes_without_heartbeat(view, timeout, now) {
-            let since = self.last_contact(id);
-            let is_ready = view.node(id).is_some_and(|node| node.status.state == NodeState::Ready);
-            if is_ready && !self.restarts.is_awaited(id) && now.duration_since(since) > timeout {
-                for manager in self.overloads.causes(&self.silence(id, since..now)) {
+        for id in self.silent_for(view, timeout, now) {
+            if view.node(id).is_some_and(|node| node.status.state == NodeState::Ready) {
+                for manager in self.overloads.causes(self.last_contact(id)) {
                     excused.entry(manager).or_default().push(id);
                 }
             }
@@ -107,25 +99,12 @@ impl Liveness {
         *self.last_heartbeats.get(&node).or(self.admitted_at.get(&node)).unwrap_or(&self.leader_since)
     }
 
-    fn silence(&self, node: NodeId, time: Range<Timestamp>) -> Silence {
-        Silence {
-            time,
-            session: self.sessions.get(&node).copied().filter(|_| self.has_fresh_heartbeat(node)),
-        }
-    }
-
-    /// Forgets the sessions of other nodes with a follower that is silent, restarts, or was demoted.
-    fn forget_lost_sessions(&mut self, view: &View) {
-        let working: Vec<_> = view
-            .managers()
-            .filter(|node| node.role == Role::Manager && node.status.restart_deadline.is_none())
-            .map(|node| node.id)
-            .filter(|id| self.last_heartbeats.get(id) > self.manager_failures.get(id))
-            .collect();
-        self.sessions.retain(|node, manager| match *manager {
-            Manager::Local => true,
-            Manager::Follower(id) => id == *node || working.contains(&id),
-        });
+    /// Returns the nodes that have been silent for longer than this, and are neither down nor in a planned restart.
+    fn silent_for(&self, view: &View, time: Duration, now: Timestamp) -> Vec<NodeId> {
+        self.nodes_without_heartbeat(view, time, now)
+            .filter(|id| now.duration_since(self.last_contact(*id)) > time && !self.restarts.is_awaited(*id))
+            .filter(|id| view.node(*id).is_some_and(|node| node.status.state != NodeState::Down))
+            .collect()
     }
 
     fn round_trip(&self, node: NodeId) -> Duration {
@@ -200,7 +179,8 @@ impl Liveness {
             .managers()
             .filter_map(|node| Some((node.id, self.last_failure(node, timing, now)?)))
             .collect();
-        self.forget_lost_sessions(view);
+        let missing = self.silent_for(view, timing.down_timeout(ManagerLoad::Normal) + MISSING_AFTER, now);
+        self.overloads.record_missing(missing.len() as u32, now);
         let others = view.unready_nodes().chain(view.restarting_nodes()).map(|node| node.id);
         let mut candidates: BTreeSet<_> =
             self.nodes_without_heartbeat(view, period, now).chain(others).collect();
@@ -222,8 +202,7 @@ impl Liveness {
         let timing = check.timing.with_round_trip(round_trip);
         let has_failed_within = |manager: NodeId, timeout: Duration| {
             self.manager_failures.get(&manager).is_some_and(|since| {
-                self.overloads.counted_silence(&self.silence(node.id, *since..now))
-                    < timeout + timing.heartbeat_skew_max()
+                self.overloads.counted_silence(*since, now) < timeout + timing.heartbeat_skew_max()
             })
         };
         let other_managers = || check.managers.iter().copied().filter(|id| *id != node.id);
@@ -303,8 +282,7 @@ impl Liveness {
                 (NodeState::Ready, String::new())
             }
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
-                if self.overloads.counted_silence(&self.silence(node.id, since..check.now))
-                    > self.timeout(node, check) =>
+                if self.overloads.counted_silence(since, check.now) > self.timeout(node, check) =>
             {
                 let cause =
                     if was_restarting { "not back from a planned restart" } else { "heartbeat failure" };

@@ -85,8 +85,7 @@ impl LivenessMonitor {
         let now = (self.clock)();
         let follows_outage = status.leader.is_some() && outages.record_leader(now);
         // Heartbeats that were received during a long proposal count as well.
-        let sessions = self.heartbeats.drain();
-        record(recent, sessions.keys().copied().collect(), now);
+        record(recent, self.heartbeats.drain(), now);
         let latency = self.tls.latency();
         let to_managers = latency.to_managers();
         // Failure detection also restarts after the clock was set back.
@@ -101,9 +100,6 @@ impl LivenessMonitor {
                     let round_trip = if is_lan { Duration::ZERO } else { latency.to_node(&node.to_string()) };
                     liveness.set_round_trip(node, round_trip.max(to_managers));
                     liveness.record_heartbeat(node, now);
-                }
-                for (node, manager) in sessions {
-                    liveness.set_session(node, manager);
                 }
                 liveness.record_overload(*last_check..now, self.overload.managers());
                 self.check_liveness(liveness, now).await;

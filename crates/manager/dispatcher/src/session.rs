@@ -18,7 +18,6 @@ use crate::fan_out::{Event, FanOutHandle};
 use crate::heartbeats::HeartbeatSender;
 use crate::hello::Hello;
 use crate::liveness::heartbeat_period;
-use crate::overload::Manager;
 use crate::progress::SessionId;
 use crate::report_batcher::{self, Report, ReportSender};
 use crate::report_digests::ReportDigests;
@@ -122,7 +121,6 @@ impl Session {
         hello.check(&view)?;
         self.heartbeats.send(
             self.id.node,
-            Manager::Local,
             view.node(self.id.node).ok_or_else(removed)?.status.state == NodeState::Ready,
         );
         Ok(())

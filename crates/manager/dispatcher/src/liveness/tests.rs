@@ -301,8 +301,8 @@ fn overload_of_the_leader_excuses_silence_but_not_forever() {
         ([2..10, 0..0], [14, 17]),
         ([2..11, 0..0], [16, 19]),
         ([11..12, 13..14], [18, 21]),
-        ([12..72, 0..0], [78, 81]),
-        ([0..999, 0..0], [314, 317]),
+        ([12..72, 0..0], [26, 29]),
+        ([0..999, 0..0], [26, 29]),
     ];
     for (overloads, expected) in cases {
         let first_down = |nodes: usize| {

@@ -1,3 +1,4 @@
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use store::{Change, Object};
@@ -6,51 +7,32 @@ use testkit::notation;
 use super::*;
 use crate::liveness::Liveness;
 
-/// The second in which the worker of the model is last heard.
+/// The second in which the silent nodes of the model are last heard.
 const SILENT_FROM: u64 = 10;
 
 fn at(second: u64) -> Timestamp {
     Timestamp(0).plus(Duration::from_secs(second))
 }
 
-fn managers() -> [Manager; 3] {
-    [Manager::Local, Manager::Follower(notation::node("b").id), Manager::Follower(notation::node("c").id)]
+fn managers() -> [Manager; 2] {
+    [Manager::Local, Manager::Follower(notation::node("b").id)]
 }
 
-#[test]
-fn silence_is_excused_only_by_managers_that_could_have_caused_it() {
-    let [leader, b, c] = managers();
-    // The silence lasts from 10 to 40. Each case: the session, the overloads, the counted seconds, and the causes.
-    for (session, times, counted, causes) in [
-        (Some(leader), vec![(0..40, c)], 30, vec![]),
-        (Some(b), vec![(0..40, c)], 30, vec![]),
-        (Some(b), vec![(10..20, b)], 16, vec![b]),
-        (Some(b), vec![(10..20, leader)], 16, vec![leader]),
-        (Some(b), vec![(0..10, b), (10..40, c)], 30, vec![]),
-        (Some(b), vec![(10..11, leader), (11..40, c)], 28, vec![leader]),
-        (Some(b), vec![(10..12, b), (12..30, c)], 6, vec![b, c]),
-        (None, vec![(10..20, c)], 16, vec![c]),
-        (None, vec![], 30, vec![]),
-    ] {
-        let mut overloads = Overloads::default();
-        for (time, manager) in &times {
-            overloads.record(at(time.start)..at(time.end), [*manager].into());
-        }
-        let silence = Silence { time: at(10)..at(40), session };
-
-        assert_eq!(overloads.counted_silence(&silence).as_secs(), counted, "{session:?} {times:?}");
-        assert_eq!(Vec::from_iter(overloads.causes(&silence)), causes, "{session:?} {times:?}");
-    }
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Dead {
+    Leader,
+    Follower,
+    Worker,
 }
 
-/// Three managers, of which the first leads, and a worker that falls silent.
+/// Three managers, a node that has long been down, and one that dies. Times are seconds after its death.
 #[derive(Debug)]
 struct Model {
-    session: usize,
-    /// A follower that dies when the worker falls silent.
-    dead: Option<usize>,
-    /// The seconds in which each manager is overloaded.
-    overloads: [Range<u64>; 3],
+    dead: Dead,
+    slow: Manager,
+    overloaded_for: u64,
+    /// When each healthy worker is heard again.
+    returns: Vec<u64>,
 }
 
 impl Model {
@@ -60,71 +42,93 @@ impl Model {
             (seed, key).hash(&mut hasher);
             hasher.finish() % limit
         };
-        let overloads = [1, 2, 3].map(|key| random(key, 16)..random(key + 3, 80) * random(key + 6, 2));
-        Self { session: random(0, 3) as usize, dead: None, overloads }
+        let (mut returns, mut second) = (Vec::new(), random(0, 9));
+        for worker in 0..random(1, 20) {
+            second += random(10 + worker, 3);
+            returns.push(second);
+        }
+        Self {
+            dead: [Dead::Leader, Dead::Follower, Dead::Worker][random(2, 3) as usize],
+            slow: managers()[random(3, 2) as usize],
+            // The last worker may still be in its backoff when the overload ends.
+            overloaded_for: second - (second / 2).min(4) + random(4, 2) * random(5, 99),
+            returns,
+        }
     }
 
-    /// Returns when a healthy worker is heard again at the latest. It keeps its session for two seconds of overload, and then
-    /// always chooses an overloaded manager if there is one.
-    fn reconnected_at(&self) -> u64 {
-        let is_blocked = |second: u64| {
-            let has_session = self.dead.is_none() && second < SILENT_FROM + 2;
-            let is_needed = |index: usize| !has_session || index == 0 || index == self.session;
-            (0..3).any(|index| is_needed(index) && self.overloads[index].contains(&second))
-        };
-        let blocked = (SILENT_FROM..99).take_while(|second| is_blocked(*second)).count() as u64;
-        let detection = if self.dead.is_some() { 4 } else { 0 };
-        SILENT_FROM + 1 + detection + blocked + blocked.min(SessionTiming::BACKOFF_MAX.as_secs())
-    }
-
-    /// Returns the second in which the leader marks the silent worker down.
-    fn down_at(&self) -> Option<u64> {
-        let view = notation::parse("node a manager | node b manager | node c manager | node w");
-        let (nodes, managers) = (["a", "b", "c"].map(|name| notation::node(name).id), managers());
-        let worker = notation::node("w").id;
-        let mut liveness = Liveness::new(at(0));
-        (1..99).find(|&second| {
-            let live = (0..3).filter(|index| second <= SILENT_FROM || self.dead != Some(*index));
-            let of_worker = (second <= SILENT_FROM).then_some((worker, self.session));
-            for (node, session) in live.map(|index: usize| (nodes[index], index)).chain(of_worker) {
-                liveness.record_heartbeat(node, at(second));
-                liveness.set_session(node, managers[session]);
+    /// Returns when the dead node is down, and asserts that no other node ever is.
+    fn down_after(&self) -> Option<u64> {
+        let id = |name: &str| notation::node(name).id;
+        let names: Vec<_> = (0..self.returns.len()).map(|index| format!("w{index}")).collect();
+        let mut cluster = vec!["node a manager", "b manager", "c manager", "w", "old down"];
+        cluster.extend(names.iter().map(String::as_str));
+        let view = notation::parse(&cluster.join(" | node "));
+        let dead = id(if self.dead == Dead::Worker { "w" } else { "c" });
+        let mut returns = BTreeMap::from(["a", "b", "c", "w"].map(|name| (id(name), 0)));
+        returns.extend(names.iter().map(|name| id(name)).zip(self.returns.iter().copied()));
+        returns.insert(dead, 999);
+        let elected = if self.dead == Dead::Leader { SILENT_FROM } else { 0 };
+        let (mut liveness, mut down_after) = (Liveness::new(at(elected)), None);
+        for second in elected + 1..400 {
+            let elapsed = second.saturating_sub(SILENT_FROM);
+            for (node, _) in returns.iter().filter(|(_, time)| elapsed == 0 || elapsed >= **time) {
+                liveness.record_heartbeat(*node, at(second));
             }
-            let overloaded =
-                managers.iter().zip(&self.overloads).filter(|(_, time)| time.contains(&(second - 1)));
-            liveness.record_overload(
-                at(second - 1)..at(second),
-                overloaded.map(|(manager, _)| *manager).collect(),
-            );
-            let changes = liveness.changes(&view, at(second));
-            changes
-                .iter()
-                .any(|change| matches!(change, Change::Put(Object::Node(node)) if node.id == worker))
-        })
+            if elapsed <= self.overloaded_for {
+                liveness.record_overload(at(second - 1)..at(second), [self.slow].into());
+            }
+            for change in liveness.changes(&view, at(second)) {
+                let is_dead = matches!(change, Change::Put(Object::Node(node)) if node.id == dead);
+                assert!(is_dead, "a healthy node is down after {elapsed} s: {self:?}");
+                down_after = down_after.or(Some(elapsed));
+            }
+            if down_after.is_some() && self.returns.iter().all(|time| elapsed >= *time) {
+                break;
+            }
+        }
+        down_after
     }
 }
 
 #[test]
-fn healthy_node_is_heard_before_it_would_be_down() {
-    for seed in 0..300 {
-        let mut model = Model::new(seed);
-        if seed >= 200 && model.session != 0 {
-            model.dead = Some(model.session);
-            model.overloads[model.session] = 0..0;
-        }
+fn overload_delays_a_failover_in_proportion_to_the_missing_nodes() {
+    let [leader, follower] = managers();
+    for (dead, slow, overloaded_for, returns, expected) in [
+        (Dead::Worker, leader, 0, vec![], 4),
+        (Dead::Worker, leader, 999, vec![], 14),
+        (Dead::Worker, follower, 999, vec![], 14),
+        (Dead::Leader, follower, 999, vec![], 17),
+        // Ordinary reconnections after an election add nothing.
+        (Dead::Leader, follower, 999, vec![5; 150], 17),
+        (Dead::Worker, leader, 999, vec![10, 12, 14], 20),
+        // The last of many nodes keep their time.
+        (Dead::Leader, leader, 999, (1..=150).map(|index| 2 * index).collect(), 307),
+        (Dead::Worker, leader, 60, vec![60; 150], 68),
+    ] {
+        let model = Model { dead, slow, overloaded_for, returns };
 
-        assert!(model.down_at().unwrap() > model.reconnected_at(), "{model:?}");
+        assert_eq!(model.down_after(), Some(expected), "{model:?}");
     }
 }
 
 #[test]
-fn dead_node_of_a_healthy_manager_is_down_on_time() {
-    for seed in 0..300 {
-        let mut model = Model::new(seed);
-        for index in [0, model.session] {
-            model.overloads[index].end = SILENT_FROM;
-        }
+fn healthy_nodes_stay_ready_and_a_dead_one_is_down_within_the_bound() {
+    for model in (0..300).map(Model::new) {
+        let usual = if model.dead == Dead::Leader { 7 } else { 4 };
+        let others = model.returns.iter().filter(|time| **time > 8).count() as u64;
+        let bound = usual + (10 + 2 * others).min(model.overloaded_for + 4);
 
-        assert_eq!(model.down_at(), Some(SILENT_FROM + 4), "{model:?}");
+        assert!(model.down_after().is_some_and(|time| time <= bound), "{model:?}");
     }
+}
+
+#[test]
+fn peak_before_a_silence_does_not_extend_it() {
+    let mut overloads = Overloads::default();
+    overloads.record(at(0)..at(99), [Manager::Local].into());
+    for (second, nodes) in [(10, 150), (20, 2), (30, 6), (99, 1)] {
+        overloads.record_missing(nodes, at(second));
+    }
+
+    assert_eq!([9, 19, 39].map(|start| overloads.counted_silence(at(start), at(99)).as_secs()), [0, 60, 50]);
 }
