@@ -289,6 +289,14 @@ fn backups_of_a_removed_volume_are_deleted(lab: &Lab, target: &S3Target<'_>) {
     let packs = target.path(&target.repository("rows")).join("data");
     lab.drover("m1", "backup rm --force rows").fails_with(&["backups still cover volume rows"]);
 
+    lab.drover("m1", "service update --detach --label-add drover.backup.enabled=false db").success();
+    eventually(60, "the backups are removed", || lab.drover("m1", "backup rm --force rows").into_result());
+    assert!(lab.backup_ids("rows").is_empty());
+    lab.drover("m1", "service update --detach --label-rm drover.backup.enabled db").success();
+    eventually(120, "the volume is saved again", || {
+        if lab.backup_ids("rows").is_empty() { Err("it has no backup".into()) } else { Ok(()) }
+    });
+
     for command in ["service rm db", "volume rm rows", "backup rm --force rows"] {
         eventually(60, command, || lab.drover("m1", command).into_result());
     }

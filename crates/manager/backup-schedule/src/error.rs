@@ -73,8 +73,6 @@ pub enum Error {
     NoVolumeBackup(String),
     #[error("backups still cover volume {0}: remove the volume or disable its backups first")]
     StillCovered(String),
-    #[error("these backups also hold volume {0}, and can only be removed together with all of its backups")]
-    SharedBackup(String),
     #[error("the backup target is read-only")]
     ReadOnly,
 }

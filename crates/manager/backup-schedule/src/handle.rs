@@ -80,7 +80,10 @@ impl Backups {
     pub async fn list_all(&self, target: &BackupTarget) -> Result<(Vec<Manifest>, Vec<Unreadable>), Error> {
         let listing = self.listing(target).await?;
         let mut manifests: Vec<_> = listing.manifests.into_values().collect();
-        manifests.sort_by_key(|manifest| manifest.instant);
+        manifests.sort_by_key(|manifest| (manifest.instant, manifest.volumes().len()));
+        // A backup has two manifests while a volume is removed from it.
+        let mut ids = BTreeSet::new();
+        manifests.retain(|manifest| ids.insert(manifest.id.clone()));
         Ok((manifests, listing.unreadable))
     }
 
@@ -95,6 +98,15 @@ impl Backups {
     }
 
     pub(crate) async fn listing(&self, target: &BackupTarget) -> Result<Listing, Error> {
+        loop {
+            if let Some(listing) = self.try_listing(target).await? {
+                return Ok(listing);
+            }
+        }
+    }
+
+    /// Returns `None` if a manifest was removed meanwhile, because another one may have replaced it.
+    async fn try_listing(&self, target: &BackupTarget) -> Result<Option<Listing>, Error> {
         let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
         let (mut listing, mut unknown) = (Listing::default(), Vec::new());
         let snapshots = self.storage.snapshot_listing(&repository).await?;
@@ -118,15 +130,16 @@ impl Backups {
             }
         }
         if !listing.unreadable.is_empty() {
-            // Retention may have removed them meanwhile.
-            let present = self.storage.snapshots(&repository).await?;
-            listing.unreadable.retain(|it| present.iter().any(|snapshot| snapshot.id == it.snapshot));
+            let present = self.snapshot_ids(&repository).await?;
+            if listing.unreadable.iter().any(|it| !present.contains(&it.snapshot)) {
+                return Ok(None);
+            }
         }
         listing
             .unreadable
             .extend(snapshots.unreadable.into_iter().map(|snapshot| Unreadable { snapshot, time: None }));
         self.cache.send_replace(listing.manifests.clone());
-        Ok(listing)
+        Ok(Some(listing))
     }
 }
 

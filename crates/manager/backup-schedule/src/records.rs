@@ -1,7 +1,49 @@
-//! The status records of copies whose replicas have changed their node; pure.
+//! The status records of copies that change their node or lose backups; pure.
 
-use model::{BackupSubject, SavedBackup};
-use store::{Change, Object, View, reconcile_backup_records};
+use model::{BackupRecord, BackupSubject, SavedBackup, Timestamp};
+use store::{BackupGroup, Change, Object, View, reconcile_backup_records};
+
+use crate::Manifest;
+
+/// Returns what a record says about a backup, if that has its subject.
+pub(crate) fn saved(manifest: &Manifest, subject: &BackupSubject) -> Option<SavedBackup> {
+    let size_bytes = match subject {
+        BackupSubject::Volume { name, .. } => manifest.volume(name)?.size_bytes,
+        BackupSubject::State | BackupSubject::Verification => manifest.size_bytes(),
+    };
+    Some(SavedBackup { id: manifest.id.clone(), instant: manifest.instant.into(), size_bytes })
+}
+
+/// Returns the changes after which no record names an expired backup.
+pub(crate) fn before_expiry(view: &View, expired: &[String], newest: &Manifest) -> Vec<Change> {
+    view.backup_records()
+        .filter(|record| record.newest.as_ref().is_some_and(|it| expired.contains(&it.id)))
+        .map(|record| BackupRecord { newest: saved(newest, &record.subject), ..BackupRecord::clone(record) })
+        .map(|record| Change::Put(record.into()))
+        .collect()
+}
+
+/// Returns the changes that clear the records of volumes. Their requests wait until backups cover them again.
+pub(crate) fn before_removal(view: &View, volumes: &[String], now: Timestamp) -> Vec<Change> {
+    view.backup_records()
+        .filter(|it| matches!(&it.subject, BackupSubject::Volume { name, .. } if volumes.contains(name)))
+        .map(|record| BackupRecord {
+            meta: record.meta,
+            options: record.options.clone(),
+            requested_at: Some(now),
+            ..BackupRecord::new(record.subject.clone())
+        })
+        .map(|record| Change::Put(record.into()))
+        .collect()
+}
+
+/// Returns `true` for a record that a removal has cleared. It may also have removed the backup of a job that ends now.
+pub(crate) fn is_cleared(view: &View, record: &BackupRecord) -> bool {
+    matches!(record.subject, BackupSubject::Volume { .. })
+        && record.newest.is_none()
+        && record.requested_at.is_some()
+        && !BackupGroup::all(view).iter().flat_map(|it| &it.copies).any(|it| it.subject() == record.subject)
+}
 
 /// Returns the next changes of the records. The newest backup follows a move, a restore and its rollback.
 pub(crate) fn record_changes(view: &View) -> Vec<Change> {
@@ -12,7 +54,7 @@ pub(crate) fn record_changes(view: &View) -> Vec<Change> {
             && let BackupSubject::Volume { name, .. } = &record.subject
             && let Some(newest) = former_backup(view, name)
         {
-            let mut record = model::BackupRecord::clone(record);
+            let mut record = BackupRecord::clone(record);
             record.newest = Some(newest);
             *change = Change::Put(record.into());
         }
@@ -34,10 +76,38 @@ fn former_backup(view: &View, volume: &str) -> Option<SavedBackup> {
 
 #[cfg(test)]
 mod tests {
-    use model::{BackupRecord, BackupSecret, BackupTarget, Cluster, NodeId, TargetLocation, Timestamp};
+    use model::{BackupSecret, BackupTarget, Cluster, NodeId, TargetLocation};
     use testkit::notation::{id_bits, parse};
 
     use super::*;
+    use crate::samples::manifest;
+
+    #[test]
+    fn no_record_names_a_backup_that_is_about_to_be_removed() {
+        let subject = BackupSubject::Volume { name: "data".into(), node: NodeId::from_bits(1) };
+        let newest = saved(&manifest("a 01-01T00 r/1"), &subject);
+        let mut view = parse("cluster");
+        view.apply_unchecked(&Change::Put(
+            BackupRecord { newest, ..BackupRecord::new(subject.clone()) }.into(),
+        ));
+        let (next, now) = (manifest("n 01-02T00 r/2"), Timestamp::default());
+
+        for (changes, expected) in [
+            (before_expiry(&view, &["a".to_owned()], &next), Some("n")),
+            (before_expiry(&view, &["b".to_owned()], &next), Some("a")),
+            (before_removal(&view, &["data".to_owned()], now), None),
+            (before_removal(&view, &["other".to_owned()], now), Some("a")),
+        ] {
+            let mut view = view.clone();
+            for change in &changes {
+                view.apply_unchecked(change);
+            }
+
+            let record = view.backup_record_or_new(&subject);
+            assert_eq!(record.newest.as_ref().map(|it| it.id.as_str()), expected);
+            assert_eq!(is_cleared(&view, &record), expected.is_none());
+        }
+    }
 
     #[test]
     fn newest_backup_follows_the_binding() {

@@ -40,11 +40,15 @@ pub(crate) struct Removal {
     named: Option<Snapshots>,
     /// The snapshots that await no manifest, because theirs has expired.
     expired: Snapshots,
+    /// On a full target, the instant of the newest backup. Only the snapshots between it and the start of this job may
+    /// become a newer backup, by a manifest that a former leader is still writing.
+    awaited_from: Option<Time>,
 }
 
 impl Removal {
-    /// Also gives up the data of the expired backups, whatever its age: a full target gets no next backup.
-    pub fn include_expired(&mut self, listing: &Listing) {
+    /// Also gives up the data of all expired backups and of this job, if it has failed: a full target gets no next backup.
+    pub fn include_unused(&mut self, listing: &Listing, newest: &Manifest) {
+        self.awaited_from = Some(newest.instant);
         let (expired, kept): (Vec<_>, Vec<_>) =
             listing.manifests.iter().partition(|(id, _)| self.manifests.contains(*id));
         self.expired = named(expired.into_iter().map(|(_, it)| it));
@@ -54,11 +58,13 @@ impl Removal {
     }
 
     /// Returns the snapshots of a repository that are of no use.
-    pub fn garbage(&self, repository: &str, snapshots: Vec<Snapshot>, now: Time) -> Vec<String> {
+    pub fn garbage(&self, repository: &str, snapshots: Vec<Snapshot>, started_at: Time) -> Vec<String> {
         let Some(named) = &self.named else { return Vec::new() };
         let is_garbage = |snapshot: &Snapshot| {
+            let time: Time = snapshot.time.into();
             !snapshot.tags.contains(MANIFEST_FILE)
-                && (now.since(snapshot.time.into()) > GARBAGE_AGE
+                && (started_at.since(time) > GARBAGE_AGE
+                    || self.awaited_from.is_some_and(|from| !(from..started_at).contains(&time))
                     || self.expired.get(repository).is_some_and(|ids| ids.contains(&snapshot.id)))
                 && named.get(repository).is_none_or(|ids| !ids.contains(&snapshot.id))
         };
@@ -106,7 +112,8 @@ pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String
         });
         let chosen = match rule {
             Rule::Periods { current, of_target } => {
-                let series: Vec<&Manifest> = series.map(|(_, it)| it).collect();
+                let mut series: Vec<&Manifest> = series.map(|(_, it)| it).collect();
+                series.dedup_by_key(|it| it.id.clone());
                 let recorded = series.iter().flat_map(|it| it.volumes()).map(|volume| {
                     volume.keep.as_ref().and_then(|text| text.parse::<Retention>().ok()).unwrap_or(*of_target)
                 });
@@ -125,7 +132,7 @@ pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String
     Removal {
         manifests: own.into_iter().map(|(snapshot, _)| snapshot.clone()).collect(),
         named: listing.unreadable.is_empty().then(|| named(listing.manifests.values())),
-        expired: Snapshots::new(),
+        ..Removal::default()
     }
 }
 
@@ -223,6 +230,26 @@ mod tests {
     }
 
     #[test]
+    fn full_target_keeps_only_snapshots_that_are_named_or_may_become_the_newest_backup() {
+        let listing = listing("n 03-10T12 r/9");
+        let snapshots =
+            [("expired", "03-10T11"), ("9", "03-10T11"), ("awaited", "03-10T13"), ("failed", "03-10T15")];
+        let snapshots = snapshots.map(|(id, at)| Snapshot {
+            id: id.into(),
+            time: time(at).into(),
+            tags: BTreeSet::new(),
+            size_bytes: 0,
+            added_bytes: 0,
+        });
+        let mut removal = removal(&listing, "1");
+        assert!(removal.garbage("r", snapshots.to_vec(), time("03-10T14")).is_empty());
+
+        removal.include_unused(&listing, &listing.manifests["n"]);
+
+        assert_eq!(removal.garbage("r", snapshots.to_vec(), time("03-10T14")), ["expired", "failed"]);
+    }
+
+    #[test]
     fn backups_of_another_cluster_stay() {
         let mut listing = listing("a 01-01T00 r/1, b 01-02T00 r/2, n 03-10T12 r/9");
         listing.manifests.get_mut("a").unwrap().cluster = "other".into();
@@ -248,7 +275,7 @@ mod tests {
         assert_eq!(garbage(listing(complete)), ["2"]);
         let full = listing("a 03-10T00 r/3, b 03-10T01 r/9, c 03-10T02 r/1 other/1, n 03-10T12 r/9");
         let mut urgent = removal(&full, "1");
-        urgent.include_expired(&full);
+        urgent.include_unused(&full, &full.manifests["n"]);
         assert_eq!(urgent.garbage("r", snapshots.to_vec(), time("03-10T12")), ["2", "3"]);
         assert!(garbage(listing("a 01-01T00 r/1")).is_empty());
         let unreadable = vec![crate::Unreadable { snapshot: "x".into(), time: None }];

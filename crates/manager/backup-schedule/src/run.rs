@@ -8,7 +8,7 @@ use consensus::UpdateError;
 use control::Control;
 use engine_json::Time;
 use format::error_chain;
-use model::{BackupRecord, BackupSubject, BackupTarget, SavedBackup, Timestamp};
+use model::{BackupRecord, BackupSubject, BackupTarget, Timestamp};
 use node_client::NodeClient;
 use store::{Change, View};
 use tokio::time::{sleep, timeout};
@@ -18,7 +18,7 @@ use crate::handle::MANIFEST_FILE;
 use crate::plan::{Job, Work};
 use crate::retention::{self, GARBAGE_AGE, Rule};
 use crate::storage::{passphrase, read_only, writable};
-use crate::{Backups, Content, Error, Manifest, Step};
+use crate::{Backups, Content, Error, Manifest, Step, records};
 
 /// The time limit of a job, within which its snapshots do not count as garbage.
 const HOURS_MAX: u64 = GARBAGE_AGE.as_secs() / 3600 - 1;
@@ -119,16 +119,10 @@ impl Run<'_> {
             let mut record = view.backup_record_or_new(subject);
             note_attempt(&mut record, time, error);
             record.requested_at = record.requested_at.filter(|time| Some(*time) != *answered);
-            if let Some(manifest) = manifest {
-                let size_bytes = match subject {
-                    BackupSubject::Volume { name, .. } => manifest.volume(name).map_or(0, |it| it.size_bytes),
-                    BackupSubject::State | BackupSubject::Verification => manifest.size_bytes(),
-                };
-                record.newest = Some(SavedBackup {
-                    id: manifest.id.clone(),
-                    instant: manifest.instant.into(),
-                    size_bytes,
-                });
+            if let Some(manifest) = manifest
+                && !records::is_cleared(view, &record)
+            {
+                record.newest = records::saved(manifest, subject);
             }
             changes.push(Change::Put(record.into()));
         }
@@ -191,14 +185,8 @@ impl Run<'_> {
 
     /// Saves a file in the cluster's repository, and reads it back.
     pub async fn save_file(&self, name: &str, content: Vec<u8>) -> Result<Snapshot, Error> {
-        let (storage, repository) = (&self.backups.storage, self.open(CLUSTER_REPOSITORY).await?);
-        let _shared = self.backups.cluster_lock.read().await;
-        let options = SaveOptions { tags: [name.to_owned()].into(), ..SaveOptions::default() };
-        let snapshot = storage.save_bytes(&repository, name, content.clone(), options).await?;
-        if storage.read_bytes(&repository, &snapshot.id, name).await? != content {
-            return Err(Error::MissingSnapshot { repository: repository.name, snapshot: snapshot.id });
-        }
-        Ok(snapshot)
+        let cluster = self.open(CLUSTER_REPOSITORY).await?;
+        self.backups.save_file(&cluster, name, content).await
     }
 
     /// Makes a backup exist, if this manager finds all its snapshots. A node may have mounted another directory.
@@ -267,14 +255,21 @@ impl Run<'_> {
             candidates.push((repository, storage.snapshots(repository).await?));
         }
         let listing = self.backups.listing(&self.target).await?;
-        let id = self.confirm().await?.cluster().ok_or(Error::NoCluster)?.id.to_string();
+        let view = self.confirm().await?;
+        let id = view.cluster().ok_or(Error::NoCluster)?.id.to_string();
         let Some(newest) = saved.or_else(|| retention::newest(&listing, &id, rules)) else { return Ok(()) };
         let mut removal = retention::plan(&listing, newest, rules);
-        let is_full = saved.is_none() || self.is_space_awaited();
+        // The job of the copy that has replaced this one may be writing to the same repository.
+        let is_full = (saved.is_none() || self.is_space_awaited()) && !self.has_replaced_copy(&view);
+        drop(view);
         if is_full {
-            removal.include_expired(&listing);
+            removal.include_unused(&listing, newest);
         }
         if !removal.manifests.is_empty() {
+            let expired: Vec<String> =
+                removal.manifests.iter().map(|it| listing.manifests[it].id.clone()).collect();
+            let advance = |view: &View| Ok::<_, UpdateError>(records::before_expiry(view, &expired, newest));
+            self.control.proposer().update(advance).await?;
             let cluster = self.open(CLUSTER_REPOSITORY).await?;
             storage.forget(&cluster, &removal.manifests).await?;
         }
@@ -301,6 +296,21 @@ impl Run<'_> {
 }
 
 impl Backups {
+    pub(crate) async fn save_file(
+        &self,
+        cluster: &Repository,
+        name: &str,
+        content: Vec<u8>,
+    ) -> Result<Snapshot, Error> {
+        let _shared = self.cluster_lock.read().await;
+        let options = SaveOptions { tags: [name.to_owned()].into(), ..SaveOptions::default() };
+        let snapshot = self.storage.save_bytes(cluster, name, content.clone(), options).await?;
+        if self.storage.read_bytes(cluster, &snapshot.id, name).await? != content {
+            return Err(Error::MissingSnapshot { repository: cluster.name.clone(), snapshot: snapshot.id });
+        }
+        Ok(snapshot)
+    }
+
     pub(crate) async fn snapshot_ids(&self, repository: &Repository) -> Result<BTreeSet<String>, Error> {
         Ok(self.storage.snapshots(repository).await?.into_iter().map(|snapshot| snapshot.id).collect())
     }

@@ -1,7 +1,9 @@
 //! Backups to the target that fail or are overdue, failed verifications, and a target that is read-only.
 
 use engine_json::Time;
-use model::{BackupMode, BackupSchedule, BackupSubject, BackupTarget, NodeId, TargetAccess, Timestamp};
+use model::{
+    BackupMode, BackupSchedule, BackupSubject, BackupTarget, NodeId, Retention, TargetAccess, Timestamp,
+};
 use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, command_line, name_some};
 use store::{BackupGroup, View};
 
@@ -53,11 +55,16 @@ fn failing(
         Some(newest) => format!("the newest backup is of {}", Time::from(newest.instant)),
         None => "no earlier backup is known".to_owned(),
     };
-    let remedy = Remedy::advice(
+    let keeps_one = view.backup_target().is_some_and(|target| {
+        let Retention { last, hourly, daily, weekly, monthly, yearly } = target.keep;
+        [last, hourly, daily, weekly, monthly, yearly].into_iter().all(|count| count <= 1)
+    });
+    let lower = if keeps_one { "" } else { ", lower `--keep` of `drover backup target set`," };
+    let remedy = Remedy::advice(format!(
         "check that the managers and the nodes with data reach the target, and that it and their disks have free space; \
-         for a full target, lower `--keep` of `drover backup target set`; if the pause is too short, raise `max_pause`; \
-         `drover backup run` tries again at once",
-    );
+         for a full target, enlarge it{lower} or delete the backups of removed volumes with `drover backup rm VOLUME`; \
+         if the pause is too short, raise `max_pause`; `drover backup run` tries again at once"
+    ));
     Some(Detected::new(Kind::BackupFailing, Severity::Warning, object, cause, remedy).evidence([newest]))
 }
 

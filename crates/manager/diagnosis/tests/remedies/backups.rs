@@ -150,6 +150,22 @@ fn node_from_before_a_restore_is_not_to_be_started() {
 }
 
 #[test]
+fn shorter_retention_is_advised_only_if_there_is_one() {
+    for (keep, expected) in [("1", false), ("2", true), ("1 7d", true)] {
+        let mut view = with_target("node a", TargetAccess::ReadWrite);
+        let mut cluster = Cluster::clone(view.cluster().unwrap());
+        cluster.backup_target.as_mut().unwrap().keep = keep.parse().unwrap();
+        put(&mut view, cluster);
+        put(&mut view, BackupRecord { error: Some("full".into()), ..saved(BackupSubject::State, 0) });
+
+        let text = find(&view, Kind::BackupFailing).unwrap().remedy.text;
+
+        assert!(text.contains("drover backup rm"), "{text}");
+        assert_eq!(text.contains("--keep"), expected, "{text}");
+    }
+}
+
+#[test]
 fn failing_dump_points_to_its_service() {
     let text = "node a | db volume=data drover.backup.command=dump | bound data a:x=db.1";
     let mut view = with_target(text, TargetAccess::ReadWrite);
