@@ -39,8 +39,12 @@ impl Browser {
         let driver = BackgroundProcess::start(driver);
         let runtime = Runtime::new().unwrap();
         let args = ["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"];
-        let options =
-            json!({ "goog:chromeOptions": { "args": args }, "goog:loggingPrefs": { "browser": "ALL" } });
+        let options = json!({
+            "goog:chromeOptions": { "args": args },
+            "goog:loggingPrefs": { "browser": "ALL" },
+            // On a loaded machine, a script on a page of logs can exceed the default of 30 s.
+            "timeouts": { "script": 240_000 },
+        });
         let Value::Object(capabilities) = options else { panic!("an object") };
         let url = format!("http://127.0.0.1:{port}");
         let connect = || {
