@@ -14,6 +14,7 @@ from daemon import ALLOCATED_PORTS, POLL_SECONDS, Daemon, Json, Response, eventu
 NODE = "<nodes/self>"
 ALLOCATION_SECONDS = 30
 GRPC_PREFIX = re.compile(r"(rpc error: code = \w+ desc = )?")
+SERVICE_NAMES = re.compile(r"(?<=following services: )[\w.-]+(, [\w.-]+)*")
 FILTERS = {
     "by-name": {"name": ["x-"]},
     "by-label": {"label": ["tier"]},
@@ -134,6 +135,8 @@ class Pair:
 
     def compare_errors(self, key: str, swarm: str, drover: str) -> None:
         """Drover may add details to the text of Swarm."""
+        # Services are named in the order of their random ids.
+        swarm, drover = (SERVICE_NAMES.sub(lambda names: ", ".join(sorted(names[0].split(", "))), it) for it in (swarm, drover))
         (_, swarm_prefix, text), (_, drover_prefix, _) = (GRPC_PREFIX.split(it, maxsplit=1) for it in (swarm, drover))
         if text not in drover:
             self.report.add(f"{key}:text", swarm, drover)

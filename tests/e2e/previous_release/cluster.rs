@@ -148,7 +148,7 @@ fn backup_of_the_previous_client_is_complete(client: Client) {
     Client { host: "w1", ..client }.run(&restore).fails_with(&["root certificate"]);
     replace_by_hand(lab, "w1", &drover());
     lab.drover("w1", &format!("{restore} --availability drain")).success();
-    lab.drover("w1", "service history shop_api").success();
+    lab.drover("w1", "service history probe").success();
 }
 
 /// Returns the lines of output that an upgrade must not change.
