@@ -17,7 +17,7 @@ use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 use crate::{ApiError, Status};
-use images::WithImages;
+use images::PrefetchingClient;
 
 /// The time for which a move waits for the replicas that it has stopped.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -28,7 +28,7 @@ pub(super) fn routes() -> Routes {
 
 async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
-    let nodes = WithImages(VolumeClient(node_client(app.backend.clone())));
+    let nodes = PrefetchingClient(VolumeClient(node_client(app.backend.clone())));
     let request =
         MoveRequest { name, node: query.text("node").to_owned(), from: query.text("from").to_owned() };
     // It is completed even if the client disconnects, so that no leftover remains.
@@ -46,7 +46,7 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
 /// Moves a volume, and waits until the replicas that ran before run again.
 async fn move_and_wait(
     control: &Control,
-    nodes: &WithImages,
+    nodes: &PrefetchingClient,
     request: &MoveRequest,
     progress: CutoverProgress<'_>,
 ) -> Result<(), Error> {

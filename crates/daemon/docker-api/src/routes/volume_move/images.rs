@@ -16,9 +16,9 @@ const IMAGE_TIMEOUT: Duration = Duration::from_secs(600);
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// A client whose transfers also copy the images of the running containers of a volume.
-pub(super) struct WithImages(pub VolumeClient);
+pub(super) struct PrefetchingClient(pub VolumeClient);
 
-impl WithImages {
+impl PrefetchingClient {
     async fn copy_images(&self, transfer: &CopyTransfer, progress: CutoverProgress<'_>) -> Option<()> {
         let (Self(VolumeClient(client)), Transfer { source, target }) = (self, transfer.route);
         let mut containers = self.0.containers(source, &transfer.name).await.ok()?;
@@ -46,7 +46,7 @@ impl WithImages {
 }
 
 #[async_trait::async_trait]
-impl CutoverNodes for WithImages {
+impl CutoverNodes for PrefetchingClient {
     async fn transfer(
         &self,
         transfer: &CopyTransfer,
@@ -78,7 +78,7 @@ impl CutoverNodes for WithImages {
 }
 
 #[async_trait::async_trait]
-impl NodeVolumes for WithImages {
+impl NodeVolumes for PrefetchingClient {
     async fn status(&self, node: NodeId, name: &str) -> Result<Option<CopyStatus>, Error> {
         self.0.status(node, name).await
     }
