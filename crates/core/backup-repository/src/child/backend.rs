@@ -24,6 +24,8 @@ pub struct Backend {
     pub hides_index: AtomicBool,
     /// What `rustic_core` reads instead of these files of the index.
     pub index_overrides: Mutex<BTreeMap<Id, Bytes>>,
+    /// The path and content of the last snapshot that `rustic_core` has saved.
+    pending_snapshot: Mutex<Option<(String, Bytes)>>,
 }
 
 pub fn path(kind: FileType, id: &Id) -> String {
@@ -48,6 +50,7 @@ impl Backend {
             required: OnceLock::new(),
             hides_index: AtomicBool::new(false),
             index_overrides: Mutex::default(),
+            pending_snapshot: Mutex::default(),
         }
     }
 
@@ -84,6 +87,13 @@ impl Backend {
         Err(Error::damaged(format!("{}/{path} has a wrong checksum", self.storage.name())))
     }
 
+    /// Writes the pending snapshot, which must be complete: later snapshots reuse its trees without a check.
+    pub fn commit_snapshot(&self) -> Result<(), Error> {
+        lock::check_held()?;
+        let pending = self.pending_snapshot.lock().unwrap_or_else(PoisonError::into_inner).take();
+        pending.map_or(Ok(()), |(path, content)| self.storage.write(&path, content))
+    }
+
     fn write(&self, kind: FileType, path: String, content: Bytes) -> Result<(), Error> {
         lock::check_held()?;
         if kind == FileType::Config && self.storage.has(CONFIG)? {
@@ -93,7 +103,10 @@ impl Backend {
             ));
         }
         match kind {
-            FileType::Snapshot => self.storage.write(&path, content),
+            FileType::Snapshot => {
+                *self.pending_snapshot.lock().unwrap_or_else(PoisonError::into_inner) = Some((path, content));
+                Ok(())
+            }
             FileType::Pack | FileType::Key => {
                 self.storage.write(&path, content)?;
                 own_files().unreferenced.push(path);
@@ -165,5 +178,28 @@ impl WriteBackend for Backend {
 
     fn remove(&self, kind: FileType, id: &Id, _cacheable: bool) -> RusticResult<()> {
         lock::check_held().and_then(|()| self.storage.remove(&path(kind, id))).map_err(|error| fail(error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::MARKER;
+    use crate::{Access, Location, Target};
+
+    #[test]
+    fn only_a_committed_snapshot_reaches_the_target() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join(MARKER), "").unwrap();
+        let target =
+            Target { location: Location::Directory(directory.path().to_owned()), access: Access::ReadWrite };
+        let backend = Backend::new(Storage::new(&target, None).unwrap());
+
+        for name in ["incomplete", "complete"] {
+            backend.write(FileType::Snapshot, format!("snapshots/{name}"), Bytes::new()).unwrap();
+        }
+        backend.commit_snapshot().unwrap();
+
+        assert_eq!(backend.storage.files("snapshots").unwrap(), [("complete".to_owned(), 0)]);
     }
 }

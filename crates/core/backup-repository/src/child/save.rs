@@ -14,7 +14,7 @@ use rustic_core::{BackupOptions, ParentOptions, ReadSource, RusticResult};
 use super::inspection::{Trees, is_repaired};
 use super::lock::{self, Mode};
 use super::repository::{OpenRepository, describe};
-use super::walk::{Content, Entry, HAS_READ_TREE_END, ROOT, Walk};
+use super::walk::{Content, Entry, HAS_READ_TREE_START, ROOT, Walk};
 use crate::{Error, ErrorKind, SaveOptions, Snapshot};
 
 /// The host of all snapshots, so that they remain one series when a volume moves.
@@ -58,10 +58,7 @@ fn input_entry(path: &Path) -> Entry {
     Entry {
         path: path.to_owned(),
         node: Node::new_node(path.file_name().unwrap_or_default(), NodeType::File, metadata),
-        open: Some(Content {
-            path: path.to_owned(),
-            reader: Box::new(Frames { remaining_bytes: 0, is_complete: false }),
-        }),
+        open: Some(Content::new(path, Frames { remaining_bytes: 0, is_complete: false })),
     }
 }
 
@@ -122,21 +119,21 @@ fn save(repository: &OpenRepository, source: &Source, options: SaveOptions) -> R
     let ignores_parent = source.directory.is_none() || is_repaired(repository)?;
     let mut saved =
         archive(repository, source, file.clone(), ParentOptions::default().force(ignores_parent))?;
-    // Of a new tree and a new file with equal content, `rustic_core` may store only one. A second pass adds the other.
+    // Of a new tree and a new chunk with equal content, `rustic_core` may store only one. A second pass adds the other.
+    // Each tree of a stream depends on the hashes of all its chunks, and so equals none.
     if source.directory.is_some() && lacks_blobs(repository, &saved) {
-        repository.rustic.delete_snapshots(&[saved.id])?;
         saved = archive(repository, source, file, ParentOptions::default().force(true))?;
         if lacks_blobs(repository, &saved) {
-            repository.rustic.delete_snapshots(&[saved.id])?;
             return Err(Error::other("the new snapshot is incomplete"));
         }
     }
+    repository.backend.commit_snapshot()?;
     repository.snapshot(saved.id.into_inner()).map(|file| describe(&file))
 }
 
-/// Reads all trees of a new snapshot, if one of its files may equal one of them.
+/// Reads all trees of a new snapshot, if a chunk of its files may equal one of them.
 fn lacks_blobs(repository: &OpenRepository, saved: &SnapshotFile) -> bool {
-    HAS_READ_TREE_END.load(Ordering::Relaxed)
+    HAS_READ_TREE_START.load(Ordering::Relaxed)
         && Trees::load(repository, BTreeSet::new()).is_none_or(|mut trees| !trees.is_complete(saved.tree))
 }
 
@@ -153,7 +150,6 @@ fn archive(
     let saved = file.summary.as_ref().map_or(0, |summary| summary.total_files_processed);
     let listed = source.listed_files.swap(0, Ordering::Relaxed);
     if saved != listed {
-        rustic.delete_snapshots(&[file.id])?;
         return Err(Error::new(ErrorKind::Source, format!("only {saved} of {listed} files were saved")));
     }
     Ok(file)

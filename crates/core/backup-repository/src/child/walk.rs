@@ -5,7 +5,7 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
@@ -29,17 +29,42 @@ const MAX_PATH_BYTES: usize = 3700;
 /// A file that changed so recently can change again without a new ctime.
 const CTIME_RESOLUTION_SECONDS: i64 = 2;
 
-/// The last bytes of the blob of each directory.
-const TREE_END: &[u8] = b"]}\n";
-/// Set once a file may have ended with them.
-pub static HAS_READ_TREE_END: AtomicBool = AtomicBool::new(false);
+/// The first bytes of the blob of each directory.
+const TREE_START: &[u8] = br#"{"nodes":["#;
+/// Set once a file has contained them. A chunk can start at any offset.
+pub static HAS_READ_TREE_START: AtomicBool = AtomicBool::new(false);
 
 pub type Entry = ReadSourceEntry<Content>;
 
 /// The content of a file. An error ends the process.
 pub struct Content {
-    pub path: PathBuf,
-    pub reader: Box<dyn Read + Send>,
+    path: PathBuf,
+    reader: Box<dyn Read + Send>,
+    /// The length of the part of [`TREE_START`] that the previous reads have matched.
+    matched_bytes: usize,
+}
+
+impl Content {
+    pub fn new(path: &Path, reader: impl Read + Send + 'static) -> Self {
+        Self { path: path.to_owned(), reader: Box::new(reader), matched_bytes: 0 }
+    }
+
+    fn find_tree_start(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+        while let Some(expected) = TREE_START.get(self.matched_bytes) {
+            let Some((first, rest)) = bytes.split_first() else { return Ok(()) };
+            if first == expected {
+                self.matched_bytes += 1;
+                bytes = rest;
+            } else {
+                // The pattern has its first byte only once, so no match starts within a partial one.
+                let searched = bytes;
+                let size = bytes.skip_until(TREE_START[0])?;
+                self.matched_bytes = usize::from(searched[size - 1] == TREE_START[0]);
+            }
+        }
+        HAS_READ_TREE_START.store(true, Ordering::Relaxed);
+        Ok(())
+    }
 }
 
 impl Read for Content {
@@ -54,9 +79,7 @@ impl Read for Content {
                 Err(error) => fail_to_read(&self.path, &error),
             }
         }
-        if filled > 0 && TREE_END.ends_with(&buffer[filled.saturating_sub(TREE_END.len())..filled]) {
-            HAS_READ_TREE_END.store(true, Ordering::Relaxed);
-        }
+        self.find_tree_start(&buffer[..filled])?;
         Ok(filled)
     }
 }
@@ -96,10 +119,7 @@ impl Walk {
         add_attributes(&mut metadata, &link)?;
         let mut open = None;
         if status.is_file() {
-            open = Some(Content {
-                path: path.to_owned(),
-                reader: Box::new(File::open(&link)?.take(status.len())),
-            });
+            open = Some(Content::new(path, File::open(&link)?.take(status.len())));
         } else if status.is_dir() {
             let names = fs::read_dir(&link)?.map(|entry| entry.map(|entry| entry.file_name()));
             let mut names = names.collect::<io::Result<Vec<OsString>>>()?;
@@ -200,4 +220,32 @@ fn add_attributes(metadata: &mut Metadata, link: &Path) -> io::Result<()> {
         metadata.extended_attributes[index].value = xattr::get_deref(link, name)?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use rustic_core::repofile::Tree;
+
+    use super::*;
+
+    #[test]
+    fn blob_of_a_directory_is_noticed_anywhere_in_a_file() {
+        let (tree, _) = Tree { nodes: vec![Node::default()] }.serialize().unwrap();
+        let tree = String::from_utf8(tree).unwrap();
+
+        for (text, expected) in [
+            (tree.clone(), true),
+            (format!("before{tree}after"), true),
+            (format!("{}{tree}after", &tree[..4]), true),
+            (tree.replace("nodes", "no des"), false),
+        ] {
+            for size in 1..=text.len() {
+                let mut content = Content::new(Path::new("file"), io::Cursor::new(text.clone()));
+                let mut buffer = vec![0; size];
+                while content.read(&mut buffer).unwrap() > 0 {}
+
+                assert_eq!(HAS_READ_TREE_START.swap(false, Ordering::Relaxed), expected, "{size} {text}");
+            }
+        }
+    }
 }
