@@ -114,7 +114,7 @@ fn execute_in(repository: &OpenRepository, operation: Operation) -> Result<Value
         Operation::Prune { required } => encode(maintenance::prune(repository, &required)),
         Operation::Reclaim { required } => encode(maintenance::reclaim(repository, &required)),
         Operation::Check(subset) => encode(maintenance::check(repository, subset)),
-        Operation::Inspect { snapshots } => encode(inspection::run(repository, snapshots)),
+        Operation::Inspect { snapshots } => encode(inspection::run(repository, &snapshots)),
         Operation::Repair => encode(maintenance::repair(repository)),
     }
 }

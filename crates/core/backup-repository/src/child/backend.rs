@@ -1,6 +1,6 @@
 //! The files of a repository, for `rustic_core`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
@@ -15,6 +15,7 @@ use crate::storage::{ByteRange, Storage};
 use crate::{Error, ErrorKind};
 
 pub const CONFIG: &str = "config";
+const MAX_VERIFICATION_ATTEMPTS: usize = 5;
 
 pub struct Backend {
     pub storage: Storage,
@@ -26,6 +27,8 @@ pub struct Backend {
     pub index_overrides: Mutex<BTreeMap<Id, Bytes>>,
     /// The path and content of the last snapshot that `rustic_core` has saved.
     pending_snapshot: Mutex<Option<(String, Bytes)>>,
+    /// The files of the index that any listing has had during this attempt of a verification.
+    listed_index: Mutex<BTreeSet<Id>>,
 }
 
 pub fn path(kind: FileType, id: &Id) -> String {
@@ -51,6 +54,7 @@ impl Backend {
             hides_index: AtomicBool::new(false),
             index_overrides: Mutex::default(),
             pending_snapshot: Mutex::default(),
+            listed_index: Mutex::default(),
         }
     }
 
@@ -72,7 +76,44 @@ impl Backend {
                 self.storage.name()
             )));
         }
+        if kind == FileType::Index {
+            let mut listed = self.listed_index.lock().unwrap_or_else(PoisonError::into_inner);
+            listed.extend(files.iter().map(|(id, _)| *id));
+        }
         Ok(files)
+    }
+
+    /// Repeats a verification whose findings a concurrent prune may have caused. `T::default()` means no findings.
+    ///
+    /// A full or read-only target takes no lock. But a prune removes the files of the index before their packs, and a
+    /// save removes none, so findings are valid if all those files still exist.
+    pub fn retry_if_pruned<T: Default + PartialEq>(
+        &self,
+        verify: impl Fn() -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let take_listed =
+            || std::mem::take(&mut *self.listed_index.lock().unwrap_or_else(PoisonError::into_inner));
+        // A verification may list the snapshots before the index.
+        self.files(FileType::Index)?;
+        for _ in 0..MAX_VERIFICATION_ATTEMPTS {
+            let result = verify();
+            let has_findings = match &result {
+                Ok(findings) => *findings != T::default(),
+                Err(error) => error.kind == ErrorKind::Damaged,
+            };
+            if !has_findings {
+                return result;
+            }
+            let listed: BTreeSet<Id> = take_listed();
+            let current = BTreeMap::from_iter(self.files(FileType::Index)?);
+            if listed.iter().all(|id| current.contains_key(id)) {
+                return result;
+            }
+        }
+        Err(Error::new(
+            ErrorKind::Locked,
+            format!("another process is pruning repository {}; try again later", self.storage.name()),
+        ))
     }
 
     /// Reads a file and compares it with its name. A second attempt rules out a faulty transfer.

@@ -5,12 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustic_core::repofile::{IndexFile, IndexId};
 use rustic_core::{FileType, Id, IndexedFullStatus, Repository, TreeId};
 
-use super::backend::{CONFIG, path};
+use super::backend::CONFIG;
 use super::map_concurrently;
 use super::repository::{OpenRepository, parse_id};
 use crate::{Error, ErrorKind, Inspection};
 
-pub fn run(repository: &OpenRepository, snapshots: BTreeSet<String>) -> Result<Inspection, Error> {
+pub fn run(repository: &OpenRepository, snapshots: &BTreeSet<String>) -> Result<Inspection, Error> {
+    repository.backend.retry_if_pruned(|| run_once(repository, snapshots))
+}
+
+fn run_once(repository: &OpenRepository, snapshots: &BTreeSet<String>) -> Result<Inspection, Error> {
     let packs = Packs::compare(repository)?;
     let has_wrong_index = packs.has_unreadable_index || !packs.lost.is_empty();
     let is_suspect = has_wrong_index || packs.has_unindexed || is_repaired(repository)?;
@@ -18,7 +22,7 @@ pub fn run(repository: &OpenRepository, snapshots: BTreeSet<String>) -> Result<I
     let listed = BTreeMap::from_iter(repository.backend.files(FileType::Snapshot)?);
     let mut incomplete = BTreeSet::new();
     for snapshot in snapshots {
-        let id = parse_id(&snapshot)?;
+        let id = parse_id(snapshot)?;
         let is_complete = match &mut trees {
             None => listed.contains_key(&id),
             Some(trees) => match repository.snapshot(id) {
@@ -27,7 +31,7 @@ pub fn run(repository: &OpenRepository, snapshots: BTreeSet<String>) -> Result<I
             },
         };
         if !is_complete {
-            incomplete.insert(snapshot);
+            incomplete.insert(snapshot.clone());
         }
     }
     Ok(Inspection { has_wrong_index, incomplete })
@@ -58,10 +62,9 @@ impl Packs {
         });
         let (mut lost, mut indexed, mut has_unreadable_index) =
             (BTreeSet::<Id>::new(), BTreeSet::<Id>::new(), false);
-        for ((id, _), content) in files.iter().zip(contents) {
+        for content in contents {
             let Some((used, unused)) = content else {
-                // A prune may have replaced it.
-                has_unreadable_index |= repository.storage().has(&path(FileType::Index, id))?;
+                has_unreadable_index = true;
                 continue;
             };
             lost.extend(used.iter().filter(|(id, size)| sizes.get(id) != Some(size)).map(|(id, _)| *id));

@@ -68,11 +68,15 @@ fn prune_with(repository: &OpenRepository, required: &[String], options: &PruneO
 }
 
 pub fn check(repository: &OpenRepository, subset: Subset) -> Result<(), Error> {
-    // The lock only keeps a concurrent prune from looking like damage.
+    // The lock only avoids further attempts.
     match lock::acquire(repository, Mode::Shared) {
         Err(error) if matches!(error.kind, ErrorKind::ReadOnly | ErrorKind::Full) => {}
         result => result?,
     }
+    repository.backend.retry_if_pruned(|| check_once(repository, subset))
+}
+
+fn check_once(repository: &OpenRepository, subset: Subset) -> Result<(), Error> {
     let (backend, name) = (&repository.backend, repository.storage().name());
     // With the master key, nothing else reads them.
     for (id, _) in backend.files(FileType::Key)? {

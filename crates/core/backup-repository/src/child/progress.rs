@@ -20,7 +20,11 @@ pub struct ByteCounter;
 impl ProgressBars for ByteCounter {
     fn progress(&self, kind: ProgressType, _prefix: &str) -> rustic_core::Progress {
         match kind {
-            ProgressType::Bytes => rustic_core::Progress::new(Self),
+            ProgressType::Bytes => {
+                // A save or a check may start again.
+                DONE_BYTES.store(0, Ordering::Relaxed);
+                rustic_core::Progress::new(Self)
+            }
             ProgressType::Spinner | ProgressType::Counter => rustic_core::Progress::hidden(),
         }
     }

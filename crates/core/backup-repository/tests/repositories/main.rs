@@ -5,7 +5,7 @@ mod fixture;
 use std::io::{self, Write};
 use std::process::{ExitCode, Stdio};
 
-use backup_repository::{Access, ErrorKind, SaveOptions, Secret, Subset, Target};
+use backup_repository::{Access, ErrorKind, Inspection, SaveOptions, Secret, Subset, Target};
 use bytes::Bytes;
 use fixture::{Fixture, passphrase, s3_target};
 use futures_util::stream;
@@ -37,6 +37,7 @@ const TESTS: &[harness::Test<Fixture>] = &[
         "file_that_equals_the_blob_of_a_directory_survives_pruning",
         file_that_equals_the_blob_of_a_directory_survives_pruning,
     ),
+    ("concurrent_prune_is_not_reported_as_damage", concurrent_prune_is_not_reported_as_damage),
     ("incomplete_source_leaves_no_snapshot", incomplete_source_leaves_no_snapshot),
     ("restic_and_drover_honour_the_locks_of_each_other", restic_and_drover_honour_the_locks_of_each_other),
     ("read_only_target_is_not_changed", read_only_target_is_not_changed),
@@ -255,6 +256,35 @@ fn interrupted_reclaim_loses_nothing_and_is_completed(test: &Fixture) {
         test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
         assert_eq!(test.shell("find target/cluster -type f -size +400k"), "", "{index}");
     }
+}
+
+fn concurrent_prune_is_not_reported_as_damage(test: &Fixture) {
+    let mut repository = test.initialize(&test.directory_target());
+    // Both snapshots have the tree of the empty directory, so the prune moves it to another pack.
+    test.shell("mkdir source/empty; echo old >source/file");
+    let old = [test.ok(test.save(&repository)).id];
+    test.shell("echo new >source/file");
+    let kept = [test.ok(test.save(&repository)).id];
+    test.shell("cp -a target/cluster old");
+    test.ok(test.client.forget(&repository, &old));
+    test.ok(test.client.reclaim(&repository, &kept));
+    test.shell("cp -a target/cluster new; cp -a new/data old");
+    repository.target.access = Access::ReadOnly;
+    // The prune has written its packs. A FIFO blocks the reader of a snapshot until the prune is complete.
+    let prune_during = |snapshot: &str, verify: &dyn Fn()| {
+        let fifo = format!("target/cluster/snapshots/{snapshot}");
+        test.shell(&format!("rm -r target/cluster; cp -a old target/cluster; rm {fifo}; mkfifo {fifo}"));
+        let finish = format!("rm -r target/cluster; cp -a new target/cluster; cat old/snapshots/{snapshot}");
+        let script = format!("timeout 120 sh -ec 'exec >{fifo}; {finish}'");
+        let mut prune = test.command(&script).spawn().expect("sh starts");
+        verify();
+        assert!(prune.wait().expect("sh ends").success());
+    };
+
+    prune_during(&old[0], &|| test.ok(test.client.check(&repository, Subset::ALL, &|_| {})));
+    prune_during(&kept[0], &|| {
+        assert_eq!(test.ok(test.client.inspect(&repository, kept.clone().into())), Inspection::default());
+    });
 }
 
 fn unfinished_file_of_the_reserve_is_released(test: &Fixture) {
