@@ -70,7 +70,8 @@ impl RiskOptions {
         Ok(RiskReport { open: own.open, ..all })
     }
 
-    /// Prints the risks of removing these services together, or fails if one is refused.
+    /// Prints the risks of removing these services together, or fails if one is refused. Those of `own` can only
+    /// refuse the removal, since a warning would come too late for their remedy.
     pub(crate) async fn check_removal(
         &self,
         context: &mut Context,
@@ -78,7 +79,8 @@ impl RiskOptions {
         own: &RiskReport,
     ) -> Result<RiskReport> {
         let request = DryRunRequest { removed, ..DryRunRequest::default() };
-        let report = self.assess(context, request, own).await?;
+        let mut report = self.assess(context, request, own).await?;
+        report.open.retain(|risk| !own.covers(&risk.warning));
         report.warn(context);
         Ok(report)
     }

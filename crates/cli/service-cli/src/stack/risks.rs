@@ -90,7 +90,7 @@ pub(super) fn add_deleted_secrets(state: &StackState, report: &mut RiskReport) {
             format!("`stack rm` deletes {kind} {}, which an exported file cannot restore", secret.spec.name);
         let finding = RiskFinding::new(Risk::OwnedSecret, text, "save its content from a task first");
         for service in state.services.iter().filter(|it| uses(&it.spec, secret)) {
-            report.add_of_files(&service.spec, &finding);
+            report.add(&service.spec, &finding);
         }
     }
 }

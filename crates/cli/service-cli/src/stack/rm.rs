@@ -30,7 +30,7 @@ pub struct Arguments {
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     #[command(flatten)]
-    risks: RiskOptions,
+    pub(super) risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -38,10 +38,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     for stack in &arguments.stacks {
         let state = StackState::fetch(context, stack).await?;
         removed.extend(state.services.iter().map(|service| service.id.clone()));
-        // A warning would come too late to save them.
-        if arguments.risks.refuse_risks {
-            add_deleted_secrets(&state, &mut own);
-        }
+        add_deleted_secrets(&state, &mut own);
     }
     let risks = arguments.risks.check_removal(context, removed, &own).await?;
     let mut failures = Vec::new();

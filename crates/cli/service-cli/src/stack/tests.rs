@@ -108,8 +108,8 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
     for (flags, refuses_risks, expected) in [
         ("", false, Some("DELETE /services/s1")),
         (" --refuse-risks", false, None),
-        ("", true, None),
-        (" --accept-risk removed-restriction", true, Some("DELETE /services/s1?acceptRisks=")),
+        (" --accept-risk owned-secret", true, None),
+        (" --accept-risk removed-restriction,owned-secret", true, Some("DELETE /services/s1?acceptRisks=")),
     ] {
         let assessment =
             engine_json::RiskAssessment { risks: vec![risk.clone()], refuses_risks, ..Default::default() };
@@ -120,20 +120,22 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
 
         let first = write_requests(&outcome).first().and_then(|(route, _)| route.split_inclusive('=').next());
         assert_eq!(first, expected, "{flags}");
-        assert_eq!(outcome.err.contains(&risk.warning), !flags.contains("accept"), "{flags}");
+        assert_eq!(outcome.err.contains(&risk.warning), !flags.contains("removed"), "{flags}");
     }
 }
 
 #[tokio::test]
 async fn secret_of_a_stack_is_a_risk_of_its_export_and_removal() {
-    for (line, is_named) in [
-        ("stack export shop", true),
-        ("stack rm --refuse-risks shop", true),
-        ("stack rm --refuse-risks --accept-risk owned-secret shop", false),
-        ("stack rm shop", false),
+    for (line, cluster_refuses, is_named) in [
+        ("stack export shop", false, true),
+        ("stack rm --refuse-risks shop", false, true),
+        ("stack rm --refuse-risks --accept-risk owned-secret shop", false, false),
+        ("stack rm shop", false, false),
+        ("stack rm shop", true, true),
+        ("stack rm --accept-risk owned-secret shop", true, false),
     ] {
         let mut fake_responses = deployed().await;
-        fake_responses.insert(RISKS.into(), (200, json!({})));
+        fake_responses.insert(RISKS.into(), (200, json!({"RefusesRisks": cluster_refuses})));
 
         let outcome = run(line, "", fake_responses).await;
 

@@ -131,7 +131,8 @@ export function openRemoveDialog(app, name) {
     preview: async () => {
       if (!hasClient()) throw new Error(NEEDS_CLIENT);
       const removed = await Promise.all(["service", "secret", "config", "network"].map(steps));
-      return ["Warning: this cannot be undone without the files of the stack.", "Named volumes stay.", ...removed.flat()];
+      const warning = "Warning: this cannot be undone without the files of the stack. An export lacks its secrets.";
+      return [warning, "Named volumes stay.", ...removed.flat()];
     },
     command: () => commandLine("stack", "rm", name),
     apply: () => app.navigateAfter(run({ Command: "rm", Stack: name }), href("stacks")),
