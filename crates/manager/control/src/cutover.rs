@@ -67,6 +67,10 @@ pub enum TransferRound {
 /// The calls to nodes that a cutover needs. They require format 5.
 #[async_trait::async_trait]
 pub trait CutoverNodes: NodeVolumes {
+    /// Copies the images of the running containers of a volume to the target, so that their replacements start at once.
+    /// A failure is only reported as a step, because a task pulls the image that it lacks.
+    async fn prefetch_images(&self, _transfer: &CopyTransfer, _progress: CutoverProgress<'_>) {}
+
     /// Runs a round of a transfer.
     async fn transfer(
         &self,

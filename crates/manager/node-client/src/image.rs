@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use engine_json::ImageSummary;
+use axum::body::Body;
+use engine_json::{ImageSummary, Progress};
+use http::Method;
 use model::NodeId;
 
-use crate::client::encode;
+use crate::client::{encode, read_json};
 use crate::{Error, NodeClient};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -18,6 +20,13 @@ impl NodeClient {
             Err(Error::Refused { status: http::StatusCode::NOT_FOUND, .. }) => Ok(false),
             Err(error) => Err(error),
         }
+    }
+
+    /// Makes a node copy the image with this id from other nodes. The caller sets the deadline.
+    pub(crate) async fn pull_from_cluster(&self, node: NodeId, id: &str) -> Result<(), Error> {
+        let path = format!("/images/create?fromCluster={}", encode(id));
+        let body = self.call(node, Method::POST, &path, Body::empty()).await?;
+        read_json::<Progress>(body).await.map(drop)
     }
 
     /// Returns the ids of the images that a node has.

@@ -23,6 +23,8 @@ use crate::{NodeClient, VolumeTransfer};
 
 /// The deadline of requests whose duration does not depend on the size of a volume.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time after which a move continues without the images for a volume.
+const IMAGE_TIMEOUT: Duration = Duration::from_secs(600);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A client for the volumes of all nodes. Its errors name the node.
@@ -35,6 +37,37 @@ impl VolumeClient {
 
     async fn send(&self, node: NodeId, method: Method, path: &str, body: Body) -> Result<Incoming, Error> {
         self.0.call(node, method, path, body).await.map_err(|error| self.call_error(node, &error))
+    }
+
+    /// Returns all containers that mount a volume.
+    async fn summaries(&self, node: NodeId, name: &str) -> Result<Vec<Summary>, Error> {
+        let mut filters = Filters::default();
+        filters.add("volume", name);
+        let path = format!("/containers/json?all=true&filters={}", encode(&filters.to_json()));
+        self.read(node, &path).await
+    }
+
+    /// Copies the images of the running containers of a volume that the target lacks.
+    pub async fn copy_images(
+        &self,
+        name: &str,
+        route: Transfer,
+        timeout: Duration,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        let mut containers = self.summaries(route.source, name).await?;
+        containers.retain(is_running);
+        let copy = async {
+            for container in containers {
+                if !self.0.has_image(route.target, &container.image_id).await? {
+                    progress(CutoverStep::new(name, "copying the image"));
+                    self.0.pull_from_cluster(route.target, &container.image_id).await?;
+                }
+            }
+            Ok::<(), crate::Error>(())
+        };
+        let result = tokio::time::timeout(timeout, copy).await.unwrap_or(Err(crate::Error::Timeout(timeout)));
+        result.map_err(|error| self.call_error(route.target, &error))
     }
 
     /// Converts the error of a call to a node.
@@ -65,14 +98,11 @@ impl NodeVolumes for VolumeClient {
     }
 
     async fn containers(&self, node: NodeId, name: &str) -> Result<Vec<VolumeContainer>, Error> {
-        let mut filters = Filters::default();
-        filters.add("volume", name);
-        let path = format!("/containers/json?all=true&filters={}", encode(&filters.to_json()));
-        let containers: Vec<Summary> = self.read(node, &path).await?;
+        let containers = self.summaries(node, name).await?;
         let convert = |container: Summary| VolumeContainer {
             name: container.names.first().unwrap_or(&container.id).trim_start_matches('/').to_owned(),
             task: container.labels.get(TASK_LABEL).and_then(|task| task.parse().ok()),
-            is_running: !matches!(container.state.as_str(), "created" | "exited" | "dead"),
+            is_running: is_running(&container),
             id: container.id,
         };
         Ok(containers.into_iter().map(convert).collect())
@@ -105,6 +135,13 @@ impl NodeVolumes for VolumeClient {
 
 #[async_trait::async_trait]
 impl CutoverNodes for VolumeClient {
+    async fn prefetch_images(&self, transfer: &CopyTransfer, progress: CutoverProgress<'_>) {
+        if let Err(error) = self.copy_images(&transfer.name, transfer.route, IMAGE_TIMEOUT, progress).await {
+            let action = format!("the image was not copied, so the new task pulls it: {error}");
+            progress(CutoverStep::new(&transfer.name, &action));
+        }
+    }
+
     async fn transfer(
         &self,
         transfer: &CopyTransfer,
@@ -152,6 +189,10 @@ impl CutoverNodes for VolumeClient {
             tokio::time::timeout(READ_TIMEOUT, self.send(node, Method::POST, &path, Body::empty())).await;
         response.map_err(|_elapsed| self.error(node, ErrorKind::Unavailable, "no response"))?.map(drop)
     }
+}
+
+fn is_running(container: &Summary) -> bool {
+    !matches!(container.state.as_str(), "created" | "exited" | "dead")
 }
 
 fn node_transfer(transfer: &CopyTransfer) -> VolumeTransfer {

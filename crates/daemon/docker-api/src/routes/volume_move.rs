@@ -1,7 +1,5 @@
 //! Moving a volume to another node of the cluster.
 
-mod images;
-
 use std::time::Duration;
 
 use control::{Control, CutoverProgress, CutoverStep, Error, ErrorKind, MoveRequest, find};
@@ -17,7 +15,6 @@ use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 use crate::{ApiError, Status};
-use images::PrefetchingClient;
 
 /// The time for which a move waits for the replicas that it has stopped.
 const START_TIMEOUT: Duration = Duration::from_secs(300);
@@ -28,7 +25,7 @@ pub(super) fn routes() -> Routes {
 
 async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
-    let nodes = PrefetchingClient(VolumeClient(node_client(app.backend.clone())));
+    let nodes = VolumeClient(node_client(app.backend.clone()));
     let request =
         MoveRequest { name, node: query.text("node").to_owned(), from: query.text("from").to_owned() };
     // It is completed even if the client disconnects, so that no leftover remains.
@@ -46,7 +43,7 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
 /// Moves a volume, and waits until the replicas that ran before run again.
 async fn move_and_wait(
     control: &Control,
-    nodes: &PrefetchingClient,
+    nodes: &VolumeClient,
     request: &MoveRequest,
     progress: CutoverProgress<'_>,
 ) -> Result<(), Error> {

@@ -2,12 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{StatusCode, Uri};
 use bytes::Bytes;
-use control::{ErrorKind, NodeVolumes};
+use control::{ErrorKind, NodeVolumes, Transfer};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -118,4 +119,33 @@ async fn response_above_the_limit_is_refused() {
     let error = volumes.status(node_id("w1"), "data").await.unwrap_err();
 
     assert!(error.message.ends_with("length limit exceeded"), "{error}");
+}
+
+#[tokio::test]
+async fn copy_of_an_image_has_a_deadline_and_names_the_cause_of_a_failure() {
+    let api = Router::new().fallback(async |uri: Uri| match (uri.path(), uri.query().unwrap_or_default()) {
+        ("/containers/json", query) => {
+            let image = ["small", "large", "slow"].into_iter().find(|name| query.contains(*name)).unwrap();
+            (
+                StatusCode::OK,
+                format!(r#"[{{"State": "exited"}}, {{"State": "running", "ImageID": "{image}"}}]"#),
+            )
+        }
+        (_, "fromCluster=small") => (StatusCode::OK, r#"{"status": "Status: Copied"}"#.to_owned()),
+        (_, "fromCluster=large") => {
+            (StatusCode::INTERNAL_SERVER_ERROR, r#"{"message": "disk full"}"#.to_owned())
+        }
+        (_, "fromCluster=slow") => std::future::pending::<(StatusCode, String)>().await,
+        _ => (StatusCode::NOT_FOUND, String::new()),
+    });
+    let volumes = VolumeClient(start(api).await);
+    let route = Transfer { source: node_id("w1"), target: node_id("w1") };
+
+    let small = volumes.copy_images("small", route, TIMEOUT, &|_| {}).await;
+    let large = volumes.copy_images("large", route, TIMEOUT, &|_| {}).await.unwrap_err();
+    let slow = volumes.copy_images("slow", route, Duration::from_secs(1), &|_| {}).await.unwrap_err();
+
+    assert_eq!(small, Ok(()));
+    assert!(large.message.ends_with(": disk full"), "{large}");
+    assert!(slow.message.ends_with("did not answer within 1 s"), "{slow}");
 }

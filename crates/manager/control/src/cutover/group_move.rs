@@ -216,6 +216,9 @@ impl GroupMove<'_> {
         records: &Records,
         transfers: &[CopyTransfer],
     ) -> Result<Vec<CopyStatus>, Error> {
+        for transfer in transfers {
+            self.nodes.prefetch_images(transfer, self.progress).await;
+        }
         for _ in 0..PRECOPY_ROUNDS {
             for transfer in transfers {
                 self.nodes.transfer(transfer, TransferRound::Precopy, self.progress).await?;
