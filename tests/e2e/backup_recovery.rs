@@ -58,6 +58,9 @@ fn stack_returns_on_a_new_host_and_a_rehearsal_changes_nothing() {
     new.run("backup resume").prints(&["Backups and scheduled jobs are resumed."]);
     eventually(60, "the job runs", || new.run("volume inspect reports").into_result());
     new.run("backup run shop").prints(&["Saved shop_data on m2"]);
+
+    new.run("backup restore shop").prints(&["The restore is complete."]);
+    assert_eq!(new.run("exec shop_app.1 cat /data/rows").success(), "written");
 }
 
 /// Creates a cluster of `m1` and `w1`, with a stack that has written to its volume, and a paused job.

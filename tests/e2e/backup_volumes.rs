@@ -170,8 +170,8 @@ fn restore_on_another_node_keeps_the_former_copy(lab: &Lab) {
 
     let text = lab.drover("m1", "volume restore data --node w1").prints(&["restored data on node w1"]);
 
-    let (tasks, _) = Service::named(lab, "m1", "app").wait_until_running(1);
-    assert_eq!(tasks.first().unwrap().node, "w1");
+    let tasks = "service ps --filter desired-state=running --format {{.Node}}:{{.CurrentState}} app";
+    lab.drover("m1", tasks).prints(&["w1:Running"]);
     assert_eq!(in_task(lab, "app", READ), FIRST_CONTENT);
     let note = "the former copy of volume data stays on node m1 as ";
     let former = text.lines().find_map(|line| line.strip_prefix(note)).expect(&text);

@@ -187,7 +187,7 @@ paths:
         - {name: as, in: query, schema: {type: string}, description: 'The name of a new volume, which no replica uses.'}
       responses:
         '200':
-          description: The progress. The result is a list of messages. A disconnect cancels the restore.
+          description: The progress. The result is a list of messages, and follows the start of the replicas. A disconnect cancels an unfinished restore.
           content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
 
   /drover/volumes/{name}/standby:

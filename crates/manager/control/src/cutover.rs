@@ -11,6 +11,7 @@ mod group_move;
 mod record;
 mod restore;
 mod restore_plan;
+mod start;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +22,7 @@ use record::Records;
 pub(crate) use record::check_idle;
 pub use restore::{BackupContent, Restored};
 pub use restore_plan::{VolumeBackup, VolumeRestore};
+pub use start::AwaitedReplicas;
 use store::View;
 
 use crate::volume_binding::refusal;

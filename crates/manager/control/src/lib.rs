@@ -99,8 +99,8 @@ pub use certificate_source::{CertificateSource, CertificateSources};
 pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use cutover::{
-    BackupContent, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Restored, TransferRound,
-    VolumeBackup, VolumeRestore,
+    AwaitedReplicas, BackupContent, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Restored,
+    TransferRound, VolumeBackup, VolumeRestore,
 };
 pub use dry_run::DryRun;
 pub use entry_points::entry_points;

@@ -6,7 +6,7 @@ mod state;
 use std::time::Duration;
 
 use backup_schedule::{BackupSelector, Manifest};
-use control::{Control, CutoverStep};
+use control::{AwaitedReplicas, Control, CutoverStep};
 use engine_json::{OperationProgress, RestoreReport, StateRestoreRequest, Time};
 use model::BackupTarget;
 use node_client::backup::{IMAGE_REPOSITORY, Progress};
@@ -14,6 +14,7 @@ use store::View;
 
 use self::plan::{Group, Scope};
 use super::route_table::Routes;
+use super::volume_move::to_progress;
 use super::volume_restore::restore_backup;
 use crate::ApiError;
 use crate::api_http::operation::{self, OnDisconnect, Reporter};
@@ -101,12 +102,13 @@ impl Recovery {
             let missing = manifest.state().into_iter().flat_map(|state| &state.missing_images);
             report.notes.extend(missing.map(|image| format!("the backup lacks the image {image}")));
         }
+        let mut replicas = AwaitedReplicas::default();
         for group in plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default()) {
             if let Err(error) = backup_schedule::check_choice(&group.manifest, &at, &unreadable) {
                 report.remaining.push(format!("{}: {error}", group.names()));
                 continue;
             }
-            match self.restore_group(&group, scope).await {
+            match self.restore_group(&group, scope, &mut replicas).await {
                 Ok(notes) => report.notes.extend(notes),
                 Err(error) => report.remaining.push(format!("{}: {}", group.names(), error.message)),
             }
@@ -119,6 +121,14 @@ impl Recovery {
             if report.rehearsal || !report.remaining.is_empty() {
                 report.remaining.extend(control::unmet_constraints(&self.control.view()));
             }
+        }
+        if let Scope::Stack(stack) = scope
+            && report.remaining.is_empty()
+        {
+            report.notes.extend(replicas.remove_blocked(&self.control.view()));
+            let progress = |step: CutoverStep| self.reporter.report(to_progress(step));
+            let started = self.control.wait_for_replicas(&replicas, stack, &progress).await;
+            report.remaining.extend(started.err().map(|error| error.message));
         }
         Ok(report)
     }
@@ -141,7 +151,12 @@ impl Recovery {
         result.map_err(|error| ApiError::internal(format::error_chain(&error)))
     }
 
-    async fn restore_group(&self, group: &Group, scope: &Scope) -> Result<Vec<String>, ApiError> {
+    async fn restore_group(
+        &self,
+        group: &Group,
+        scope: &Scope,
+        replicas: &mut AwaitedReplicas,
+    ) -> Result<Vec<String>, ApiError> {
         let view = self.control.linearizable_view().await?;
         // Earlier groups may have taken hours.
         if *scope == Scope::Unavailable && !group.copies.iter().all(|copy| copy.is_unavailable(&view)) {
@@ -150,12 +165,7 @@ impl Recovery {
         let node = control::restore_destination(&view, &group.copies).map(|node| node.id.to_string());
         let node =
             node.ok_or_else(|| ApiError::bad_request(plan::describe_unplaced(&view, &group.copies)))?;
-        let progress = |step: CutoverStep| {
-            self.reporter.report(
-                OperationProgress::new(step.subject, step.action)
-                    .with_bytes(step.done_bytes, step.total_bytes),
-            );
-        };
+        let progress = |step: CutoverStep| self.reporter.report(to_progress(step));
         let restored = restore_backup(&self.app, &self.target, &group.manifest, &node, &progress).await;
         if restored.is_err() && !group.has_cutover(&view) {
             // The report and a repetition would take the rollback for another operation.
@@ -164,6 +174,7 @@ impl Recovery {
             let _is_late = tokio::time::timeout(ROLLBACK_TIMEOUT, ended).await.is_err();
         }
         let restored = restored?;
+        replicas.merge(restored.replicas);
         let instant = group.manifest.instant.to_fixed_width();
         let summary = format!("restored {} on node {}, as of {instant:.19}Z", group.names(), restored.node);
         Ok([summary].into_iter().chain(restored.notes).collect())

@@ -70,6 +70,11 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
         };
         let mut lines = vec![format!("restored {names} on node {}: {source}", restored.node)];
         lines.extend(restored.notes);
+        let (control, mut replicas) = (app.control()?, restored.replicas);
+        lines.extend(replicas.remove_blocked(&control.view()));
+        if let Err(error) = control.wait_for_replicas(&replicas, &names, &report).await {
+            return Err(ApiError::new(Status::Conflict, format!("{}; but {error}", lines.join("; "))));
+        }
         Ok::<_, ApiError>(lines)
     }))
 }

@@ -65,7 +65,10 @@ impl Group {
     }
 }
 
-fn find_service<'a>(view: &'a View, name: &str) -> Option<(&'a Arc<Service>, &'a Arc<TaskTemplate>)> {
+pub(super) fn find_service<'a>(
+    view: &'a View,
+    name: &str,
+) -> Option<(&'a Arc<Service>, &'a Arc<TaskTemplate>)> {
     let service = view.service_by_name(name).filter(|service| service.spec.binds_volumes())?;
     Some((service, view.template(TaskTemplateId { service: service.id, version: service.spec_version })?))
 }

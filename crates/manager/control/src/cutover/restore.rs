@@ -8,7 +8,7 @@ use store::View;
 use tokio::time::Instant;
 
 use super::record::{Records, is_gone};
-use super::{CutoverNodes, CutoverProgress, CutoverStep, VolumeRestore, check_containers};
+use super::{AwaitedReplicas, CutoverNodes, CutoverProgress, CutoverStep, VolumeRestore, check_containers};
 use crate::volume_binding::{node_name, refusal};
 use crate::volume_move_plan::random_id;
 use crate::{Control, Error, ErrorKind, find};
@@ -36,6 +36,8 @@ pub struct Restored {
     pub node: String,
     /// Where the former data is, and what the user still has to do.
     pub notes: Vec<String>,
+    /// The users of the new copies, which may not run yet.
+    pub replicas: AwaitedReplicas,
 }
 
 impl Control {
@@ -63,7 +65,8 @@ impl Control {
                 return Err(error);
             }
         }
-        Ok(Restored { node: node_name(&view, destination), notes })
+        let replicas = AwaitedReplicas::of_copies(&self.view(), &operation.records.names, destination);
+        Ok(Restored { node: node_name(&view, destination), notes, replicas })
     }
 
     /// Creates a volume of another name with the content of volume `name` in a backup. No replica is concerned.
@@ -84,7 +87,7 @@ impl Control {
         let id = random_id();
         content.create(name, node, id, new_name).await?;
         self.wait_for_report(new_name, node, Some(id)).await;
-        Ok(Restored { node: node_name(&view, node), notes: Vec::new() })
+        Ok(Restored { node: node_name(&view, node), notes: Vec::new(), replicas: AwaitedReplicas::default() })
     }
 }
 
