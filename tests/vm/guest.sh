@@ -30,7 +30,7 @@ for file in /mnt/checks/*.sh; do
         else
             echo "$check" >>failed
             echo "FAILED  ${check#test_} ($((SECONDS - began)) s)"
-            tail -n 30 output
+            tail -n 200 output
             journalctl --unit drover --no-pager --output cat --lines 40 | grep -v -e left-over -e unclean -e "remains running"
         fi
         if [ -e /run/reboot-requested ]; then exec systemctl reboot; fi
