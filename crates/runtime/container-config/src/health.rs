@@ -24,7 +24,7 @@ const DEFAULT_RETRIES: u32 = 3;
 /// The minimum for all durations.
 const DURATION_MIN: Duration = Duration::from_millis(1);
 
-/// The bounds of the pause before an early probe.
+/// The bounds of the pause before an early probe, unless the last probe took longer.
 const EARLY_DELAY_MIN: Duration = Duration::from_millis(50);
 const EARLY_DELAY_MAX: Duration = Duration::from_secs(5);
 
@@ -33,7 +33,7 @@ const EARLY_DELAY_MAX: Duration = Duration::from_secs(5);
 /// The pause adds at most a twentieth to the time that the container is `up`. It is no shorter than the last probe, so
 /// that an expensive check leaves the CPU to the program.
 pub fn early_delay(up: Duration, last_probe: Duration) -> Duration {
-    (up / 20).max(last_probe).clamp(EARLY_DELAY_MIN, EARLY_DELAY_MAX)
+    (up / 20).clamp(EARLY_DELAY_MIN, EARLY_DELAY_MAX).max(last_probe)
 }
 
 /// The configuration of a health check.
@@ -491,7 +491,7 @@ mod tests {
     fn early_probes_back_off() {
         let millis = Duration::from_millis;
         for (up, last_probe, expected) in
-            [(0, 0, 50), (2_000, 5, 100), (2_000, 700, 700), (900_000, 5, 5_000)]
+            [(0, 0, 50), (2_000, 5, 100), (2_000, 700, 700), (900_000, 5, 5_000), (900_000, 9_000, 9_000)]
         {
             assert_eq!(early_delay(millis(up), millis(last_probe)), millis(expected));
         }
