@@ -1,10 +1,11 @@
 //! Builds of users, and through the other sockets.
 
 use super::project::Project;
+use crate::support::Lab;
 
 #[test]
 fn builds_belong_to_their_user_and_are_recorded() {
-    let project = Project::start("build-access");
+    let project = Project::on(Lab::start("build-access", 1, 1));
     project.write("Dockerfile", "FROM busybox\nCOPY . /app\n");
     for (name, role) in
         [("alice", "admin"), ("bob", "admin"), ("ci", "deploy --stack shop"), ("viewer", "view")]
@@ -42,6 +43,8 @@ fn builds_belong_to_their_user_and_are_recorded() {
 
     let as_ci = |command: &str| project.sh(&format!("{} {command}", docker("ci")));
     as_ci("build -t localhost:5000/stacks/shop/a:1 .").success();
+    project.sh("drover node update --label-add drover.builder=true w1").success();
+    as_ci("build . 2>&1").prints(&["to use the builder node w1"]);
     as_ci("build -t a:1 .").fails_with(&["assigns the tag a:1"]);
     as_ci("builder prune -f").fails_with(&["role deploy"]);
 

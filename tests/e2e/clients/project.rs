@@ -15,13 +15,16 @@ pub struct Project {
 
 impl Project {
     pub fn start(test: &str) -> Self {
+        Self::on(Lab::start(test, 1, 0))
+    }
+
+    pub fn on(lab: Lab) -> Self {
         let home = tempfile::tempdir().unwrap();
         let plugins = home.path().join(".docker/cli-plugins");
         fs::create_dir_all(&plugins).unwrap();
         fs::create_dir(home.path().join("app")).unwrap();
         symlink(find_program("docker-compose"), plugins.join("docker-compose")).unwrap();
         install_buildx(&plugins.join("docker-buildx"));
-        let lab = Lab::start(test, 1, 0);
         Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
         Self { lab, home }
     }

@@ -41,6 +41,8 @@ pub(crate) struct Caller {
     pub owner: Owner,
     pub restriction: Option<Restriction>,
     pub audit_log: Arc<dyn AuditLog>,
+    /// Shown in each of its builds.
+    pub warning: Option<String>,
 }
 
 impl Caller {

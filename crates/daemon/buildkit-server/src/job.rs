@@ -56,6 +56,7 @@ impl Job {
         server.statuses.offer(&caller.owner, &request.build_id, statuses)?;
         let (mut options, exporters) = parse_request(&request)?;
         options.request.restriction.clone_from(&caller.restriction);
+        options.warnings.extend(caller.warning.clone());
         let (returned, mut returns) = mpsc::channel(1);
         let job = Arc::new(Self {
             server,

@@ -99,17 +99,19 @@ impl Server {
     }
 
     /// Serves the connection of `POST /grpc`. Its builds are canceled when it ends, or when the future is dropped.
+    /// Each of them shows the `warning`.
     pub async fn serve_control(
         self: Arc<Self>,
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         owner: Owner,
         restriction: Option<Restriction>,
         audit_log: Arc<dyn AuditLog>,
+        warning: Option<String>,
     ) -> Result<(), Error> {
         let gateway = LlbBridgeServer::new(GatewayService { server: self.clone(), owner: owner.clone() });
         let control = ControlServer::new(ControlService {
             server: self,
-            caller: Caller { owner, restriction, audit_log },
+            caller: Caller { owner, restriction, audit_log, warning },
         });
         // Both answer unknown calls with UNIMPLEMENTED, from which clients conclude that there is no history and no tracing.
         let service = hyper::service::service_fn(move |request: http::Request<Incoming>| {

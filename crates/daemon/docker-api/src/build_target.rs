@@ -98,6 +98,16 @@ impl BuildClient {
         }
     }
 
+    /// Returns a warning for a build of buildx, which stays on this host, if that of another client would not.
+    pub fn unused_builder_warning(&self, backend: &dyn Backend, headers: &HeaderMap) -> Option<String> {
+        let (node, name) = self.node(backend, headers).ok()??;
+        (backend.membership().node != Some(node)).then(|| {
+            format!(
+                "buildx builds on this manager: to use the builder node {name}, run `drover build --stack`"
+            )
+        })
+    }
+
     /// Describes the client to the node to which a manager forwards its request.
     pub fn write_header(self, manager: NodeId, headers: &mut HeaderMap) -> Result<(), ApiError> {
         let Self { owner, stack, description } = self;

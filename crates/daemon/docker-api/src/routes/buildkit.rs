@@ -21,10 +21,11 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Build, "/build/cancel", cancel)
 }
 
-async fn control(app: App, client: BuildClient, hijack: Hijack) -> RouteResult {
+async fn control(app: App, client: BuildClient, headers: HeaderMap, hijack: Hijack) -> RouteResult {
+    let warning = client.unused_builder_warning(&*app.backend, &headers);
     let (server, owner, restriction) = (app.backend.buildkit()?, client.owner(), client.restriction());
     let audit_log = Arc::new(BuildAuditLog { backend: app.backend, client: client.description });
-    hijack.into_http2(|connection| server.serve_control(connection, owner, restriction, audit_log))
+    hijack.into_http2(|connection| server.serve_control(connection, owner, restriction, audit_log, warning))
 }
 
 async fn session(app: App, client: BuildClient, headers: HeaderMap, hijack: Hijack) -> RouteResult {
