@@ -24,6 +24,8 @@ pub struct Liveness {
     /// The number of managers that agents may try, if this is the first leader after an outage.
     managers_after_outage: Option<usize>,
     last_heartbeats: BTreeMap<NodeId, Timestamp>,
+    /// The start of each silence that has lasted through a suspension of this leader, as if that had taken no time.
+    continued_silences: BTreeMap<NodeId, Timestamp>,
     first_check_at: Option<Timestamp>,
     /// The time at which this leader first saw each new node. Its creation time is that of the log, which can be ahead.
     admitted_at: BTreeMap<NodeId, Timestamp>,
@@ -67,6 +69,20 @@ impl Liveness {
         Self { managers_after_outage: Some(managers), ..Self::new(now) }
     }
 
+    /// Continues the waits for the nodes that the detector before a suspension of this leader has never heard.
+    ///
+    /// A suspension can end sessions, so the other waits begin again. If all did, repeated suspensions would prevent any failover.
+    pub(crate) fn continue_waits(&mut self, previous: Self, view: &View, suspended_at: Timestamp) {
+        let suspension = self.leader_since.duration_since(suspended_at);
+        self.continued_silences = previous
+            .silent_for(view, Duration::ZERO, suspended_at)
+            .into_iter()
+            .filter(|id| !previous.last_heartbeats.contains_key(id))
+            .map(|id| (id, previous.last_contact(id).plus(suspension)))
+            .collect();
+        self.overloads = previous.overloads.postponed(suspension);
+    }
+
     pub(crate) fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
         self.round_trips.insert(node, round_trip);
     }
@@ -96,7 +112,8 @@ impl Liveness {
     }
 
     fn last_contact(&self, node: NodeId) -> Timestamp {
-        *self.last_heartbeats.get(&node).or(self.admitted_at.get(&node)).unwrap_or(&self.leader_since)
+        let times = [&self.last_heartbeats, &self.continued_silences, &self.admitted_at];
+        *times.into_iter().find_map(|times| times.get(&node)).unwrap_or(&self.leader_since)
     }
 
     /// Returns the nodes that have been silent for longer than this, and are neither down nor in a planned restart.
@@ -121,6 +138,7 @@ impl Liveness {
             self.recent_silences.insert(node, since..now);
         }
         self.last_heartbeats.insert(node, now);
+        self.continued_silences.remove(&node);
     }
 
     /// Returns the nodes whose heartbeat is overdue, or was a moment ago.
@@ -215,6 +233,10 @@ impl Liveness {
             timing.down_timeout(load)
         } else if is_new(node) {
             timeout.max(Timing::JOIN_TIMEOUT)
+        } else if self.continued_silences.contains_key(&node.id) {
+            // This detector does not know which timeout applied before the suspension.
+            let load = ManagerLoad::Reconnecting;
+            timing.outage_timeout(load).max(timing.failover_timeout(load, timing.failure_tolerance))
         } else if let Some(timing) = check.after_outage.filter(|_| !has_heartbeat) {
             timeout.max(timing.with_round_trip(round_trip).outage_timeout(load))
         } else {

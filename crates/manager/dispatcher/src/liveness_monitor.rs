@@ -105,12 +105,22 @@ impl LivenessMonitor {
                 self.check_liveness(liveness, now).await;
                 *last_check = now;
             }
-            (_, true) => {
+            (previous_role, true) => {
                 self.silent_nodes.send_replace(None);
-                let liveness = match follows_outage {
+                let mut liveness = match follows_outage {
                     true => Liveness::after_outage(now, status.members.len()),
                     false => Liveness::new(now),
                 };
+                if let MonitorRole::Leader { term, liveness: previous, checked_at } = previous_role
+                    && *term == status.term
+                    && *checked_at < now
+                {
+                    liveness.continue_waits(
+                        std::mem::take(&mut **previous),
+                        &self.proposer.view(),
+                        *checked_at,
+                    );
+                }
                 *role =
                     MonitorRole::Leader { term: status.term, liveness: Box::new(liveness), checked_at: now };
             }

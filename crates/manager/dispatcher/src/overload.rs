@@ -71,6 +71,15 @@ impl Overloads {
         self.peaks.push((now, nodes));
     }
 
+    /// Returns the same history, as if it had happened later.
+    pub fn postponed(mut self, delay: Duration) -> Self {
+        let bounds = self.times.iter_mut().flat_map(|(time, _)| [&mut time.start, &mut time.end]);
+        for time in bounds.chain(self.peaks.iter_mut().map(|(time, _)| time)) {
+            *time = time.plus(delay);
+        }
+        self
+    }
+
     /// Returns the part of a silence that counts towards the timeout.
     pub fn counted_silence(&self, start: Timestamp, now: Timestamp) -> Duration {
         let overloaded = self.since(start).map(|(time, _)| time.end.duration_since(time.start.max(start)));
