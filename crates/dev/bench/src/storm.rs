@@ -18,6 +18,7 @@ use xtask::program;
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];
 /// The worker that is killed with the leader.
 const DEAD_WORKER: &str = "w1";
+const NODE_DOWN: &str = "node is down";
 /// The most workers that a lab can have.
 const AGENTS_MAX: u64 = 150;
 /// The memory of a host with two containers, with a margin.
@@ -63,6 +64,7 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         lab("start", &MANAGERS)?;
         limit_managers()
     })?;
+    println!("{} warnings of overloaded managers", log_lines(&hosts, "manager is overloaded")?.len());
     let down = &after_kill | &after_restart;
     ensure!(down.is_empty(), "healthy nodes were marked down: {down:?}");
     Ok(())
@@ -76,7 +78,7 @@ fn measure(
     killed: &[&str],
     fault: impl FnOnce() -> Result<()>,
 ) -> Result<BTreeSet<String>> {
-    let (earlier, start) = (down_messages(hosts)?, Instant::now());
+    let (earlier, start) = (log_lines(hosts, NODE_DOWN)?, Instant::now());
     fault()?;
     let (mut undetected, mut has_recovered) = (killed.to_vec(), false);
     while !has_recovered || !undetected.is_empty() {
@@ -92,7 +94,7 @@ fn measure(
                 }
             }
         }
-        let messages = &down_messages(hosts)? - &earlier;
+        let messages = &log_lines(hosts, NODE_DOWN)? - &earlier;
         for host in undetected.iter().filter(|host| is_named(&messages, host)) {
             println!("{name}: the dead node {host} is down after {} s", start.elapsed().as_secs());
         }
@@ -104,7 +106,7 @@ fn measure(
         sleep(POLL_INTERVAL);
     }
     sleep(OBSERVATION_TIME);
-    let messages = &down_messages(hosts)? - &earlier;
+    let messages = &log_lines(hosts, NODE_DOWN)? - &earlier;
     let healthy = healthy_workers(hosts).chain(managers.iter().copied());
     let down: BTreeSet<_> = healthy.filter(|host| is_named(&messages, host)).map(str::to_owned).collect();
     println!("{name}: {} healthy nodes marked down", down.len());
@@ -139,12 +141,12 @@ fn run_on_all_workers(hosts: &LabHosts, manager: &str, name: &str) -> Result<()>
     Ok(())
 }
 
-/// Returns the lines in which leaders have logged that a node is down. Streams of events would end with a restart.
-fn down_messages(hosts: &LabHosts) -> Result<BTreeSet<String>> {
+/// Returns the lines in which managers have logged a message. Streams of events would end with a restart.
+fn log_lines(hosts: &LabHosts, message: &str) -> Result<BTreeSet<String>> {
     let mut messages = BTreeSet::new();
     for host in MANAGERS {
         let log = read(&hosts.host_file(host, "daemon.log"))?;
-        messages.extend(log.lines().filter(|line| line.contains("node is down")).map(str::to_owned));
+        messages.extend(log.lines().filter(|line| line.contains(message)).map(str::to_owned));
     }
     Ok(messages)
 }
