@@ -88,7 +88,9 @@ fn execute_in(repository: &OpenRepository, operation: Operation) -> Result<Value
         Operation::SaveDirectory { directory, options } => {
             encode(save::directory(repository, directory, options))
         }
-        Operation::SaveStream { file_name, options } => encode(save::stream(repository, &file_name, options)),
+        Operation::SaveStream { file_name, options } | Operation::SaveInReserve { file_name, options } => {
+            encode(save::stream(repository, &file_name, options))
+        }
         Operation::Snapshots { cached } => encode(repository.snapshots(&cached)),
         Operation::Read { snapshot, path } => {
             let reader = Reader::new(repository)?;

@@ -149,6 +149,25 @@ impl Client {
         self.save_stream(repository, file_name, stream::iter([Ok(content)]), options, &|_| {}).await
     }
 
+    /// Like [`Self::save_bytes`], for a small file that precedes [`Self::reclaim`]. If there is no room for it, it
+    /// releases the reserve of the target.
+    pub async fn save_in_reserve(
+        &self,
+        repository: &Repository,
+        file_name: &str,
+        content: Bytes,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error> {
+        let operation =
+            || Operation::SaveInReserve { file_name: file_name.to_owned(), options: options.clone() };
+        match self.run_in::<Snapshot>(repository, operation(), Streams::with_input(content.clone())).await {
+            Err(error) if error.kind == ErrorKind::Full => {}
+            result => return result,
+        }
+        self.run::<()>(&repository.target, TargetOperation::ReleaseReserve, Streams::default()).await?;
+        self.run_in(repository, operation(), Streams::with_input(content)).await
+    }
+
     /// Lists the snapshots, oldest first, and reads only the new ones. Damaged ones are omitted; [`Self::check`] reports them.
     pub async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error> {
         Ok(self.snapshot_listing(repository).await?.readable)

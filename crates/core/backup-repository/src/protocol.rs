@@ -40,6 +40,7 @@ pub enum IfAbsent {
 pub enum Operation {
     SaveDirectory { directory: PathBuf, options: SaveOptions },
     SaveStream { file_name: String, options: SaveOptions },
+    SaveInReserve { file_name: String, options: SaveOptions },
     Snapshots { cached: Vec<Snapshot> },
     Read { snapshot: String, path: String },
     ReadEach { snapshots: Vec<String>, path: String },

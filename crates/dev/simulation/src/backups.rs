@@ -1,8 +1,10 @@
-//! The workload that saves two groups and the state in a failing target while leaders are killed, and then loses the right
+//! The workload that saves two groups and the state in a failing or full target while leaders are killed, and then loses the right
 //! to write to it.
 
+mod full;
 pub mod target;
 
+use std::ops::Range;
 use std::time::Duration;
 
 use backup_schedule::{Backups, Error};
@@ -25,18 +27,8 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     set_up(cluster);
     target::with(|target| target.is_failing = true);
     for _ in 0..KILL_COUNT {
-        call(cluster, |_, control| async move { Ok(control.request_backup(None).await?) });
-        let (pause, downtime) = (cluster.millis(100..900), cluster.millis(0..1000));
-        cluster.run_for(pause);
-        if let Some((leader, _)) = cluster.leader() {
-            cluster.crash(leader, Crash::Process, downtime);
-        }
-        cluster.run_until(LIMIT, |cluster| {
-            convergence::check(cluster)?;
-            let view = history::with(|history| history.latest_view());
-            require!(view.backup_records().all(|it| it.requested_at.is_none()), "a request has no answer");
-            Ok(())
-        });
+        request_backup(cluster);
+        kill_leader(cluster, 100..900);
     }
     target::with(|target| target.is_failing = false);
     // Retention keeps the backups of a leader whose clock was ahead.
@@ -49,12 +41,36 @@ pub fn run(cluster: &mut Cluster) -> Duration {
         require!(count == 3, "two groups and the state have {count} backups");
         Ok(())
     });
+    full::apply_retention(cluster);
+    full::remove_volume(cluster);
     target::with(|target| target.is_misplaced = true);
     assert_eq!(failures_of_run(cluster), VOLUME_COUNT);
     target::with(|target| target.is_misplaced = false);
     rehearse(cluster);
     lose_ownership(cluster);
     recovery
+}
+
+fn request_backup(cluster: &mut Cluster) {
+    call(cluster, |_, control| async move { Ok(control.request_backup(None).await?) });
+}
+
+/// Kills the leader after a pause, and waits until the next one has answered the requests.
+fn kill_leader(cluster: &mut Cluster, pause_millis: Range<u64>) {
+    let (pause, downtime) = (cluster.millis(pause_millis), cluster.millis(0..1000));
+    cluster.run_for(pause);
+    if let Some((leader, _)) = cluster.leader() {
+        cluster.crash(leader, Crash::Process, downtime);
+    }
+    cluster.run_until(LIMIT, |cluster| {
+        convergence::check(cluster)?;
+        let view = history::with(|history| history.latest_view());
+        let copies = BackupGroup::all(&view).into_iter().flat_map(|group| group.copies);
+        for subject in copies.map(|copy| copy.subject()).chain([BackupSubject::State]) {
+            require!(view.backup_record_or_new(&subject).requested_at.is_none(), "a request has no answer");
+        }
+        Ok(())
+    });
 }
 
 fn set_up(cluster: &mut Cluster) {

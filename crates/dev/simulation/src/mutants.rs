@@ -81,7 +81,9 @@ const RELEASES: [(&str, &str); 3] = [
     ("release-without-queue", "a release stops a running migration"),
 ];
 
-const BACKUPS: [(&str, &str); 3] = [
+const BACKUPS: [(&str, &str); 5] = [
+    ("retention-without-tombstone", "a late manifest is listed after the retention has freed its snapshots"),
+    ("removal-without-tombstone", "a shared backup lists a volume whose snapshots are removed"),
     ("snapshots-not-checked", "a backup is listed although the target lacks its snapshots"),
     ("read-only-target-written", "a restored cluster makes backups"),
     ("target-owner-ignored", "a cluster writes to a target that another one has taken over"),

@@ -66,7 +66,10 @@ impl Backups {
                 }
                 Err(error) => return Err(error),
             };
-            ids.extend(needing(manifests, &lost));
+            if !lost.is_empty() {
+                // They may have been removed since the listing.
+                ids.extend(needing(&self.list(target).await?, &lost));
+            }
         }
         Ok(ids)
     }

@@ -12,7 +12,7 @@ use tokio::sync::{RwLock, watch};
 
 use crate::encryption::{Encryption, StandardEncryption};
 use crate::storage::{Storage, passphrase, read_only};
-use crate::{BackupConfig, BackupFiles, Error, Manifest, Step, Unreadable};
+use crate::{BackupConfig, BackupFiles, Error, Manifest, Step, Tombstones, Unreadable};
 
 /// The names of the files in the snapshots of the cluster's repository, which are also their tags.
 pub(crate) const MANIFEST_FILE: &str = "manifest.json";
@@ -25,7 +25,7 @@ pub struct Backups {
     pub(crate) file_system: Arc<dyn FileSystem>,
     pub(crate) encryption: Arc<dyn Encryption>,
     files: Option<BackupFiles>,
-    /// The manifests of the last listing, by their snapshots, which are immutable.
+    /// The stored manifests of the last listing, by their snapshots, which are immutable.
     pub(crate) cache: watch::Sender<BTreeMap<String, Manifest>>,
     /// The current steps of the runs of this manager, by their first subjects.
     pub(crate) steps: watch::Sender<BTreeMap<BackupSubject, Step>>,
@@ -38,10 +38,26 @@ pub struct Backups {
 /// The manifests in a target.
 #[derive(Default)]
 pub(crate) struct Listing {
-    /// By their snapshots.
+    /// The backups, by the snapshots of their manifests.
     pub manifests: BTreeMap<String, Manifest>,
     /// The snapshots whose manifests are damaged.
     pub unreadable: Vec<Unreadable>,
+    /// The snapshots of the manifests of which tombstones leave no backup.
+    pub obsolete: Vec<String>,
+    /// The snapshots of the tombstones that apply to a manifest.
+    pub needed_tombstones: BTreeSet<String>,
+}
+
+impl Listing {
+    pub fn apply(&mut self, tombstones: &Tombstones) {
+        for (snapshot, stored) in std::mem::take(&mut self.manifests) {
+            self.needed_tombstones.extend(tombstones.needed_by(&stored));
+            match tombstones.apply(&stored) {
+                Some(manifest) => drop(self.manifests.insert(snapshot, manifest)),
+                None => self.obsolete.push(snapshot),
+            }
+        }
+    }
 }
 
 impl Backups {
@@ -80,10 +96,7 @@ impl Backups {
     pub async fn list_all(&self, target: &BackupTarget) -> Result<(Vec<Manifest>, Vec<Unreadable>), Error> {
         let listing = self.listing(target).await?;
         let mut manifests: Vec<_> = listing.manifests.into_values().collect();
-        manifests.sort_by_key(|manifest| (manifest.instant, manifest.volumes().len()));
-        // A backup has two manifests while a volume is removed from it.
-        let mut ids = BTreeSet::new();
-        manifests.retain(|manifest| ids.insert(manifest.id.clone()));
+        manifests.sort_by_key(|manifest| manifest.instant);
         Ok((manifests, listing.unreadable))
     }
 
@@ -105,11 +118,12 @@ impl Backups {
         }
     }
 
-    /// Returns `None` if a manifest was removed meanwhile, because another one may have replaced it.
+    /// Returns `None` if a manifest was removed meanwhile, because a newer backup may have replaced it.
     async fn try_listing(&self, target: &BackupTarget) -> Result<Option<Listing>, Error> {
         let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
         let (mut listing, mut unknown) = (Listing::default(), Vec::new());
         let snapshots = self.storage.snapshot_listing(&repository).await?;
+        let tombstones = Tombstones::new(&snapshots.readable);
         for snapshot in snapshots.readable {
             if let Some(manifest) = self.cache.borrow().get(&snapshot.id) {
                 listing.manifests.insert(snapshot.id, manifest.clone());
@@ -139,6 +153,7 @@ impl Backups {
             .unreadable
             .extend(snapshots.unreadable.into_iter().map(|snapshot| Unreadable { snapshot, time: None }));
         self.cache.send_replace(listing.manifests.clone());
+        listing.apply(&tombstones);
         Ok(Some(listing))
     }
 }

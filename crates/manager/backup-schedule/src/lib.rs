@@ -2,7 +2,7 @@
 //!
 //! * [`Backups`] is the access of a host to targets, and the controller of its manager. The leader writes to the target,
 //!   and each manager to its own [`BackupFiles`], which keep their [`Status`] while the manager does not run.
-//! * A backup in a target exists if its [`Manifest`] does, which is written last and removed first.
+//! * A backup in a target exists if its [`Manifest`] does, which is written last, unless [`Tombstones`] name its snapshots.
 //!
 //! Repositories belong to the crate `backup-repository`, and the format of the state to `backup`. Nodes read the volumes.
 
@@ -24,6 +24,7 @@ mod run;
 mod state;
 mod status;
 mod storage;
+mod tombstone;
 mod verification;
 
 pub use damage::{Unreadable, check_choice, record_damage};
@@ -36,9 +37,11 @@ pub use node_client::backup::{OnProgress as Progress, Progress as Step, SavedIma
 pub use request::Outcome;
 pub use status::{ManagerState, Status};
 pub use storage::Storage;
+pub use tombstone::Tombstones;
 
 #[cfg(test)]
 mod samples {
+    use backup_repository::Snapshot;
     use engine_json::Time;
     use model::{BackupMode, BackupPolicy, NodeId, VolumeId};
     use store::CoveredCopy;
@@ -62,6 +65,11 @@ mod samples {
             });
         let content = Content::Volumes(volumes.collect());
         Manifest { version: 1, id: words[0].into(), instant: time(words[1]), cluster: String::new(), content }
+    }
+
+    pub fn tombstone(id: &str, at: &str, tags: &str) -> Snapshot {
+        let tags = tags.split(' ').chain([crate::tombstone::TOMBSTONE_FILE]).map(str::to_owned).collect();
+        Snapshot { id: id.into(), time: time(at).into(), tags, size_bytes: 0, added_bytes: 0 }
     }
 
     /// Returns the copy of a replica, with a daily schedule.

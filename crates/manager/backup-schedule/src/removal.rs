@@ -2,26 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use backup_repository::{CLUSTER_REPOSITORY, Repository};
+use backup_repository::CLUSTER_REPOSITORY;
 use consensus::UpdateError;
 use control::Control;
 use model::BackupTarget;
 use store::{Coverage, UncoveredReason, View};
 
-use crate::handle::{Listing, MANIFEST_FILE};
+use crate::handle::Listing;
 use crate::retention::named;
 use crate::storage::{passphrase, read_only, writable};
-use crate::{Backups, Content, Error, Manifest, Progress, Step, records};
-
-/// What the removal of the backups of volumes changes.
-#[derive(Default)]
-struct Plan {
-    /// The snapshots of the manifests that need no replacement.
-    removed: Vec<String>,
-    /// The snapshots of the manifests that also have other volumes, each with a manifest of only those.
-    replaced: Vec<(String, Manifest)>,
-    repositories: BTreeSet<String>,
-}
+use crate::tombstone::Reason;
+use crate::{Backups, Error, Manifest, Progress, Step, records};
 
 impl Backups {
     /// Removes the backups of volumes, and frees their space at once. A repetition completes an interrupted removal.
@@ -35,44 +26,32 @@ impl Backups {
         let (address, passphrase) = (writable(&target), passphrase(&target));
         let present = self.storage.list_repositories(&address, "volumes").await?;
         let listing = self.listing(&target).await?;
-        let Plan { removed, mut replaced, repositories } = plan(&listing, &present, volumes)?;
-        let now = control.proposer().now();
-        let clear = |view: &View| Ok::<_, UpdateError>(records::before_removal(view, volumes, now));
-        control.proposer().update(clear).await?;
-        let cluster = self.storage.open(&address, CLUSTER_REPOSITORY, &passphrase).await?;
-        self.storage.forget(&cluster, &removed).await?;
-        match self.replace_manifests(&cluster, &mut replaced).await {
-            // The data of the volumes makes room for the remaining ones.
-            Err(error) if error.is_full_target() => {}
-            result => result?,
-        }
-        for name in repositories {
-            progress(Step { subject: name.clone(), action: "removing".into(), ..Step::default() });
+        let (mut candidates, mut found) = (Vec::new(), BTreeSet::new());
+        for name in repositories(&listing, &present, volumes)? {
             let repository = self.storage.open(&address, &name, &passphrase).await?;
-            // In this order, the snapshots of a backup that has begun or ended meanwhile stay.
             let snapshots = self.snapshot_ids(&repository).await?;
-            self.confirm_removal(control, volumes).await?;
-            let mut remaining = self.listing(&target).await?.manifests;
-            remaining.extend(replaced.clone());
-            let required = named(remaining.values()).remove(&name).unwrap_or_default();
-            let unused: Vec<String> = snapshots.difference(&required).cloned().collect();
-            self.storage.forget(&repository, &unused).await?;
-            self.storage.reclaim(&repository, &Vec::from_iter(required)).await?;
+            found.extend(snapshots.clone());
+            candidates.push((repository, snapshots));
         }
-        self.replace_manifests(&cluster, &mut replaced).await
-    }
-
-    /// Writes each manifest before it removes the former one. After a failure, the rest remains `pending`.
-    async fn replace_manifests(
-        &self,
-        cluster: &Repository,
-        pending: &mut Vec<(String, Manifest)>,
-    ) -> Result<(), Error> {
-        while let Some((former, manifest)) = pending.last().cloned() {
-            let content = serde_json::to_vec(&manifest).expect("all keys are text");
-            self.save_file(cluster, MANIFEST_FILE, content).await?;
-            self.storage.forget(cluster, &[former]).await?;
-            pending.pop();
+        let removed = removed_snapshots(&listing, found, volumes);
+        let cluster = self.storage.open(&address, CLUSTER_REPOSITORY, &passphrase).await?;
+        // In this order, the new snapshots of a volume that is covered again stay.
+        self.confirm_removal(control, volumes).await?;
+        clear_records(control, volumes).await?;
+        if !mutant::is_active("removal-without-tombstone") {
+            self.write_tombstone(&cluster, Reason::Requested, &removed).await?;
+        }
+        // A backup that has begun meanwhile may have reused a removed snapshot.
+        clear_records(control, volumes).await?;
+        let remaining = self.listing(&target).await?;
+        self.storage.forget(&cluster, &remaining.obsolete).await?;
+        let mut required = named(remaining.manifests.values());
+        for (repository, snapshots) in candidates {
+            progress(Step { subject: repository.name.clone(), action: "removing".into(), ..Step::default() });
+            let own: Vec<String> = removed.iter().filter(|id| snapshots.contains(*id)).cloned().collect();
+            self.storage.forget(&repository, &own).await?;
+            let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());
+            self.storage.reclaim(&repository, &required).await?;
         }
         Ok(())
     }
@@ -90,6 +69,13 @@ impl Backups {
     }
 }
 
+async fn clear_records(control: &Control, volumes: &[String]) -> Result<(), Error> {
+    let now = control.proposer().now();
+    let clear = |view: &View| Ok::<_, UpdateError>(records::before_removal(view, volumes, now));
+    control.proposer().update(clear).await?;
+    Ok(())
+}
+
 fn check_not_covered(coverage: &Coverage, volumes: &[String]) -> Result<(), Error> {
     let covered = coverage.groups.iter().flat_map(|group| &group.copies).map(|copy| &copy.name);
     let awaited = coverage.uncovered.iter().filter(|it| it.reason == UncoveredReason::NotCreated);
@@ -97,9 +83,13 @@ fn check_not_covered(coverage: &Coverage, volumes: &[String]) -> Result<(), Erro
     found.map_or(Ok(()), |name| Err(Error::StillCovered(name.clone())))
 }
 
-/// Returns the changes of the manifests of volumes, and their repositories among those that are present.
-fn plan(listing: &Listing, present: &[String], volumes: &[String]) -> Result<Plan, Error> {
-    let mut plan = Plan::default();
+/// Returns the repositories of volumes, among those that are present.
+fn repositories(
+    listing: &Listing,
+    present: &[String],
+    volumes: &[String],
+) -> Result<BTreeSet<String>, Error> {
+    let mut names = BTreeSet::new();
     for volume in volumes {
         // After an interrupted removal, no manifest names them.
         let prefix = format!("volumes/{volume}");
@@ -110,62 +100,58 @@ fn plan(listing: &Listing, present: &[String], volumes: &[String]) -> Result<Pla
         if own.is_empty() {
             return Err(Error::NoVolumeBackup(volume.clone()));
         }
-        plan.repositories.extend(own.into_iter().filter(|name| present.contains(name)));
+        names.extend(own.into_iter().filter(|name| present.contains(name)));
     }
-    for (snapshot, manifest) in &listing.manifests {
-        let mut others = manifest.volumes().to_vec();
-        others.retain(|it| !volumes.contains(&it.name));
-        if others.len() == manifest.volumes().len() {
-            continue;
-        }
-        let rest = Manifest { content: Content::Volumes(others), ..manifest.clone() };
-        if rest.volumes().is_empty() || listing.manifests.values().any(|it| *it == rest) {
-            plan.removed.push(snapshot.clone());
+    Ok(names)
+}
+
+/// Returns the snapshots of volumes: those `found` in their repositories, and lost ones that a backup names.
+fn removed_snapshots(listing: &Listing, mut found: BTreeSet<String>, volumes: &[String]) -> Vec<String> {
+    for saved in listing.manifests.values().flat_map(Manifest::volumes) {
+        if volumes.contains(&saved.name) {
+            found.insert(saved.snapshot.clone());
         } else {
-            plan.replaced.push((snapshot.clone(), rest));
+            // The name of a repository has only the start of a long name.
+            found.remove(&saved.snapshot);
         }
     }
-    Ok(plan)
+    Vec::from_iter(found)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SavedVolume;
     use crate::samples::manifest;
+    use crate::{Content, SavedVolume};
 
     #[test]
     fn only_the_backups_of_the_named_volumes_are_removed() {
         let saved = |name: &str| SavedVolume {
             name: name.into(),
             repository: format!("volumes/{name}-1"),
+            snapshot: name.into(),
             ..SavedVolume::default()
         };
         let mut listing = Listing::default();
-        for (id, names) in [("x", "a"), ("y", "a-b c"), ("former", "e f"), ("replacement", "e")] {
+        for (id, names) in [("x", "a"), ("y", "a-b c")] {
             let content = Content::Volumes(names.split(' ').map(saved).collect());
             listing.manifests.insert(id.to_owned(), Manifest { content, ..manifest("n 01-01T00") });
         }
         let present = ["a-1", "a-b-1", "interrupted-1"].map(|name| format!("volumes/{name}"));
 
         for (names, expected) in [
-            ("a", "x volumes/a-1".to_owned()),
-            ("a-b c", "y volumes/a-b-1".to_owned()),
-            ("interrupted", "volumes/interrupted-1".to_owned()),
-            ("a-b", "y=n:c volumes/a-b-1".to_owned()),
-            ("c", "y=n:a-b".to_owned()),
-            ("f", "former".to_owned()),
+            ("a", "a unnamed volumes/a-1".to_owned()),
+            ("a-b c", "a-b c unnamed volumes/a-b-1".to_owned()),
+            ("interrupted", "unnamed volumes/interrupted-1".to_owned()),
+            ("a-b", "a-b unnamed volumes/a-b-1".to_owned()),
+            ("c", "c unnamed".to_owned()),
             ("a d", Error::NoVolumeBackup("d".into()).to_string()),
         ] {
             let volumes: Vec<String> = names.split(' ').map(str::to_owned).collect();
 
-            let found = match plan(&listing, &present, &volumes) {
-                Ok(Plan { removed, replaced, repositories }) => {
-                    let kept = replaced.iter().flat_map(|(former, rest)| {
-                        rest.volumes().iter().map(move |it| format!("{former}={}:{}", rest.id, it.name))
-                    });
-                    Vec::from_iter(removed.into_iter().chain(kept).chain(repositories)).join(" ")
-                }
+            let removed = removed_snapshots(&listing, ["a", "unnamed"].map(str::to_owned).into(), &volumes);
+            let found = match repositories(&listing, &present, &volumes) {
+                Ok(own) => Vec::from_iter(removed.into_iter().chain(own)).join(" "),
                 Err(error) => error.to_string(),
             };
 

@@ -11,6 +11,7 @@ use model::Retention;
 use crate::Manifest;
 use crate::handle::{Listing, MANIFEST_FILE};
 use crate::plan::HOUR;
+use crate::tombstone::TOMBSTONE_FILE;
 
 /// The age below which a snapshot may still get a manifest, also from a former leader.
 pub(crate) const GARBAGE_AGE: Duration = HOUR.saturating_mul(48);
@@ -57,12 +58,13 @@ impl Removal {
         }
     }
 
-    /// Returns the snapshots of a repository that are of no use.
+    /// Returns the snapshots of data in a repository that are of no use.
     pub fn garbage(&self, repository: &str, snapshots: Vec<Snapshot>, started_at: Time) -> Vec<String> {
         let Some(named) = &self.named else { return Vec::new() };
         let is_garbage = |snapshot: &Snapshot| {
             let time: Time = snapshot.time.into();
             !snapshot.tags.contains(MANIFEST_FILE)
+                && !snapshot.tags.contains(TOMBSTONE_FILE)
                 && (started_at.since(time) > GARBAGE_AGE
                     || self.awaited_from.is_some_and(|from| !(from..started_at).contains(&time))
                     || self.expired.get(repository).is_some_and(|ids| ids.contains(&snapshot.id)))
@@ -70,6 +72,17 @@ impl Removal {
         };
         snapshots.into_iter().filter(is_garbage).map(|snapshot| snapshot.id).collect()
     }
+}
+
+/// Returns the tombstones that apply to no manifest, and are too old for one that is still being written.
+pub(crate) fn expired_tombstones(listing: &Listing, snapshots: &[Snapshot], now: Time) -> Vec<String> {
+    let expired = snapshots.iter().filter(|it| {
+        it.tags.contains(TOMBSTONE_FILE)
+            && now.since(Time::from(it.time)) > GARBAGE_AGE
+            && listing.unreadable.is_empty()
+            && !listing.needed_tombstones.contains(&it.id)
+    });
+    expired.map(|it| it.id.clone()).collect()
 }
 
 /// Returns the snapshots that backups need.
@@ -112,8 +125,7 @@ pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String
         });
         let chosen = match rule {
             Rule::Periods { current, of_target } => {
-                let mut series: Vec<&Manifest> = series.map(|(_, it)| it).collect();
-                series.dedup_by_key(|it| it.id.clone());
+                let series: Vec<&Manifest> = series.map(|(_, it)| it).collect();
                 let recorded = series.iter().flat_map(|it| it.volumes()).map(|volume| {
                     volume.keep.as_ref().and_then(|text| text.parse::<Retention>().ok()).unwrap_or(*of_target)
                 });
@@ -160,11 +172,11 @@ fn periods(time: Time) -> [String; 5] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{manifest, time};
+    use crate::samples::{manifest, time, tombstone};
 
     fn listing(text: &str) -> Listing {
         let manifests = text.split(", ").map(manifest).map(|it| (it.id.clone(), it)).collect();
-        Listing { manifests, unreadable: Vec::new() }
+        Listing { manifests, ..Listing::default() }
     }
 
     /// Returns the removal after the backup `n`, for the repository `r`.
@@ -247,6 +259,24 @@ mod tests {
         removal.include_unused(&listing, &listing.manifests["n"]);
 
         assert_eq!(removal.garbage("r", snapshots.to_vec(), time("03-10T14")), ["expired", "failed"]);
+    }
+
+    #[test]
+    fn tombstone_stays_while_a_manifest_may_name_its_snapshots() {
+        let snapshots = [
+            tombstone("old", "01-01T00", "unused:1"),
+            tombstone("needed", "01-01T00", "requested:2"),
+            tombstone("recent", "03-10T00", "unused:3"),
+        ];
+        let (mut listing, now) = (listing("n 03-10T12 r/9 other/2"), time("03-10T14"));
+        listing.apply(&crate::Tombstones::new(&snapshots));
+        let mut full = removal(&listing, "1");
+        full.include_unused(&listing, &listing.manifests["n"]);
+
+        assert!(full.garbage("cluster", snapshots.to_vec(), now).is_empty());
+        assert_eq!(expired_tombstones(&listing, &snapshots, now), ["old"]);
+        listing.unreadable.push(crate::Unreadable { snapshot: "x".into(), time: None });
+        assert!(expired_tombstones(&listing, &snapshots, now).is_empty());
     }
 
     #[test]

@@ -18,6 +18,7 @@ use crate::handle::MANIFEST_FILE;
 use crate::plan::{Job, Work};
 use crate::retention::{self, GARBAGE_AGE, Rule};
 use crate::storage::{passphrase, read_only, writable};
+use crate::tombstone::Reason;
 use crate::{Backups, Content, Error, Manifest, Step, records};
 
 /// The time limit of a job, within which its snapshots do not count as garbage.
@@ -186,7 +187,14 @@ impl Run<'_> {
     /// Saves a file in the cluster's repository, and reads it back.
     pub async fn save_file(&self, name: &str, content: Vec<u8>) -> Result<Snapshot, Error> {
         let cluster = self.open(CLUSTER_REPOSITORY).await?;
-        self.backups.save_file(&cluster, name, content).await
+        let storage = &self.backups.storage;
+        let _shared = self.backups.cluster_lock.read().await;
+        let options = SaveOptions { tags: [name.to_owned()].into(), ..SaveOptions::default() };
+        let snapshot = storage.save_bytes(&cluster, name, content.clone(), options).await?;
+        if storage.read_bytes(&cluster, &snapshot.id, name).await? != content {
+            return Err(Error::MissingSnapshot { repository: cluster.name, snapshot: snapshot.id });
+        }
+        Ok(snapshot)
     }
 
     /// Makes a backup exist, if this manager finds all its snapshots. A node may have mounted another directory.
@@ -270,12 +278,20 @@ impl Run<'_> {
                 removal.manifests.iter().map(|it| listing.manifests[it].id.clone()).collect();
             let advance = |view: &View| Ok::<_, UpdateError>(records::before_expiry(view, &expired, newest));
             self.control.proposer().update(advance).await?;
-            let cluster = self.open(CLUSTER_REPOSITORY).await?;
-            storage.forget(&cluster, &removal.manifests).await?;
+        }
+        let cluster = self.open(CLUSTER_REPOSITORY).await?;
+        let manifests = [removal.manifests.as_slice(), listing.obsolete.as_slice()].concat();
+        if !manifests.is_empty() {
+            storage.forget(&cluster, &manifests).await?;
         }
         let mut required = retention::named([newest]);
         for (repository, snapshots) in candidates {
-            let garbage = removal.garbage(&repository.name, snapshots, self.started_at.into());
+            let tombstones = retention::expired_tombstones(&listing, &snapshots, self.started_at.into());
+            let mut garbage = removal.garbage(&repository.name, snapshots, self.started_at.into());
+            if !mutant::is_active("retention-without-tombstone") {
+                self.backups.write_tombstone(&cluster, Reason::Unused, &garbage).await?;
+            }
+            garbage.extend(tombstones);
             if !garbage.is_empty() || is_full {
                 let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());
                 let _exclusive = self.lock(repository).await;
@@ -296,21 +312,6 @@ impl Run<'_> {
 }
 
 impl Backups {
-    pub(crate) async fn save_file(
-        &self,
-        cluster: &Repository,
-        name: &str,
-        content: Vec<u8>,
-    ) -> Result<Snapshot, Error> {
-        let _shared = self.cluster_lock.read().await;
-        let options = SaveOptions { tags: [name.to_owned()].into(), ..SaveOptions::default() };
-        let snapshot = self.storage.save_bytes(cluster, name, content.clone(), options).await?;
-        if self.storage.read_bytes(cluster, &snapshot.id, name).await? != content {
-            return Err(Error::MissingSnapshot { repository: cluster.name.clone(), snapshot: snapshot.id });
-        }
-        Ok(snapshot)
-    }
-
     pub(crate) async fn snapshot_ids(&self, repository: &Repository) -> Result<BTreeSet<String>, Error> {
         Ok(self.storage.snapshots(repository).await?.into_iter().map(|snapshot| snapshot.id).collect())
     }

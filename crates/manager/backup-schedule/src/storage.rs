@@ -30,6 +30,13 @@ pub trait Storage: Send + Sync {
         content: Vec<u8>,
         options: SaveOptions,
     ) -> Result<Snapshot, Error>;
+    async fn save_in_reserve(
+        &self,
+        repository: &Repository,
+        file_name: &str,
+        content: Vec<u8>,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error>;
     async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error>;
     async fn read_bytes(&self, repository: &Repository, snapshot: &str, path: &str)
     -> Result<Vec<u8>, Error>;
@@ -96,6 +103,16 @@ impl Storage for Client {
         options: SaveOptions,
     ) -> Result<Snapshot, Error> {
         Client::save_bytes(self, repository, file_name, content.into(), options).await
+    }
+
+    async fn save_in_reserve(
+        &self,
+        repository: &Repository,
+        file_name: &str,
+        content: Vec<u8>,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error> {
+        Client::save_in_reserve(self, repository, file_name, content.into(), options).await
     }
 
     async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error> {

@@ -6,7 +6,7 @@ use std::process::Stdio;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
@@ -25,6 +25,10 @@ pub struct Streams<'a> {
 }
 
 impl<'a> Streams<'a> {
+    pub fn with_input(content: Bytes) -> Self {
+        Self { input: Some(stream::iter([Ok(content)]).boxed()), output: None, on_progress: None }
+    }
+
     pub fn with_progress(on_progress: OnProgress<'a>) -> Self {
         Self { input: None, output: None, on_progress: Some(on_progress) }
     }

@@ -189,6 +189,9 @@ fn full_or_unmounted_target_is_reported_and_keeps_its_snapshots(test: &Fixture) 
     test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
     assert_eq!(test.ok(test.client.read_bytes(&repository, &old.id, "data/file")), b"old\n");
     assert_eq!(test.ok(test.client.snapshots(&repository)), [old]);
+    for content in ["releases the reserve", "does not fill it"] {
+        test.ok(test.client.save_in_reserve(&repository, "file", content.into(), SaveOptions::default()));
+    }
     test.shell("umount target");
     test.fails(ErrorKind::MissingMarker, test.save(&repository));
     test.shell("rmdir target");

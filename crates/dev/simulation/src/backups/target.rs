@@ -2,17 +2,22 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::Json;
 use backup_repository::{
     Access, Error, ErrorKind, Inspection, OnProgress, Repository, SaveOptions, Secret, Snapshot,
     SnapshotListing, Subset, Target,
 };
-use backup_schedule::{Manifest, Storage};
+use backup_schedule::{Manifest, Storage, Tombstones};
 use engine_json::Time;
 use node_client::backup::{Operation, Record, SaveGroup, SavedCopy, SavedGroup, VolumeSnapshot};
 use tonic::async_trait;
+
+use super::full::VOLUME;
+
+/// A snapshot with its repository and its content.
+type Entry = (String, Snapshot, Vec<u8>);
 
 thread_local! {
     static TARGET: RefCell<State> = RefCell::default();
@@ -31,20 +36,50 @@ pub struct State {
     pub is_misplaced: bool,
     /// Set while the cluster must change nothing.
     pub is_protected: bool,
+    /// Set while only the reserve has room.
+    pub is_full: bool,
+    /// Set until a manifest of [`VOLUME`] is in transit. It arrives with [`Self::deliver_manifests`].
+    pub is_delaying: bool,
+    in_transit: Vec<Entry>,
     /// By their snapshots.
     pub manifests: BTreeMap<String, Manifest>,
-    /// The repository and the content of each snapshot.
-    snapshots: BTreeMap<String, (String, Snapshot, Vec<u8>)>,
+    snapshots: BTreeMap<String, Entry>,
 }
 
 impl State {
+    /// Completes the writes of former leaders, whose snapshots must have been freed.
+    pub fn deliver_manifests(&mut self) {
+        for entry in std::mem::take(&mut self.in_transit) {
+            let id = entry.1.id.clone();
+            self.insert(entry);
+            let saved = self.manifests[&id].volume(VOLUME).expect("it was delayed for it");
+            assert!(!self.snapshots.contains_key(&saved.snapshot), "a full target keeps {saved:?}");
+        }
+        self.check();
+    }
+
+    fn insert(&mut self, entry: Entry) {
+        if let Ok(manifest) = serde_json::from_slice(&entry.2) {
+            self.manifests.insert(entry.1.id.clone(), manifest);
+        }
+        self.snapshots.insert(entry.1.id.clone(), entry);
+    }
+
     fn content(&self, snapshot: &str) -> Result<Vec<u8>, Error> {
         let content = self.snapshots.get(snapshot).map(|(_, _, content)| content.clone());
         content.ok_or_else(|| Error::new(ErrorKind::NotFound, snapshot))
     }
 
     fn check(&self) {
-        for manifest in self.manifests.values() {
+        let tombstones = Tombstones::new(self.snapshots.values().map(|(_, snapshot, _)| snapshot));
+        for manifest in self.manifests.values().filter_map(|stored| tombstones.apply(stored)) {
+            self.check_if_stored(&manifest);
+        }
+    }
+
+    /// Checks that a listed backup is complete, unless it has expired since the listing.
+    pub fn check_if_stored(&self, manifest: &Manifest) {
+        if self.manifests.values().any(|stored| stored.id == manifest.id) {
             let contents: Result<BTreeSet<_>, _> =
                 manifest.snapshots().into_iter().map(|(_, id)| self.content(id)).collect();
             let contents = contents.unwrap_or_else(|error| panic!("{manifest:?} lacks snapshot {error}"));
@@ -70,6 +105,24 @@ async fn write(target: &Target, change: impl FnOnce(&mut State)) -> Result<(), E
         state.check();
     });
     transmit().await
+}
+
+async fn save(
+    repository: &Repository,
+    content: Vec<u8>,
+    tags: BTreeSet<String>,
+    time: SystemTime,
+) -> Result<Snapshot, Error> {
+    let snapshot =
+        Snapshot { id: rand::random::<u64>().to_string(), time, tags, size_bytes: 0, added_bytes: 0 };
+    let has_volume = serde_json::from_slice::<Manifest>(&content).is_ok_and(|it| it.volume(VOLUME).is_some());
+    let entry = (repository.name.clone(), snapshot.clone(), content);
+    if has_volume && with(|state| std::mem::take(&mut state.is_delaying)) {
+        with(|state| state.in_transit.push(entry));
+        return std::future::pending().await;
+    }
+    write(&repository.target, |state| state.insert(entry)).await?;
+    Ok(snapshot)
 }
 
 pub struct Client;
@@ -110,17 +163,24 @@ impl Storage for Client {
         content: Vec<u8>,
         options: SaveOptions,
     ) -> Result<Snapshot, Error> {
-        // With this age, only a manifest protects a snapshot.
-        let (id, time) = (rand::random::<u64>().to_string(), UNIX_EPOCH);
-        let snapshot = Snapshot { id: id.clone(), time, tags: options.tags, size_bytes: 0, added_bytes: 0 };
-        let add = |state: &mut State| {
-            if let Ok(manifest) = serde_json::from_slice(&content) {
-                state.manifests.insert(id.clone(), manifest);
-            }
-            state.snapshots.insert(id, (repository.name.clone(), snapshot.clone(), content));
-        };
-        write(&repository.target, add).await?;
-        Ok(snapshot)
+        if with(|state| state.is_full) {
+            transmit().await?;
+            return Err(Error::new(ErrorKind::Full, "no space left"));
+        }
+        // Only a full target frees a recent snapshot, and only a manifest protects an old one.
+        let recent = SystemTime::from(Time::now()) - Duration::from_secs(3600);
+        let time = if with(|state| state.is_delaying) { recent } else { UNIX_EPOCH };
+        save(repository, content, options.tags, time).await
+    }
+
+    async fn save_in_reserve(
+        &self,
+        repository: &Repository,
+        _: &str,
+        content: Vec<u8>,
+        options: SaveOptions,
+    ) -> Result<Snapshot, Error> {
+        save(repository, content, options.tags, Time::now().into()).await
     }
 
     async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error> {
@@ -190,6 +250,7 @@ pub async fn serve_operation(Json(operation): Json<Operation>) -> String {
     };
     let record = match save_group(group).await {
         Ok(saved) => Record::Done(saved),
+        Err(error) if error.kind == ErrorKind::Full => Record::Failed { status: 507, message: error.message },
         Err(error) => Record::Failed { status: 500, message: error.message },
     };
     serde_json::to_string(&record).expect("all keys are text") + "\n"
@@ -197,7 +258,9 @@ pub async fn serve_operation(Json(operation): Json<Operation>) -> String {
 
 /// Saves the instant as the content of each volume.
 async fn save_group(group: SaveGroup) -> Result<SavedGroup, Error> {
-    let is_unchanged = group.volumes.iter().all(|it| it.previous.is_some()) && rand::random_ratio(1, 3);
+    let is_unchanged = group.volumes.iter().all(|it| it.previous.is_some())
+        && !with(|state| state.is_delaying)
+        && rand::random_ratio(1, 3);
     let (instant, mut volumes) = (Time::now(), Vec::new());
     for volume in group.volumes {
         let id = match volume.previous {
