@@ -1,5 +1,6 @@
 //! The loop of each manager, which starts the jobs of the plan.
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use consensus::Proposer;
@@ -58,8 +59,16 @@ impl Backups {
                 let Some(target) = view.backup_target().cloned() else { break };
                 let subjects: Vec<_> = job.subjects.keys().cloned().collect();
                 local.running.extend(subjects.iter().map(|subject| (subject.clone(), now)));
-                let run =
-                    Run { backups: self, control, nodes, target, term: status.term, started_at: now, job };
+                let run = Run {
+                    backups: self,
+                    control,
+                    nodes,
+                    target,
+                    term: status.term,
+                    started_at: now,
+                    job,
+                    sent: OnceLock::new(),
+                };
                 pending.push(run.execute().map(|()| FinishedJob::Run(subjects)).boxed());
             }
             tokio::select! {

@@ -48,13 +48,14 @@ pub(crate) struct Removal {
 
 impl Removal {
     /// Also gives up the data of all expired backups and of this job, if it has failed: a full target gets no next backup.
-    pub fn include_unused(&mut self, listing: &Listing, newest: &Manifest) {
+    /// The data of a manifest that the job has `sent` stays, because the next leader may list it and rely on it.
+    pub fn include_unused(&mut self, listing: &Listing, newest: &Manifest, sent: Option<&Manifest>) {
         self.awaited_from = Some(newest.instant);
         let (expired, kept): (Vec<_>, Vec<_>) =
             listing.manifests.iter().partition(|(id, _)| self.manifests.contains(*id));
         self.expired = named(expired.into_iter().map(|(_, it)| it));
         if let Some(needed) = &mut self.named {
-            *needed = named(kept.into_iter().map(|(_, it)| it));
+            *needed = named(kept.into_iter().map(|(_, it)| it).chain(sent));
         }
     }
 
@@ -256,9 +257,11 @@ mod tests {
         let mut removal = removal(&listing, "1");
         assert!(removal.garbage("r", snapshots.to_vec(), time("03-10T14")).is_empty());
 
-        removal.include_unused(&listing, &listing.manifests["n"]);
+        removal.include_unused(&listing, &listing.manifests["n"], None);
 
         assert_eq!(removal.garbage("r", snapshots.to_vec(), time("03-10T14")), ["expired", "failed"]);
+        removal.include_unused(&listing, &listing.manifests["n"], Some(&manifest("late 03-10T15 r/failed")));
+        assert_eq!(removal.garbage("r", snapshots.to_vec(), time("03-10T14")), ["expired"]);
     }
 
     #[test]
@@ -271,7 +274,7 @@ mod tests {
         let (mut listing, now) = (listing("n 03-10T12 r/9 other/2"), time("03-10T14"));
         listing.apply(&crate::Tombstones::new(&snapshots));
         let mut full = removal(&listing, "1");
-        full.include_unused(&listing, &listing.manifests["n"]);
+        full.include_unused(&listing, &listing.manifests["n"], None);
 
         assert!(full.garbage("cluster", snapshots.to_vec(), now).is_empty());
         assert_eq!(expired_tombstones(&listing, &snapshots, now), ["old"]);
@@ -305,7 +308,7 @@ mod tests {
         assert_eq!(garbage(listing(complete)), ["2"]);
         let full = listing("a 03-10T00 r/3, b 03-10T01 r/9, c 03-10T02 r/1 other/1, n 03-10T12 r/9");
         let mut urgent = removal(&full, "1");
-        urgent.include_unused(&full, &full.manifests["n"]);
+        urgent.include_unused(&full, &full.manifests["n"], None);
         assert_eq!(urgent.garbage("r", snapshots.to_vec(), time("03-10T12")), ["2", "3"]);
         assert!(garbage(listing("a 01-01T00 r/1")).is_empty());
         let unreadable = vec![crate::Unreadable { snapshot: "x".into(), time: None }];

@@ -1,6 +1,7 @@
 //! The execution of a job on the leader: the commit of its backup, the removal of old ones, and its record.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use backup_repository::{CLUSTER_REPOSITORY, Repository, SaveOptions, Snapshot};
@@ -36,6 +37,8 @@ pub(crate) struct Run<'a> {
     pub term: u64,
     pub started_at: Timestamp,
     pub job: Job,
+    /// The manifest whose write has begun. It may arrive even after an error.
+    pub sent: OnceLock<Manifest>,
 }
 
 impl Run<'_> {
@@ -218,6 +221,7 @@ impl Run<'_> {
         if self.has_replaced_copy(&view) {
             return Err(Error::Superseded);
         }
+        self.sent.get_or_init(|| manifest.clone());
         self.save_file(MANIFEST_FILE, serde_json::to_vec(&manifest).expect("all keys are text")).await?;
         tracing::info!(id = manifest.id, subjects = ?self.job.subjects.keys(), "backup saved in the target");
         Ok(manifest)
@@ -271,7 +275,7 @@ impl Run<'_> {
         let is_full = (saved.is_none() || self.is_space_awaited()) && !self.has_replaced_copy(&view);
         drop(view);
         if is_full {
-            removal.include_unused(&listing, newest);
+            removal.include_unused(&listing, newest, self.sent.get());
         }
         if !removal.manifests.is_empty() {
             let expired: Vec<String> =
