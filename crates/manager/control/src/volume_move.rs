@@ -12,7 +12,10 @@ use tokio::time::Instant;
 
 use crate::volume_binding::{node_name, refusal};
 use crate::volume_move_plan::{self as plan, Attempt, Record, Users};
-use crate::{Control, CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, find};
+use crate::{
+    Control, CopyRemoval, CopyStatus, CutoverProgress, CutoverStep, Error, ErrorKind, NodeVolumes, Transfer,
+    find,
+};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time for which the removal of the original waits for its readers. The leader cancels a backup after the commit.
@@ -30,12 +33,18 @@ pub struct MoveRequest {
 impl Control {
     /// Moves a volume that nothing uses, and the replicas that are bound to it, to another node. After an error or an interruption the
     /// replicas have one complete copy, and the same request finishes or repeats the move.
-    pub async fn move_volume(&self, nodes: &dyn NodeVolumes, request: &MoveRequest) -> Result<(), Error> {
+    pub async fn move_volume(
+        &self,
+        nodes: &dyn NodeVolumes,
+        request: &MoveRequest,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
         let view = self.linearizable_view().await?;
         let name = request.name.as_str();
         let target = find::node(&view, &request.node)?.id;
         let source = plan::find_source(&view, name, &request.from, target)?;
-        let operation = MoveOperation { control: self, nodes, name, route: Transfer { source, target } };
+        let operation =
+            MoveOperation { control: self, nodes, name, route: Transfer { source, target }, progress };
         if source == target { operation.remove_leftovers(&view).await } else { operation.run(&view).await }
     }
 }
@@ -46,6 +55,7 @@ pub(crate) struct MoveOperation<'a> {
     pub nodes: &'a dyn NodeVolumes,
     pub name: &'a str,
     pub route: Transfer,
+    pub progress: CutoverProgress<'a>,
 }
 
 impl MoveOperation<'_> {
@@ -233,7 +243,7 @@ impl MoveOperation<'_> {
 
     async fn copy(&self, id: VolumeId) -> Result<CopyStatus, Error> {
         // The failure of either node ends the transfer, whichever of them reports it.
-        self.nodes.copy(self.name, self.route, id).await.map_err(|cause| {
+        self.nodes.copy(self.name, self.route, id, self.progress).await.map_err(|cause| {
             let (source, target) = (self.node_name(self.route.source), self.node_name(self.route.target));
             let message = format!(
                 "volume {} was not copied from node {source} to node {target}: {cause}; repeat the command once both \
@@ -252,6 +262,7 @@ impl MoveOperation<'_> {
     }
 
     async fn remove_original(&self, original: &CopyStatus) -> Result<CopyRemoval, Error> {
+        (self.progress)(CutoverStep::new(self.name, "removing the original"));
         let removal = self.nodes.remove(self.route.source, self.name, original).await;
         let removal = removal.map_err(|error| self.unfinished_error(&error))?;
         if removal == CopyRemoval::Removed {

@@ -2,7 +2,7 @@
 
 use model::{NodeId, TaskId, VolumeId};
 
-use crate::Error;
+use crate::{CutoverProgress, Error};
 
 /// The volumes of the nodes of a cluster. After an error, a call may have taken effect, or may still do so.
 #[async_trait::async_trait]
@@ -18,7 +18,13 @@ pub trait NodeVolumes: Send + Sync {
 
     /// Creates a copy with this id, and with the files and labels of the original. The copy exists only once it is
     /// complete. Fails if the target has a volume of this name.
-    async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error>;
+    async fn copy(
+        &self,
+        name: &str,
+        route: Transfer,
+        id: VolumeId,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error>;
 
     /// Removes a copy if it has this id and generation, and no container mounts it.
     async fn remove(&self, node: NodeId, name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error>;

@@ -12,8 +12,9 @@ use control::{
 use engine_json::Filters;
 use engine_json::container::{Summary, TASK_LABEL, Volume, VolumeState};
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use http::Method;
-use hyper::body::Incoming;
+use hyper::body::{Bytes, Frame, Incoming};
 use model::{ImportMode, ImportOptions, NodeId, StandbyAction, VolumeId};
 use serde::de::DeserializeOwned;
 
@@ -113,13 +114,19 @@ impl NodeVolumes for VolumeClient {
             .map(drop)
     }
 
-    async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
+    async fn copy(
+        &self,
+        name: &str,
+        route: Transfer,
+        id: VolumeId,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
         let volume: Volume = self.read(route.source, &path(name)).await?;
         let options = ImportOptions { mode: ImportMode::EmptyOnly, labels: volume.labels, id: Some(id) };
         let archive = self.send(route.source, Method::GET, &export_path(name), Body::empty()).await?;
-        self.send(route.target, Method::POST, &import_path(name, &options), Body::new(archive))
-            .await
-            .map(drop)
+        let (import, sent) = (import_path(name, &options), Arc::new(AtomicU64::new(0)));
+        let call = self.send(route.target, Method::POST, &import, counted(archive, sent.clone())).boxed();
+        with_progress(call, CutoverStep::new(name, "copying"), &sent, progress).await.map(drop)
     }
 
     async fn remove(&self, node: NodeId, name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
@@ -151,26 +158,18 @@ impl CutoverNodes for VolumeClient {
         let volume: Volume = self.read(transfer.route.source, &path(&transfer.name)).await?;
         let transfer = VolumeTransfer { labels: volume.labels, ..node_transfer(transfer) };
         let (name, sent) = (&transfer.name, Arc::new(AtomicU64::new(0)));
-        let (action, mut call) = match round {
+        let (action, call) = match round {
             TransferRound::Precopy => ("copying", self.0.precopy_volume(&transfer, sent.clone()).boxed()),
             TransferRound::Last => {
                 ("copying the last changes", self.0.finish_volume_transfer(&transfer, sent.clone()).boxed())
             }
         };
-        loop {
-            progress(CutoverStep {
-                done_bytes: sent.load(Ordering::Relaxed),
-                ..CutoverStep::new(name, action)
-            });
-            if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut call).await {
-                return result.map_err(|error| {
-                    Error::new(
-                        kind_of(&error),
-                        format!("volume {name} was not copied, and stays on its node: {error}"),
-                    )
-                });
-            }
-        }
+        with_progress(call, CutoverStep::new(name, action), &sent, progress).await.map_err(|error| {
+            Error::new(
+                kind_of(&error),
+                format!("volume {name} was not copied, and stays on its node: {error}"),
+            )
+        })
     }
 
     async fn cancel_transfer(&self, transfer: &CopyTransfer) {
@@ -188,6 +187,28 @@ impl CutoverNodes for VolumeClient {
         let response =
             tokio::time::timeout(READ_TIMEOUT, self.send(node, Method::POST, &path, Body::empty())).await;
         response.map_err(|_elapsed| self.error(node, ErrorKind::Unavailable, "no response"))?.map(drop)
+    }
+}
+
+fn counted(body: Incoming, sent_bytes: Arc<AtomicU64>) -> Body {
+    Body::new(http_body_util::BodyExt::map_frame(body, move |frame: Frame<Bytes>| {
+        sent_bytes.fetch_add(frame.data_ref().map_or(0, Bytes::len) as u64, Ordering::Relaxed);
+        frame
+    }))
+}
+
+/// Reports a step with the bytes sent so far, until a call ends.
+async fn with_progress<T>(
+    mut call: BoxFuture<'_, T>,
+    step: CutoverStep,
+    sent_bytes: &AtomicU64,
+    progress: CutoverProgress<'_>,
+) -> T {
+    loop {
+        progress(CutoverStep { done_bytes: sent_bytes.load(Ordering::Relaxed), ..step.clone() });
+        if let Ok(result) = tokio::time::timeout(PROGRESS_INTERVAL, &mut call).await {
+            return result;
+        }
     }
 }
 

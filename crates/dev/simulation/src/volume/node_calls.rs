@@ -54,7 +54,13 @@ impl NodeVolumes for NodeCalls {
         .await
     }
 
-    async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
+    async fn copy(
+        &self,
+        name: &str,
+        route: Transfer,
+        id: VolumeId,
+        _: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
         let original = call(route.source, |volumes, host| Ok(volumes.host(host).get(name).cloned())).await?;
         let writes = original.ok_or_else(|| Error::new(ErrorKind::NotFound, "no such volume"))?.writes;
         let name = name.to_owned();
@@ -101,7 +107,7 @@ impl CutoverNodes for NodeCalls {
     ) -> Result<(), Error> {
         match round {
             TransferRound::Precopy => call(transfer.route.target, |_, _| Ok(())).await,
-            TransferRound::Last => self.copy(&transfer.name, transfer.route, transfer.new_id).await,
+            TransferRound::Last => self.copy(&transfer.name, transfer.route, transfer.new_id, &|_| {}).await,
         }
     }
 

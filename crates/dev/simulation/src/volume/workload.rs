@@ -205,10 +205,11 @@ fn start_move(cluster: &mut Cluster, view: &View, (name, users): (&str, &'static
         };
         scale_users(0).await;
         let moving = async {
-            let first = tokio::time::timeout(time_limit, control.move_volume(&NodeCalls, &request)).await;
+            let first =
+                tokio::time::timeout(time_limit, control.move_volume(&NodeCalls, &request, &|_| {})).await;
             tracing::info!(?request, result = ?first, "simulation: volume move");
             if !matches!(first, Ok(Ok(()))) {
-                log("volume move again", control.move_volume(&NodeCalls, &request).await);
+                log("volume move again", control.move_volume(&NodeCalls, &request, &|_| {}).await);
             }
         };
         let scaling = async {

@@ -7,9 +7,7 @@ use store::{Change, View};
 
 use super::group::Group;
 use super::record::{self, Records};
-use super::{
-    CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, TransferRound, check_containers, in_use_error,
-};
+use super::{CopyTransfer, CutoverNodes, CutoverProgress, TransferRound, check_containers, in_use_error};
 use crate::volume_binding::{node_name, refusal};
 use crate::volume_move::MoveOperation;
 use crate::volume_move_plan::{self, Attempt, Record};
@@ -129,7 +127,7 @@ impl Control {
         let source = volume_move_plan::find_source(&view, &request.name, &request.from, target)?;
         let group = GroupMove { control: self, nodes, route: Transfer { source, target }, progress };
         match plan(&view, &request.name, group.route, self.proposer.now())? {
-            MovePlan::Offline => self.move_volume(nodes, request).await,
+            MovePlan::Offline => self.move_volume(nodes, request, progress).await,
             MovePlan::CleanUp(names) => {
                 for name in &names {
                     group.volume(name).remove_leftovers(&view).await?;
@@ -155,7 +153,13 @@ struct GroupMove<'a> {
 
 impl GroupMove<'_> {
     fn volume<'a>(&'a self, name: &'a str) -> MoveOperation<'a> {
-        MoveOperation { control: self.control, nodes: self.nodes, name, route: self.route }
+        MoveOperation {
+            control: self.control,
+            nodes: self.nodes,
+            name,
+            route: self.route,
+            progress: self.progress,
+        }
     }
 
     async fn run(&self, view: &View, records: &Records) -> Result<(), Error> {
@@ -178,7 +182,6 @@ impl GroupMove<'_> {
         };
         let mut result = Ok(());
         for (transfer, original) in transfers.iter().zip(originals) {
-            (self.progress)(CutoverStep::new(&transfer.name, "removing the original"));
             result = result.and(self.volume(&transfer.name).finish(transfer.new_id, &original).await);
         }
         result

@@ -1,8 +1,9 @@
 //! `volume move`, with interruptions and concurrent changes after each call to a node.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
-use control::{Error, MoveRequest};
+use control::{CutoverStep, Error, MoveRequest};
 use tokio::time::Instant;
 
 use crate::volume_nodes::{NAME, Nodes, id};
@@ -16,7 +17,7 @@ async fn bound() -> Nodes {
 
 async fn move_from(nodes: &Nodes, from: &str, to: &str) -> Result<(), Error> {
     let request = MoveRequest { name: NAME.into(), node: to.into(), from: from.into() };
-    nodes.cluster.control.move_volume(nodes, &request).await
+    nodes.cluster.control.move_volume(nodes, &request, &|_| {}).await
 }
 
 async fn move_to(nodes: &Nodes, to: &str) -> Result<(), Error> {
@@ -206,4 +207,15 @@ async fn original_with_a_reader_stays_recorded_and_is_removed_afterwards() {
     move_during(&nodes, number_of("before remove").await + 1, end_reader).await.unwrap();
 
     assert_eq!(nodes.describe(), "b=a db.1");
+}
+
+#[tokio::test]
+async fn move_of_a_stopped_volume_reports_its_steps() {
+    let (nodes, actions) = (bound().await, Mutex::new(Vec::<String>::new()));
+    let request = MoveRequest { name: NAME.into(), node: "b".into(), from: String::new() };
+    let report = |step: CutoverStep| actions.lock().unwrap().push(step.action);
+
+    nodes.cluster.control.move_volume(&nodes, &request, &report).await.unwrap();
+
+    assert_eq!(*actions.lock().unwrap(), ["copying", "removing the original"]);
 }

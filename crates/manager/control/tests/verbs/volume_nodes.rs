@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
-use control::{CopyRemoval, CopyStatus, Error, ErrorKind, NodeVolumes, Transfer, VolumeContainer};
+use control::{
+    CopyRemoval, CopyStatus, CutoverProgress, CutoverStep, Error, ErrorKind, NodeVolumes, Transfer,
+    VolumeContainer,
+};
 use model::{
     CopyState, FormatVersion, Node, NodeId, NodeVolume, Plugin, TaskVolume, VolumeBinding, VolumeId,
 };
@@ -166,7 +169,14 @@ impl NodeVolumes for Nodes {
         Err(Error::not_found("container", id))
     }
 
-    async fn copy(&self, name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
+    async fn copy(
+        &self,
+        name: &str,
+        route: Transfer,
+        id: VolumeId,
+        progress: CutoverProgress<'_>,
+    ) -> Result<(), Error> {
+        progress(CutoverStep::new(name, "copying"));
         let (_, content) = self.copy_of(route.source).ok_or_else(|| Error::not_found("volume", name))?;
         self.finish("export", ()).await?;
         if self.copy_of(route.target).is_some() {
