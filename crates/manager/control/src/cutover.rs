@@ -24,6 +24,7 @@ pub use restore::{BackupContent, Restored};
 pub use restore_plan::{VolumeBackup, VolumeRestore};
 pub use start::AwaitedReplicas;
 use store::View;
+use tokio::sync::watch;
 
 use crate::volume_binding::refusal;
 use crate::{Control, Error, ErrorKind, NodeVolumes, Transfer};
@@ -131,19 +132,19 @@ impl Control {
     ) -> Result<(), Error> {
         progress(CutoverStep::new(&records.names.join(", "), "stopping the replicas"));
         let limit = records.stop_timeout(&self.view());
-        self.poll_view(limit, |view| records.check_stopped(view)).await
+        poll_view(self.proposer.views(), limit, |view| records.check_stopped(view)).await
     }
+}
 
-    /// Waits until a check succeeds, or returns its last error.
-    async fn poll_view<T>(
-        &self,
-        limit: Duration,
-        check: impl Fn(&View) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        let mut views = self.proposer.views();
-        let _is_late = tokio::time::timeout(limit, views.wait_for(|view| check(view).is_ok())).await.is_err();
-        check(&self.view())
-    }
+/// Waits until a check succeeds, or returns its last error.
+async fn poll_view<T>(
+    mut views: watch::Receiver<View>,
+    limit: Duration,
+    check: impl Fn(&View) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let _is_late = tokio::time::timeout(limit, views.wait_for(|view| check(view).is_ok())).await.is_err();
+    let view = views.borrow().clone();
+    check(&view)
 }
 
 /// Refuses a copy with a running container that no cutover stops.

@@ -224,9 +224,40 @@ impl WriteBackend for Backend {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
     use crate::storage::MARKER;
     use crate::{Access, Location, Target};
+
+    #[test]
+    fn verification_is_repeated_while_a_prune_disturbs_it() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join(MARKER), "").unwrap();
+        let target =
+            Target { location: Location::Directory(directory.path().to_owned()), access: Access::ReadWrite };
+        let index = format!("index/{}", digest(b""));
+
+        for (prunes, has_findings, expected) in [
+            (0, true, (1, Ok(true))),
+            (4, true, (5, Ok(true))),
+            (5, true, (5, Err(ErrorKind::Locked))),
+            (5, false, (1, Ok(false))),
+        ] {
+            let (backend, attempts) = (Backend::new(Storage::new(&target, None).unwrap()), Cell::new(0));
+
+            let result = backend.retry_if_pruned(|| {
+                if attempts.replace(attempts.get() + 1) < prunes {
+                    backend.storage.write(&index, Bytes::new())?;
+                    backend.files(FileType::Index)?;
+                    backend.storage.remove(&index)?;
+                }
+                Ok(has_findings)
+            });
+
+            assert_eq!((attempts.get(), result.map_err(|error| error.kind)), expected);
+        }
+    }
 
     #[test]
     fn only_a_committed_snapshot_reaches_the_target() {

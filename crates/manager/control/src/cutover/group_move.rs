@@ -109,6 +109,18 @@ pub(super) fn commit(
     Ok(changes)
 }
 
+pub(super) async fn limit_last_round(
+    name: &str,
+    limit: Duration,
+    round: impl Future<Output = Result<(), Error>>,
+) -> Result<(), Error> {
+    tokio::time::timeout(limit, round).await.map_err(|_elapsed| {
+        refusal(format!(
+            "the last changes of volume {name} were not copied in time: stop its services, and try again"
+        ))
+    })?
+}
+
 fn attempt(transfer: &CopyTransfer) -> Attempt<'_> {
     Attempt { name: &transfer.name, route: transfer.route, original: transfer.original }
 }
@@ -245,9 +257,7 @@ impl GroupMove<'_> {
             let (name, volume) = (&transfer.name, self.volume(&transfer.name));
             let original = volume.wait_until_unused().await?;
             let round = self.nodes.transfer(transfer, TransferRound::Last, self.progress);
-            tokio::time::timeout(LAST_ROUND_TIMEOUT, round).await.map_err(|_elapsed| {
-                refusal(format!("the last changes of volume {name} were not copied in time: stop its services, and try again"))
-            })??;
+            limit_last_round(name, LAST_ROUND_TIMEOUT, round).await?;
             self.control.wait_for_report(name, self.route.target, Some(transfer.new_id)).await;
             let copy = self.nodes.status(self.route.target, name).await?;
             if original.id != transfer.original || copy.is_none_or(|copy| copy.id != transfer.new_id) {

@@ -8,7 +8,9 @@ use store::View;
 use tokio::time::Instant;
 
 use super::record::{Records, is_gone};
-use super::{AwaitedReplicas, CutoverNodes, CutoverProgress, CutoverStep, VolumeRestore, check_containers};
+use super::{
+    AwaitedReplicas, CutoverNodes, CutoverProgress, CutoverStep, VolumeRestore, check_containers, poll_view,
+};
 use crate::volume_binding::{node_name, refusal};
 use crate::volume_move_plan::random_id;
 use crate::{Control, Error, ErrorKind, find};
@@ -150,7 +152,8 @@ impl RestoreOperation<'_> {
         for (volume, id) in self.request.volumes.iter().zip(&self.ids) {
             let Some(service) = &volume.dump_service else { continue };
             (self.progress)(CutoverStep::new(&volume.name, &format!("waiting for service {service}")));
-            let task = self.control.poll_view(START_TIMEOUT, |view| ready_task(view, service, *id)).await?;
+            let views = self.control.proposer.views();
+            let task = poll_view(views, START_TIMEOUT, |view| ready_task(view, service, *id)).await?;
             self.content.load(&volume.name, node, *id, task).await?;
         }
         Ok(())
@@ -218,7 +221,7 @@ impl RestoreOperation<'_> {
 }
 
 /// Returns a ready task of a service that uses the copy with this id.
-fn ready_task(view: &View, service: &str, id: VolumeId) -> Result<TaskId, Error> {
+pub(super) fn ready_task(view: &View, service: &str, id: VolumeId) -> Result<TaskId, Error> {
     let mut tasks = view.tasks_of_service(find::service(view, service)?.id);
     let ready = tasks
         .find(|task| task.is_live() && task.is_ready() && task.volumes.iter().any(|it| it.id == Some(id)));

@@ -68,11 +68,8 @@ impl AwaitedReplicas {
         }
     }
 
-    async fn wait(&self, mut views: watch::Receiver<View>, limit: Duration) -> Result<(), Error> {
-        let started = views.wait_for(|view| self.check_running(view).is_ok());
-        let _is_late = tokio::time::timeout(limit, started).await.is_err();
-        let view = views.borrow().clone();
-        self.check_running(&view)
+    async fn wait(&self, views: watch::Receiver<View>, limit: Duration) -> Result<(), Error> {
+        super::poll_view(views, limit, |view| self.check_running(view)).await
     }
 }
 

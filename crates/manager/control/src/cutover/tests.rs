@@ -165,3 +165,19 @@ fn restore_that_dies_after_any_step_leaves_complete_data() {
         assert_eq!(placement(&cluster), expected, "{destination} {dump:?} {steps}");
     }
 }
+
+#[tokio::test]
+async fn last_round_of_a_move_has_a_deadline() {
+    let result = group_move::limit_last_round("data", Duration::ZERO, std::future::pending()).await;
+
+    assert!(result.unwrap_err().message.contains("volume data were not copied in time"));
+}
+
+#[tokio::test]
+async fn start_before_a_dump_is_loaded_has_a_deadline() {
+    let (_sender, views) = watch::channel(parse(&format!("{NODES} | {BOUND} | {DATABASE}")));
+
+    let result = poll_view(views, Duration::ZERO, |view| restore::ready_task(view, "db", copy("p"))).await;
+
+    assert_eq!(result.unwrap_err().message, "service db has not become ready on an empty volume");
+}
