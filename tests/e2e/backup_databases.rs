@@ -35,24 +35,31 @@ enum Process {
 #[test]
 fn fifty_backups_of_postgres_have_the_right_sums() {
     let script = include_str!("backup_databases/postgres.sh");
-    Database { image: "postgres", directory: "/var/lib/postgresql/data", interpreter: "sh", script }.test(50);
+    Database { image: "postgres", directory: "/var/lib/postgresql/data", interpreter: "sh", script }
+        .test("postgres", 50);
 }
 
 #[test]
 fn backups_of_mariadb_have_the_right_sums() {
     let script = include_str!("backup_databases/mariadb.sh");
-    Database { image: "mariadb", directory: "/var/lib/mysql", interpreter: "sh", script }.test(15);
+    Database { image: "mariadb", directory: "/var/lib/mysql", interpreter: "sh", script }.test("mariadb", 15);
 }
 
 #[test]
 fn backups_of_sqlite_have_the_right_sums() {
     let script = include_str!("backup_databases/sqlite.py");
-    Database { image: "python", directory: "/data", interpreter: "python3", script }.test(15);
+    Database { image: "python", directory: "/data", interpreter: "python3", script }.test("sqlite", 15);
+}
+
+#[test]
+fn backups_of_lmdb_have_the_right_sums() {
+    let script = include_str!("backup_databases/lmdb_bank.py");
+    Database { image: "python", directory: "/data", interpreter: "python3", script }.test("lmdb", 15);
 }
 
 impl Database {
-    fn test(&self, full_count: usize) {
-        let lab = &Lab::start(&format!("backup-{}", self.image), 3, 1);
+    fn test(&self, name: &str, full_count: usize) {
+        let lab = &Lab::start(&format!("backup-{name}"), 3, 1);
         self.start(lab);
         let mut target = S3Target::start(lab, "m1");
         lab.drover("m1", &format!("backup target set {} --keep 100", target.arguments())).success();

@@ -62,4 +62,10 @@ fn pages_of_resources_show_their_services_and_respect_roles() {
     browser.type_into("[name=content]", "confidential");
     browser.click("Create");
     show("secrets", &["token"]);
+
+    let unsaved = "service create --detach --name unsaved --replicas 0 --mount type=bind,source=/srv,target=/srv \
+                   --mount target=/cache --mount source=shared,target=/shared,volume-opt=type=nfs,volume-opt=device=:/shared \
+                   drover/whoami";
+    lab.drover("m1", unsaved).success();
+    show("backups", &["unsaved: a bind mount", "unsaved: an anonymous volume", "such as NFS"]);
 }
