@@ -1,9 +1,11 @@
 //! `stack deploy`
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, credentials};
-use engine_json::{Release, ReleaseRequest, ReleaseServiceRequest, ReleaseState, ServiceSpec};
+use engine_json::{Release, ReleaseAction, ReleaseRequest, ReleaseServiceRequest, ReleaseState, ServiceSpec};
 use format::escape;
 
 use super::objects::{self, CreatedIds, KnownObjects};
@@ -44,6 +46,10 @@ pub struct Arguments {
 }
 
 impl Arguments {
+    fn is_detached(&self, context: &Context) -> bool {
+        self.detach.unwrap_or(!context.console.is_terminal())
+    }
+
     fn failure_action<'a>(&'a self, plan: &'a DeploymentPlan) -> Option<&'a str> {
         self.failure_action.as_deref().or(plan.stack.failure_action.as_deref())
     }
@@ -51,8 +57,14 @@ impl Arguments {
 
 /// Who writes the services of a deployment.
 enum Execution {
-    Managers(Box<Release>),
+    Managers(Box<CommittedRelease>),
     Client(CreatedIds),
+}
+
+struct CommittedRelease {
+    release: Release,
+    /// Set if it has succeeded without a change, and its services are known to have converged.
+    is_settled: bool,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -77,10 +89,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     };
     let result = match execution {
         Execution::Client(ids) => separate_writes::deploy(context, &arguments, &plan, ids).await,
-        Execution::Managers(release) => {
-            let command = wait::resume_command(&release.stack, &release.id);
+        Execution::Managers(committed) => {
+            let command = wait::resume_command(&committed.release.stack, &committed.release.id);
             until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
-                follow(context, &arguments, &plan, *release).await
+                follow(context, &arguments, &plan, *committed).await
             })
             .await
         }
@@ -124,8 +136,8 @@ async fn submit(
             // The managers find the same order, but do not warn if pruning cannot wait.
             separate_writes::migrations::before_pruning(context, &plan).await?;
         }
-        if let Some(release) = release::create(context, stack, &request).await? {
-            return Ok((plan, Execution::Managers(Box::new(release))));
+        if let Some(committed) = Box::pin(commit_release(context, arguments, &plan, &request)).await? {
+            return Ok((plan, Execution::Managers(Box::new(committed))));
         }
         let cause = format!("stack {stack} is too large for one release");
         ensure!(
@@ -141,6 +153,32 @@ async fn submit(
             .write_error_line(&format!("warning: the message is not stored: {}", release::UNSUPPORTED));
     }
     Ok((plan, Execution::Client(ids)))
+}
+
+/// Commits a release, or returns `None` if it is too large. The tasks of an unchanged stack do not depend on the release,
+/// so they are read in the same round trip.
+async fn commit_release(
+    context: &Context,
+    arguments: &Arguments,
+    plan: &DeploymentPlan,
+    request: &ReleaseRequest,
+) -> Result<Option<CommittedRelease>> {
+    let stack = &arguments.options.stack;
+    let has_changes = !plan.removed.is_empty() || plan.services.iter().any(ServiceChange::is_written);
+    let names: BTreeSet<String> = plan.services.iter().map(|change| change.spec.name.clone()).collect();
+    let convergence = async {
+        if has_changes || arguments.is_detached(context) {
+            return anyhow::Ok(false);
+        }
+        // An error must not cancel the other request. The wait repeats these reads.
+        Ok(progress::unfinished_by_name(context, stack, &names).await.is_ok_and(|it| it.is_empty()))
+    };
+    let (release, has_converged) = tokio::try_join!(release::create(context, stack, request), convergence)?;
+    let Some(release) = release else { return Ok(None) };
+    let is_settled = has_converged
+        && release.state == ReleaseState::Succeeded
+        && release.services.iter().all(|service| service.action == ReleaseAction::Keep);
+    Ok(Some(CommittedRelease { release, is_settled }))
 }
 
 fn complete_request(
@@ -174,7 +212,7 @@ async fn follow(
     context: &mut Context,
     arguments: &Arguments,
     plan: &DeploymentPlan,
-    release: Release,
+    CommittedRelease { release, is_settled }: CommittedRelease,
 ) -> Result<()> {
     let stack = &arguments.options.stack;
     let mut wait = ReleaseWait::new(stack, Some(plan), arguments.quiet);
@@ -183,9 +221,11 @@ async fn follow(
     if objects::has_unused_versions(plan) && !release::is_another_unwritten(context, &release).await {
         objects::remove_unused_versions(context, stack, plan).await;
     }
-    let is_detached = arguments.detach.unwrap_or(!context.console.is_terminal());
+    let is_detached = arguments.is_detached(context);
     if !is_detached {
-        wait.run(context, release.clone(), AwaitedStage::Ended).await?;
+        if !is_settled {
+            wait.run(context, release.clone(), AwaitedStage::Ended).await?;
+        }
     } else if arguments.detach.is_none() && !plan.removed.is_empty() && !release::is_written(&release) {
         // Scripts rely on pruned services being gone when the command ends.
         wait.run(context, release.clone(), AwaitedStage::Written).await?;

@@ -3,7 +3,7 @@
 use client::fake::{Responses, responses};
 use serde_json::{Value, json};
 
-use super::{DEPLOY, KEY, SHOP, manager, run, write_requests};
+use super::{DEPLOY, KEY, SHOP, deployed, manager, run, write_requests};
 
 const CREATE: &str = "POST /drover/stacks/shop/releases";
 const LIST: &str = "GET /drover/stacks/shop/releases";
@@ -48,6 +48,30 @@ async fn deployment_repeats_no_request() {
     routes.sort();
     assert_eq!(outcome.code, 0, "{}", outcome.err);
     assert!(routes.windows(2).all(|pair| pair[0] != pair[1]), "{routes:?}");
+}
+
+#[tokio::test]
+async fn unchanged_stack_is_read_again_unless_it_was_settled_at_its_release() {
+    let kept = |state: &str| {
+        let mut kept = release(state);
+        kept["Services"][0]["Action"] = json!("keep");
+        kept
+    };
+    for (state, missing_replicas, expected) in [("succeeded", 0, 1), ("succeeded", 1, 2), ("running", 0, 2)] {
+        let mut all = manager_with(&kept("succeeded"));
+        all.extend(deployed().await);
+        all.insert(CREATE.into(), (200, kept(state)));
+        for (route, replicas) in [("GET /services", 0), ("GET /services #2", missing_replicas)] {
+            let mut services = all["GET /services"].1.clone();
+            services[0]["Spec"]["Mode"]["Replicated"]["Replicas"] = json!(replicas);
+            all.insert(route.into(), (200, services));
+        }
+
+        let outcome = run(&format!("{DEPLOY} --detach=false"), SHOP, all).await;
+
+        let reads = outcome.requests.iter().filter(|(route, _)| route.starts_with("GET /tasks")).count();
+        assert_eq!((outcome.code, reads), (0, expected), "{state} {missing_replicas}: {}", outcome.err);
+    }
 }
 
 #[tokio::test]
