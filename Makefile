@@ -68,6 +68,7 @@ bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, 
 	@$(BENCH) raft
 	@$(BENCH) net
 	@$(BENCH) routes
+	@$(BENCH) routes --kind published --services 10,4800
 	@$(BENCH) spike
 	@$(BENCH) cluster
 	@$(BENCH) scale
