@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use consensus::Proposer;
@@ -28,6 +28,7 @@ use crate::assignment::ManagerAddresses;
 use crate::caller;
 use crate::encoded_response::{EncodedBody, EncodedMessage, EncodedResponses};
 use crate::fan_out::{FanOut, FanOutHandle};
+use crate::heartbeat_waits::HeartbeatWaits;
 use crate::heartbeats::{self, HeartbeatSender};
 use crate::hello::Hello;
 use crate::isolation;
@@ -83,6 +84,7 @@ pub struct Dispatcher {
     overload: OverloadMonitor,
     excused_nodes: watch::Receiver<BTreeMap<NodeId, Vec<NodeId>>>,
     silent_nodes: watch::Receiver<Option<SilentNodes>>,
+    waits: watch::Receiver<HeartbeatWaits>,
     applied_indexes: AppliedIndexes,
     logs: LogBroker,
     connections: StreamBroker<pb::ConnectionData>,
@@ -101,6 +103,7 @@ thread_safe::declare!(Dispatcher {
     overload,
     excused_nodes,
     silent_nodes,
+    waits,
     applied_indexes,
     logs,
     connections
@@ -120,6 +123,7 @@ impl Dispatcher {
         let report_digests = ReportDigests::default();
         let overload = OverloadMonitor::default();
         let (excused_sender, excused_nodes) = watch::channel(BTreeMap::new());
+        let (waits_sender, waits) = watch::channel(HeartbeatWaits::default());
         let liveness_monitor = LivenessMonitor {
             proposer: proposer.clone(),
             tls: tls.clone(),
@@ -130,6 +134,8 @@ impl Dispatcher {
             overload_logged_at: BTreeMap::new(),
             excused_nodes: excused_sender,
             silent_nodes: silent_sender,
+            waits: waits_sender,
+            waits_updated_at: Instant::now(),
         };
         let revocation = Revocation::new(proposer.clone(), tls.clone());
         let applied_indexes = AppliedIndexes::default();
@@ -161,6 +167,7 @@ impl Dispatcher {
                 overload,
                 excused_nodes,
                 silent_nodes,
+                waits,
                 applied_indexes,
                 logs: LogBroker::default(),
                 connections: StreamBroker::default(),
@@ -400,7 +407,9 @@ impl dispatcher_server::Dispatcher for Dispatcher {
             self.heartbeats.send(node.id, node.status.state == NodeState::Ready);
         }
         let round_trip_max_ms = self.latency().to_any_node().as_millis() as u32;
-        Ok(Response::new(pb::RelayResponse { round_trip_max_ms }))
+        // An overload is reported from the thread of Raft, which does not use the response.
+        let waits = (overloaded_for_ms == 0).then(|| pb::HeartbeatWaits::from(&*self.waits.borrow()));
+        Ok(Response::new(pb::RelayResponse { round_trip_max_ms, waits }))
     }
 
     async fn watch_settled(

@@ -13,6 +13,7 @@ mod caller;
 mod dispatcher;
 mod encoded_response;
 mod fan_out;
+mod heartbeat_waits;
 mod heartbeats;
 mod hello;
 mod isolation;

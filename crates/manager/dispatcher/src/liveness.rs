@@ -8,6 +8,7 @@ use model::{Node, NodeId, NodeState, Role, TaskState, Timestamp};
 use store::{Change, Object, View};
 use timing::{ManagerLoad, Timing};
 
+use crate::heartbeat_waits::HeartbeatWaits;
 use crate::overload::{MISSING_AFTER, Manager, Overloads};
 use crate::planned_restart::{self, Restarts};
 
@@ -24,9 +25,10 @@ pub struct Liveness {
     /// The number of managers that agents may try, if this is the first leader after an outage.
     managers_after_outage: Option<usize>,
     last_heartbeats: BTreeMap<NodeId, Timestamp>,
-    /// The start of each silence that has lasted through a suspension of this leader, as if that had taken no time.
-    continued_silences: BTreeMap<NodeId, Timestamp>,
     first_check_at: Option<Timestamp>,
+    last_check_at: Option<Timestamp>,
+    /// The waits for the nodes that this leader has not heard, with the part of its predecessors.
+    waits: HeartbeatWaits,
     /// The time at which this leader first saw each new node. Its creation time is that of the log, which can be ahead.
     admitted_at: BTreeMap<NodeId, Timestamp>,
     /// The longest round-trip time on the way of each node's last heartbeat.
@@ -69,18 +71,13 @@ impl Liveness {
         Self { managers_after_outage: Some(managers), ..Self::new(now) }
     }
 
-    /// Continues the waits for the nodes that the detector before a suspension of this leader has never heard.
-    ///
-    /// A suspension can end sessions, so the other waits begin again. If all did, repeated suspensions would prevent any failover.
-    pub(crate) fn continue_waits(&mut self, previous: Self, view: &View, suspended_at: Timestamp) {
-        let suspension = self.leader_since.duration_since(suspended_at);
-        self.continued_silences = previous
-            .silent_for(view, Duration::ZERO, suspended_at)
-            .into_iter()
-            .filter(|id| !previous.last_heartbeats.contains_key(id))
-            .map(|id| (id, previous.last_contact(id).plus(suspension)))
-            .collect();
-        self.overloads = previous.overloads.postponed(suspension);
+    /// Continues the waits of the previous detector.
+    pub(crate) fn with_waits(self, waits: HeartbeatWaits) -> Self {
+        Self { waits, ..self }
+    }
+
+    pub(crate) fn waits(&self) -> &HeartbeatWaits {
+        &self.waits
     }
 
     pub(crate) fn set_round_trip(&mut self, node: NodeId, round_trip: Duration) {
@@ -112,8 +109,7 @@ impl Liveness {
     }
 
     fn last_contact(&self, node: NodeId) -> Timestamp {
-        let times = [&self.last_heartbeats, &self.continued_silences, &self.admitted_at];
-        *times.into_iter().find_map(|times| times.get(&node)).unwrap_or(&self.leader_since)
+        *self.last_heartbeats.get(&node).or(self.admitted_at.get(&node)).unwrap_or(&self.leader_since)
     }
 
     /// Returns the nodes that have been silent for longer than this, and are neither down nor in a planned restart.
@@ -138,7 +134,6 @@ impl Liveness {
             self.recent_silences.insert(node, since..now);
         }
         self.last_heartbeats.insert(node, now);
-        self.continued_silences.remove(&node);
     }
 
     /// Returns the nodes whose heartbeat is overdue, or was a moment ago.
@@ -197,12 +192,11 @@ impl Liveness {
             .managers()
             .filter_map(|node| Some((node.id, self.last_failure(node, timing, now)?)))
             .collect();
-        let missing = self.silent_for(view, timing.down_timeout(ManagerLoad::Normal) + MISSING_AFTER, now);
-        self.overloads.record_missing(missing.len() as u32, now);
         let others = view.unready_nodes().chain(view.restarting_nodes()).map(|node| node.id);
         let mut candidates: BTreeSet<_> =
             self.nodes_without_heartbeat(view, period, now).chain(others).collect();
         candidates.retain(|id| !self.restarts.is_awaited(*id));
+        self.record_silences(view, &candidates, &check);
         let changed_nodes = candidates
             .into_iter()
             .filter_map(|id| self.update_status(view.node(id)?, &check))
@@ -212,6 +206,31 @@ impl Liveness {
             .chain(lost_nodes.flat_map(|node| orphans(view, node.id, now)))
             .map(Change::Put)
             .collect()
+    }
+
+    /// Advances the waits for the candidates that this leader has not heard, and counts the missing nodes.
+    fn record_silences(&mut self, view: &View, candidates: &BTreeSet<NodeId>, check: &Check) {
+        let last_check = self.last_check_at.replace(check.now).unwrap_or(self.leader_since);
+        let unheard = candidates.iter().copied().filter(|id| {
+            !self.last_heartbeats.contains_key(id)
+                && view.node(*id).is_some_and(|node| node.status.state != NodeState::Down)
+        });
+        self.waits.advance(unheard, check.now.duration_since(last_check));
+        let missing_after = check.timing.down_timeout(ManagerLoad::Normal) + MISSING_AFTER;
+        let missing = self.silent_for(view, missing_after, check.now).len() as u32;
+        self.overloads.record_missing(missing, check.now);
+        self.waits.record_missing(missing, missing_after);
+    }
+
+    /// Returns `true` if this leader has waited long enough for a node, or all leaders together longer than any one would.
+    fn has_timed_out(&self, node: &Node, check: &Check) -> bool {
+        let timeout = self.timeout(node, check);
+        let (timing, load) =
+            (check.timing.with_round_trip(self.round_trip(node.id)), ManagerLoad::Reconnecting);
+        let longest =
+            timing.outage_timeout(load).max(timing.failover_timeout(load, timing.failure_tolerance));
+        self.overloads.counted_silence(self.last_contact(node.id), check.now) > timeout
+            || self.waits.counted(node.id) > timeout.max(longest)
     }
 
     /// Returns the silence after which a node is down.
@@ -233,10 +252,6 @@ impl Liveness {
             timing.down_timeout(load)
         } else if is_new(node) {
             timeout.max(Timing::JOIN_TIMEOUT)
-        } else if self.continued_silences.contains_key(&node.id) {
-            // This detector does not know which timeout applied before the suspension.
-            let load = ManagerLoad::Reconnecting;
-            timing.outage_timeout(load).max(timing.failover_timeout(load, timing.failure_tolerance))
         } else if let Some(timing) = check.after_outage.filter(|_| !has_heartbeat) {
             timeout.max(timing.with_round_trip(round_trip).outage_timeout(load))
         } else {
@@ -295,8 +310,7 @@ impl Liveness {
     fn update_status(&self, node: &Node, check: &Check) -> Option<Node> {
         let was_restarting = node.status.restart_deadline.is_some();
         let last_heartbeat = self.last_heartbeats.get(&node.id);
-        let since = self.last_contact(node.id);
-        let silence = check.now.duration_since(since);
+        let silence = check.now.duration_since(self.last_contact(node.id)).max(self.waits.total(node.id));
         let (state, message) = match node.status.state {
             NodeState::Down | NodeState::Unknown | NodeState::Disconnected
                 if last_heartbeat.is_some() && silence <= check.timing.heartbeat_validity() =>
@@ -304,7 +318,7 @@ impl Liveness {
                 (NodeState::Ready, String::new())
             }
             NodeState::Ready | NodeState::Unknown | NodeState::Disconnected
-                if self.overloads.counted_silence(since, check.now) > self.timeout(node, check) =>
+                if self.has_timed_out(node, check) =>
             {
                 let cause =
                     if was_restarting { "not back from a planned restart" } else { "heartbeat failure" };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use consensus::Proposer;
-use identity::{Latency, Tls};
+use identity::Tls;
 use model::{NodeId, NodeState, Timestamp};
 use store::View;
 use timing::Timing;
@@ -14,6 +14,7 @@ use tonic::transport::Channel;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
+use crate::heartbeat_waits::HeartbeatWaits;
 use crate::heartbeats::HeartbeatReceiver;
 use crate::liveness::{Liveness, SilentNodes};
 use crate::outage::OutageDetector;
@@ -23,6 +24,8 @@ use crate::report_digests::ReportDigests;
 
 /// The interval of calls without heartbeats. As the next leader, this manager needs to know how distant nodes can be.
 const FORWARD_INTERVAL_MAX: Duration = Duration::from_secs(2);
+/// A new leader ignores older waits, since another leader may have heard their nodes.
+const WAITS_AGE_MAX: Duration = Duration::from_secs(10);
 /// Larger clusters are checked only once per period, since a check visits all nodes.
 const IMMEDIATE_CHECK_NODES_MAX: usize = 100;
 /// The shortest time between two warnings about the same manager.
@@ -41,6 +44,9 @@ pub(crate) struct LivenessMonitor {
     pub excused_nodes: watch::Sender<BTreeMap<NodeId, Vec<NodeId>>>,
     /// Absent unless this manager detects failures.
     pub silent_nodes: watch::Sender<Option<SilentNodes>>,
+    /// The waits of the leader, as far as this manager knows them.
+    pub waits: watch::Sender<HeartbeatWaits>,
+    pub waits_updated_at: Instant,
 }
 
 /// The nodes whose heartbeats the leader has not received yet, each with the time of its last one.
@@ -86,6 +92,10 @@ impl LivenessMonitor {
         let follows_outage = status.leader.is_some() && outages.record_leader(now);
         // Heartbeats that were received during a long proposal count as well.
         record(recent, self.heartbeats.drain(), now);
+        let is_same_leader = matches!(role, MonitorRole::Leader { term, .. } if *term == status.term);
+        if !is_same_leader && self.waits_updated_at.elapsed() > WAITS_AGE_MAX {
+            self.set_waits(HeartbeatWaits::default());
+        }
         let latency = self.tls.latency();
         let to_managers = latency.to_managers();
         // Failure detection also restarts after the clock was set back.
@@ -105,24 +115,14 @@ impl LivenessMonitor {
                 self.check_liveness(liveness, now).await;
                 *last_check = now;
             }
-            (previous_role, true) => {
+            (_, true) => {
                 self.silent_nodes.send_replace(None);
-                let mut liveness = match follows_outage {
+                let liveness = match follows_outage {
                     true => Liveness::after_outage(now, status.members.len()),
                     false => Liveness::new(now),
                 };
-                if let MonitorRole::Leader { term, liveness: previous, checked_at } = previous_role
-                    && *term == status.term
-                    && *checked_at < now
-                {
-                    liveness.continue_waits(
-                        std::mem::take(&mut **previous),
-                        &self.proposer.view(),
-                        *checked_at,
-                    );
-                }
-                *role =
-                    MonitorRole::Leader { term: status.term, liveness: Box::new(liveness), checked_at: now };
+                let liveness = Box::new(liveness.with_waits(self.waits.borrow().clone()));
+                *role = MonitorRole::Leader { term: status.term, liveness, checked_at: now };
             }
             (MonitorRole::Follower { leader: known_leader, forwarded_at }, false) => {
                 let Some(leader) = &status.leader else { return };
@@ -134,7 +134,7 @@ impl LivenessMonitor {
                     && (!recent.is_empty() || forwarded_at.elapsed() >= FORWARD_INTERVAL_MAX)
                 {
                     *forwarded_at = Instant::now();
-                    forward_heartbeats(address, client, recent, &self.report_digests, latency).await;
+                    self.forward_heartbeats(address, client, recent).await;
                 }
             }
             (MonitorRole::Leader { .. }, false) => {
@@ -142,6 +142,40 @@ impl LivenessMonitor {
                 *role = MonitorRole::Follower { leader: None, forwarded_at: Instant::now() };
             }
         }
+    }
+
+    async fn forward_heartbeats(
+        &mut self,
+        leader: &str,
+        client: &mut DispatcherClient<Channel>,
+        recent: &mut RecentHeartbeats,
+    ) {
+        let latency = self.tls.latency();
+        let round_trip = |node_id: &String| {
+            let round_trip_ms = latency.to_node(node_id).as_millis() as u32;
+            (round_trip_ms > 0).then(|| pb::NodeRoundTrip { node_id: node_id.clone(), round_trip_ms })
+        };
+        let live: Vec<_> = recent.keys().map(NodeId::to_string).collect();
+        let round_trips = live.iter().filter_map(round_trip).collect();
+        let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
+        let reports = self.report_digests.take().into_iter().map(report).collect();
+        let limit = latency.session_timing().forward_timeout();
+        let request = pb::RelayRequest { live, reports, round_trips, overloaded_for_ms: 0 };
+        match tokio::time::timeout(limit, client.relay(request)).await {
+            Ok(Ok(response)) => {
+                recent.clear();
+                let pb::RelayResponse { round_trip_max_ms, waits } = response.into_inner();
+                latency.record_any_node(Duration::from_millis(round_trip_max_ms.into()));
+                self.set_waits(waits.unwrap_or_default().into());
+            }
+            Ok(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
+            Err(_) => tracing::debug!(leader, "the leader did not answer in time"),
+        }
+    }
+
+    fn set_waits(&mut self, waits: HeartbeatWaits) {
+        self.waits.send_replace(waits);
+        self.waits_updated_at = Instant::now();
     }
 
     fn log_overloads(&mut self) {
@@ -163,10 +197,11 @@ impl LivenessMonitor {
         }
     }
 
-    async fn check_liveness(&self, liveness: &mut Liveness, now: Timestamp) {
+    async fn check_liveness(&mut self, liveness: &mut Liveness, now: Timestamp) {
         let view = self.proposer.view();
         self.silent_nodes.send_replace(Some(liveness.silent_nodes(&view, now)));
         let changes = liveness.changes(&view, now);
+        self.set_waits(liveness.waits().clone());
         self.excused_nodes.send_replace(
             liveness
                 .excused_nodes(&view, now)
@@ -200,33 +235,6 @@ fn log_state_changes(before: &View, after: &View) {
 fn record(recent: &mut RecentHeartbeats, nodes: BTreeSet<NodeId>, now: Timestamp) {
     recent.extend(nodes.into_iter().map(|node| (node, now)));
     recent.retain(|_, received_at| now.duration_since(*received_at) < Timing::HEARTBEAT_AGE_MAX);
-}
-
-async fn forward_heartbeats(
-    leader: &str,
-    client: &mut DispatcherClient<Channel>,
-    recent: &mut RecentHeartbeats,
-    digests: &ReportDigests,
-    latency: &Latency,
-) {
-    let round_trip = |node_id: &String| {
-        let round_trip_ms = latency.to_node(node_id).as_millis() as u32;
-        (round_trip_ms > 0).then(|| pb::NodeRoundTrip { node_id: node_id.clone(), round_trip_ms })
-    };
-    let live: Vec<_> = recent.keys().map(NodeId::to_string).collect();
-    let round_trips = live.iter().filter_map(round_trip).collect();
-    let report = |(node, digest): (NodeId, u64)| pb::ReportDigest { node_id: node.to_string(), digest };
-    let reports = digests.take().into_iter().map(report).collect();
-    let limit = latency.session_timing().forward_timeout();
-    let request = pb::RelayRequest { live, reports, round_trips, overloaded_for_ms: 0 };
-    match tokio::time::timeout(limit, client.relay(request)).await {
-        Ok(Ok(response)) => {
-            recent.clear();
-            latency.record_any_node(Duration::from_millis(response.get_ref().round_trip_max_ms.into()));
-        }
-        Ok(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
-        Err(_) => tracing::debug!(leader, "the leader did not answer in time"),
-    }
 }
 
 #[cfg(test)]

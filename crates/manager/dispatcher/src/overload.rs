@@ -34,8 +34,12 @@ pub(crate) fn recovery_time(delay: Duration) -> Duration {
 fn extension(overloaded: Duration, missing_peak: u32) -> Duration {
     // An exponential backoff is about as long as the failures before it.
     let backoff = overloaded.min(SessionTiming::BACKOFF_MAX);
-    let needed = EXTENSION_BASE + EXTENSION_PER_NODE * missing_peak.saturating_sub(1);
-    (overloaded + backoff).min(needed).min(EXTENSION_MAX)
+    (overloaded + backoff).min(extension_max(missing_peak))
+}
+
+/// Returns the same for an overload that does not end.
+pub(crate) fn extension_max(missing_peak: u32) -> Duration {
+    (EXTENSION_BASE + EXTENSION_PER_NODE * missing_peak.saturating_sub(1)).min(EXTENSION_MAX)
 }
 
 /// A manager, as another one or itself sees it.
@@ -69,15 +73,6 @@ impl Overloads {
     pub fn record_missing(&mut self, nodes: u32, now: Timestamp) {
         self.peaks.retain(|(_, peak)| *peak > nodes);
         self.peaks.push((now, nodes));
-    }
-
-    /// Returns the same history, as if it had happened later.
-    pub fn postponed(mut self, delay: Duration) -> Self {
-        let bounds = self.times.iter_mut().flat_map(|(time, _)| [&mut time.start, &mut time.end]);
-        for time in bounds.chain(self.peaks.iter_mut().map(|(time, _)| time)) {
-            *time = time.plus(delay);
-        }
-        self
     }
 
     /// Returns the part of a silence that counts towards the timeout.

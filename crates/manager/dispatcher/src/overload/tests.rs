@@ -132,34 +132,3 @@ fn peak_before_a_silence_does_not_extend_it() {
 
     assert_eq!([9, 19, 39].map(|start| overloads.counted_silence(at(start), at(99)).as_secs()), [0, 60, 50]);
 }
-
-#[test]
-fn repeated_suspensions_of_the_leader_begin_a_wait_again_only_once() {
-    let view = notation::parse("node a manager | node dead | node slow");
-    let [leader, dead, slow] = ["a", "dead", "slow"].map(|name| notation::node(name).id);
-    for (running, suspended) in [(1, 2), (3, 600), (12, 3), (15, 2)] {
-        let (mut liveness, mut second, mut first_down) = (Liveness::new(at(0)), 0, None);
-        liveness.record_heartbeat(dead, at(0));
-
-        // The seconds in which the leader has run since its first suspension.
-        for elapsed in 0..60 {
-            if elapsed % running == 0 {
-                let previous = std::mem::replace(&mut liveness, Liveness::new(at(second + suspended)));
-                liveness.continue_waits(previous, &view, at(second));
-                second += suspended;
-            }
-            second += 1;
-            liveness.record_heartbeat(leader, at(second));
-            if elapsed >= 14 {
-                liveness.record_heartbeat(slow, at(second));
-            }
-            liveness.record_overload(at(second - 1)..at(second), [Manager::Local].into());
-            for change in liveness.changes(&view, at(second)) {
-                assert!(matches!(change, Change::Put(Object::Node(node)) if node.id == dead));
-                first_down = first_down.or(Some(elapsed));
-            }
-        }
-
-        assert_eq!(first_down, Some(22), "runs for {running} s, is suspended for {suspended} s");
-    }
-}
