@@ -1,6 +1,7 @@
-//! Loss of managers under load: first the leader's daemon is killed, then those of all managers at once.
+//! Failures of the leader, and of all managers at once.
 
-use std::time::Instant;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 use crate::support::{Lab, Load, Service, eventually, fetch, format_duration};
 
@@ -106,4 +107,25 @@ fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
     web.wait_until_running(10);
     web.remove();
     lab.wait_until_clean();
+}
+
+#[test]
+fn repeated_elections_do_not_prevent_the_detection_of_a_dead_node() {
+    // A freeze causes an election, and the next one comes before any timeout of the new leader.
+    const FREEZE: Duration = Duration::from_millis(2200);
+    const TERM: Duration = Duration::from_secs(4);
+    let lab = Lab::start("elections", 3, 2);
+
+    lab.run_lab("kill", &["w1"]).success();
+
+    eventually(90, "w1 is down", || {
+        let leader = lab.leader("m1")?;
+        lab.run_lab("pause", &[&leader]).success();
+        sleep(FREEZE);
+        lab.run_lab("resume", &[&leader]).success();
+        sleep(TERM);
+        let nodes = lab.nodes("m1")?;
+        assert_eq!(nodes["w2"].0, "Ready");
+        if nodes["w1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
+    });
 }

@@ -17,6 +17,7 @@ const LONG: &[&str] = &[
     "tests/backup_volumes::backups_continue",
     "tests/build_cache_property::",
     "tests/daemon_crashes::two_hundred_containers",
+    "tests/leader_failure::repeated_elections",
     "tests/manual::whole_tutorial",
     "tests/node_drain::ten_rounds",
     "tests/planned_restart::single_manager",
