@@ -42,16 +42,16 @@ async fn wait_for_isolation(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use consensus::{Member, MemberRole, Role};
 
     use super::*;
 
-    fn status(is_led: bool) -> consensus::Status {
-        let leader = Member {
+    pub fn status(leader_address: Option<&str>) -> consensus::Status {
+        let leader = |address: &str| Member {
             raft_id: 2,
             node_id: "m2".into(),
-            address: "127.0.0.1:1".into(),
+            address: address.into(),
             role: MemberRole::Voter,
             is_reachable: true,
         };
@@ -59,7 +59,7 @@ mod tests {
             raft_id: 1,
             role: Role::Follower,
             term: 1,
-            leader: is_led.then_some(leader),
+            leader: leader_address.map(leader),
             applied: 1,
             members: [].into(),
             removed: [].into(),
@@ -69,16 +69,16 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn election_ends_no_session_and_a_lost_cluster_does() {
-        let (statuses, watched) = watch::channel(status(true));
+        let (statuses, watched) = watch::channel(status(Some("m2")));
         let connection_lost = wait_for_isolation(watched, Latency::default());
         tokio::pin!(connection_lost);
         let election = timing::SessionTiming::LEADERLESS_TIMEOUT_MIN / 2;
 
-        statuses.send_replace(status(false));
+        statuses.send_replace(status(None));
         assert!(tokio::time::timeout(election, &mut connection_lost).await.is_err());
-        statuses.send_replace(status(true));
+        statuses.send_replace(status(Some("m2")));
         assert!(tokio::time::timeout(election * 3, &mut connection_lost).await.is_err());
-        statuses.send_replace(status(false));
+        statuses.send_replace(status(None));
 
         assert_eq!(connection_lost.await, "this manager does not hear from a leader");
     }

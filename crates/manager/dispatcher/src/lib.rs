@@ -18,6 +18,7 @@ mod heartbeats;
 mod hello;
 mod isolation;
 mod keepers;
+mod leader_call;
 mod liveness;
 mod liveness_monitor;
 mod log_broker;

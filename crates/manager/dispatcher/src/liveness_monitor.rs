@@ -16,6 +16,7 @@ use wire::pb::dispatcher_client::DispatcherClient;
 
 use crate::heartbeat_waits::HeartbeatWaits;
 use crate::heartbeats::HeartbeatReceiver;
+use crate::leader_call::call_leader;
 use crate::liveness::{Liveness, SilentNodes};
 use crate::outage::OutageDetector;
 use crate::overload::Manager;
@@ -161,15 +162,15 @@ impl LivenessMonitor {
         let reports = self.report_digests.take().into_iter().map(report).collect();
         let limit = latency.session_timing().forward_timeout();
         let request = pb::RelayRequest { live, reports, round_trips, overloaded_for_ms: 0 };
-        match tokio::time::timeout(limit, client.relay(request)).await {
-            Ok(Ok(response)) => {
+        match call_leader(self.proposer.statuses(), leader, limit, client.relay(request)).await {
+            Some(Ok(response)) => {
                 recent.clear();
                 let pb::RelayResponse { round_trip_max_ms, waits } = response.into_inner();
                 latency.record_any_node(Duration::from_millis(round_trip_max_ms.into()));
                 self.set_waits(waits.unwrap_or_default().into());
             }
-            Ok(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
-            Err(_) => tracing::debug!(leader, "the leader did not answer in time"),
+            Some(Err(status)) => tracing::debug!(leader, %status, "the leader refused forwarded heartbeats"),
+            None => tracing::debug!(leader, "the leader did not answer in time"),
         }
     }
 

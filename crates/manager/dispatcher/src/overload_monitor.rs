@@ -13,6 +13,7 @@ use tonic::transport::Channel;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
+use crate::leader_call::call_leader;
 use crate::overload::{Manager, RECOVERY_TIME_MAX, recovery_time};
 
 /// The overload of this manager, and on the leader also that of the others. Clones share it.
@@ -81,10 +82,11 @@ impl OverloadMonitor {
             let known = connection.take().filter(|(address, _)| *address == leader);
             let channel = known.map_or_else(|| identity::raft_channel(&leader, &tls), |(_, channel)| channel);
             let mut client = DispatcherClient::new(channel.clone());
-            connection = Some((leader, channel));
+            connection = Some((leader.clone(), channel));
             let call = client.relay(pb::RelayRequest { overloaded_for_ms, ..Default::default() });
             let limit = tls.latency().session_timing().forward_timeout();
-            let is_reported = matches!(tokio::time::timeout(limit, call).await, Ok(Ok(_)));
+            let is_reported =
+                matches!(call_leader(proposer.statuses(), &leader, limit, call).await, Some(Ok(_)));
             tracing::debug!(overloaded_for_ms, is_reported, "sent an overload to the leader");
         }
     }
