@@ -1,6 +1,6 @@
 """The fields of requests about the cluster and its objects, in the API versions 1.24 to 1.54."""
 
-from case import Case, header_only, kept, refused, used, warned
+from case import Case, Outcome, header_only, kept, refused, used, warned
 from containers import BIND, HEALTHCHECK, MIB, MOUNTS, SECOND, ULIMITS
 
 OVERLAY = "overlay"
@@ -100,9 +100,8 @@ RAFT = {
     "SnapshotInterval": 999,
     "KeepOldSnapshots": 1,
     "LogEntriesForSlowFollowers": 99,
-    "ElectionTick": 20,
-    "HeartbeatTick": 2,
 }
+TICKS = {"ElectionTick": 20, "HeartbeatTick": 2}
 SWARM_SETTINGS = {
     "Name": "default",
     "Labels": {"a": "b"},
@@ -125,13 +124,14 @@ def certificate_authorities(parent: str) -> list[Case]:
 
 
 def init(address: str) -> list[Case]:
-    """Returns the cases for a host without a cluster; the last one creates it."""
+    """Returns the cases for a host without a cluster; the last two create it, and create it again."""
     addresses = {"ListenAddr": f"{address}:2377", "AdvertiseAddr": address, "DataPathAddr": address}
     pools = {"DefaultAddrPool": ["10.20.0.0/16"], "SubnetSize": 25, "DataPathPort": 4790}
     spec = SWARM_SETTINGS | {"CAConfig": {"ForceRotate": 1, "NodeCertExpiry": 99_999 * SECOND}}
     return [
         *certificate_authorities("Spec.CAConfig"),
         used(Spec=spec, ForceNewCluster=False, AutoLockManagers=True, Availability="active", **addresses, **pools),
+        Case(Outcome.HEADER_ONLY, {"ForceNewCluster": True, "Spec": {"Raft": TICKS}}, "Spec.Raft.ElectionTick"),
     ]
 
 
@@ -140,7 +140,12 @@ def join(address: str, manager: str, token: str) -> list[Case]:
     return [used(RemoteAddrs=[f"{manager}:2377"], JoinToken=token, Availability="drain", **addresses)]
 
 
-SWARM = [*certificate_authorities("CAConfig"), kept(**SWARM_SETTINGS), kept("CAConfig", ForceRotate=2)]
+SWARM = [
+    *certificate_authorities("CAConfig"),
+    kept(**SWARM_SETTINGS),
+    kept("CAConfig", ForceRotate=2),
+    *(header_only(f"Raft.{name}", value) for name, value in TICKS.items()),
+]
 UNLOCK = [refused("UnlockKey", "a", "not locked")]
 AUTH = [
     used(username="a", password="b", serveraddress="localhost:5000"),

@@ -86,11 +86,16 @@ const NOT_OF_IMAGES: &str = "images do not have it";
 const STEP_CONTAINERS: &str = "the containers of steps are always removed";
 const NO_INTERMEDIATE_IMAGES: &str = "builds leave no intermediate images";
 const CLUSTER_VOLUMES: &str = "a volume belongs to its host";
+const RAFT_TIMEOUTS: &str = "managers derive their timeouts from measured round trips";
 
 const MOUNT: &[Rule] = &[
     warn("Mounts.*.Consistency", "it applies to macOS only; mounts are always consistent"),
     warn("Mounts.*.ClusterOptions", CLUSTER_VOLUMES),
 ];
+
+/// Clients send back the inspected settings of the cluster.
+const RAFT: &[Rule] =
+    &[header_only("Raft.ElectionTick", RAFT_TIMEOUTS), header_only("Raft.HeartbeatTick", RAFT_TIMEOUTS)];
 
 /// The rules for resource limits, which are in this object.
 macro_rules! resources {
@@ -256,12 +261,16 @@ impl RequestBody for NodeSpec {
 }
 
 impl RequestBody for SwarmSpec {
+    const RULES: &[&[Rule]] = &[RAFT];
+
     fn label_warnings(&self) -> Vec<String> {
         describe_labels(Object::Cluster, &self.labels)
     }
 }
 
 impl RequestBody for InitRequest {
+    const RULES: &[&[Rule]] = &[RAFT];
+
     fn label_warnings(&self) -> Vec<String> {
         describe_labels(Object::Cluster, &self.spec.labels)
     }
