@@ -97,7 +97,7 @@ fn loopback_ports_are_closed_to_neighbours_and_containers() {
     // Both tasks are on the ingress network, and on the bridge of their host.
     wait_until_open(&lab, "m1", "127.0.0.1:8704");
     let [db, web] = ["db", "web"].map(|name| {
-        let id = drover.run(&format!("ps -q --filter name={name}.1")).success();
+        let id = drover.run(&format!("ps -q --filter name=^{name}.1")).success();
         let pid = drover.run(&format!("inspect --format {{{{.State.Pid}}}} {id}")).success();
         format!("nsenter --net=/proc/{pid}/ns/net")
     });

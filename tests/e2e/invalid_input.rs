@@ -103,7 +103,7 @@ fn ports(lab: &Lab) {
     assert!(fetch(lab.address("w1"), 8080).is_err(), "another process has the port there");
     eventually(60, "the daemon names the port it cannot open", || {
         let log = std::fs::read_to_string(lab.host_dir("w1").join("daemon.log")).unwrap();
-        if log.contains("8080") { Ok(()) } else { Err(log) }
+        if log.contains("port=8080 ") { Ok(()) } else { Err(log) }
     });
     lab.sh("w1", &format!("kill $(cat {})", pid_file.display())).success();
     eventually(10, "w1 serves once the port is free", || fetch_from_replicas(lab.address("w1"), 8080, 3));

@@ -38,7 +38,7 @@ fn all_nodes_use_the_data_path_port_of_their_cluster() {
     });
     for host in lab.hosts() {
         let sockets = lab.sh(host, "ss -Huln").success();
-        assert!(sockets.contains(":7789") && !sockets.contains(":4789"), "{host}: {sockets}");
+        assert!(sockets.contains(":7789") && !sockets.contains(":4789 "), "{host}: {sockets}");
     }
 }
 

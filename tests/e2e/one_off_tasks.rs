@@ -25,7 +25,6 @@ fn one_off_task_has_the_settings_and_data_of_its_service() {
     assert_eq!((output.code, &*output.stdout, &*output.stderr), (Some(3), "a {{c}} piped hidden", "problem"));
     assert_eq!(lab.drover("m1", "service run db -- missing").code, Some(127));
     assert_eq!(lab.drover("m1", "service run --slot 2 db -- true").code, Some(125));
-    lab.drover("w1", "exec db true").fails_with(&["No such container: db", "on a manager"]);
 
     let mut client = lab.client(&lab.socket("m1"));
     client.args(["service", "run", "db", "--", "sh", "-c", "echo started; sleep 999"]);
@@ -39,4 +38,6 @@ fn one_off_task_has_the_settings_and_data_of_its_service() {
         let left = lab.drover("w1", "container ls --all --quiet").into_result()?;
         if left.is_empty() { Ok(()) } else { Err(left) }
     });
+    // No container is left whose id could begin with `db`.
+    lab.drover("w1", "exec db true").fails_with(&["No such container: db", "on a manager"]);
 }

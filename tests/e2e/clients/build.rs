@@ -55,7 +55,7 @@ fn options_take_effect_or_are_reported() {
     );
 
     assert!(output.contains("ü=1 99") && output.contains("7168"), "{output}");
-    assert_eq!(project.sh("docker inspect -f '{{.Config.Labels.k}}' a").success(), "v");
+    assert_eq!(project.sh("docker image inspect -f '{{.Config.Labels.k}}' a").success(), "v");
     project.sh("docker build --target host .").fails_with(&["network.host"]);
     project.build("--target host --network host --provenance=false --cache-to type=inline --load .");
     project

@@ -163,7 +163,7 @@ fn exits(lab: &Lab) -> Vec<Failure<'_>> {
             .logs_marker(),
         Failure::new("killed without a restart", "not-restarted", "once")
             .induce(&format!("{CREATE} --name once {once} {IDLE}"))
-            .induce("drover kill $(drover ps -q --filter name=once)")
+            .induce("drover kill $(drover ps -q --filter name=^once)")
             .says(&["status 137"])
             .repair("--force", update(lab, "--force once"))
             .answers(),

@@ -24,7 +24,7 @@ pub fn switch_and_revert(test: &str, flags: &str) {
     sh(&format!("{create} lost localhost:5000/lost:1 sleep 1000")).success();
     swarm.wait_until_running("db", 1);
     swarm.wait_until_running("lost", 1);
-    sh("docker exec $(docker ps -qf name=db) touch /data/kept").success();
+    sh("docker exec $(docker ps -qf name=^db) touch /data/kept").success();
 
     sh("docker rmi -f localhost:5000/lost:1").success();
     sh("drover swarm import switch lost").fails_with(&["--accept-risk missing-image"]);
@@ -34,9 +34,9 @@ pub fn switch_and_revert(test: &str, flags: &str) {
     sh("iptables -I DOCKER-USER -s 192.0.2.99 -j DROP").success();
     sh("drover swarm import switch --refuse-risks db").fails_with(&["--accept-risk firewall-rules"]);
     sh("drover swarm import switch db").prints(&["db runs in Drover"]);
-    sh("drover exec $(drover ps -qf name=db) ls /data").prints(&["kept"]);
+    sh("drover exec $(drover ps -qf name=^db) ls /data").prints(&["kept"]);
     sh("drover swarm import finish").prints(&["hand over the socket"]);
 
     sh("drover swarm import revert db").prints(&["db runs in Swarm"]);
-    sh("docker exec $(docker ps -qf name=db) ls /data").prints(&["kept"]);
+    sh("docker exec $(docker ps -qf name=^db) ls /data").prints(&["kept"]);
 }
