@@ -142,9 +142,9 @@ def join(address: str, manager: str, token: str) -> list[Case]:
 
 SWARM = [
     *certificate_authorities("CAConfig"),
+    *(refused(f"Raft.{name}", value, "heartbeat tick") for name, value in TICKS.items()),
     kept(**SWARM_SETTINGS),
     kept("CAConfig", ForceRotate=2),
-    *(header_only(f"Raft.{name}", value) for name, value in TICKS.items()),
 ]
 UNLOCK = [refused("UnlockKey", "a", "not locked")]
 AUTH = [

@@ -191,8 +191,6 @@ def check_cluster(run: Run) -> None:
     for route, path, cases in [("/nodes/{id}", node, cluster.NODE), ("/swarm", "/swarm", cluster.SWARM)]:
         for case in cases:
             spec = daemon.get(path)["Spec"]
-            # Its ticks would add warnings to each case.
-            spec.pop("Raft", None)
             run.send(
                 f"{route}/update",
                 f"{path}/update?version={run.version(path)}",

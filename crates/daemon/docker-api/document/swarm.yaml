@@ -229,8 +229,8 @@ components:
         SnapshotInterval: {type: integer, description: Number of entries between two snapshots.}
         KeepOldSnapshots: {type: integer, description: Number of snapshots that are kept beside the latest.}
         LogEntriesForSlowFollowers: {type: integer, description: Number of entries that are kept for slow followers.}
-        ElectionTick: {type: integer, description: Stored without effect; timeouts follow the round trips.}
-        HeartbeatTick: {type: integer, description: Stored without effect.}
+        ElectionTick: {type: integer, description: Has no effect; an update cannot change it.}
+        HeartbeatTick: {type: integer, description: Has no effect; an update cannot change it.}
 
     DispatcherConfig:
       type: object

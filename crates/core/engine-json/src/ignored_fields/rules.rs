@@ -93,10 +93,6 @@ const MOUNT: &[Rule] = &[
     warn("Mounts.*.ClusterOptions", CLUSTER_VOLUMES),
 ];
 
-/// Clients send back the inspected settings of the cluster.
-const RAFT: &[Rule] =
-    &[header_only("Raft.ElectionTick", RAFT_TIMEOUTS), header_only("Raft.HeartbeatTick", RAFT_TIMEOUTS)];
-
 /// The rules for resource limits, which are in this object.
 macro_rules! resources {
     ($parent:literal) => {
@@ -261,15 +257,16 @@ impl RequestBody for NodeSpec {
 }
 
 impl RequestBody for SwarmSpec {
-    const RULES: &[&[Rule]] = &[RAFT];
-
     fn label_warnings(&self) -> Vec<String> {
         describe_labels(Object::Cluster, &self.labels)
     }
 }
 
 impl RequestBody for InitRequest {
-    const RULES: &[&[Rule]] = &[RAFT];
+    const RULES: &[&[Rule]] = &[&[
+        header_only("$.Spec.Raft.ElectionTick", RAFT_TIMEOUTS),
+        header_only("$.Spec.Raft.HeartbeatTick", RAFT_TIMEOUTS),
+    ]];
 
     fn label_warnings(&self) -> Vec<String> {
         describe_labels(Object::Cluster, &self.spec.labels)
