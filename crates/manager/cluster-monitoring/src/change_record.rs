@@ -4,9 +4,9 @@ use std::sync::{Arc, LazyLock};
 
 use engine_json::extension::{TaskEntry, WatchEvent};
 use model::{NodeId, ServiceId, SpecVersion, StatusText, Task, TaskId, TaskState};
-use store::{Difference, Object};
+use store::{Difference, Object, View};
 
-use crate::changes::{event_of, milliseconds};
+use crate::changes::{event_of, milliseconds, snapshot_without_tasks};
 
 /// The usual size of a task without an error as JSON, rounded up.
 const TASK_JSON_BYTES: usize = 240;
@@ -22,7 +22,16 @@ pub(crate) struct ChangeRecord {
     pub size_bytes: usize,
 }
 
+/// A [`WatchEvent`] in a fraction of its memory.
+#[derive(Debug)]
+pub(crate) struct CompactEvent {
+    /// The line without tasks. Nodes and services consist of strings, and are smaller as JSON than as entries.
+    others: Arc<str>,
+    groups: Box<[RowGroup]>,
+}
+
 /// Consecutive tasks, with the fields that they have in common.
+#[derive(Debug)]
 struct RowGroup {
     service: ServiceId,
     spec_version: SpecVersion,
@@ -31,6 +40,7 @@ struct RowGroup {
 }
 
 /// The other fields of a [`TaskEntry`], in 64 bytes.
+#[derive(Debug)]
 struct TaskRow {
     id: TaskId,
     slot: u32,
@@ -50,19 +60,38 @@ impl ChangeRecord {
         if tasks.is_empty() && others.is_empty() {
             return None;
         }
-        // Nodes and services consist of strings, and are smaller as JSON than as entries.
-        let others = line(&others);
-        let groups =
-            tasks.chunk_by(|a, b| a.template_id() == b.template_id() && a.status.err == b.status.err);
-        let groups: Box<[RowGroup]> = groups.map(RowGroup::new).collect();
-        let size_bytes = others.len() + groups.iter().map(RowGroup::json_bytes).sum::<usize>();
-        let serializer: Serializer = Box::new(move || add_tasks(others, &groups));
+        let event = CompactEvent::new(&others, &tasks);
+        let size_bytes = event.others.len() + event.groups.iter().map(RowGroup::json_bytes).sum::<usize>();
+        let serializer: Serializer = Box::new(move || event.line());
         Some(Self { line: LazyLock::new(serializer), size_bytes })
     }
 
     /// Returns the event as a line of JSON.
     pub fn line(&self) -> Arc<str> {
         Arc::clone(LazyLock::force(&self.line))
+    }
+}
+
+impl CompactEvent {
+    fn new(others: &WatchEvent, tasks: &[&Task]) -> Self {
+        let groups =
+            tasks.chunk_by(|a, b| a.template_id() == b.template_id() && a.status.err == b.status.err);
+        Self { others: line(others), groups: groups.map(RowGroup::new).collect() }
+    }
+
+    /// Returns the complete state.
+    pub fn snapshot(view: &View, time: i64) -> Self {
+        let tasks: Vec<&Task> = view.tasks().map(|task| &**task).collect();
+        Self::new(&snapshot_without_tasks(view, time), &tasks)
+    }
+
+    /// Returns the event as a line of JSON.
+    pub fn line(&self) -> Arc<str> {
+        if self.groups.is_empty() {
+            return Arc::clone(&self.others);
+        }
+        let others: WatchEvent = serde_json::from_str(&self.others).expect("the line is that of an event");
+        line(&WatchEvent { tasks: self.groups.iter().flat_map(RowGroup::entries).collect(), ..others })
     }
 }
 
@@ -113,14 +142,6 @@ impl RowGroup {
 
 fn written_task(difference: &Difference) -> Option<&Task> {
     if let (_, Some(Object::Task(task))) = difference.sides() { Some(task) } else { None }
-}
-
-fn add_tasks(others: Arc<str>, groups: &[RowGroup]) -> Arc<str> {
-    if groups.is_empty() {
-        return others;
-    }
-    let others: WatchEvent = serde_json::from_str(&others).expect("the line is that of an event");
-    line(&WatchEvent { tasks: groups.iter().flat_map(RowGroup::entries).collect(), ..others })
 }
 
 /// Returns an event as a line of JSON.

@@ -9,12 +9,16 @@ const NANOSECONDS_PER_MILLISECOND: i64 = 1_000_000;
 
 /// Returns the complete state. The time is in milliseconds since 1970-01-01 UTC.
 pub fn snapshot(view: &View, time: i64) -> WatchEvent {
+    let tasks = view.tasks().map(|task| task_entry(task)).collect();
+    WatchEvent { tasks, ..snapshot_without_tasks(view, time) }
+}
+
+pub(crate) fn snapshot_without_tasks(view: &View, time: i64) -> WatchEvent {
     WatchEvent {
         time,
         is_snapshot: true,
         nodes: view.nodes().map(|node| node_entry(node)).collect(),
         services: view.services().map(|service| service_entry(service)).collect(),
-        tasks: view.tasks().map(|task| task_entry(task)).collect(),
         ..WatchEvent::default()
     }
 }

@@ -9,7 +9,7 @@ use store::{Difference, Object, View};
 use tokio::sync::watch;
 
 use crate::EventLog;
-use crate::change_record::{ChangeRecord, line};
+use crate::change_record::{ChangeRecord, CompactEvent, line};
 use crate::changes::{milliseconds, snapshot};
 
 /// The time that is covered.
@@ -22,6 +22,8 @@ const RESOLUTION: Duration = Duration::from_secs(1);
 const BYTES_MAX: usize = 64 << 20;
 /// The size from which the next segment begins early, since only whole segments are removed.
 const SEGMENT_BYTES_MAX: usize = BYTES_MAX / 4;
+/// The number of tasks up to which a copy of the state is smaller than the objects that a full segment replaces.
+const COPIED_TASKS_MAX: usize = 250_000;
 
 /// The changes of the cluster state in the last hour, its latest events, and the restarts since the start of the manager.
 #[derive(Debug, Default)]
@@ -36,13 +38,22 @@ struct State {
     restarts: BTreeMap<ServiceId, u64>,
 }
 
-/// A state, and the changes that follow it. The state shares its unchanged objects with later ones.
+/// A state, and the changes that follow it.
 #[derive(Debug)]
 struct Segment {
     began_at: Timestamp,
-    view: View,
+    start: Start,
     records: Vec<Arc<ChangeRecord>>,
     bytes: usize,
+}
+
+/// The state at the beginning of a segment.
+#[derive(Debug, Clone)]
+enum Start {
+    /// Shares its unchanged objects with later states.
+    Shared(View),
+    /// For a burst of changes, in which a view would keep most tasks and their indexes in memory a second time.
+    Copied(Arc<CompactEvent>),
 }
 
 impl StateHistory {
@@ -69,7 +80,7 @@ impl StateHistory {
 
     /// Forgets everything, and begins with a state.
     fn begin(&self, view: View, now: Timestamp) {
-        let segment = Segment { began_at: now, view, records: Vec::new(), bytes: 0 };
+        let segment = Segment { began_at: now, start: Start::Shared(view), records: Vec::new(), bytes: 0 };
         *self.state() = State { segments: [segment].into(), restarts: BTreeMap::new() };
     }
 
@@ -95,11 +106,14 @@ impl StateHistory {
         let state = self.state();
         let first = state.segments.partition_point(|segment| segment.began_at <= time).saturating_sub(1);
         let Some(segment) = state.segments.get(first) else { return Vec::new() };
-        let (view, began_at) = (segment.view.clone(), segment.began_at);
+        let (start, began_at) = (segment.start.clone(), segment.began_at);
         let records: Vec<Arc<ChangeRecord>> =
             state.segments.iter().skip(first).flat_map(|segment| &segment.records).cloned().collect();
         drop(state);
-        let snapshot = line(&snapshot(&view, milliseconds(began_at)));
+        let snapshot = match start {
+            Start::Shared(view) => line(&snapshot(&view, milliseconds(began_at))),
+            Start::Copied(event) => event.line(),
+        };
         [snapshot].into_iter().chain(records.iter().map(|record| record.line())).collect()
     }
 
@@ -116,15 +130,15 @@ impl StateHistory {
 impl State {
     /// Begins a segment if the last one is complete, and removes expired ones.
     fn expire(&mut self, view: &View, now: Timestamp) {
-        if self.segments.back().is_none_or(|last| {
-            now.duration_since(last.began_at) >= SEGMENT_DURATION || last.bytes >= SEGMENT_BYTES_MAX
-        }) {
-            self.segments.push_back(Segment {
-                began_at: now,
-                view: view.clone(),
-                records: Vec::new(),
-                bytes: 0,
-            });
+        let last = self.segments.back();
+        let is_full = last.is_some_and(|last| last.bytes >= SEGMENT_BYTES_MAX);
+        if is_full || last.is_none_or(|last| now.duration_since(last.began_at) >= SEGMENT_DURATION) {
+            let start = if is_full && view.task_count() <= COPIED_TASKS_MAX {
+                Start::Copied(Arc::new(CompactEvent::snapshot(view, milliseconds(now))))
+            } else {
+                Start::Shared(view.clone())
+            };
+            self.segments.push_back(Segment { began_at: now, start, records: Vec::new(), bytes: 0 });
         }
         while self.segments.get(1).is_some_and(|next| {
             let bytes: usize = self.segments.iter().map(|segment| segment.bytes).sum();
@@ -193,6 +207,22 @@ mod tests {
 
         let first = events(&history, at(0))[0].time / 60_000;
         assert!((134..=140).contains(&first), "{first}");
+    }
+
+    #[test]
+    fn segment_of_a_burst_has_the_complete_state_and_retains_no_task() {
+        let view = testkit::notation::parse("node a | web x2 : 1→a running, 2 pending err=no");
+        let task = Arc::downgrade(view.tasks().next().unwrap());
+        let expected = line(&snapshot(&view, milliseconds(at(1))));
+        let history = StateHistory::default();
+        history.begin(View::default(), at(0));
+        history.state().segments[0].bytes = SEGMENT_BYTES_MAX;
+
+        history.add(&View::default(), &view, at(1));
+        drop(view);
+
+        assert_eq!(history.since(at(1)), [expected]);
+        assert!(task.upgrade().is_none());
     }
 
     #[test]
