@@ -354,7 +354,7 @@ impl dispatcher_server::Dispatcher for Dispatcher {
         let logs = self.logs.clone();
         // Ends with the incoming stream, which the server drops when the connection closes.
         let ended = tokio::spawn(async move {
-            let ended = session.run(incoming, hello, welcome, log_index).await;
+            let ended = session.run(&mut incoming, hello, welcome, log_index).await;
             logs.remove_session(node, &request_sender);
             ended.inspect_err(|status| tracing::debug!(%node, %status, "session ended"))
         });

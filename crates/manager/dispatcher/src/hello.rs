@@ -15,7 +15,8 @@ const KEYS_MAX: usize = 16;
 /// The first message of a session, which the agent repeats only after a change.
 pub(crate) struct Hello {
     node: NodeId,
-    description: NodeDescription,
+    /// Boxed, because the future of a session has room for each value that is passed to an `async fn`.
+    description: Box<NodeDescription>,
     address: Option<IpAddr>,
     pub size_bytes: usize,
 }
@@ -43,7 +44,7 @@ impl Hello {
                 Some(text.parse().map_err(|_| Status::invalid_argument(format!("{text} is no address")))?)
             }
         };
-        Ok(Self { node, description, address, size_bytes })
+        Ok(Self { node, description: Box::new(description), address, size_bytes })
     }
 
     pub fn to_report(&self) -> Report {
@@ -125,7 +126,8 @@ mod tests {
         let mut view = cluster_in(Enforced, "node a");
         let stored = node(&view, "a");
         let description = NodeDescription { tunnel: None, ..*stored.description.clone().unwrap() };
-        let hello = Hello { node: stored.id, description, address: None, size_bytes: 1 };
+        let hello =
+            Hello { node: stored.id, description: Box::new(description), address: None, size_bytes: 1 };
         assert_eq!(tunnel_to_store(&view, &stored, None).as_ref(), stored.tunnel());
         assert!(!hello.needs_repeat(&view));
 
@@ -142,7 +144,7 @@ mod tests {
 
         let hello = Hello {
             node: upgraded.id,
-            description: *upgraded.description.unwrap(),
+            description: upgraded.description.unwrap(),
             address: None,
             size_bytes: 1,
         };

@@ -25,14 +25,13 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// A report of a node.
 #[derive(Debug)]
-#[expect(clippy::large_enum_variant, reason = "a full queue takes 13 MB")]
 pub(crate) enum Report {
     /// The statuses of tasks. `stored` is notified when they are committed.
     Statuses { node: NodeId, statuses: Vec<(TaskKey, TaskStatus)>, stored: oneshot::Sender<()> },
     /// The state of an image that the node keeps.
     Keeper { node: NodeId, report: KeeperReport },
     /// The description of the node.
-    Hello { node: NodeId, description: NodeDescription, address: Option<std::net::IpAddr> },
+    Hello { node: NodeId, description: Box<NodeDescription>, address: Option<std::net::IpAddr> },
 }
 
 /// The sending half of the queue.
@@ -132,7 +131,7 @@ impl Batch {
                 self.images.entry(report.image).or_default().insert(node, report);
             }
             Report::Hello { node, description, address } => {
-                self.hellos.insert(node, (description, address));
+                self.hellos.insert(node, (*description, address));
             }
         }
     }

@@ -46,7 +46,7 @@ impl Session {
     /// `welcome`, and gets no assignments from before `log_index`.
     pub async fn run(
         self,
-        incoming: Streaming<pb::AgentMessage>,
+        incoming: &mut Streaming<pb::AgentMessage>,
         hello: Hello,
         welcome: pb::Welcome,
         log_index: u64,
@@ -68,7 +68,7 @@ impl Session {
 
     async fn receive(
         &self,
-        mut incoming: Streaming<pb::AgentMessage>,
+        incoming: &mut Streaming<pb::AgentMessage>,
         mut hello: Hello,
     ) -> Result<(), Status> {
         // Commits are awaited in the background, so that they do not delay the processing of heartbeats.
