@@ -298,10 +298,10 @@ fn tasks_by_node(proposer: &Proposer, query: &pb::LogQuery) -> BTreeMap<NodeId, 
 /// Returns the messages of a session and the requests to its agent, until the session ends.
 fn merge(
     mut of_session: mpsc::Receiver<EncodedMessage>,
-    mut requests: mpsc::Receiver<pb::ManagerMessage>,
+    mut requests: mpsc::Receiver<Box<pb::ManagerMessage>>,
 ) -> impl Stream<Item = EncodedMessage> {
     stream::poll_fn(move |context| match requests.poll_recv(context) {
-        Poll::Ready(Some(request)) => Poll::Ready(Some(vec![wire::framing::frame(&request)])),
+        Poll::Ready(Some(request)) => Poll::Ready(Some(vec![wire::framing::frame(request.as_ref())])),
         Poll::Ready(None) | Poll::Pending => of_session.poll_recv(context),
     })
 }

@@ -25,7 +25,8 @@ pub(crate) struct LogBroker {
 #[derive(Default)]
 struct State {
     /// The message queues of connected agents.
-    agents: BTreeMap<NodeId, mpsc::Sender<pb::ManagerMessage>>,
+    /// Boxed, because even an empty queue has room for 32 messages.
+    agents: BTreeMap<NodeId, mpsc::Sender<Box<pb::ManagerMessage>>>,
     queries: BTreeMap<String, Query>,
 }
 
@@ -54,7 +55,7 @@ pub(crate) struct LogSubscription {
 
 impl LogBroker {
     /// Registers the session of an agent, with the queue for messages to it.
-    pub fn add_session(&self, node: NodeId, outbox: mpsc::Sender<pb::ManagerMessage>) {
+    pub fn add_session(&self, node: NodeId, outbox: mpsc::Sender<Box<pb::ManagerMessage>>) {
         let mut state = self.lock();
         if state.agents.insert(node, outbox).is_some() {
             // The previous session will not answer its queries any more.
@@ -63,7 +64,7 @@ impl LogBroker {
     }
 
     /// Removes the session with this message queue.
-    pub fn remove_session(&self, node: NodeId, outbox: &mpsc::Sender<pb::ManagerMessage>) {
+    pub fn remove_session(&self, node: NodeId, outbox: &mpsc::Sender<Box<pb::ManagerMessage>>) {
         let mut state = self.lock();
         if state.agents.get(&node).is_some_and(|current| current.same_channel(outbox)) {
             state.agents.remove(&node);
@@ -72,7 +73,7 @@ impl LogBroker {
     }
 
     /// Returns the message queue of an agent, if it is connected.
-    pub fn outbox_of(&self, node: NodeId) -> Option<mpsc::Sender<pb::ManagerMessage>> {
+    pub fn outbox_of(&self, node: NodeId) -> Option<mpsc::Sender<Box<pb::ManagerMessage>>> {
         self.lock().agents.get(&node).cloned()
     }
 
@@ -85,7 +86,7 @@ impl LogBroker {
             let Some(agent) = state.agents.get(node) else { continue };
             let task_ids = tasks.iter().map(TaskId::to_string).collect();
             let message = pb::manager_message::Kind::Logs(pb::LogQuery { task_ids, ..query.clone() });
-            if agent.try_send(pb::ManagerMessage { kind: Some(message) }).is_ok() {
+            if agent.try_send(Box::new(pb::ManagerMessage { kind: Some(message) })).is_ok() {
                 unanswered.insert(*node, tasks.clone());
             }
         }
@@ -171,7 +172,7 @@ impl Drop for LogSubscription {
         for agent in self.nodes.iter().filter_map(|node| state.agents.get(node)) {
             let end = pb::manager_message::Kind::LogsEnd(pb::LogsEnd { id: self.id.clone() });
             // If the queue is full, the query ends when the node's next record finds no reader.
-            let _session_busy = agent.try_send(pb::ManagerMessage { kind: Some(end) });
+            let _session_busy = agent.try_send(Box::new(pb::ManagerMessage { kind: Some(end) }));
         }
     }
 }

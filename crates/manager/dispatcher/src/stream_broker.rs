@@ -76,7 +76,7 @@ impl<M> StreamBroker<M> {
     pub async fn request_stream(
         &self,
         node: NodeId,
-        agent: &mpsc::Sender<pb::ManagerMessage>,
+        agent: &mpsc::Sender<Box<pb::ManagerMessage>>,
         id: &str,
         request: pb::manager_message::Kind,
     ) -> Result<NodeStream<M>, Status> {
@@ -84,7 +84,9 @@ impl<M> StreamBroker<M> {
         self.lock().insert(id.to_owned(), StreamRequest { node, stream: stream_sender });
         let _request_guard = RequestGuard { broker: self, id };
         let message = pb::ManagerMessage { kind: Some(request) };
-        agent.try_send(message).map_err(|_| Status::unavailable("its session takes no messages"))?;
+        agent
+            .try_send(Box::new(message))
+            .map_err(|_| Status::unavailable("its session takes no messages"))?;
         match tokio::time::timeout(STREAM_OPEN_TIMEOUT, stream_receiver).await {
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(_)) | Err(_) => Err(Status::unavailable(format!(
