@@ -7,7 +7,7 @@ BENCH = ./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask bench 
 
 .NOTPARALLEL:
 
-.PHONY: programs-backups programs-bench help build docs package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench
+.PHONY: programs-backups programs-bench help build docs package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench packages-linker
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
@@ -102,8 +102,13 @@ root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }
 
 # deploy/packages.txt lists the packages of each set.
-packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench:
+packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench packages-linker:
 	@./deploy/packages.sh $(@:packages-%=%)
+
+# crates/dev/xtask/test-build.toml selects this linker.
+ifeq ($(shell uname -m),aarch64)
+packages-demo packages-test: packages-linker
+endif
 
 # Debian 12 has a restic that is too old, and an rclone without an S3 server.
 programs-backups:
