@@ -3,11 +3,12 @@
 //! This needs no service manager, and is faster than one. The next program inherits the sockets of systemd, the child
 //! processes, and the unlock key in a pipe on its standard input.
 
-use std::io::Write;
+use std::convert::Infallible;
+use std::ffi::{CString, NulError, OsStr, OsString};
+use std::io::{self, PipeReader, Write};
 use std::os::fd::OwnedFd;
-use std::os::unix::process::CommandExt;
+use std::os::unix::ffi::OsStringExt;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -17,7 +18,7 @@ use docker_api::LocalState;
 use docker_api::backend::Swarm;
 use nix::fcntl::{FcntlArg, FdFlag, fcntl};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use nix::unistd::Pid;
+use nix::unistd::{Pid, dup2_stdin, execve};
 
 use crate::config::Config;
 
@@ -56,17 +57,37 @@ impl Reexec {
 
     /// Executes a program with the arguments of this one. It returns only after an error.
     pub fn exec(self, program: &Path, activated_sockets: &[OwnedFd]) -> anyhow::Result<()> {
-        let (reader, mut writer) = std::io::pipe().context("create a pipe")?;
+        let (reader, mut writer) = io::pipe().context("create a pipe")?;
         writer.write_all(self.unlock_key.as_bytes()).context("pass the unlock key")?;
         drop(writer);
         for socket in activated_sockets {
             fcntl(socket, FcntlArg::F_SETFD(FdFlag::empty())).context("pass a socket of systemd")?;
         }
         tracing::info!(program = %program.display(), "executing the new binary");
-        let mut command = Command::new(program);
-        command.args(std::env::args_os().skip(1)).env(PID_VARIABLE, std::process::id().to_string());
-        Err(command.stdin(reader).exec()).with_context(|| format!("execute {}", program.display()))
+        let Err(error) = execute(program, std::env::args_os().skip(1), &reader);
+        Err(error).with_context(|| format!("execute {}", program.display()))
     }
+}
+
+/// Replaces the program of this process, and keeps SIGPIPE ignored.
+///
+/// `CommandExt::exec` would restore its default action first. Other threads are still closing their connections, and a
+/// write to one that the peer has closed would then end the process.
+fn execute(
+    program: &Path,
+    args: impl Iterator<Item = OsString>,
+    stdin: &PipeReader,
+) -> io::Result<Infallible> {
+    let inherited = std::env::vars_os().filter(|(name, _)| name != PID_VARIABLE);
+    let variables = inherited.chain([(PID_VARIABLE.into(), std::process::id().to_string().into())]);
+    let variables = c_strings(variables.map(|(name, value)| [name, value].join(OsStr::new("="))))?;
+    let args = c_strings(std::iter::once(program.into()).chain(args))?;
+    dup2_stdin(stdin)?;
+    Ok(execve(&args[0], &args, &variables)?)
+}
+
+fn c_strings(texts: impl Iterator<Item = OsString>) -> Result<Vec<CString>, NulError> {
+    texts.map(|text| CString::new(text.into_vec())).collect()
 }
 
 /// What this process has from the binary that it has executed before.
@@ -83,10 +104,7 @@ impl InheritedState {
         if std::env::var(PID_VARIABLE) != Ok(std::process::id().to_string()) {
             return Self::default();
         }
-        Self {
-            unlock_key: std::io::read_to_string(std::io::stdin()).unwrap_or_default(),
-            children: children(),
-        }
+        Self { unlock_key: io::read_to_string(io::stdin()).unwrap_or_default(), children: children() }
     }
 
     /// Unlocks the manager with the inherited key, if it is locked. An error is logged.
@@ -121,4 +139,29 @@ fn children() -> Vec<Pid> {
         is_child.then(|| Pid::from_raw(pid))
     };
     std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(child).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// Runs itself in a child process, which then executes a shell.
+    #[test]
+    fn sigpipe_does_not_end_the_process() {
+        if std::env::var_os(PID_VARIABLE).is_some_and(|value| value == "child") {
+            let (reader, mut writer) = io::pipe().unwrap();
+            writer.write_all(b"unlock key").unwrap();
+            let script = format!("kill -PIPE $$ && test ${PID_VARIABLE} = $$ && cat");
+            let Err(error) = execute(Path::new("/bin/sh"), ["-c".into(), script.into()].into_iter(), &reader);
+            panic!("{error}");
+        }
+        let mut child = Command::new(std::env::current_exe().unwrap());
+
+        let output =
+            child.arg("sigpipe_does_not_end_the_process").env(PID_VARIABLE, "child").output().unwrap();
+
+        assert!(output.stdout.ends_with(b"unlock key"), "{output:?}");
+    }
 }
