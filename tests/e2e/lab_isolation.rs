@@ -19,6 +19,10 @@ fn labs_are_isolated_and_removed_completely() {
         eventually(60, "the lab's own hosts respond", || fetch(lab.address("w1"), 8080));
     }
     assert_ne!(one.address("m1"), two.address("m1"));
+    for command in ["pause w1", "start w1", "partition w1"] {
+        two.drover("m1", &format!("lab {command} --name {}", two.name()))
+            .fails_with(&["outside of `lab exec`"]);
+    }
 
     one.down();
     let output = CommandOutput::run(&mut one.lab_command("ps"));

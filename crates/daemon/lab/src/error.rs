@@ -35,6 +35,8 @@ pub enum Error {
     },
     #[error("host {0} is down: start it first")]
     HostDown(String),
+    #[error("a lab cannot be controlled from a host of a lab: run this command outside of `lab exec`")]
+    InsideHost,
     #[error("host {0} is paused: resume it first")]
     HostPaused(String),
     #[error("the daemon of host {host} already runs as process {pid}")]

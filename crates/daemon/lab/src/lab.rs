@@ -161,6 +161,7 @@ impl Lab {
         let state = State::load(&self.directory)?;
         let daemon = state.commands.get(&host.name).ok_or_else(|| Error::NoCommand(host.name.clone()))?;
         if !self.spawner.namespaces.has_host(&host.name) {
+            self.spawner.namespaces.check_visible()?;
             power_on(&self.spawner, host)?;
             if state.delays.contains_key(&host.name) {
                 delay::configure_host(&self.spawner.namespaces, &state, &host.name)?;
@@ -241,6 +242,7 @@ impl Lab {
         let formerly_delayed = state.delays.clone();
         change(&mut state);
         let namespaces = &self.spawner.namespaces;
+        namespaces.check_visible()?;
         for host in
             formerly_delayed.keys().chain(state.delays.keys()).filter(|host| namespaces.has_host(host))
         {
@@ -284,6 +286,7 @@ impl Lab {
         if self.spawner.namespaces.has_host(&host.name) {
             Ok(host)
         } else {
+            self.spawner.namespaces.check_visible()?;
             Err(Error::HostDown(host.name.clone()))
         }
     }

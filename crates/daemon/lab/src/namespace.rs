@@ -74,6 +74,13 @@ impl PinnedNamespaces {
         NamespaceKind::ALL.into_iter().all(|kind| self.inode(host, kind).is_some())
     }
 
+    /// Fails if the caller runs on a host, where the pins are unmounted, so that all hosts appear to be down.
+    pub(crate) fn check_visible(&self) -> Result<()> {
+        let mounts = lab_mounts()?;
+        let is_mounted = |dir: &Path| dir.canonicalize().is_ok_and(|dir| mounts.contains(&dir));
+        if is_mounted(Path::new("/run")) && !is_mounted(&self.dir) { Err(Error::InsideHost) } else { Ok(()) }
+    }
+
     /// Returns the inode of a pinned namespace, as shown in `/proc/PID/ns`.
     pub(crate) fn inode(&self, owner: &str, kind: NamespaceKind) -> Option<u64> {
         let pin = fs::metadata(self.path(owner, kind)).ok()?;
@@ -270,13 +277,18 @@ fn configure_host(host: &LabHost) -> Result<()> {
 /// Unmounts the pinned namespaces of other hosts in the calling thread's mount namespace, which would keep them alive
 /// after they are unpinned outside.
 fn unmount_pinned_namespaces() -> Result<()> {
-    let path = Path::new("/proc/thread-self/mountinfo");
-    let text = fs::read_to_string(path).map_err(Error::file("read", path))?;
-    for target in text.lines().rev().filter_map(pinned_namespace_target) {
+    for target in lab_mounts()?.iter().rev() {
         // It may have been unmounted with its directory.
-        let _ = umount2(Path::new(&target), MntFlags::MNT_DETACH);
+        let _ = umount2(target, MntFlags::MNT_DETACH);
     }
     Ok(())
+}
+
+/// Returns the pinned namespaces and the other mounts of labs that the calling thread sees.
+fn lab_mounts() -> Result<Vec<PathBuf>> {
+    let path = Path::new("/proc/thread-self/mountinfo");
+    let text = fs::read_to_string(path).map_err(Error::file("read", path))?;
+    Ok(text.lines().filter_map(pinned_namespace_target).map(PathBuf::from).collect())
 }
 
 /// Returns the target of a line of `mountinfo` if it is a pinned namespace or a directory of pins.
