@@ -42,14 +42,14 @@ struct State {
 #[derive(Debug)]
 struct Segment {
     began_at: Timestamp,
-    start: Start,
+    initial: InitialState,
     records: Vec<Arc<ChangeRecord>>,
     bytes: usize,
 }
 
 /// The state at the beginning of a segment.
 #[derive(Debug, Clone)]
-enum Start {
+enum InitialState {
     /// Shares its unchanged objects with later states.
     Shared(View),
     /// For a burst of changes, in which a view would keep most tasks and their indexes in memory a second time.
@@ -80,7 +80,8 @@ impl StateHistory {
 
     /// Forgets everything, and begins with a state.
     fn begin(&self, view: View, now: Timestamp) {
-        let segment = Segment { began_at: now, start: Start::Shared(view), records: Vec::new(), bytes: 0 };
+        let segment =
+            Segment { began_at: now, initial: InitialState::Shared(view), records: Vec::new(), bytes: 0 };
         *self.state() = State { segments: [segment].into(), restarts: BTreeMap::new() };
     }
 
@@ -97,7 +98,24 @@ impl StateHistory {
             segment.bytes += record.size_bytes;
             segment.records.push(Arc::new(record));
         }
-        state.expire(after, now);
+        drop(state);
+        self.rotate(after, now);
+        self.state().remove_expired_segments(now);
+    }
+
+    /// Begins a segment if the last one is complete. Readers do not wait while the state is copied.
+    fn rotate(&self, view: &View, now: Timestamp) {
+        let Some(&Segment { began_at, bytes, .. }) = self.state().segments.back() else { return };
+        let is_full = bytes >= SEGMENT_BYTES_MAX;
+        if !is_full && now.duration_since(began_at) < SEGMENT_DURATION {
+            return;
+        }
+        let initial = if is_full && view.task_count() <= COPIED_TASKS_MAX {
+            InitialState::Copied(Arc::new(CompactEvent::snapshot(view, milliseconds(now))))
+        } else {
+            InitialState::Shared(view.clone())
+        };
+        self.state().segments.push_back(Segment { began_at: now, initial, records: Vec::new(), bytes: 0 });
     }
 
     /// Returns the changes since a time as lines of JSON. The first one is the complete state at that time or before, or
@@ -106,13 +124,13 @@ impl StateHistory {
         let state = self.state();
         let first = state.segments.partition_point(|segment| segment.began_at <= time).saturating_sub(1);
         let Some(segment) = state.segments.get(first) else { return Vec::new() };
-        let (start, began_at) = (segment.start.clone(), segment.began_at);
+        let (initial, began_at) = (segment.initial.clone(), segment.began_at);
         let records: Vec<Arc<ChangeRecord>> =
             state.segments.iter().skip(first).flat_map(|segment| &segment.records).cloned().collect();
         drop(state);
-        let snapshot = match start {
-            Start::Shared(view) => line(&snapshot(&view, milliseconds(began_at))),
-            Start::Copied(event) => event.line(),
+        let snapshot = match initial {
+            InitialState::Shared(view) => line(&snapshot(&view, milliseconds(began_at))),
+            InitialState::Copied(event) => event.line(),
         };
         [snapshot].into_iter().chain(records.iter().map(|record| record.line())).collect()
     }
@@ -128,18 +146,7 @@ impl StateHistory {
 }
 
 impl State {
-    /// Begins a segment if the last one is complete, and removes expired ones.
-    fn expire(&mut self, view: &View, now: Timestamp) {
-        let last = self.segments.back();
-        let is_full = last.is_some_and(|last| last.bytes >= SEGMENT_BYTES_MAX);
-        if is_full || last.is_none_or(|last| now.duration_since(last.began_at) >= SEGMENT_DURATION) {
-            let start = if is_full && view.task_count() <= COPIED_TASKS_MAX {
-                Start::Copied(Arc::new(CompactEvent::snapshot(view, milliseconds(now))))
-            } else {
-                Start::Shared(view.clone())
-            };
-            self.segments.push_back(Segment { began_at: now, start, records: Vec::new(), bytes: 0 });
-        }
+    fn remove_expired_segments(&mut self, now: Timestamp) {
         while self.segments.get(1).is_some_and(|next| {
             let bytes: usize = self.segments.iter().map(|segment| segment.bytes).sum();
             now.duration_since(next.began_at) > DURATION || bytes > BYTES_MAX
@@ -227,15 +234,15 @@ mod tests {
 
     #[test]
     fn burst_within_one_segment_duration_is_bounded() {
-        let (mut state, view) = (State::default(), View::default());
-        state.expire(&view, at(0));
+        let (history, view) = (StateHistory::default(), View::default());
+        history.begin(view.clone(), at(0));
 
         for _ in 0..30 {
-            state.segments.back_mut().unwrap().bytes += BYTES_MAX / 10;
-            state.expire(&view, at(0));
+            history.state().segments.back_mut().unwrap().bytes += BYTES_MAX / 10;
+            history.add(&view, &view, at(0));
         }
 
-        let bytes: usize = state.segments.iter().map(|segment| segment.bytes).sum();
+        let bytes: usize = history.state().segments.iter().map(|segment| segment.bytes).sum();
         assert!((BYTES_MAX / 2..=BYTES_MAX).contains(&bytes), "{bytes}");
     }
 }
