@@ -201,6 +201,17 @@ mod tests {
     }
 
     #[test]
+    fn archive_has_room_for_four_logs_of_the_largest_size() {
+        let (retention, disk_bytes) = (LogRetention::default(), 25 << 30);
+        let size_bytes = retention.log_bytes_max(disk_bytes);
+        let entries: Entries = (1..=5).map(|second| entry("web", second, size_bytes)).collect();
+
+        let evicted = retention.evictions(&entries, disk_bytes, DiskState::Normal, time(DAY));
+
+        assert_eq!(evicted.len(), 1);
+    }
+
+    #[test]
     fn crash_loop_displaces_only_its_own_repetitions() {
         let mut entries = Entries::from([
             entry("db!", 1, 9),
