@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
-/// Polls until a value is available, and returns it with the elapsed time. Panics with the last error after the time
-/// limit.
+/// Polls until a value is available, and returns it with the elapsed time. Panics with the first and the last error
+/// after the time limit.
 pub fn eventually<T>(
     seconds: u64,
     condition: &str,
@@ -17,16 +17,17 @@ pub fn eventually<T>(
 ) -> (T, Duration) {
     let started = Instant::now();
     let deadline = Duration::from_secs(seconds);
+    let mut first_error = None;
     loop {
         // A slow poll may report a state from before the deadline.
         let is_last = started.elapsed() > deadline;
-        match poll() {
+        let error = match poll() {
             Ok(value) => return (value, started.elapsed()),
-            Err(reason) if is_last => {
-                panic!("{condition}: not within {seconds} s; at last: {reason}")
-            }
-            Err(_) => thread::sleep((started.elapsed() / 5).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)),
-        }
+            Err(error) => error,
+        };
+        let first = first_error.get_or_insert_with(|| error.clone());
+        assert!(!is_last, "{condition}: not within {seconds} s; at last: {error}\nat first: {first}");
+        thread::sleep((started.elapsed() / 5).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
     }
 }
 
