@@ -88,6 +88,7 @@ async fn remove_services(
     failures: &mut Vec<String>,
 ) -> Result<()> {
     let mut remaining: Vec<&Service> = services.iter().collect();
+    let failures_before = failures.len();
     while !remaining.is_empty() {
         let (independent, depended_on) = split_by_dependents(remaining);
         for service in &independent {
@@ -95,6 +96,12 @@ async fn remove_services(
             remove(context, "service", route, &service.spec.name, failures).await?;
         }
         if !depended_on.is_empty() && !is_detached {
+            // A service that was not removed never stops, and still needs its dependencies.
+            if failures.len() > failures_before {
+                let names: Vec<&str> = depended_on.iter().map(|service| service.spec.name.as_str()).collect();
+                failures.push(format!("Kept, because other services depend on them: {}", names.join(", ")));
+                break;
+            }
             wait_until_stopped(context, stack, &independent).await?;
         }
         remaining = depended_on;

@@ -456,6 +456,28 @@ async fn services_are_removed_after_their_dependents() {
 }
 
 #[tokio::test]
+async fn service_that_cannot_be_removed_is_not_awaited_and_keeps_its_dependencies() {
+    let web = json!({"ID": "web", "Spec": {"Name": "web", "Labels": {"drover.depends_on": "db"}}});
+    let mut fake_responses = manager();
+    fake_responses.extend(responses([
+        ("GET /services", json!([{"ID": "db", "Spec": {"Name": "db"}}, web])),
+        ("GET /tasks", json!([{"ID": "t", "ServiceID": "web", "Status": {"State": "running"}}])),
+        ("GET /nodes", json!([])),
+    ]));
+    fake_responses.insert("DELETE /services/web".into(), (403, json!({"message": "denied"})));
+
+    let removal = run("stack rm s", "", fake_responses);
+    let outcome = tokio::time::timeout(std::time::Duration::from_secs(60), removal).await.unwrap();
+
+    assert_eq!((outcome.out.as_str(), outcome.code), ("Removing service web\n", 1));
+    assert!(
+        outcome.err.contains("denied\nKept, because other services depend on them: db"),
+        "{}",
+        outcome.err
+    );
+}
+
+#[tokio::test]
 async fn each_command_reports_a_misspelled_label_once() {
     let file = "services: {web: {image: nginx, deploy: {labels: {drover.volume: per-node}}}}";
     let warning = "the label drover.volume has no effect: did you mean drover.volumes?";
