@@ -5,6 +5,7 @@ mod expired_certificates;
 mod full_disk;
 mod locked_manager;
 mod lost_disk;
+mod lost_manager;
 mod lost_quorum;
 mod patching_hosts;
 pub mod runbook;
