@@ -9,6 +9,7 @@ fn commands_behave_as_in_docker() {
     let lab = Lab::start("verbs", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
     drover.load("busybox");
+    ctrl_d_that_is_typed_ahead_loses_no_output(&lab);
     for client in [drover, docker] {
         lifecycle(client);
         inspection(client);
@@ -22,6 +23,14 @@ fn commands_behave_as_in_docker() {
         prune(client);
     }
     lab.wait_until_clean();
+}
+
+/// `script` types Ctrl-D at the end of its input, and `strace` delays the client's switch to raw mode.
+fn ctrl_d_that_is_typed_ahead_loses_no_output(lab: &Lab) {
+    let client = "strace -f -o /dev/null -e inject=ioctl:delay_enter=50000 drover";
+    let line = format!("{client} run --rm -it busybox sh -c \"sleep 2; echo late\"");
+
+    lab.sh("m1", &format!("script -qec '{line}' /dev/null </dev/null")).prints(&["late"]);
 }
 
 fn lifecycle(client: Client<'_>) {

@@ -59,7 +59,6 @@ pub(crate) async fn attach_streams(
     streams: Hijacked,
     options: SessionOptions,
 ) -> Result<SessionEnd> {
-    let stdin = if options.input { Some(console.input()) } else { None };
     let raw = if options.input && options.is_terminal && console.is_input_terminal() {
         if options.signals == SignalTarget::Client {
             terminal::restore_on_signals();
@@ -68,6 +67,8 @@ pub(crate) async fn attach_streams(
     } else {
         None
     };
+    // Before the switch to raw mode, a Ctrl-D that was typed ahead would end the input, and with it the session.
+    let stdin = if options.input { Some(console.input()) } else { None };
     let Hijacked { input, output } = streams;
     let keys = if options.is_terminal { Some(options.keys) } else { None };
     let session_end = match stdin {
