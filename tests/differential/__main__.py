@@ -1,7 +1,7 @@
 """Sends the same operations to dockerd in swarm mode and to Drover, and compares responses and end states.
 
 Each daemon must be the only node of a cluster for tests: all its objects are removed.
-`tests/e2e/differential.rs` starts both.
+`tests/e2e/swarm/differential.rs` starts both.
 """
 
 import sys

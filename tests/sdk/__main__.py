@@ -1,6 +1,6 @@
 """Tests with the Docker SDK for Python, on the manager of a lab with one worker.
 
-`tests/e2e/python_sdk.rs` starts them. The run also fails if an operation of the OpenAPI document was never validated.
+`tests/e2e/api/python_sdk.rs` starts them. The run also fails if an operation of the OpenAPI document was never validated.
 """
 
 import sys
@@ -9,9 +9,9 @@ from pathlib import Path
 
 from lab import CONTRACT
 
-# It succeeds only after a restart of the daemon, and has no body; see `tests/e2e/autolock.rs`.
+# It succeeds only after a restart of the daemon, and has no body; see `tests/e2e/repair/runbooks/locked_manager.rs`.
 NOT_COVERED = ["POST /swarm/unlock"]
-# These need a dockerd. `tests/e2e/swarm_import` validates them with `checked_request.py`.
+# These need a dockerd. `tests/e2e/swarm/swarm_import` validates them with `checked_request.py`.
 DOCKERD_PATH = "/drover/nodes/{id}/dockerd"
 
 

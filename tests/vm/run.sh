@@ -27,7 +27,7 @@ cp "$7" "$work/files/python.tar"
 cp -r "$here/../empty-hosts" "$here/../../examples/notes" "$work/files/"
 cp -a "$machine"/programs/* "$work/files/"
 cp "$(command -v busybox)" "$work/files/busybox"
-cp "$here/../e2e/swarm_import/dockerd.sh" "$work/files/dockerd/"
+cp "$here/../e2e/swarm/swarm_import/dockerd.sh" "$work/files/dockerd/"
 shift 7
 [ $# -gt 0 ] || set -- "$here"/checks/*.sh
 # All other checks need the package.

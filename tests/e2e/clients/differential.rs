@@ -1,6 +1,6 @@
 //! The short run of the differential test.
 
-use crate::differential::compare_with_swarm;
+use crate::swarm::differential::compare_with_swarm;
 
 #[test]
 fn few_sequences_have_the_results_of_swarm() {

@@ -1,6 +1,6 @@
 //! The import from dockerd 28. The release checks cover its classic image store.
 
-use crate::swarm_import::current_docker::switch_and_revert;
+use crate::swarm::swarm_import::current_docker::switch_and_revert;
 
 #[test]
 fn group_switches_and_reverts_with_the_containerd_store() {

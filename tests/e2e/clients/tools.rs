@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::python_sdk::run_with_sdk;
+use crate::api::python_sdk::run_with_sdk;
 use crate::support::{CommandOutput, Lab, target_dir, tests_dir};
 
 #[test]

@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use super::PreviousRelease;
-use crate::golden_output::Transcripts;
-use crate::python_sdk::run_with_sdk;
+use crate::api::golden_output::Transcripts;
+use crate::api::python_sdk::run_with_sdk;
+use crate::operate::upgrade::{hosts_running, start_lab};
 use crate::support::{Client, drover, tests_dir};
-use crate::upgrade::{hosts_running, start_lab};
 
 #[test]
 fn previous_client_prints_its_golden_output() {

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
-use crate::image_conversion::assert_tags_are_converted;
+use crate::images::image_conversion::assert_tags_are_converted;
+use crate::operate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, Lab, Service, drover, eventually};
-use crate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 
 const HOSTS: [&str; 4] = ["m1", "m2", "m3", "w1"];
 

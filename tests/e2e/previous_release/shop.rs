@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::operate::upgrade::Workload;
 use crate::support::{Client, Lab, Load, Service, Site, eventually, fetch_from_replicas, tests_dir};
-use crate::upgrade::Workload;
 
 const ROUTE_PORT: u16 = 80;
 const RECORDS_PORT: u16 = 8081;

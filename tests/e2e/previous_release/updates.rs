@@ -1,8 +1,8 @@
 //! Updates that the previous release has left unfinished.
 
 use super::PreviousRelease;
+use crate::operate::upgrade::{start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, drover, eventually};
-use crate::upgrade::{start_lab, upgrade, wait_until_ready};
 
 /// In release 2, `web` waits for a job that needs a label, `api` for one that fails, and the new task of `worker` exits.
 const FILE: &str = "

@@ -91,7 +91,7 @@ impl Host {
         let lab = LabHosts::up(drover, "bench-import", &["--managers", "1", "--workers", "0", "--no-init"])?;
         let address = lab.address("m1")?;
         let host = Self { lab, database: SocketAddr::new(address.parse()?, 5432) };
-        let dockerd = workspace::root().join("tests/e2e/swarm_import/dockerd.sh");
+        let dockerd = workspace::root().join("tests/e2e/swarm/swarm_import/dockerd.sh");
         let path = swarm::search_path()?;
         host.sh(&format!(
             "PATH='{path}' '{}' && docker swarm init --advertise-addr {address}",

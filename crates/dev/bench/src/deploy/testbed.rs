@@ -79,7 +79,7 @@ impl Testbed {
             MANAGER,
             "mkdir -p docker/cli-plugins; ln -s \"$(command -v docker-buildx)\" docker/cli-plugins",
         )?;
-        let dockerd = workspace::root().join("tests/e2e/swarm_import/dockerd.sh");
+        let dockerd = workspace::root().join("tests/e2e/swarm/swarm_import/dockerd.sh");
         let pulls = "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=0";
         for host in WORKERS.into_iter().chain([MANAGER]) {
             self.sh(host, &format!("{pulls} '{}' --insecure-registry $MANAGER:5001", dockerd.display()))?;

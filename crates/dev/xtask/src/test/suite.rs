@@ -7,25 +7,25 @@ const RECEIVERS: &str = "problem-monitor/receivers";
 /// The start of the names of the jobs that need the previous release.
 const PREVIOUS_RELEASE: &str = "tests/previous_release::";
 /// The start of the names of the jobs that import from dockerd 28 with the classic image store.
-const CLASSIC_STORE: &str = "tests/swarm_import::current_docker::";
+const CLASSIC_STORE: &str = "tests/swarm::swarm_import::current_docker::";
 /// The start of the names of the jobs that compare many sequences of requests with dockerd 28.
-const DIFFERENTIAL: &str = "tests/differential::";
+const DIFFERENTIAL: &str = "tests/swarm::differential::";
 /// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
 const LONG: &[&str] = &[
-    "tests/backup::thousand_services",
-    "tests/backup_databases::",
-    "tests/backup_volumes::backups_continue",
-    "tests/build_cache_property::",
-    "tests/daemon_crashes::two_hundred_containers",
-    "tests/leader_failure::repeated_elections",
-    "tests/manual::whole_tutorial",
-    "tests/node_drain::ten_rounds",
-    "tests/planned_restart::single_manager",
-    "tests/postgres_faults::",
-    "tests/provisioning::lost_server",
-    "tests/provisioning::servers_become",
-    "tests/release_series::thirty_judged",
-    "tests/release_series::twenty_releases",
+    "tests/storage::backup::thousand_services",
+    "tests/storage::backup_databases::",
+    "tests/storage::backup_volumes::backups_continue",
+    "tests/images::build_cache_property::",
+    "tests/containers::daemon_crashes::two_hundred_containers",
+    "tests/repair::leader_failure::repeated_elections",
+    "tests/start::manual::whole_tutorial",
+    "tests/operate::node_drain::ten_rounds",
+    "tests/operate::planned_restart::single_manager",
+    "tests/storage::postgres_faults::",
+    "tests/operate::provisioning::lost_server",
+    "tests/operate::provisioning::servers_become",
+    "tests/deploy::release_series::thirty_judged",
+    "tests/deploy::release_series::twenty_releases",
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,7 +64,7 @@ mod tests {
     #[test]
     fn each_job_is_in_one_suite_and_a_long_one_also_runs_by_its_name() {
         use Suite::{Clients, Default, Release};
-        let long = "tests/postgres_faults::rows";
+        let long = "tests/storage::postgres_faults::rows";
 
         for (job, filter, expected) in [
             ("dns/server", None, &[Default][..]),

@@ -1,0 +1,14 @@
+//! Volumes, disk space, backups and their restore.
+
+mod anonymous_volumes;
+mod backup;
+mod backup_databases;
+mod backup_recovery;
+pub mod backup_schedule;
+mod backup_volumes;
+mod disk_space;
+mod postgres_faults;
+mod volume_import;
+mod volume_listing;
+mod volume_placement;
+mod volume_writers;
