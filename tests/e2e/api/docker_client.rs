@@ -5,7 +5,7 @@ use crate::support::{BackgroundProcess, Lab, Service, box_archive, eventually};
 #[test]
 fn docker_client_drives_the_cluster() {
     let lab = Lab::start("docker", 1, 1);
-    eventually(60, "two ready nodes", || {
+    eventually("two ready nodes", || {
         let text = lab
             .docker("m1", "node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'")
             .into_result()?;
@@ -18,14 +18,14 @@ fn docker_client_drives_the_cluster() {
     let mut following = lab.command_on("m1", &["docker", "events", "--format", "{{.Type}} {{.Action}}"]);
     let _following = BackgroundProcess::start_redirected(following.stdout(file));
     // Events before the client has subscribed are not sent, and nothing shows when it has.
-    eventually(60, "the client receives events", || {
+    eventually("the client receives events", || {
         lab.docker("m1", "node update --label-add heard=no w1").success();
         lab.docker("m1", "node update --label-rm heard w1").success();
         let text = std::fs::read_to_string(&events).unwrap();
         if text.contains("node update") { Ok(()) } else { Err(text) }
     });
     services(&lab);
-    eventually(60, "events of the service", || {
+    eventually("events of the service", || {
         let text = std::fs::read_to_string(&events).unwrap();
         let all = ["service create", "service update", "service remove"];
         if all.iter().all(|event| text.contains(event)) { Ok(()) } else { Err(text) }
@@ -76,7 +76,7 @@ fn services(lab: &Lab) {
     lab.docker("m1", "service scale --detach web=4").prints(&["web scaled to 4"]);
     web.wait_until_running(4);
     // A task is running before its program has printed anything.
-    eventually(60, "each replica has logged its start", || {
+    eventually("each replica has logged its start", || {
         let logs = lab.docker("m1", "service logs web").success();
         if logs.matches("answers on port").count() == 4 { Ok(()) } else { Err(logs) }
     });

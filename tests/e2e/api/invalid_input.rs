@@ -90,23 +90,23 @@ fn ports(lab: &Lab) {
     let pid_file = lab.host_dir("w1").join("squatter.pid");
     let line = format!("echo $$ > {}; exec busybox httpd -f -p 8080", pid_file.display());
     let _port_user = BackgroundProcess::start(lab.command_on("w1", &["sh", "-c", &line]));
-    eventually(10, "the port is taken", || {
+    eventually("the port is taken", || {
         lab.sh("w1", "curl -s -o /dev/null http://localhost:8080/").into_result()
     });
     let open = Service::create(lab, "m1", "open", "--replicas 3 --publish 8080:8080 drover/whoami");
     open.wait_until_running(3);
     for host in ["m1", "w2"] {
-        eventually(10, &format!("{host} serves"), || fetch_from_replicas(lab.address(host), 8080, 3));
+        eventually(&format!("{host} serves"), || fetch_from_replicas(lab.address(host), 8080, 3));
     }
     lab.drover("m1", "service create --detach --name other --publish 8080:80 drover/whoami")
         .fails_with(&["port '8080' is already in use by service 'open'", "as an ingress port"]);
     assert!(fetch(lab.address("w1"), 8080).is_err(), "another process has the port there");
-    eventually(60, "the daemon names the port it cannot open", || {
+    eventually("the daemon names the port it cannot open", || {
         let log = std::fs::read_to_string(lab.host_dir("w1").join("daemon.log")).unwrap();
         if log.contains("port=8080 ") { Ok(()) } else { Err(log) }
     });
     lab.sh("w1", &format!("kill $(cat {})", pid_file.display())).success();
-    eventually(10, "w1 serves once the port is free", || fetch_from_replicas(lab.address("w1"), 8080, 3));
+    eventually("w1 serves once the port is free", || fetch_from_replicas(lab.address("w1"), 8080, 3));
     open.remove();
     lab.wait_until_clean();
 }
@@ -115,7 +115,7 @@ fn control_characters(lab: &Lab) {
     let text = "a\x1b]0;b\x07\nc";
     let flags = format!("--restart-condition none --sysctl 'net.{text}=1' drover/whoami");
     let service = Service::create(lab, "m1", "escape", &flags);
-    eventually(30, "the task has the error", || {
+    eventually("the task has the error", || {
         let errors = lab.drover("m1", "service ps --no-trunc --format '{{.Error}}' escape").into_result()?;
         if errors.contains(text) { Ok(()) } else { Err(errors) }
     });

@@ -67,7 +67,7 @@ fn cluster_socket_covers_all_nodes(lab: &Lab) {
     // Nodes that do not answer within a second are left out, as on a busy machine.
     let prints = |args: &str, expected: &[&str]| {
         let command = format!("DOCKER_HOST=${{DOCKER_HOST%.sock}}-cluster.sock docker {args}");
-        eventually(30, &format!("{args} prints {expected:?}"), || {
+        eventually(&format!("{args} prints {expected:?}"), || {
             let output = lab.sh("m1", &command);
             let text = format!("{}{}", output.stdout, output.stderr);
             if expected.iter().all(|expected| text.contains(expected)) { Ok(()) } else { Err(text) }
@@ -114,7 +114,7 @@ fn ports_are_forwarded(lab: &Lab) {
     let command = ["drover", "port-forward", "whoami", "18080:8080"];
     let _forwarding = BackgroundProcess::start(lab.command_on("m1", &command));
 
-    let (page, _) = eventually(30, "the page is reachable", || {
+    let (page, _) = eventually("the page is reachable", || {
         lab.sh("m1", "curl -sSf http://127.0.0.1:18080/").into_result()
     });
 
@@ -128,5 +128,5 @@ fn another_node_takes_over(lab: &Lab, service: &Service<'_>) {
 
     let unreachable = lab.docker("m1", "exec shop_web.1 true").fails_with(&[]);
     assert!(unreachable.contains(&format!("the container is on node {node}")), "{unreachable}");
-    eventually(60, "the new container is used", || lab.docker("m1", "exec shop_web.1 true").into_result());
+    eventually("the new container is used", || lab.docker("m1", "exec shop_web.1 true").into_result());
 }

@@ -43,7 +43,7 @@ fn rsyslog_reads_each_line_once_across_rotations() {
 
     Service::create(&lab, "m1", "rsyslog", &flags).wait_until_running(1);
 
-    let (lines, _) = eventually(120, "the last line is collected", || {
+    let (lines, _) = eventually("the last line is collected", || {
         let lines = fs::read_to_string(dir.join("out")).unwrap_or_default();
         if lines.contains("line-8-") { Ok(lines) } else { Err(lines) }
     });
@@ -84,7 +84,7 @@ fn collectors_find_names_labels_and_volumes_but_no_keys() {
     output(&format!("{shell} -v logs:/logs:ro drover/whoami ls /logs/{id}"));
 
     output("service rm web");
-    eventually(60, "the files of the container are deleted", || {
+    eventually("the files of the container are deleted", || {
         let listed = run("ls", "/docker/containers");
         if listed.contains(&id) { Err(listed) } else { Ok(()) }
     });
@@ -109,7 +109,7 @@ fn cadvisor_reports_names_and_labels() {
 
     for metric in ["container_memory_usage_bytes{", "container_fs_usage_bytes{"] {
         let parts = [metric, r#",name="web.1."#, r#"container_label_com_docker_swarm_service_name="web""#];
-        eventually(120, "cAdvisor reports the task", || {
+        eventually("cAdvisor reports the task", || {
             let scrape = "drover exec cadvisor /usr/bin/curl -s http://127.0.0.1:8080/metrics || true";
             let text = lab.sh("m1", scrape).success();
             let is_reported = text.lines().any(|line| parts.iter().all(|part| line.contains(*part)));

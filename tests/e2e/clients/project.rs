@@ -61,7 +61,7 @@ impl Project {
     #[track_caller]
     pub fn wait_until(&self, line: &str) {
         let log = || fs::read_to_string(self.path("../log")).unwrap_or_default();
-        eventually(90, line, || self.sh(line).into_result().map_err(|error| error + &log()));
+        eventually(line, || self.sh(line).into_result().map_err(|error| error + &log()));
     }
 
     fn script(&self, line: &str) -> String {

@@ -43,7 +43,7 @@ fn traefik_and_drover_agree_on_generated_labels() {
     SERVICES.iter().for_each(|service| create(&lab, service, &mut routers));
     assert!(routers.len() * 10 >= generated * 9, "{} of {generated} routers are accepted", routers.len());
     for (service, ports) in SERVICES.iter().flat_map(|service| [(service, DROVER), (service, TRAEFIK)]) {
-        eventually(120, &format!("{service} is served on {ports:?}"), || {
+        eventually(&format!("{service} is served on {ports:?}"), || {
             let outcome = send(&lab, ports, &[get(&format!("https://{service}.test/"))])?.remove(0);
             if outcome.contains("status 200") { Ok(()) } else { Err(format!("{outcome:?}")) }
         });

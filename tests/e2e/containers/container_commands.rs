@@ -62,7 +62,7 @@ fn lifecycle(client: Client<'_>) {
 
 fn inspection(client: Client<'_>) {
     client.run("run -d --name seen -l team=a -p 127.0.0.1:8010:80 busybox sh -c 'echo out; echo err >&2; httpd -f -p 80'").success();
-    let (output, _) = eventually(30, "both streams are logged", || {
+    let (output, _) = eventually("both streams are logged", || {
         let output = client.run("logs -t seen");
         if output.stdout.contains("out") && !output.stderr.is_empty() {
             Ok(output)
@@ -166,13 +166,13 @@ fn networks(client: Client<'_>) {
     assert_eq!(client.run("run --rm --network none busybox ls /sys/class/net").success(), "lo");
     let links = "cut -d: -f1 /proc/net/dev";
     // The interface of an earlier container may disappear in between.
-    eventually(10, "the container has the interfaces of the host", || {
+    eventually("the container has the interfaces of the host", || {
         let inside = client.run(&format!("run --rm --network host busybox {links}")).success();
         let outside = client.lab.sh(client.host, links).success();
         if inside == outside { Ok(()) } else { Err(format!("{inside}\n{outside}")) }
     });
     client.run("run -d --name peer busybox httpd -f -p 80").success();
-    client.wait_for_output(60, "exec peer wget -qO- http://127.0.0.1/bin/nothing", "404");
+    client.wait_for_output("exec peer wget -qO- http://127.0.0.1/bin/nothing", "404");
     client
         .run("run --rm --network container:peer busybox wget -qO- http://127.0.0.1/bin/nothing")
         .fails_with(&["404"]);
@@ -186,21 +186,20 @@ fn health(client: Client<'_>) {
     client
         .run("run -d --name sick --health-cmd 'test -e /ok' --health-interval 200ms --health-retries 2 busybox sleep 1000")
         .success();
-    client.wait_for_output(60, "inspect --format '{{.State.Health.Status}}' sick", "unhealthy");
+    client.wait_for_output("inspect --format '{{.State.Health.Status}}' sick", "unhealthy");
     client.run("exec sick touch /ok").success();
-    client.wait_for_output(60, "ps --format '{{.Status}}'", "(healthy)");
+    client.wait_for_output("ps --format '{{.Status}}'", "(healthy)");
     client.run("rm -f sick").success();
 }
 
 fn restarts(client: Client<'_>) {
     client.run("run -d --name often --restart on-failure:2 busybox sh -c 'exit 4'").success();
     client.wait_for_output(
-        20,
         "inspect --format '{{.RestartCount}} {{.State.Status}} {{.State.ExitCode}}' often",
         "2 exited 4",
     );
     client.run("run -d --name ever --restart always busybox true").success();
-    eventually(20, "it is restarted repeatedly", || {
+    eventually("it is restarted repeatedly", || {
         let count = client.run("inspect --format '{{.RestartCount}}' ever").into_result()?;
         if count.parse::<u32>().is_ok_and(|count| count >= 2) { Ok(()) } else { Err(count) }
     });

@@ -95,7 +95,7 @@ fn full_disk_refuses_runs_and_leaves_nothing_of_them() {
             &format!("DROVER_HOST=unix://{socket} DOCKER_HOST=unix://{socket} {} {args}", client.program),
         )
     };
-    eventually(20, "the second daemon answers", || run(client, "version").into_result());
+    eventually("the second daemon answers", || run(client, "version").into_result());
     run(client, &format!("load -i {}", image_archive("busybox").display())).success();
     run(
         client,
@@ -130,5 +130,5 @@ fn restart_daemon_after(client: Client<'_>, delay: Duration) {
     }
     client.lab.run_lab("kill", &["--daemon", client.host]).success();
     client.lab.run_lab("start", &[client.host]).success();
-    eventually(20, "the daemon answers again", || client.run("ps -q").into_result());
+    eventually("the daemon answers again", || client.run("ps -q").into_result());
 }

@@ -51,7 +51,7 @@ fn containers_and_tasks_get_the_devices_of_cdi_specifications() {
     fs::write(format!("{dir}/daemon.json"), format!(r#"{{"cdi-spec-dirs": ["{dir}/cdi"]}}"#)).unwrap();
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the manager is back", || lab.leader("m1"));
+    eventually("the manager is back", || lab.leader("m1"));
     let run =
         |flags: &str, script: &str| lab.drover("m1", &format!("run --rm {flags} {IMAGE} sh -c '{script}'"));
     run("--gpus all", "true")

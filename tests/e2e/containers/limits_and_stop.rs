@@ -66,9 +66,9 @@ fn stops(lab: &Lab) {
     let exit_on_usr1 = exit_on_term.replace("TERM", "USR1");
     let ignore_term = "trap '' TERM; echo up; while :; do sleep 0.05; done";
     let cases = [
-        // They end before the time limit below only if they heed the signal.
-        ("polite", "--stop-grace-period 5m", exit_on_term, 0.0),
-        ("signal", "--stop-grace-period 5m --stop-signal SIGUSR1", exit_on_usr1.as_str(), 0.0),
+        // They end before the time limit of the wait below only if they heed the signal.
+        ("polite", "--stop-grace-period 1h", exit_on_term, 0.0),
+        ("signal", "--stop-grace-period 1h --stop-signal SIGUSR1", exit_on_usr1.as_str(), 0.0),
         ("deaf", "--stop-grace-period 1s", ignore_term, 0.9),
     ];
     for (name, flags, script, least) in cases {
@@ -76,14 +76,14 @@ fn stops(lab: &Lab) {
         let script = script.replace('\'', "\"");
         let service = Service::create(lab, "m1", name, &format!("{flags} test/box:1 sh -c '{script}'"));
         service.wait_until_running(1);
-        crate::support::eventually(10, "it is up", || {
+        crate::support::eventually("it is up", || {
             lab.drover("m1", &format!("service logs {name}"))
                 .into_result()
                 .and_then(|text| if text.contains("up") { Ok(()) } else { Err(text) })
         });
         let started = Instant::now();
         lab.drover("m1", &format!("service scale --detach {name}=0")).success();
-        crate::support::eventually(20, "it is stopped", || {
+        crate::support::eventually("it is stopped", || {
             if lab.all_containers().is_empty() { Ok(()) } else { Err("it runs".to_owned()) }
         });
         let time = started.elapsed();

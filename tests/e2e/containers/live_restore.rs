@@ -44,17 +44,17 @@ fn containers_keep_running_while_the_daemon_is_replaced() {
     for end_file in end_files {
         fs::write(end_file, "").unwrap();
     }
-    eventually(10, "the container exits without a daemon", || {
+    eventually("the container exits without a daemon", || {
         if brief_proc_dir.exists() { Err("it runs".to_owned()) } else { Ok(()) }
     });
     clients_of_the_host_fail(&lab);
     lab.run_lab("start", &["m1"]).success();
-    eventually(20, "the daemon answers again", || client.run("ps -q").into_result());
+    eventually("the daemon answers again", || client.run("ps -q").into_result());
     ping().prints(&["OK"]);
 
     client.run("inspect --format '{{.State.Status}} {{.State.ExitCode}}' brief").prints(&["exited 9"]);
-    client.wait_for_output(20, "inspect --format '{{.State.Status}}' again", "running");
-    client.wait_for_output(10, "exec box0 cat /ended", "done");
+    client.wait_for_output("inspect --format '{{.State.Status}}' again", "running");
+    client.wait_for_output("exec box0 cat /ended", "done");
     assert_eq!(pids_and_start_times(client), before, "no container was restarted");
     for number in 0..COUNT {
         lines_are_whole(client, number);
@@ -67,7 +67,7 @@ fn containers_keep_running_while_the_daemon_is_replaced() {
 /// Asserts that clients do not wait for a daemon that was killed, nor for one whose start has failed.
 fn clients_of_the_host_fail(lab: &Lab) {
     let assert_refused = || {
-        eventually(10, "the socket is hidden", || {
+        eventually("the socket is hidden", || {
             if lab.socket("m1").exists() { Err("it is visible".to_owned()) } else { Ok(()) }
         });
         lab.sh("m1", "timeout 20 drover ps").fails_with(&["Cannot connect"]);
@@ -100,7 +100,7 @@ fn start_attached_clients(client: Client<'_>, dir: &Path) -> Vec<BackgroundProce
         });
     }
     for number in 0..COUNT {
-        eventually(20, "the client prints something", || {
+        eventually("the client prints something", || {
             let size = fs::metadata(dir.join(number.to_string())).map_or(0, |file| file.len());
             if size > 0 { Ok(()) } else { Err(format!("client {number} has printed nothing")) }
         });
@@ -111,7 +111,7 @@ fn start_attached_clients(client: Client<'_>, dir: &Path) -> Vec<BackgroundProce
 #[track_caller]
 fn lines_are_whole(client: Client<'_>, number: usize) {
     // The last containers started shortly before the daemon was killed. Their logs have to contain later lines, too.
-    let (text, _) = eventually(60, &format!("box{number} has logged 100 lines"), || {
+    let (text, _) = eventually(&format!("box{number} has logged 100 lines"), || {
         let text = client.run(&format!("logs box{number}")).success();
         if text.lines().count() >= 100 { Ok(text) } else { Err(text) }
     });

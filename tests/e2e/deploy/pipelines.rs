@@ -55,7 +55,7 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
 
     wait_for_page(&lab, PRODUCTION_URL, "Tasks");
     assert_eq!(lab.drover("m1", "stack ls --format {{.Name}}").success(), "notes");
-    eventually(60, "the volumes of the previews are deleted", || {
+    eventually("the volumes of the previews are deleted", || {
         let volumes = lab.drover("m1", "volume ls -q").into_result()?;
         let is_kept =
             |name: &str| name.starts_with("notes_") || name.starts_with(compose_examples::STACK_PREFIX);
@@ -106,7 +106,7 @@ fn request(lab: &Lab, arguments: &str) -> Result<String, String> {
 }
 
 fn wait_for_page(lab: &Lab, url: &str, title: &str) {
-    eventually(60, &format!("{url} has the title {title}"), || {
+    eventually(&format!("{url} has the title {title}"), || {
         request(lab, url).and_then(|page| if page.starts_with(title) { Ok(()) } else { Err(page) })
     });
 }

@@ -73,7 +73,7 @@ fn files_follow_their_services_and_data_stays() {
     drover.run("node update --availability active m1").success();
     deploy_monitoring_as_a_user(&lab, &first);
     site.wait_for_page("/999.txt", &["file 999"]);
-    drover.wait_for_output(90, &format!("{PSQL} 'table notes'"), "initial");
+    drover.wait_for_output(&format!("{PSQL} 'table notes'"), "initial");
     drover.run(&format!("{PSQL} 'insert into notes values (31337)'")).success();
     Site::at(lab.address("m1"), 9090).wait_for_page("/api/v1/rules", &["ShopIsDown"]);
 
@@ -97,12 +97,12 @@ fn files_follow_their_services_and_data_stays() {
             "service ps -f desired-state=running --format '{{{{.Node}}}} {{{{.CurrentState}}}}' {service}"
         )
     };
-    drover.wait_for_output(60, &tasks("shop_web"), "m1 Running");
+    drover.wait_for_output(&tasks("shop_web"), "m1 Running");
     site.wait_for_page("/", &["first page"]);
-    drover.wait_for_output(60, "service ps shop_db", "Pending");
+    drover.wait_for_output("service ps shop_db", "Pending");
     drover.run("node update --availability active w1").success();
-    drover.wait_for_output(60, &tasks("shop_db"), "w1 Running");
-    drover.wait_for_output(60, &format!("{PSQL} 'table notes'"), "31337");
+    drover.wait_for_output(&tasks("shop_db"), "w1 Running");
+    drover.wait_for_output(&format!("{PSQL} 'table notes'"), "31337");
 }
 
 fn deploy_monitoring_as_a_user(lab: &Lab, project: &Path) {

@@ -45,7 +45,7 @@ fn releases_queue_behind_a_migration_and_have_one_outcome_each() {
     assert!(!results.map(CommandOutput::success).collect::<String>().is_empty());
 
     sh(&format!("V=2 JOB='until test -e /done; do sleep 0.1; done' {DEPLOY} -d")).success();
-    drover.wait_for_output(60, "service logs shop_migrate", "migration 2");
+    drover.wait_for_output("service logs shop_migrate", "migration 2");
     let interrupted = sh(&format!(
         "V=3 {DEPLOY} --detach=false -m unwanted >output & \
          timeout 60 sh -c 'until grep -qs queued output; do sleep 0.1; done'; kill -INT $!; wait $!"

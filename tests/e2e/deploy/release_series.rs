@@ -216,7 +216,7 @@ fn write_release(dir: &Path, release: u32) {
 
 /// Waits until all three replicas answer with a release, and no other release answers in between.
 fn wait_for_release(host: Ipv4Addr, expected: u32) {
-    eventually(30, &format!("release {expected}"), || {
+    eventually(&format!("release {expected}"), || {
         let mut slots = BTreeSet::new();
         for _ in 0..50 {
             match get(host).map_err(|error| error.to_string())? {

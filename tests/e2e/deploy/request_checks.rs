@@ -9,17 +9,17 @@ fn version_that_answers_503_is_rolled_back_unless_the_update_opts_out() {
                  --update-monitor 60s --update-failure-action rollback --rollback-monitor 1ms drover/whoami";
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);
     let request = || fetch(lab.address("m1"), 8080);
-    eventually(20, "the port answers", request);
+    eventually("the port answers", request);
     let update = |flags: &str| lab.drover("m1", &format!("service update --args=--fail-slot=1 {flags} web"));
 
     update("").fails_with(&["request check of web: worse"]);
 
     lab.drover("m1", "service history web").prints(&["automatic rollback", "worse ("]);
-    eventually(20, "the previous version answers", request);
+    eventually("the previous version answers", request);
 
     update("--skip-request-check --update-monitor 2s").success();
 
-    eventually(30, "the errors are a problem", || {
+    eventually("the errors are a problem", || {
         assert!(request().is_err());
         let text = lab.drover("m1", "why").stdout;
         let is_named = text.contains("revision 4") && text.contains("drover service rollback");

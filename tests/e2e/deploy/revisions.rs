@@ -68,7 +68,7 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     project.sh("drover stack rollback --dry-run s").prints(&["to revision 3", "cancel service s_migrate"]);
     assert_eq!(project.sh(HISTORY).success().lines().count(), history.lines().count());
     project.sh("drover stack rollback s").success();
-    eventually(30, "the abandoned migration is no problem", || {
+    eventually("the abandoned migration is no problem", || {
         let advice = project.sh("drover service why s_migrate").stdout;
         if advice.contains("rolled back") && !advice.contains("--force") { Ok(()) } else { Err(advice) }
     });
@@ -160,7 +160,7 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
     )
     .success();
     service("update --image drover/whoami --replicas 1 web").success();
-    eventually(60, "the target of the rollback has succeeded", || {
+    eventually("the target of the rollback has succeeded", || {
         service("history --format '{{.Revision}} {{.Outcome}}' web | grep '^2 succeeded'").into_result()
     });
     service("update --env-add BAD=1 web").success();

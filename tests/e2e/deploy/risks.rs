@@ -44,13 +44,13 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
 
     let output = deploy("2>&1").prints(&["Creating service shop_db", "risk two-writers"]);
     assert!(output.trim_end().ends_with("--accept-risk two-writers"), "{output}");
-    drover.wait_for_output(60, "why", "risk two-writers");
+    drover.wait_for_output("why", "risk two-writers");
     let curl = format!("curl -sSf --unix-socket {} http://localhost/metrics", lab.socket("m1").display());
     let metrics = lab.sh("m1", &curl).prints(&["drover_problems_complete"]);
     assert!(!metrics.contains("kind=\"risk\""), "{metrics}");
 
     deploy("--accept-risk two-writers").success();
-    drover.wait_for_output(60, "why", "No problems.");
+    drover.wait_for_output("why", "No problems.");
     deploy("--refuse-risks").prints(&["Keeping service shop_db"]);
 
     let create = "service create -d --no-resolve-image --replicas 0 --update-order start-first --mount source=a,target=/a";

@@ -17,7 +17,7 @@ fn updates_replace_one_task_at_a_time() {
          drover/whoami",
     );
     let (before, _) = web.wait_until_running(4);
-    eventually(30, "all serve", || crate::support::fetch_from_replicas(lab.address("m1"), 8080, 4));
+    eventually("all serve", || crate::support::fetch_from_replicas(lab.address("m1"), 8080, 4));
 
     let load = Load::start(&lab.addresses(&["m1", "w1", "w2"]), 8080);
     lab.drover("m1", "service update --detach --env-add COLOUR=blue web").success();
@@ -44,7 +44,7 @@ fn updates_replace_one_task_at_a_time() {
 /// Waits until an update ends, and returns the smallest number of running tasks meanwhile.
 fn wait_for_update(lab: &Lab, web: Service<'_>, state: &str) -> usize {
     let mut min_running = usize::MAX;
-    let (_, time) = eventually(60, &format!("the update is {state}"), || {
+    let (_, time) = eventually(&format!("the update is {state}"), || {
         let actual =
             lab.run("m1", &["drover", "service", "inspect", "web", "--format", STATE]).into_result()?;
         // The tasks are read last, so that those at the end of the update count.

@@ -37,7 +37,7 @@ fn another_stack_does_not_redirect_a_name() {
         output.stderr.clone() + &output.success()
     };
     let query = |name: &str| format!("exec shop_web.1 nslookup -type=a {name}.");
-    let resolve = |name: &str, expected: &str| drover.wait_for_output(30, &query(name), expected);
+    let resolve = |name: &str, expected: &str| drover.wait_for_output(&query(name), expected);
 
     assert!(!stack(drover, "deploy -d", "blog", BLOG).contains("ambiguous"));
     let outputs = [
@@ -56,16 +56,16 @@ fn another_stack_does_not_redirect_a_name() {
     let interfaces = drover.run("exec shop_web.1 ip -4 addr").success();
     let is_task =
         |answer: &str| answer.split_whitespace().any(|word| interfaces.contains(&format!("inet {word}/24")));
-    let (serving, _) = eventually(30, "the task gets the virtual IP", || {
+    let (serving, _) = eventually("the task gets the virtual IP", || {
         let answer = resolve("web", SHARED);
         if is_task(&answer) { Err(answer) } else { Ok(answer) }
     });
-    let first = drover.wait_for_output(30, "exec shop_web.1 cat /t/first", "Address: 10.");
+    let first = drover.wait_for_output("exec shop_web.1 cat /t/first", "Address: 10.");
     assert!(first == serving || is_task(&first), "{first}");
     assert_eq!(resolve("web", SHARED), resolve("shop_web", SHARED).replace("shop_web", "web"));
 
     drover.run("service scale -d shop_db=0").success();
-    eventually(30, "the name has no tasks", || {
+    eventually("the name has no tasks", || {
         let answer = drover.run(&query("tasks.db")).stdout;
         if answer.contains("Address: 10.") { Err(answer) } else { Ok(()) }
     });

@@ -8,8 +8,12 @@ mod usage;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::support::{Client, CommandOutput, Lab, Site, eventually, format_duration, stack_dir, tests_dir};
+use crate::support::{
+    Client, CommandOutput, Lab, Site, eventually, eventually_within, format_duration, stack_dir, tests_dir,
+};
 
+/// The databases of all stacks initialize their files at the same time.
+const DATABASE_SECONDS_MAX: u64 = 300;
 /// The images that each host needs. Services with local volumes run on the manager.
 const IMAGES: [(&str, &[&str]); 2] = [
     ("m1", &["busybox", "nginx", "python", "redis", "haproxy", "cron", "postgres", "mariadb"]),
@@ -112,7 +116,7 @@ impl Stacks<'_> {
     }
 
     fn wait_for_database(&self, stack: &str) {
-        eventually(300, &format!("{stack}_db is healthy"), || {
+        eventually_within(DATABASE_SECONDS_MAX, &format!("{stack}_db is healthy"), || {
             thread::sleep(Duration::from_secs(1));
             let list =
                 self.lab.drover("m1", &format!("service ls --filter name={stack}_db")).into_result()?;
@@ -136,7 +140,7 @@ impl Stacks<'_> {
     /// Waits until the output of a command in a service's container contains a text.
     #[track_caller]
     fn wait_for_exec_output(&self, service: &str, command: &str, expected: &str) {
-        eventually(60, &format!("{service}: `{command}` prints {expected:?}"), || {
+        eventually(&format!("{service}: `{command}` prints {expected:?}"), || {
             let text = self.exec(service, command)?;
             if text.contains(expected) { Ok(()) } else { Err(text) }
         });

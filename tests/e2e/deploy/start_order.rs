@@ -26,16 +26,16 @@ fn stack_starts_in_dependency_order_and_is_removed_in_reverse() {
     web.wait_for_error("waits for shop_migrate to complete");
 
     // A change of the node's status increments its version, so that the client's version may be outdated: retry.
-    eventually(30, "a fast disk", || docker.run("node update --label-add disk=fast w1").into_result());
+    eventually("a fast disk", || docker.run("node update --label-add disk=fast w1").into_result());
     web.wait_until_running(2);
     let tasks = web.tasks().unwrap();
     assert_eq!(tasks.len(), 2, "no task started before the table existed: {tasks:#?}");
-    drover.wait_for_output(20, "service logs --raw shop_web", "a red shoe");
+    drover.wait_for_output("service logs --raw shop_web", "a red shoe");
     assert_eq!(migrate.tasks().unwrap().len(), 1, "the database was ready when the job started");
 
     // A later failure of a dependency does not prevent scaling.
     drover.run("service scale --detach shop_db=0").success();
-    eventually(60, "the database has stopped", || {
+    eventually("the database has stopped", || {
         let running = lab.drover("w1", "ps -q --filter name=shop_db").into_result()?;
         if running.is_empty() { Ok(()) } else { Err(running) }
     });

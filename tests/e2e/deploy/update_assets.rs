@@ -29,7 +29,7 @@ fn browser_loads_hashed_assets_during_an_update() {
     Service::create(&lab, "m1", "web", &format!("{flags} -e ASSETS={ASSETS} nginx sh -c '{PROGRAM}'"))
         .wait_until_running(2);
     let mut replicas = BTreeSet::new();
-    eventually(60, "both replicas answer", || {
+    eventually("both replicas answer", || {
         replicas.insert(lab.sh("m1", "curl -sSf http://127.0.0.1:8080/replica").into_result()?);
         if replicas.len() == 2 { Ok(()) } else { Err(format!("{replicas:?}")) }
     });
@@ -44,7 +44,7 @@ fn browser_loads_hashed_assets_during_an_update() {
     lab.drover("m1", "service update --detach --no-resolve-image --env-add HASH=new web").success();
 
     let mut versions = BTreeSet::new();
-    eventually(120, "both versions have served a page", || {
+    eventually("both versions have served a page", || {
         let (version, loaded) = load();
         assert_eq!(loaded, Some(ASSETS), "{version}");
         versions.insert(version);
@@ -53,7 +53,7 @@ fn browser_loads_hashed_assets_during_an_update() {
 
     lab.drover("m1", "service update --detach --no-resolve-image --update-delay 0s web").success();
 
-    eventually(120, "the update is complete", || {
+    eventually("the update is complete", || {
         let started_at = Instant::now();
         let (version, loaded) = load();
         assert!(loaded == Some(ASSETS) || started_at.elapsed() >= GRACE_PERIOD, "{version}: {loaded:?}");

@@ -32,7 +32,7 @@ fn old_version_serves_until_a_migration_succeeds_even_across_a_restart_of_the_ma
     };
     let migrate = |release: &str| {
         let command = format!("node update --label-add release={release} m1");
-        eventually(30, "the label of the node", || drover.run(&command).into_result());
+        eventually("the label of the node", || drover.run(&command).into_result());
     };
     deploy("1");
     migrate("1");
@@ -43,7 +43,7 @@ fn old_version_serves_until_a_migration_succeeds_even_across_a_restart_of_the_ma
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
     migrate("2");
-    drover.wait_for_output(30, "service inspect --pretty shop_web", "shop_migrate, which has failed");
+    drover.wait_for_output("service inspect --pretty shop_web", "shop_migrate, which has failed");
     drover.run("service why shop_web").prints(&["service logs shop_migrate", "service rollback shop_web"]);
     docker.run("service update --env-add A=1 shop_web").fails_with(&["update paused", "shop_migrate"]);
     docker.run("service scale -d shop_web=2").success();
@@ -90,7 +90,7 @@ fn docker_stack_deploy_updates_no_service_before_its_migration() {
     };
     let wait_for_all = |command: &str, expected: &str| {
         for name in ["shop_a", "shop_b", "shop_c"] {
-            drover.wait_for_output(60, &command.replace("NAME", name), expected);
+            drover.wait_for_output(&command.replace("NAME", name), expected);
         }
     };
     deploy(DOCKER_FILE, "1").success();
@@ -108,5 +108,5 @@ fn docker_stack_deploy_updates_no_service_before_its_migration() {
     deploy(DOCKER_FILE.split_once("  migrate:").unwrap().0, "5").success();
     wait_for_all("exec NAME.1 cat /index.html", "release 5");
     docker.run("service update -d --env-add EDITED=1 shop_a").success();
-    drover.wait_for_output(60, "exec shop_a.1 env", "EDITED=1");
+    drover.wait_for_output("exec shop_a.1 env", "EDITED=1");
 }

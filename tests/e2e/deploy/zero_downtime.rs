@@ -33,7 +33,7 @@ fn no_request_fails_while_services_are_scaled() {
         http.wait_until_running(count);
     }
     // All superfluous containers have stopped.
-    eventually(20, "six containers are left", || match lab.all_containers().len() {
+    eventually("six containers are left", || match lab.all_containers().len() {
         6 => Ok(()),
         count => Err(format!("{count} containers")),
     });
@@ -61,12 +61,12 @@ fn no_request_fails_while_daemons_are_restarted() {
     for host in lab.hosts() {
         let pid = lab.daemon_pid(host).unwrap();
         lab.sh(host, &format!("kill -TERM {pid}")).success();
-        eventually(20, "the daemon is gone", || {
+        eventually("the daemon is gone", || {
             lab.daemon_pid(host).map_or(Ok(()), |pid| Err(format!("{pid} lives")))
         });
         restart_daemon(&lab, host);
     }
-    let (leader, _) = eventually(60, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually("there is a leader", || lab.leader("m1"));
     lab.run_lab("kill", &["--daemon", &leader]).success();
     restart_daemon(&lab, &leader);
     for load in loads {
@@ -122,7 +122,7 @@ fn no_request_fails_while_services_are_updated_and_nodes_drained() {
 
 fn until_updated(lab: &Lab, state: &str) {
     for name in ["bytes", "http"] {
-        eventually(60, &format!("{name} is {state}"), || {
+        eventually(&format!("{name} is {state}"), || {
             let command = format!("service inspect {name} --format '{{{{.UpdateStatus.State}}}}'");
             let state_now = lab.drover("m1", &command).into_result()?;
             if state_now == state { Ok(()) } else { Err(state_now) }
@@ -140,7 +140,7 @@ fn create_services(lab: &Lab, replicas: usize) -> (Service<'_>, Service<'_>) {
     for (service, port) in [(bytes, TCP_PORT), (http, HTTP_PORT)] {
         service.wait_until_running(replicas);
         for host in lab.hosts() {
-            eventually(30, &format!("{host}:{port} answers"), || fetch(lab.address(host), port));
+            eventually(&format!("{host}:{port} answers"), || fetch(lab.address(host), port));
         }
     }
     (bytes, http)
@@ -149,7 +149,7 @@ fn create_services(lab: &Lab, replicas: usize) -> (Service<'_>, Service<'_>) {
 /// Starts a daemon, and waits until all nodes are ready.
 fn restart_daemon(lab: &Lab, host: &str) {
     lab.run_lab("start", &[host]).success();
-    eventually(20, &format!("{host} is back"), || {
+    eventually(&format!("{host} is back"), || {
         let nodes = lab.nodes(if host.starts_with('m') { host } else { "m1" })?;
         let is_healthy = |(status, manager): &(String, String)| status == "Ready" && manager != "Unreachable";
         if nodes.values().all(is_healthy) { Ok(()) } else { Err(format!("{nodes:?}")) }

@@ -62,7 +62,7 @@ fn repositories_are_sources_and_contexts() {
     host.sh(SETUP).success();
     let script = tests_dir().join("e2e/support/git_server.py").display().to_string();
     let _server = BackgroundProcess::start(host.lab.command_on("m1", &[PYTHON, &script, &path]));
-    eventually(30, "the server answers", || host.sh("curl -sS http://127.0.0.1:8000/").into_result());
+    eventually("the server answers", || host.sh("curl -sS http://127.0.0.1:8000/").into_result());
 
     moved_branch_is_never_stale(&host);
     credentials_of_urls_are_not_kept(&host);
@@ -145,7 +145,7 @@ fn ssh_uses_the_agent_of_the_client(host: &Host<'_>) {
     let start = |argv: &[&str]| BackgroundProcess::start(host.lab.command_on("m1", argv));
     let _server = start(&["sshd", "-D", "-e", "-f", &format!("{dir}/sshd_config")]);
     let _agent = start(&["ssh-agent", "-D", "-a", &format!("{dir}/agent")]);
-    eventually(30, "server and agent answer", || {
+    eventually("server and agent answer", || {
         host.sh("SSH_AUTH_SOCK=agent ssh-add other_key; ssh-keyscan -t ed25519 127.0.0.1").into_result()
     });
     let (add, flag) =

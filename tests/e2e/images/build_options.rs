@@ -108,7 +108,7 @@ fn agents_sign_and_stay_unchanged(project: &Project<'_>) {
         .prints(&["deploy-key", "Successfully built"]);
     project.sh("TMPDIR=$PWD/agents drover build --no-cache --ssh default=key app").prints(&["deploy-key"]);
 
-    eventually(10, "the agent for the key ends", || project.sh("rmdir agents").into_result());
+    eventually("the agent for the key ends", || project.sh("rmdir agents").into_result());
 }
 
 fn contexts_replace_names(project: &Project<'_>) {
@@ -129,7 +129,7 @@ fn repositories_are_contexts(project: &Project<'_>) {
     let _server = BackgroundProcess::start(
         project.lab.command_on("m1", &["git", "daemon", "--listen=127.0.0.1", "--export-all", &base]),
     );
-    eventually(10, "git listens", || project.sh("git ls-remote git://127.0.0.1/a.git").into_result());
+    eventually("git listens", || project.sh("git ls-remote git://127.0.0.1/a.git").into_result());
     let build = "drover build -o out git://127.0.0.1/a.git#main:sub";
 
     project.sh(&format!("{build}; printf 'FROM scratch\\nCOPY Dockerfile /other' | {build} -f -")).success();

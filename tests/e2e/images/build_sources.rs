@@ -44,7 +44,7 @@ fn files_come_from_urls_and_standard_input() {
     let site = dir.path().join("site").display().to_string();
     let server = ["busybox", "httpd", "-f", "-p", "127.0.0.1:8000", "-h", &site];
     let _server = BackgroundProcess::start(lab.command_on("m1", &server));
-    eventually(10, "the server answers", || {
+    eventually("the server answers", || {
         lab.sh("m1", "curl -sSf http://127.0.0.1:8000/tool.txt").into_result()
     });
 

@@ -45,7 +45,7 @@ fn buildkit_runs_in_a_container_and_is_reached_by_exec() {
     .success();
     sh(&format!("docker start {NAME}")).success();
 
-    eventually(10, "the configuration is read", || match sh(&format!("docker logs {NAME}")).success() {
+    eventually("the configuration is read", || match sh(&format!("docker logs {NAME}")).success() {
         text if text == "debug = true" => Ok(()),
         text => Err(text),
     });

@@ -87,7 +87,7 @@ fn deleted_images_are_gone_on_every_node(lab: &Lab) {
 /// Many users run a registry of their own on this port. It gets the repositories that the cluster does not have.
 fn other_programs_can_use_the_port(lab: &Lab, dir: &Path) {
     let catalog = |expected: &str| {
-        eventually(10, "the catalog is the expected one", || {
+        eventually("the catalog is the expected one", || {
             let catalog = lab.sh("w2", "curl -sSf http://localhost:5000/v2/_catalog").into_result()?;
             if catalog.contains(expected) { Ok(()) } else { Err(catalog) }
         })
@@ -119,7 +119,7 @@ fn images_pushed_before_a_cluster_exists_are_shared_with_it() {
     let token = docker.run("swarm join-token -q worker").success();
     lab.docker("w1", &format!("swarm join --token {token} {}:2377", lab.address("m1"))).success();
 
-    eventually(60, "the other node finds the image", || {
+    eventually("the other node finds the image", || {
         lab.docker("w1", "run --rm localhost:5000/early:1 true").into_result()
     });
 }

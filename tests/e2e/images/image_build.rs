@@ -147,13 +147,13 @@ fn interrupted_build_leaves_nothing(client: Client<'_>, dir: &Path) {
     fs::write(context.join("Dockerfile"), "FROM busybox\nRUN sleep 1000").unwrap();
     let command = ["drover", "build", "--network", "none", &context.display().to_string()];
     let building = BackgroundProcess::start(client.lab.command_on(client.host, &command));
-    client.wait_for_output(20, "ps --no-trunc --format {{.Command}}", "sleep 1000");
+    client.wait_for_output("ps --no-trunc --format {{.Command}}", "sleep 1000");
 
     client.lab.run_lab("kill", &["--daemon", client.host]).success();
     client.lab.run_lab("start", &[client.host]).success();
     building.wait();
 
-    eventually(20, "the container of the build is removed", || match client.run("ps -aq").into_result()? {
+    eventually("the container of the build is removed", || match client.run("ps -aq").into_result()? {
         containers if containers.is_empty() => Ok(()),
         containers => Err(containers),
     });

@@ -43,7 +43,7 @@ pub fn assert_tags_are_converted(lab: &Lab, raise_format: impl FnOnce()) {
     raise_format();
 
     deploy("during", "");
-    manager.wait_for_output(120, "image ls --cluster", &id);
+    manager.wait_for_output("image ls --cluster", &id);
     deploy("after", "--no-resolve-image");
     assert_eq!(task_ids(), before);
 }

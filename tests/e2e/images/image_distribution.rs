@@ -39,7 +39,7 @@ fn worker_refuses_a_removed_node(lab: &Lab) {
         lab.address("w2")
     );
     let wait_for = |text: &str| {
-        eventually(60, text, || {
+        eventually(text, || {
             let response = lab.sh("m1", &curl).stdout;
             if response.contains(text) { Ok(()) } else { Err(response) }
         })
@@ -62,7 +62,7 @@ fn lone_image_survives_its_node(lab: &Lab) {
     let id = docker("w1").run("image inspect --format {{.Id}} lone:1").success();
     let service = create(docker("m1"), "lone", "--constraint node.hostname!=w2 lone:1 sleep 1000");
     service.wait_until_running(1);
-    eventually(30, "two nodes have the image", || {
+    eventually("two nodes have the image", || {
         let holders = lab
             .hosts()
             .into_iter()
@@ -74,7 +74,7 @@ fn lone_image_survives_its_node(lab: &Lab) {
     lab.run_lab("kill", &["w1"]).success();
 
     let (origin, _) =
-        eventually(30, "the name is known", || docker("w2").run("run --rm lone:1 cat /origin").into_result());
+        eventually("the name is known", || docker("w2").run("run --rm lone:1 cat /origin").into_result());
     assert_eq!(origin, "lone:1");
 }
 
@@ -98,7 +98,7 @@ fn second_copy_is_made_after_a_rebuild_a_removal_and_an_election() {
     manager.run(&format!("rmi {first}")).prints(&["Deleted"]);
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(60, "there is a leader", || lab.leader("m1"));
+    eventually("there is a leader", || lab.leader("m1"));
     create(manager, "pinned", &format!("--replicas 0 --no-resolve-image m1:1/shop@{first}"));
     wait_for_copy(manager, &first);
 }
@@ -110,7 +110,7 @@ fn second_copy_of_a_pushed_image_is_made_after_its_removal() {
     worker.load("busybox");
     let id = worker.run("image inspect --format {{.Id}} busybox").success();
     worker.run("tag busybox localhost:5000/shop").success();
-    eventually(60, "the image is pushed", || worker.run("push localhost:5000/shop").into_result());
+    eventually("the image is pushed", || worker.run("push localhost:5000/shop").into_result());
     create(manager, "shop", "--replicas 0 localhost:5000/shop");
     wait_for_copy(manager, &id);
     // The lookup of a new tag ends after the leader has learned of the copy.
@@ -132,7 +132,7 @@ fn rollback_needs_no_node_that_has_built_the_image() {
     let flags = "--replicas 0 --constraint node.role==manager --no-resolve-image";
     let service = create(manager, "shop", &format!("{flags} m1:1/shop:1@{first} sleep 1000"));
     manager.run("service update --detach --image m1:1/shop:2 shop").success();
-    eventually(60, "the first copy is removed", || manager.run(&format!("rmi {first}")).into_result());
+    eventually("the first copy is removed", || manager.run(&format!("rmi {first}")).into_result());
     wait_for_copy(manager, &first);
 
     lab.run_lab("kill", &["w1"]).success();
@@ -146,7 +146,7 @@ fn rollback_needs_no_node_that_has_built_the_image() {
 
 #[track_caller]
 fn wait_for_copy(client: Client<'_>, id: &str) {
-    eventually(60, "the node has a copy", || client.run(&format!("image inspect {id}")).into_result());
+    eventually("the node has a copy", || client.run(&format!("image inspect {id}")).into_result());
 }
 
 fn build(client: Client<'_>, name: &str) {

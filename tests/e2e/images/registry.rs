@@ -58,7 +58,7 @@ fn images_of_docker_hub_come_from_a_mirror_and_info_shows_the_settings() {
     fs::write(lab.host_dir("m1").join("daemon.json"), settings.to_string()).unwrap();
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the manager leads", || lab.leader("m1"));
+    eventually("the manager leads", || lab.leader("m1"));
 
     let service = Service::create(&lab, "m1", "box", "box:1 sleep 1000");
 

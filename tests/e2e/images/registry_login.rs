@@ -36,7 +36,7 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
     let flags = format!("--detach --name expired {SHOP} --with-registry-auth {}", pinned("expired"));
     sh(&lab, &format!("DOCKER_CONFIG=$PWD/outdated drover service create {flags} sleep 999")).success();
     let expired = Service::named(&lab, "m1", "expired");
-    eventually(60, "the problem names the renewal", || {
+    eventually("the problem names the renewal", || {
         let text = lab.drover("m1", "service why expired").stdout;
         if text.contains("renew the credentials") { Ok(()) } else { Err(text) }
     });
@@ -147,7 +147,7 @@ fn serve(lab: &Lab) -> BackgroundProcess {
     fs::write(&config, text).unwrap();
     let registry = BackgroundProcess::start(lab.command_on("m1", &["docker-registry", "serve", &config]));
     let probe = format!("curl -sS --noproxy '*' http://{REGISTRY}/v2/");
-    eventually(60, "the registry answers", || lab.sh("m1", &probe).into_result());
+    eventually("the registry answers", || lab.sh("m1", &probe).into_result());
     registry
 }
 

@@ -76,7 +76,7 @@ fn serves_a_service(client: Client<'_>, image: &str, config: &Path) {
     let search = format!("grep -rlF -e '{PASSWORD}' {encoded} . ../daemon.log");
     assert_eq!(lab.traverse_data_root(client.host, &search), "", "credentials are stored in plain text");
     service.remove();
-    eventually(20, "the image is free", || lab.drover(client.host, &format!("rmi {image}")).into_result());
+    eventually("the image is free", || lab.drover(client.host, &format!("rmi {image}")).into_result());
 }
 
 /// Creates a CA, and a certificate of it for the registry.
@@ -107,7 +107,7 @@ fn serve(lab: &Lab, dir: &Path) -> BackgroundProcess {
     let registry =
         BackgroundProcess::start(lab.command_on("m1", &["docker-registry", "serve", &at("registry.yml")]));
     let probe = format!("curl -sS --cacert {} -o /dev/null https://{REGISTRY}/v2/", at("ca.crt"));
-    eventually(30, "the registry answers", || lab.sh("m1", &probe).into_result());
+    eventually("the registry answers", || lab.sh("m1", &probe).into_result());
     registry
 }
 

@@ -21,7 +21,7 @@ pub fn build_release(client: Client<'_>, name: &str, release: u32) -> String {
 }
 
 pub fn wait_for_release(client: Client<'_>, service: &str, release: u32) {
-    eventually(60, "the release runs", || {
+    eventually("the release runs", || {
         let log = client.run(&format!("logs {service}.1")).into_result()?;
         if log == format!("release {release}") { Ok(()) } else { Err(log) }
     });
@@ -71,7 +71,7 @@ fn registry_that_fails_is_an_error_or_a_warning() {
         assert_warns(client.run(&create), "could not be accessed");
     }
     manager.run("service update --detach --force web").success();
-    eventually(60, "the node warns", || {
+    eventually("the node warns", || {
         let log = fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
         let is_warning = |line: &str| line.contains("a task gets an earlier image") && line.contains(&id);
         if log.lines().any(is_warning) { Ok(()) } else { Err(log) }
@@ -104,7 +104,7 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
     docker.run("service update --detach --force shop_web").success();
     wait_for_release(manager, "shop_web", 4);
     let list = format!("image ls --cluster {IMAGE}");
-    eventually(60, "both nodes hold the image", || {
+    eventually("both nodes hold the image", || {
         let tags = manager.run(&list).into_result()?;
         if tags.contains(&id) && tags.contains("m1,w1") { Ok(()) } else { Err(tags) }
     });

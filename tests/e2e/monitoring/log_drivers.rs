@@ -34,7 +34,7 @@ impl Host {
     fn collector(&self, command: &str, is_ready: &str) -> BackgroundProcess {
         let line = format!("cd {}; echo $$ >collector.pid; exec {command}", self.dir);
         let process = BackgroundProcess::start(self.lab.command_on("m1", &["sh", "-c", &line]));
-        eventually(60, "the collector listens", || self.lab.sh("m1", is_ready).into_result());
+        eventually("the collector listens", || self.lab.sh("m1", is_ready).into_result());
         process
     }
 
@@ -47,7 +47,7 @@ impl Host {
     fn wait_for(&self, text: &str) -> String {
         let received = || fs::read_to_string(format!("{}/received", self.dir)).unwrap_or_default();
         let end = |all: String| all.chars().skip(all.len().saturating_sub(2000)).collect();
-        eventually(60, text, || {
+        eventually(text, || {
             let all = received();
             if all.contains(text) && all.ends_with('\n') { Ok(all) } else { Err(end(all)) }
         })
@@ -56,7 +56,7 @@ impl Host {
 
     /// Waits for a text in the local log of a container.
     fn wait_for_notice(&self, container: &str, text: &str) -> String {
-        eventually(60, text, || {
+        eventually(text, || {
             let notices = self.lab.docker("m1", &format!("logs {container}")).stderr;
             if notices.contains(text) { Ok(notices) } else { Err(notices) }
         })
@@ -155,14 +155,14 @@ fn journald_as_the_default_driver_receives_the_logs_of_tasks() {
     fs::write(format!("{}/daemon.json", host.dir), config.to_string()).unwrap();
     host.lab.run_lab("kill", &["--daemon", "m1"]).success();
     host.lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the manager is back", || host.lab.leader("m1"));
+    eventually("the manager is back", || host.lab.leader("m1"));
 
     let flags = format!("--stop-grace-period 0s {IMAGE} sh -c 'echo hello >&2; sleep 1000'");
     Service::create(&host.lab, "m1", "web", &flags).wait_until_running(1);
 
     let query =
         "journalctl --directory /run/log/journal --output json COM_DOCKER_SWARM_SERVICE_NAME=web | grep .";
-    let (entries, _) = eventually(60, "the journal has the line", || host.lab.sh("m1", query).into_result());
+    let (entries, _) = eventually("the journal has the line", || host.lab.sh("m1", query).into_result());
     let id = host.docker("ps --quiet");
     let expected = json!({"MESSAGE": "hello", "PRIORITY": "3", "CONTAINER_ID": id, "SYSLOG_IDENTIFIER": format!("swarm/{id}")});
     assert_fields(&messages(&entries)[0], expected);
@@ -222,7 +222,7 @@ fn logs_keep_flowing_without_the_daemon_and_after_failures_of_the_collector_and_
     host.let_run("app", "busybox seq 5000; echo without the daemon");
     assert_eq!(host.wait_for("without the daemon").lines().count(), 5001, "the blocking mode drops nothing");
     host.lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the manager is back", || host.lab.leader("m1"));
+    eventually("the manager is back", || host.lab.leader("m1"));
 
     host.sh("kill -KILL $(cat collector.pid)");
     collector.wait();

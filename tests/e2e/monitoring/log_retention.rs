@@ -14,21 +14,21 @@ fn logs_outlive_their_tasks_and_a_reboot() {
     let command = "sh -c 'echo $V.1; echo $V.2; exit 1'";
     let job =
         Service::create(&lab, "m1", "job", &format!("--mode replicated-job {flags} test/box:1 {command}"));
-    drover.wait_for_output(30, "service logs job", "a.2");
+    drover.wait_for_output("service logs job", "a.2");
     let first = job.tasks().unwrap().remove(0).id;
 
     drover.run("service update -d --env-add V=b job").success();
-    drover.wait_for_output(30, "service logs job", "b.2");
+    drover.wait_for_output("service logs job", "b.2");
     let moved = "--constraint-rm node.role==worker --constraint-add node.role==manager";
     drover.run(&format!("service update -d --env-add V=c {moved} job")).success();
-    drover.wait_for_output(30, "service logs job", "c.2");
-    eventually(30, "w1 has archived both logs", || {
+    drover.wait_for_output("service logs job", "c.2");
+    eventually("w1 has archived both logs", || {
         if archived() == 2 { Ok(()) } else { Err(archived().to_string()) }
     });
     lab.run_lab("kill", &["w1"]).success();
     let incomplete = docker.run("service logs --since 24h job");
     lab.run_lab("start", &["w1"]).success();
-    drover.wait_for_output(60, "service logs --raw --since 24h job", "a.1");
+    drover.wait_for_output("service logs --raw --since 24h job", "a.1");
 
     assert!(
         incomplete.is_success() && incomplete.stderr.contains("node w1 does not answer"),

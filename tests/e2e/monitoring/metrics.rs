@@ -70,7 +70,7 @@ fn alert_queries() -> Vec<String> {
 fn prometheus_finds_and_reads_all_nodes() {
     let lab = Lab::start("metrics", 1, 2);
     crate::storage::backup_schedule::restart(&lab, &lab.host_dir("m1").join("backups"), "1h");
-    eventually(30, "the manager runs", || lab.leader("m1"));
+    eventually("the manager runs", || lab.leader("m1"));
     let published = "--publish published=8080,target=8080,app_protocol=http --limit-memory 64M";
     let web = Service::create(&lab, "m1", "web", &format!("--replicas 3 {published} drover/whoami"));
     web.wait_until_running(3);
@@ -85,31 +85,30 @@ fn prometheus_finds_and_reads_all_nodes() {
         "while true; do curl -s -o /dev/null http://127.0.0.1:8080/ http://127.0.0.1:8081/; sleep 0.1; done";
     let _traffic = BackgroundProcess::start(lab.command_on("w1", &["sh", "-c", traffic]));
 
-    eventually(60, "all nodes are scraped", || {
+    eventually("all nodes are scraped", || {
         let targets = query(&lab, "up == 1")?;
         let nodes: BTreeSet<&str> =
             targets.iter().filter_map(|target| target["metric"]["node"].as_str()).collect();
         if nodes == ["m1", "w1", "w2"].into() { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     let memory = "container_memory_usage_bytes{container_label_com_docker_swarm_service_name=\"web\"}";
-    eventually(60, "each replica has a series", || {
+    eventually("each replica has a series", || {
         let series = query(&lab, memory)?;
         if series.len() == 3 { Ok(()) } else { Err(format!("{series:?}")) }
     });
     for name in ["container_fs_usage_bytes", "container_oom_events_total", "machine_cpu_cores"] {
-        eventually(60, "public dashboards have data", || query(&lab, name));
+        eventually("public dashboards have data", || query(&lab, name));
     }
     for expression in dashboard_queries() {
-        eventually(60, "the dashboard has data", || query(&lab, &expression));
+        eventually("the dashboard has data", || query(&lab, &expression));
     }
     for expression in alert_queries() {
         // Nothing is paused, and no route has a certificate.
         if !expression.contains("paused") && !expression.contains("certificate") {
-            eventually(60, "the alert has data", || query(&lab, &expression));
+            eventually("the alert has data", || query(&lab, &expression));
         }
     }
-    let (alerts, _) =
-        eventually(30, "the failed run is an alert", || query(&lab, "ALERTS{service=\"dump\"}"));
+    let (alerts, _) = eventually("the failed run is an alert", || query(&lab, "ALERTS{service=\"dump\"}"));
     assert!(alerts.iter().all(|alert| alert["metric"]["alertname"] == "ScheduledJobFailed"), "{alerts:?}");
     check_names(&lab);
     lab.sh("m1", &format!("curl -sS -f http://{}:9323/services", lab.address("m1"))).fails_with(&["404"]);
@@ -159,11 +158,11 @@ fn traces_of_clients_continue_in_the_proxy() {
     let (trace, span) = ("0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331");
     let request =
         format!("curl -sS -f -H 'traceparent: 00-{trace}-{span}-01' http://127.0.0.1:8080/shop?secret=x");
-    eventually(20, "the service answers", || lab.sh("m1", &request).into_result());
+    eventually("the service answers", || lab.sh("m1", &request).into_result());
 
     let parent = format!("\"parentSpanId\":\"{span}\"");
     let expected = [trace, "/v1/traces key 1", "\"127.0.0.1\"", parent.as_str(), "\"GET web\"", "\"/shop\""];
-    let received = eventually(30, "the trace is exported", || {
+    let received = eventually("the trace is exported", || {
         let text = fs::read_to_string(&traces).unwrap_or_default();
         if expected.iter().all(|part| text.contains(part)) { Ok(text) } else { Err(text) }
     });

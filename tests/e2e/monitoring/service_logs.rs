@@ -17,7 +17,7 @@ fn followed_logs_survive_failures_of_daemons_and_hosts() {
     let (flood, _stalled) = flood(&lab);
     let clients = Client::both(&lab, "m1");
     for task in &tasks {
-        clients[0].wait_for_output(30, &format!("service logs --raw {}", task.id), "line 2");
+        clients[0].wait_for_output(&format!("service logs --raw {}", task.id), "line 2");
     }
     clients.iter().for_each(|client| options(*client, &tasks.first().unwrap().id));
     let followed = clients.map(|client| FollowedLog::start(client, dir.path()));
@@ -94,7 +94,7 @@ impl FollowedLog {
     }
 
     fn wait_for_text(&self, expected: &str) {
-        eventually(30, &format!("{} has {expected:?}", self.file.display()), || {
+        eventually(&format!("{} has {expected:?}", self.file.display()), || {
             let text = self.text();
             if text.contains(expected) {
                 Ok(())
@@ -123,7 +123,7 @@ impl FollowedLog {
     /// Waits until each of the hosts has logged further lines.
     fn wait_for_more_lines(&self, hosts: &[&str]) {
         let before = self.last_line_numbers();
-        eventually(20, &format!("{} has more of {hosts:?}", self.file.display()), || {
+        eventually(&format!("{} has more of {hosts:?}", self.file.display()), || {
             let now = self.last_line_numbers();
             let has_more = |host: &&str| now.get(*host) > before.get(*host).map(|last| last + 5).as_ref();
             if hosts.iter().all(has_more) { Ok(()) } else { Err(format!("{before:?} {now:?}")) }
@@ -140,9 +140,9 @@ fn tail_of_a_replica_continues_into_its_former_tasks() {
     let flags = "--env V=old --stop-grace-period 100ms --update-monitor 100ms";
     Service::create(&lab, "m1", "talk", &format!("{flags} test/box:1 {command}"));
     let [drover, docker] = Client::both(&lab, "m1");
-    drover.wait_for_output(30, "service logs talk", "old.2");
+    drover.wait_for_output("service logs talk", "old.2");
     drover.run("service update --env-add V=new talk").success();
-    drover.wait_for_output(30, "service logs talk", "new.2");
+    drover.wait_for_output("service logs talk", "new.2");
 
     for (count, expected) in [(1, "new.2"), (3, "old.2\nnew.1\nnew.2"), (9, "old.1\nold.2\nnew.1\nnew.2")] {
         assert_eq!(docker.run(&format!("service logs --raw --tail {count} talk")).success(), expected);

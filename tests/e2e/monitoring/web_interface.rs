@@ -104,7 +104,7 @@ fn look_at_the_past(browser: &Browser) {
         Some(true) => Ok(()),
         _ => Err("no history".to_owned()),
     };
-    eventually(30, "the history is loaded", move_back);
+    eventually("the history is loaded", move_back);
     browser.wait_for("[data-node=w2]", "was up", |text| !text.contains("down"));
     browser.save_screenshot("replay");
     browser.click("Back to now");
@@ -189,7 +189,7 @@ fn open_ui_over_tls(lab: &Lab, host: &str, dir: &Path) -> (BackgroundProcess, St
         let text = std::fs::read_to_string(&output).unwrap();
         text.lines().next().map(str::to_owned).ok_or_else(|| "none".to_owned())
     };
-    (process, eventually(20, "there is a link", link).0)
+    (process, eventually("there is a link", link).0)
 }
 
 /// Waits until the page is live on another manager than this one, and returns its name.
@@ -203,7 +203,7 @@ fn live_manager_except(browser: &Browser, lost: &str) -> String {
             .map(str::to_owned)
             .ok_or(header.to_owned())
     };
-    let (manager, time) = eventually(60, "another manager answers", find);
+    let (manager, time) = eventually("another manager answers", find);
     println!("live on {manager} after {time:.1?}");
     manager
 }

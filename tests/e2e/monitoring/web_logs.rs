@@ -52,7 +52,7 @@ fn wait_for_numbers(browser: &Browser, first: u32, last: u32) {
 }
 
 fn search_on_the_command_line(drover: Client<'_>) {
-    drover.wait_for_output(30, "service logs --tail 1 app", "| 3500");
+    drover.wait_for_output("service logs --tail 1 app", "| 3500");
 
     let found = drover.run("service logs --raw --grep 'info server' app").success();
 
@@ -102,7 +102,7 @@ fn download(browser: &Browser) {
     browser.run(intercept, &[]);
 
     // Chromium cancels requests when other tests change an address of the host.
-    let (file, _) = eventually(60, "the log is saved", || {
+    let (file, _) = eventually("the log is saved", || {
         browser.click("Download");
         browser
             .run("return window.file?.text()", &[])

@@ -56,7 +56,7 @@ impl Session {
             if (field) field.value = arguments[1];
             return field?.dispatchEvent(new Event('input', { bubbles: true }))";
         let fill = || self.browser.run(script, &[name.into(), text.into()]).as_bool().ok_or_else(String::new);
-        eventually(30, &format!("there is a field {name}"), fill);
+        eventually(&format!("there is a field {name}"), fill);
     }
 
     /// Confirms a dialog that has some texts, and waits for the change.

@@ -38,7 +38,7 @@ fn containers_join_networks_of_the_cluster() {
     }
     web.remove();
     for name in ["open", "tiny", "shut"] {
-        eventually(60, "the network is free", || m1_docker.run(&format!("network rm {name}")).into_result());
+        eventually("the network is free", || m1_docker.run(&format!("network rm {name}")).into_result());
     }
     lab.wait_until_clean();
 }
@@ -111,10 +111,8 @@ fn exec_shell(client: Client<'_>, container: &str, line: &str) -> CommandOutput 
 /// Waits until a container receives a response from another one by its name, and returns the response.
 fn wait_until_reachable(client: Client<'_>, container: &str, name: &str) -> String {
     let line = format!("printf 'GET / HTTP/1.0\\r\\n\\r\\n' | nc -w 2 {name} 80 | grep '^[0-9a-f]*$'");
-    eventually(20, &format!("{container} reaches {name}"), || {
-        exec_shell(client, container, &line).into_result()
-    })
-    .0
+    eventually(&format!("{container} reaches {name}"), || exec_shell(client, container, &line).into_result())
+        .0
 }
 
 fn all_reach_each_other(lab: &Lab, on_w1: Client<'_>) {
@@ -170,7 +168,7 @@ fn running_containers_join_and_leave(drover: Client<'_>, docker: Client<'_>, on_
             .run(&format!("network connect open {name}"))
             .fails_with(&["already exists in network open", "is already attached to network"]);
         client.run(&format!("network disconnect open {name}")).success();
-        eventually(10, "its name no longer resolves", || {
+        eventually("its name no longer resolves", || {
             match exec_shell(on_m1, "home", &format!("nslookup late-{name}")) {
                 output if output.is_success() => Err(format!("{output:?}")),
                 _ => Ok(()),
@@ -191,7 +189,7 @@ fn attachments_survive_daemons_and_end_with_containers(lab: &Lab, on_m1: Client<
     wait_until_reachable(on_m1, "home", "guest");
     lab.sh("w1", &format!("kill -9 {pid}")).success();
     lab.run_lab("start", &["w1"]).success();
-    eventually(20, "the address of a container that exited while the daemon was down is released", || {
+    eventually("the address of a container that exited while the daemon was down is released", || {
         let networks = on_m1.run("network inspect --verbose open").into_result()?;
         if networks.contains("\"brief\"") { Err(networks) } else { Ok(()) }
     });
@@ -202,9 +200,9 @@ fn attachments_survive_daemons_and_end_with_containers(lab: &Lab, on_m1: Client<
         .fails_with(&["no manager of the cluster can be reached"]);
     lab.run_lab("start", &["m1"]).success();
     let get_pid = || on_m1.run("inspect --format '{{.State.Pid}}' home").into_result();
-    let (pid, _) = eventually(20, "the daemon is back", get_pid);
+    let (pid, _) = eventually("the daemon is back", get_pid);
     lab.sh("m1", &format!("kill -9 {pid}")).success();
-    eventually(20, "it is restarted", || {
+    eventually("it is restarted", || {
         let now = get_pid()?;
         if now == pid || now == "0" { Err(now) } else { Ok(()) }
     });
@@ -229,7 +227,7 @@ fn containers_are_attached_again_after_a_rejoin(lab: &Lab, on_m1: Client<'_>, on
     on_m1.run("node rm -f w1").success();
     for (name, address) in [("first", &moved), ("second", &fixed)] {
         on_m1.run(&format!("create --name {name} --network open --ip {address} {SERVER}")).success();
-        eventually(20, "the address is free", || on_m1.run(&format!("start {name}")).into_result());
+        eventually("the address is free", || on_m1.run(&format!("start {name}")).into_result());
     }
     on_w1.run(join).success();
 
@@ -239,7 +237,7 @@ fn containers_are_attached_again_after_a_rejoin(lab: &Lab, on_m1: Client<'_>, on
     }
     assert_eq!(address("guest"), guest);
     assert_ne!(address("moved"), moved);
-    eventually(20, "the container whose fixed address is taken is disconnected", || {
+    eventually("the container whose fixed address is taken is disconnected", || {
         let addresses = exec_shell(on_w1, "fixed", "ip address").into_result()?;
         if addresses.contains("10.78.0.") { Err(addresses) } else { Ok(()) }
     });

@@ -63,7 +63,7 @@ fn links_on_networks(client: Client<'_>) {
     look_up("late").prints(&[&db]);
     client.lab.run_lab("kill", &["--daemon", "m1"]).success();
     client.lab.run_lab("start", &["m1"]).success();
-    eventually(20, "the daemon answers", || client.run("ps").into_result().map(drop));
+    eventually("the daemon answers", || client.run("ps").into_result().map(drop));
     look_up("app").prints(&[&db]);
     client.run("rm -f app db late").success();
 }

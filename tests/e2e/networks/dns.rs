@@ -23,7 +23,7 @@ fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
     let create = "network create --driver overlay --attachable --subnet 10.79.0.0/24 net";
-    eventually(30, "the manager is back", || drover.run(create).into_result());
+    eventually("the manager is back", || drover.run(create).into_result());
     drover.run("run -d --name probe --network net busybox sleep 1000").success();
 
     service_without_tasks_resolves_and_refuses_connections(drover);
@@ -37,8 +37,8 @@ fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
 fn service_without_tasks_resolves_and_refuses_connections(drover: Client<'_>) {
     drover.run("service create --detach --name idle --network net --replicas 0 busybox sleep 1000").success();
 
-    drover.wait_for_output(20, "exec probe nslookup -type=a idle.", "Address: 10.79.0.");
-    drover.wait_for_output(20, "exec probe nc -w 5 idle 80", "Connection refused");
+    drover.wait_for_output("exec probe nslookup -type=a idle.", "Address: 10.79.0.");
+    drover.wait_for_output("exec probe nc -w 5 idle 80", "Connection refused");
 }
 
 fn tasks_resolve_their_service_at_their_start(lab: &Lab, drover: Client<'_>) {
@@ -47,7 +47,7 @@ fn tasks_resolve_their_service_at_their_start(lab: &Lab, drover: Client<'_>) {
 
     Service::create(lab, "m1", "own", &format!("{flags} busybox sh -c '{script}'")).wait_until_running(3);
 
-    eventually(20, "each task has found an address", || {
+    eventually("each task has found an address", || {
         let logs = drover.run("service logs --raw own").into_result()?;
         if logs.lines().eq(["1"; 3]) { Ok(()) } else { Err(logs) }
     });
@@ -63,12 +63,12 @@ fn starting_tasks_reach_themselves_and_their_peers(lab: &Lab, drover: Client<'_>
     };
     let wait_for_page = |slot: u32, host: &str, page: &str| {
         let command = format!("timeout 5 wget -qO- http://{host}/hostname | grep {page}");
-        eventually(60, &command, || exec(slot, &command).into_result());
+        eventually(&command, || exec(slot, &command).into_result());
     };
 
     wait_for_page(1, "peer-2", "peer-2");
     wait_for_page(2, "peer", "peer-2");
-    drover.wait_for_output(20, "exec probe nc -w 5 peer 80", "Connection refused");
+    drover.wait_for_output("exec probe nc -w 5 peer 80", "Connection refused");
 
     exec(1, "touch /go").success();
     wait_for_page(2, "peer", "peer-1");
@@ -84,7 +84,7 @@ fn services_have_srv_records(drover: Client<'_>) {
     drover.run("exec probe nslookup -type=srv _http._tcp.own.").prints(&["100 80 own.net", "100 81 own.net"]);
     for slot in 1..=3 {
         let query = "exec probe nslookup -type=srv _9100._tcp.tasks.own.";
-        drover.wait_for_output(20, query, &format!("100 9100 own.{slot}."));
+        drover.wait_for_output(query, &format!("100 9100 own.{slot}."));
     }
 }
 
@@ -100,12 +100,12 @@ fn containers_and_tasks_get_the_defaults(lab: &Lab, drover: Client<'_>) {
     for (name, flags) in [("plain", ""), ("overlay", "--network net")] {
         let command = format!("busybox sh -c '{script}; exec sleep 1000'");
         Service::create(lab, "m1", name, &format!("{flags} --host up:host-gateway {command}"));
-        drover.wait_for_output(30, &format!("service logs --raw {name}"), "192.0.2.9");
+        drover.wait_for_output(&format!("service logs --raw {name}"), "192.0.2.9");
         drover.run(&format!("service logs --raw {name}")).prints(&expected);
     }
     let task = drover.run("ps -q --filter name=overlay").success();
     let own_address = drover.run(&format!("exec {task} hostname -i")).success();
-    drover.wait_for_output(20, "exec probe nslookup -type=a tasks.overlay.", &own_address);
+    drover.wait_for_output("exec probe nslookup -type=a tasks.overlay.", &own_address);
     drover
         .run("run --rm --dns 192.0.2.1 --dns-search . busybox cat /etc/resolv.conf")
         .prints(&["nameserver 192.0.2.1\noptions timeout:3"]);

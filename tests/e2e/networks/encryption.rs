@@ -14,6 +14,6 @@ const DISABLE: &str = "swarm update --data-path-encryption=false";
 fn enter_container(lab: &Lab, host: &str, name: &str) -> String {
     let inspect =
         format!("drover inspect --format '{{{{.State.Pid}}}}' $(drover ps -q --filter name={name})");
-    let (pid, _) = eventually(60, &format!("{name} runs on {host}"), || lab.sh(host, &inspect).into_result());
+    let (pid, _) = eventually(&format!("{name} runs on {host}"), || lab.sh(host, &inspect).into_result());
     format!("nsenter --net --target {pid}")
 }

@@ -30,7 +30,7 @@ fn services_beyond_the_subnet_are_served_and_isolated_while_the_others_keep_runn
             ("port.test:8080", "service: second"),
             ("second.test", "no service has a route"),
         ] {
-            eventually(60, url, || {
+            eventually(url, || {
                 let mut curl = Command::new("curl");
                 curl.args(["-sS", "-m", "5", "--noproxy", "*", "--connect-to", &format!("::{node}:"), url]);
                 let text = CommandOutput::run(&mut curl).into_result()?;
@@ -42,7 +42,7 @@ fn services_beyond_the_subnet_are_served_and_isolated_while_the_others_keep_runn
     assert!(lab.drover("m1", "service inspect second").success().contains("198.19.0.1/16"));
     let routes = lab.sh("m1", "drover exec $(drover ps -q) ip route show dev eth0").success();
     assert!(routes.starts_with("198.18.0.0/16 ") && routes.lines().count() == 1, "{routes}");
-    eventually(60, "the networks are as desired", || {
+    eventually("the networks are as desired", || {
         lab.drover("m1", "network doctor --exit-code").into_result()
     });
 }

@@ -39,7 +39,7 @@ fn services_use_a_bridge_with_the_configuration_of_their_node() {
     docker.run(&format!("service create {flags} {SERVER}")).success();
     docker.run("run -d --name near --network lan busybox sleep 1000").success();
     let fetch = || docker.run("exec near timeout 3 wget -q -O - http://web/").into_result().map(drop);
-    eventually(30, "the task answers", fetch);
+    eventually("the task answers", fetch);
     assert!(docker.address("near", "lan").starts_with("10.98.0."));
     let task = docker.run("ps -q --filter label=com.docker.swarm.service.name=web").success();
     let template = "{{json .NetworkSettings.Networks.lan.Aliases}}";
@@ -48,10 +48,10 @@ fn services_use_a_bridge_with_the_configuration_of_their_node() {
 
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(30, "the task answers again", fetch);
+    eventually("the task answers again", fetch);
     docker.run("network rm settings").fails_with(&["is in use"]);
     for command in ["rm -f near", "service rm web", "network rm lan", "network rm settings"] {
-        eventually(30, command, || docker.run(command).into_result().map(drop));
+        eventually(command, || docker.run(command).into_result().map(drop));
     }
 }
 
@@ -66,7 +66,7 @@ fn stop_first_update_needs_no_spare_address() {
     let flags = "-d --no-resolve-image --name web --network lan --stop-grace-period 1s";
     docker.run(&format!("service create {flags} {SERVER}")).success();
     let wait_for_states = |expected: &[&str]| {
-        eventually(30, "the newest task runs, and none was rejected", || {
+        eventually("the newest task runs, and none was rejected", || {
             let output = docker.run("service ps web --format '{{.CurrentState}}'").success();
             let states: Vec<&str> = output.lines().filter_map(|line| line.split(' ').next()).collect();
             if states == expected { Ok(()) } else { Err(output.clone()) }
@@ -91,7 +91,7 @@ impl Client<'_> {
             page if page.is_empty() => Err(page),
             _ => Ok(()),
         };
-        eventually(60, &format!("{container} reaches {target}"), poll);
+        eventually(&format!("{container} reaches {target}"), poll);
     }
 
     fn address(&self, container: &str, network: &str) -> String {
@@ -244,7 +244,7 @@ fn daemon_is_killed(lab: &Lab, client: Client<'_>) {
     client.wait_until_reachable("near", "web");
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(20, "the daemon answers", || client.run("ps").into_result().map(drop));
+    eventually("the daemon answers", || client.run("ps").into_result().map(drop));
 
     client.wait_until_reachable("near", "web");
     client.wait_for_response(8057, "");
@@ -290,7 +290,7 @@ fn containers_communicate_over_ipv6() {
     assert_reachable();
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(20, "the daemon answers", || docker.run("ps").into_result().map(drop));
+    eventually("the daemon answers", || docker.run("ps").into_result().map(drop));
     assert_reachable();
     docker.run("rm -f web near").success();
     docker.run("network rm front inner").success();

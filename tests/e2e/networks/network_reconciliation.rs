@@ -19,8 +19,6 @@ const DAMAGES: &[(&str, &str)] = &[
         "eth0",
     ),
 ];
-/// The time limit on a busy machine. The time that each repair took is printed.
-const SECONDS_MAX: u64 = 20;
 
 #[test]
 fn manual_changes_of_networks_are_repaired_within_seconds() {
@@ -30,9 +28,7 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
     let web = Service::create(&lab, "m1", "web", flags);
     web.wait_until_running(3);
     for host in lab.hosts() {
-        eventually(SECONDS_MAX, &format!("{host} serves"), || {
-            fetch_from_replicas(lab.address(host), 8080, 3)
-        });
+        eventually(&format!("{host} serves"), || fetch_from_replicas(lab.address(host), 8080, 3));
     }
     drover.run("network create --driver overlay --attachable open").success();
     lab.drover("w1", "network create --opt com.docker.network.bridge.name=br-made made").success();
@@ -40,7 +36,7 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
     lab.drover("w1", "run --detach --name joined --network open drover/whoami").success();
     let states = "network doctor --format '{{.Node}} {{.Kind}} {{.Name}} {{.State}}'";
     let healthy = ["m1 host  ok", "w1 network made ok", "w1 network ingress ok", "w2 network ingress ok"];
-    eventually(SECONDS_MAX, "the networks are healthy", || {
+    eventually("the networks are healthy", || {
         let text = drover.run(states).into_result()?;
         let is_healthy = healthy.iter().all(|expected| text.lines().any(|line| line == *expected));
         if is_healthy { Ok(()) } else { Err(text) }
@@ -50,7 +46,7 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
         lab.sh("w1", line).success();
         let get_states =
             || drover.run("network doctor --format '{{.Node}} {{.State}} {{.Repaired}}'").into_result();
-        let (_, time) = eventually(SECONDS_MAX, &format!("{line}: it is repaired"), || {
+        let (_, time) = eventually(&format!("{line}: it is repaired"), || {
             let states_now = get_states()?;
             let w1_states: Vec<&str> = states_now.lines().filter(|line| line.starts_with("w1 ")).collect();
             let is_healthy = w1_states.iter().all(|line| line.starts_with("w1 ok "));
@@ -62,15 +58,11 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
         });
         println!("{line}: repaired after {}", format_duration(time));
         for host in lab.hosts() {
-            eventually(SECONDS_MAX, &format!("{line}: {host} serves"), || {
-                fetch_from_replicas(lab.address(host), 8080, 3)
-            });
+            eventually(&format!("{line}: {host} serves"), || fetch_from_replicas(lab.address(host), 8080, 3));
         }
-        eventually(SECONDS_MAX, &format!("{line}: the guest answers"), || {
-            fetch_from_replicas(lab.address("w1"), 7070, 1)
-        });
+        eventually(&format!("{line}: the guest answers"), || fetch_from_replicas(lab.address("w1"), 7070, 1));
     }
 
     lab.run_lab("kill", &["w2"]).success();
-    drover.wait_for_output(60, states, "w2 host  unknown");
+    drover.wait_for_output(states, "w2 host  unknown");
 }

@@ -28,11 +28,11 @@ fn all_nodes_use_the_data_path_port_of_their_cluster() {
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);
 
     lab.docker("m1", "info").prints(&["Data Path Port: 7789"]);
-    eventually(30, "m1 reaches the replica on w1", || fetch_from_replicas(lab.address("m1"), 8080, 1));
+    eventually("m1 reaches the replica on w1", || fetch_from_replicas(lab.address("m1"), 8080, 1));
     // Without a manager, the worker knows the port from its journal.
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     restart_daemon(&lab, "w1");
-    eventually(30, "w1 has applied its networks", || {
+    eventually("w1 has applied its networks", || {
         let networks = lab.drover("w1", "network ls").into_result()?;
         if networks.contains("ingress") { Ok(()) } else { Err(networks) }
     });
@@ -55,16 +55,16 @@ fn overlays_avoid_the_networks_of_all_hosts_and_later_overlaps_are_reported() {
     drover
         .run(&format!("swarm init --advertise-addr {} --default-addr-pool 100.70.0.0/16", lab.address("m1")))
         .success();
-    drover.wait_for_output(30, &format!("network inspect ingress {SUBNET_FORMAT}"), "100.70.1.0/24");
+    drover.wait_for_output(&format!("network inspect ingress {SUBNET_FORMAT}"), "100.70.1.0/24");
     join(&lab, "w1");
-    drover.wait_for_output(20, doctor, "w1 ingress differs");
+    drover.wait_for_output(doctor, "w1 ingress differs");
     drover.run("network create --driver overlay back").success();
-    drover.wait_for_output(30, &format!("network inspect back {SUBNET_FORMAT}"), "100.70.3.0/24");
+    drover.wait_for_output(&format!("network inspect back {SUBNET_FORMAT}"), "100.70.3.0/24");
 
     add_route("w1", "100.70.3.128/25");
     let expected =
         "w1: network back: the subnet 100.70.3.0/24 overlaps with the host's network 100.70.3.128/25";
-    drover.wait_for_output(20, "network doctor", expected);
+    drover.wait_for_output("network doctor", expected);
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn network_settings_of_dockers_daemon_json_take_effect() {
 
     restart_with(r#"{"bip": "100.73.0.1/24"}"#);
     assert_eq!(docker.run("port web 8080").success(), "127.0.0.1:7070");
-    eventually(30, "the container answers", || {
+    eventually("the container answers", || {
         docker.run("run --rm --network host drover/whoami --get http://127.0.0.1:7070/").into_result()
     });
     lab.drover("m1", "network doctor").prints(&["drover1 is 100.72.0.254/24 and should be 100.73.0.1/24"]);

@@ -49,7 +49,7 @@ fn nodes_behind_nat_connect_or_are_named() {
     web.wait_until_running(3);
     wait_for_replicas(&lab, &["m1"], 3);
     for command in ["why", "network doctor"] {
-        eventually(60, "only that pair is named", || {
+        eventually("only that pair is named", || {
             let text = lab.drover("m1", command).stdout;
             let parts = ["have no WireGuard handshake", "4790/udp", "w1 (203.0.113.2)", "w2 (192.168.3.2)"];
             let is_named = parts.iter().all(|it| text.contains(it)) && !text.contains("m1 (203.0.113.1)");
@@ -60,7 +60,7 @@ fn nodes_behind_nat_connect_or_are_named() {
     router.sh("nft flush chain nat closed");
     lab.drover("m1", "swarm update --rotate-data-path-keys").success();
     wait_for_replicas(&lab, &lab.hosts(), 3);
-    eventually(60, "the problem ends", || lab.drover("m1", "network doctor --exit-code").into_result());
+    eventually("the problem ends", || lab.drover("m1", "network doctor --exit-code").into_result());
 }
 
 fn image_comes_from_the_public_address(lab: &Lab) {
@@ -86,7 +86,7 @@ fn join(lab: &Lab, host: &str, role: &str, arguments: &str) -> CommandOutput {
 
 fn wait_for_replicas(lab: &Lab, hosts: &[&str], count: usize) {
     for address in lab.addresses(hosts) {
-        eventually(60, "all replicas answer", || fetch_from_replicas(address, 8080, count));
+        eventually("all replicas answer", || fetch_from_replicas(address, 8080, count));
     }
 }
 

@@ -40,9 +40,7 @@ fn services_communicate_only_on_their_networks() {
         service.remove();
     }
     for name in ["front", "back"] {
-        eventually(20, &format!("{name} is free"), || {
-            docker.run(&format!("network rm {name}")).into_result()
-        });
+        eventually(&format!("{name} is free"), || docker.run(&format!("network rm {name}")).into_result());
     }
     lab.wait_until_clean();
 }
@@ -94,7 +92,6 @@ fn networks_are_made(drover: Client<'_>, docker: Client<'_>) {
     docker.run("network create --driver overlay front").fails_with(&["front already exists"]);
     docker.run("network create --driver overlay --subnet 10.77.0.0/16 wide").fails_with(&["overlap"]);
     docker.wait_for_output(
-        30,
         "network inspect front --format '{{(index .IPAM.Config 0).Subnet}}'",
         "10.77.0.0/24",
     );
@@ -106,7 +103,7 @@ fn names_answer(probe: ProbeService<'_>) -> String {
     let inspect = "service inspect web --format '{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}'";
     let vip = probe.1.drover("m1", inspect).success();
     let vip = vip.split('/').next().unwrap().to_owned();
-    eventually(30, "the names are known", || {
+    eventually("the names are known", || {
         let (web, shop) = (probe.addresses("web")?, probe.addresses("shop")?);
         let tasks = probe.addresses("tasks.web")?;
         let is_complete = web == BTreeSet::from([vip.clone()]) && shop == web && tasks.len() == 3;
@@ -119,7 +116,7 @@ fn names_answer(probe: ProbeService<'_>) -> String {
 fn every_replica_serves(probe: ProbeService<'_>, address: &str) {
     // The first replicas of a service without known ports get traffic before they listen.
     for replica in probe.addresses("tasks.web").unwrap() {
-        eventually(30, &format!("{replica} listens"), || {
+        eventually(&format!("{replica} listens"), || {
             let output = probe.sh(&fetch_script(&replica)).into_result()?;
             if output.contains("failed") { Err(output) } else { Ok(()) }
         });
@@ -146,7 +143,7 @@ fn scaling_changes_names(web: Service<'_>, probe: ProbeService<'_>, address: &st
     for count in [1, 3] {
         probe.1.drover("m1", &format!("service scale --detach web={count}")).success();
         web.wait_until_running(count);
-        eventually(30, "names follow the tasks", || {
+        eventually("names follow the tasks", || {
             let tasks = probe.addresses("tasks.web")?;
             if tasks.len() == count { Ok(()) } else { Err(format!("{tasks:?}")) }
         });
@@ -171,7 +168,7 @@ fn dns_query_waits_for_the_next_daemon(probe: ProbeService<'_>, address: &str) {
         query.join().unwrap()
     });
     assert!(output.stdout.contains(address), "{output:?} has no {address}");
-    eventually(20, "the daemon is back", || probe.addresses("web").map(drop));
+    eventually("the daemon is back", || probe.addresses("web").map(drop));
 }
 
 fn other_networks_are_isolated(
@@ -180,7 +177,7 @@ fn other_networks_are_isolated(
     back_probe: ProbeService<'_>,
 ) {
     let (tasks, _) = web.wait_until_running(3);
-    let (addresses, _) = eventually(30, "the service and its tasks have addresses", || {
+    let (addresses, _) = eventually("the service and its tasks have addresses", || {
         let mut found = front_probe.addresses("web")?;
         found.extend(front_probe.addresses("tasks.web")?);
         if found.len() == 4 { Ok(found) } else { Err(format!("{found:?} of {tasks:?}")) }

@@ -16,7 +16,7 @@ fn restart_with(lab: &Lab, json: &str) {
     fs::write(lab.host_dir("m1").join("daemon.json"), json).unwrap();
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the manager is back", || lab.leader("m1"));
+    eventually("the manager is back", || lab.leader("m1"));
 }
 
 #[test]
@@ -35,7 +35,7 @@ fn new_containers_and_tasks_get_the_defaults_of_the_daemon() {
     Service::create(&lab, "m1", "task", &flags).wait_until_running(1);
 
     for logs in ["logs alone", "service logs --raw task"] {
-        let (lines, _) = eventually(30, "the script has ended", || {
+        let (lines, _) = eventually("the script has ended", || {
             let text = lab.docker("m1", logs).into_result()?;
             if text.trim_end().ends_with("300\nNoNewPrivs:\t1") {
                 Ok(text.lines().count())
@@ -80,7 +80,7 @@ fn tcp_address_is_served_once_it_exists_and_only_with_a_valid_certificate() {
         lab.docker("m1", &format!("-H tcp://{address}:2376 --tlsverify {flags} volume create {client}"))
     };
 
-    eventually(60, "the client is served", || docker("client").into_result());
+    eventually("the client is served", || docker("client").into_result());
 
     assert!(!docker("stranger").is_success());
     assert!(!lab.docker("m1", &format!("-H tcp://{address}:2376 volume create plain")).is_success());
@@ -98,12 +98,12 @@ fn restart_without_the_address(lab: &Lab) {
 
     lab.run_lab("start", &["m1"]).success();
 
-    let (reported, _) = eventually(60, "the Unix socket is served", warnings);
+    let (reported, _) = eventually("the Unix socket is served", warnings);
     for port in [2376, 9323] {
         assert!(reported.contains(&format!("cannot listen on {address}:{port}")), "{reported}");
     }
     lab.sh("m1", &format!("ip address add {own}")).success();
-    eventually(30, "the warnings end", || {
+    eventually("the warnings end", || {
         warnings().and_then(|text| if text.contains("cannot listen") { Err(text) } else { Ok(()) })
     });
     lab.sh("m1", &format!("curl -sf -m 20 {address}:9323/metrics")).success();
@@ -127,7 +127,7 @@ fn teardown_ends_what_outlives_the_daemon_and_keeps_the_data() {
     lab.drover("m1", &teardown).success();
 
     assert!(lab.containers("m1").is_empty(), "{:?}", lab.containers("m1"));
-    eventually(20, "only the links of the host are left", || {
+    eventually("only the links of the host are left", || {
         Some(links()).filter(|links| links.lines().count() > 2).map_or(Ok(()), Err)
     });
     assert_eq!(
@@ -136,8 +136,8 @@ fn teardown_ends_what_outlives_the_daemon_and_keeps_the_data() {
     );
     assert!(!lab.socket("m1").exists());
     lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the container runs again", || lab.docker("m1", "exec kept echo").into_result());
-    eventually(60, "the service answers again", || lab.sh("m1", "curl -sf 127.0.0.1:8080").into_result());
+    eventually("the container runs again", || lab.docker("m1", "exec kept echo").into_result());
+    eventually("the service answers again", || lab.sh("m1", "curl -sf 127.0.0.1:8080").into_result());
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
     let web = Service::create(&lab, "m1", "web", "--replicas 6 --publish 8080:8080 drover/whoami");
     web.wait_until_running(6);
     for host in lab.hosts() {
-        eventually(60, &format!("{host} serves"), || fetch_from_replicas(lab.address(host), PORT, 6));
+        eventually(&format!("{host} serves"), || fetch_from_replicas(lab.address(host), PORT, 6));
     }
     let before = lab.all_containers();
 
@@ -31,7 +31,7 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
         "only the killed one was replaced: {before:?} {after:?}"
     );
     // The manager may have listed the tasks from before its restart, so that the replacement is still to come.
-    eventually(60, "w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
+    eventually("w1 serves", || fetch_from_replicas(lab.address("w1"), PORT, 6));
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn restarted_worker_does_not_start_with_the_failed_manager_of_its_join() {
             .wait_until_running(1);
     };
     lab.run_lab("kill", &["m1"]).success();
-    eventually(60, "m1 is down", || {
+    eventually("m1 is down", || {
         let nodes = lab.nodes("m2")?;
         if nodes.get("m1").is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
@@ -65,15 +65,15 @@ fn worker_daemon_exit_fails_no_request(lab: &Lab, web: Service<'_>, signal: &str
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
     let pid = lab.daemon_pid("w1").unwrap();
     lab.sh("w1", &format!("kill -{signal} {pid}")).success();
-    eventually(20, "the daemon is gone", || match lab.daemon_pid("w1") {
+    eventually("the daemon is gone", || match lab.daemon_pid("w1") {
         Some(pid) => Err(format!("{pid} lives")),
         None => Ok(()),
     });
     let started = Instant::now();
     lab.run_lab("start", &["w1"]).success();
-    eventually(20, "w1 serves again", || fetch_from_replicas(lab.address("w1"), PORT, 6));
+    eventually("w1 serves again", || fetch_from_replicas(lab.address("w1"), PORT, 6));
     println!("after SIG{signal} w1 served {} after its start", format_duration(started.elapsed()));
-    eventually(20, "w1 is ready", || {
+    eventually("w1 is ready", || {
         let nodes = lab.nodes("m1")?;
         if nodes.get("w1").is_some_and(|node| node.0 == "Ready") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
@@ -89,7 +89,7 @@ fn worker_restarts_without_managers(lab: &Lab) -> String {
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     let started = Instant::now();
     lab.run_lab("start", &["w1"]).success();
-    eventually(20, "w1 serves without any manager", || fetch_from_replicas(lab.address("w1"), PORT, 6));
+    eventually("w1 serves without any manager", || fetch_from_replicas(lab.address("w1"), PORT, 6));
     println!("without any manager w1 served {} after its start", format_duration(started.elapsed()));
     println!("meanwhile: {}", load.stop().assert_no_failures());
 
@@ -98,7 +98,7 @@ fn worker_restarts_without_managers(lab: &Lab) -> String {
         lab.sh("w1", &format!("kill -KILL {pid}")).success();
     }
     lab.run_lab("start", &["m1"]).success();
-    eventually(20, "all nodes are ready", || {
+    eventually("all nodes are ready", || {
         let nodes = lab.nodes("m1")?;
         if nodes.values().all(|(status, _)| status == "Ready") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });

@@ -32,7 +32,7 @@ fn joining_and_leaving_behave_as_in_docker() {
 }
 
 fn ready(lab: &Lab, count: usize) {
-    eventually(60, &format!("{count} nodes are ready"), || {
+    eventually(&format!("{count} nodes are ready"), || {
         let nodes = lab.nodes("m1")?;
         let ready = nodes.values().filter(|(status, _)| status == "Ready").count();
         if ready == count { Ok(()) } else { Err(format!("{nodes:?}")) }
@@ -69,7 +69,7 @@ fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
     lab.drover("w1", "swarm leave").prints(&["Node left the swarm."]);
     assert!(lab.container_directories("w1").is_empty(), "leaving the cluster removes all containers");
     wait_until_resources_are_removed(lab, "w1");
-    eventually(30, "w1 is down", || {
+    eventually("w1 is down", || {
         let nodes = lab.nodes("m1")?;
         if nodes.get("w1").is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
@@ -90,7 +90,7 @@ fn worker_leaves(lab: &Lab, token: &str, remote: &str) {
 
 /// The kernel removes the links of a namespace asynchronously.
 fn wait_until_resources_are_removed(lab: &Lab, host: &str) {
-    eventually(30, &format!("leaving the cluster removes all resources of containers on {host}"), || {
+    eventually(&format!("leaving the cluster removes all resources of containers on {host}"), || {
         let resources = lab.container_resources(host);
         if resources.is_empty() { Ok(()) } else { Err(format!("{resources:?}")) }
     });
@@ -130,13 +130,13 @@ fn host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
     lab.drover("w1", &format!("swarm join --token {token} {}:2377", lab.address("m1"))).success();
 
     let warning = format!("only its former entry {former} has: label rack=a");
-    docker.wait_for_output(30, "info --format '{{.Swarm.Nodes}} {{.Warnings}}'", &warning);
+    docker.wait_for_output("info --format '{{.Swarm.Nodes}} {{.Warnings}}'", &warning);
     assert_eq!(docker.run("info --format '{{.Swarm.Nodes}}'").success(), "2");
     assert!(drover.run("node ls").stderr.contains(&warning));
     assert_eq!(docker.run("node inspect --format '{{.ID}}' w1").success(), id_of("w1"));
     docker.run("node update --label-add rack=a w1").success();
     let removals = "events --since 1h --until 0s --filter type=node --filter event=remove";
-    docker.wait_for_output(30, removals, &former);
+    docker.wait_for_output(removals, &former);
     assert_eq!(docker.run("node ls -q").success().lines().count(), 2);
     let managers = "info --format '{{range .Swarm.RemoteManagers}}{{.NodeID}}{{end}}'";
     assert_eq!(lab.docker("w1", managers).success(), id_of("m1"));

@@ -33,11 +33,11 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
     };
     let (db, job) = (create("db", "test/box:1"), create("migrate", "--mode replicated-job test/checked:1"));
     let wait_for_starts = |expected: usize| {
-        eventually(60, "the programs have started", || {
+        eventually("the programs have started", || {
             let starts = fs::read_to_string(dir.path().join("starts")).unwrap_or_default();
             if starts.lines().count() == expected { Ok(()) } else { Err(starts) }
         });
-        eventually(60, "their containers are listed", || {
+        eventually("their containers are listed", || {
             let ids = lab.drover("w1", "ps --quiet").into_result()?;
             if ids.lines().count() == 2 { Ok(()) } else { Err(ids) }
         });
@@ -53,7 +53,7 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
 
     reboot(&lab, "w1");
     wait_for_starts(4);
-    eventually(60, "the node has reported the causes", || {
+    eventually("the node has reported the causes", || {
         let found = [causes(&lab, "db"), causes(&lab, "migrate")];
         if found == ["host-shutdown"; 2] { Ok(()) } else { Err(format!("{found:?}")) }
     });
@@ -86,7 +86,7 @@ fn check_signals(lab: &Lab, dir: &tempfile::TempDir) {
         );
         job.wait_until("it runs", |tasks| tasks.iter().any(|task| task.state.starts_with("Running")));
         let pid = lab.sh("m1", "drover inspect --format {{.State.Pid}} $(drover ps --quiet)").success();
-        eventually(60, "it sleeps", || {
+        eventually("it sleeps", || {
             let function = fs::read_to_string(format!("/proc/{pid}/wchan")).unwrap();
             if function == "0" { Err(function) } else { Ok(()) }
         });
@@ -94,7 +94,7 @@ fn check_signals(lab: &Lab, dir: &tempfile::TempDir) {
         if cause == "exit" {
             fs::write(dir.path().join(name), "\n").unwrap();
         }
-        let (found, _) = eventually(60, "it ends", || {
+        let (found, _) = eventually("it ends", || {
             Some(causes(lab, name)).filter(|it| !it.is_empty()).ok_or_else(String::new)
         });
         assert_eq!(found, cause);
@@ -124,7 +124,7 @@ fn reboot(lab: &Lab, host: &str) {
     for (pid, shim) in pids.lines().zip(shims) {
         let target = if pid == database { pid } else { &shim };
         CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -TERM {target}")])).success();
-        eventually(60, "the shim exits", || {
+        eventually("the shim exits", || {
             field(&shim, "State:").filter(|state| !state.starts_with('Z')).map_or(Ok(()), Err)
         });
     }

@@ -29,7 +29,7 @@ fn ten_rounds_of_drains_and_reboots_fail_no_request_and_repeat_no_job() {
             lab.drover(host, &format!("node drain --balancer-delay {BALANCER_DELAY} self")).success();
         });
         reboot(&lab, host);
-        eventually(90, "the node is activated", || {
+        eventually("the node is activated", || {
             lab.drover(host, "node update --availability active self").into_result()
         });
     }
@@ -63,7 +63,7 @@ fn drain_says_what_it_waits_for_and_succeeds_only_on_an_empty_node() {
     }
     run("node update --availability active m1").success();
     assert_eq!(interrupt_drain_at(&lab, "app.1: a replacement on m1 has failed"), Some(130));
-    eventually(60, "the timeout names the job", || {
+    eventually("the timeout names the job", || {
         let error = run("node drain --timeout 1s w1").fails_with(&["timed out"]);
         if error.contains("sums: the job is running") { Ok(()) } else { Err(error) }
     });
@@ -94,11 +94,11 @@ fn signal(name: &str, pid: impl std::fmt::Display) {
 pub fn reboot(lab: &Lab, host: &str) {
     assert_eq!(lab.drover(host, "ps --format {{.Names}}").success(), "");
     signal("TERM", lab.daemon_pid(host).unwrap());
-    eventually(60, "the daemon exits", || lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string())));
+    eventually("the daemon exits", || lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string())));
     lab.run_lab("kill", &[host]).success();
     // A real reboot outlasts the heartbeat timeout. Otherwise a later `Ready` may be that of the previous session.
     let manager = if host == "m1" { "m2" } else { "m1" };
-    eventually(60, "the node is no longer ready", || {
+    eventually("the node is no longer ready", || {
         let state = lab
             .drover(manager, &format!("node inspect --format {{{{.Status.State}}}} {host}"))
             .into_result()?;
@@ -132,7 +132,7 @@ impl<'a> Workload<'a> {
                 .wait_until_running(count);
         }
         for address in lab.addresses(&lab.hosts()) {
-            eventually(60, "the node serves", || fetch(address, 80).and(fetch(address, 8080)));
+            eventually("the node serves", || fetch(address, 80).and(fetch(address, 8080)));
         }
         // Labs have different subnets, so that no other test uses this address.
         let [_, second, third, _] = lab.address("m1").octets();
@@ -143,7 +143,7 @@ impl<'a> Workload<'a> {
         command.args(["-db", "-f"]).arg(config);
         let haproxy = BackgroundProcess::start(command);
         let [route, port] = FRONTENDS;
-        eventually(60, "HAProxy serves", || fetch(address, route).and(fetch(address, port)));
+        eventually("HAProxy serves", || fetch(address, route).and(fetch(address, port)));
         let loads = [
             Load::start(&[address], route),
             Load::start_reconnecting(&[address], route),
@@ -156,7 +156,7 @@ impl<'a> Workload<'a> {
     pub fn with_job_on(&self, host: &str, drain: impl FnOnce()) {
         let lab = self.lab;
         for address in lab.addresses(&lab.hosts()) {
-            eventually(90, "the node is healthy", || fetch_path(address, 80, HEALTH_PATH));
+            eventually("the node is healthy", || fetch_path(address, 80, HEALTH_PATH));
         }
         let name = format!("job{}", self.job_count.replace(self.job_count.get() + 1));
         let log = self.dir.path().join(&name);
@@ -204,12 +204,12 @@ impl<'a> Workload<'a> {
 
 fn wait_until_replicas_have_left(lab: &Lab, host: &str) {
     for port in [80, HEALTH_PORT] {
-        eventually(90, "the health check fails", || match fetch_path(lab.address(host), port, HEALTH_PATH) {
+        eventually("the health check fails", || match fetch_path(lab.address(host), port, HEALTH_PATH) {
             Err(error) if error.contains(" 503 ") => Ok(()),
             other => Err(format!("{other:?}")),
         });
     }
-    eventually(90, "only the job and the global service are left", || {
+    eventually("only the job and the global service are left", || {
         let names = lab.drover(host, "ps --format {{.Names}}").into_result()?;
         if names.lines().all(|name| name.starts_with("job") || name.starts_with("logs")) {
             Ok(())

@@ -70,7 +70,7 @@ fn status(lab: &Lab, manager: &str, host: &str) -> Result<String, String> {
 }
 
 fn wait_for_status(lab: &Lab, manager: &str, host: &str, start: &str) {
-    eventually(90, &format!("{host} is {start}"), || {
+    eventually(&format!("{host} is {start}"), || {
         let status = status(lab, manager, host)?;
         if status.starts_with(start) { Ok(()) } else { Err(status) }
     });

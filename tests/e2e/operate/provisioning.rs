@@ -57,7 +57,7 @@ impl Setup {
     }
 
     fn wait_for_output(&self, line: &str, expected: &str) {
-        eventually(120, &format!("`{line}` prints {expected:?}"), || {
+        eventually(&format!("`{line}` prints {expected:?}"), || {
             let text = self.sh(line).into_result()?;
             if text.contains(expected) { Ok(()) } else { Err(text) }
         });
@@ -137,7 +137,7 @@ fn refusals_name_their_host_and_change_nothing(setup: &Setup) {
     let assert_refused = |command: &str, host: &str, reason: &str| {
         let errors = setup.sh(command).fails_with(&[&format!("{host}: {reason}"), "Nothing was changed."]);
         assert_eq!(errors.matches(reason).count(), 1, "{errors}");
-        eventually(30, "the servers have their former files", || {
+        eventually("the servers have their former files", || {
             let after = files();
             if after == before { Ok(()) } else { Err(format!("{before:?} became {after:?}")) }
         });

@@ -11,7 +11,7 @@ fn role_changes_interrupt_neither_containers_nor_requests() {
     let web = Service::create(&lab, "m1", "web", "--replicas 8 --publish 8080:8080 drover/whoami");
     web.wait_until_running(8);
     for host in lab.hosts() {
-        eventually(30, &format!("{host} serves"), || fetch(lab.address(host), PORT));
+        eventually(&format!("{host} serves"), || fetch(lab.address(host), PORT));
     }
 
     let worker = under_load(&lab);
@@ -47,7 +47,7 @@ fn under_load(lab: &Lab) -> String {
 /// Returns the leader, according to a host that is not the only worker.
 fn find_leader(lab: &Lab, worker: &str) -> String {
     let observer = lab.hosts_except(&[worker])[0];
-    eventually(20, "there is a leader", || lab.leader(observer)).0
+    eventually("there is a leader", || lab.leader(observer)).0
 }
 
 /// A node applies a change of its role when its daemon starts again.
@@ -80,7 +80,7 @@ fn change_roles_of_stopped_daemons(lab: &Lab, worker: &str) {
 
 /// Without its log, a manager still runs its tasks like a worker, and a demotion removes the log.
 fn demotion_replaces_a_damaged_log(lab: &Lab) {
-    let (leader, _) = eventually(20, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually("there is a leader", || lab.leader("m1"));
     let damaged = lab.hosts_except(&[&leader])[0];
     lab.run_lab("kill", &["--daemon", damaged]).success();
     until_status(lab, &leader, damaged, "Down");
@@ -102,18 +102,18 @@ fn demotion_replaces_a_damaged_log(lab: &Lab) {
 }
 
 fn last_manager_cannot_be_demoted(lab: &Lab) {
-    let (last, _) = eventually(20, "there is a leader", || lab.leader("m1"));
+    let (last, _) = eventually("there is a leader", || lab.leader("m1"));
     for host in lab.hosts_except(&[&last]) {
         lab.drover(&last, &format!("node demote {host}")).success();
         until_worker(lab, host, &last);
     }
     lab.drover(&last, "node demote self").fails_with(&["attempting to demote the last manager of the swarm"]);
-    Client { lab, host: &last, program: "drover" }.wait_for_output(60, "service ls", "8/8");
+    Client { lab, host: &last, program: "drover" }.wait_for_output("service ls", "8/8");
 }
 
 /// Waits until a node responds as a manager, and reports itself as reachable.
 fn until_manager(lab: &Lab, host: &str) {
-    let (_, time) = eventually(30, &format!("{host} is a manager"), || {
+    let (_, time) = eventually(&format!("{host} is a manager"), || {
         let nodes = lab.nodes(host)?;
         match nodes.get(host).map(|(status, manager)| (status.as_str(), manager.as_str())) {
             Some(("Ready", "Reachable" | "Leader")) => Ok(()),
@@ -125,7 +125,7 @@ fn until_manager(lab: &Lab, host: &str) {
 
 /// Waits until a node no longer responds as a manager, and `observer` lists it as a worker.
 fn until_worker(lab: &Lab, host: &str, observer: &str) {
-    let (_, time) = eventually(30, &format!("{host} is a worker"), || {
+    let (_, time) = eventually(&format!("{host} is a worker"), || {
         let nodes = lab.nodes(observer)?;
         if nodes.get(host).is_none_or(|(status, manager)| status != "Ready" || !manager.is_empty()) {
             return Err(format!("{nodes:?}"));
@@ -141,7 +141,7 @@ fn until_worker(lab: &Lab, host: &str, observer: &str) {
 }
 
 fn until_status(lab: &Lab, observer: &str, host: &str, status: &str) {
-    eventually(60, &format!("{host} is {status}"), || {
+    eventually(&format!("{host} is {status}"), || {
         let nodes = lab.nodes(observer)?;
         if nodes.get(host).is_some_and(|(actual, _)| actual == status) {
             Ok(())

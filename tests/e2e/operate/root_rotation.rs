@@ -1,7 +1,9 @@
 //! Rotation of the root CA under load, with the loss of the leader and of other nodes.
 
-use crate::support::{Lab, Load, Service, eventually, fetch, format_duration};
+use crate::support::{Lab, Load, Service, eventually, eventually_within, fetch, format_duration};
 
+/// Shorter than the interval at which a node checks its certificate without being told to.
+const RENEWAL_SECONDS_MAX: u64 = 45;
 const PORT: u16 = 8080;
 
 #[test]
@@ -10,11 +12,11 @@ fn rotating_the_root_ca_fails_no_request_and_excludes_no_node() {
     let web = Service::create(&lab, "m1", "web", "--replicas 8 --publish 8080:8080 drover/whoami");
     web.wait_until_running(8);
     for host in lab.hosts() {
-        eventually(30, &format!("{host} serves"), || fetch(lab.address(host), PORT));
+        eventually(&format!("{host} serves"), || fetch(lab.address(host), PORT));
     }
     let token = lab.docker("m1", "swarm join-token -q worker").success();
     lab.drover("w2", "swarm leave").success();
-    eventually(60, "the spare host is removed", || lab.drover("m1", "node rm w2").into_result());
+    eventually("the spare host is removed", || lab.drover("m1", "node rm w2").into_result());
     // By default, the tasks of a daemon that is away for three seconds are replaced.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     let members = lab.hosts_except(&["w2"]);
@@ -56,24 +58,24 @@ fn rotated_without_its_leader(lab: &Lab, second: &str, members: &[&str]) -> Stri
     let other = lab.hosts_except(&[&leader, "w1", "w2"])[0];
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     lab.docker(other, "swarm ca --rotate --detach").success();
-    eventually(30, "the others have new certificates", || {
+    eventually_within(RENEWAL_SECONDS_MAX, "the others have new certificates", || {
         let nodes = lab.docker(other, "node ls --format '{{.Hostname}} {{.TLSStatus}}'").into_result()?;
         if nodes.matches("Ready").count() == 3 { Ok(()) } else { Err(nodes) }
     });
 
     lab.run_lab("kill", &["--daemon", &leader]).success();
     lab.run_lab("start", &["w1"]).success();
-    eventually(20, "the node that was away has a new certificate", || {
+    eventually_within(RENEWAL_SECONDS_MAX, "the node that was away has a new certificate", || {
         let nodes = lab.drover(other, "node ls --format '{{.Hostname}} {{.TLSStatus}}'").into_result()?;
         if nodes.contains("w1 Ready") { Ok(()) } else { Err(nodes) }
     });
-    let (third, _) = eventually(30, "the rotation ends", || {
+    let (third, _) = eventually("the rotation ends", || {
         let third = lab.docker(other, "swarm ca").into_result()?;
         if third == second { Err("it is the same root".to_owned()) } else { Ok(third) }
     });
     // The former leader returns after the root of its certificate was removed.
     lab.run_lab("start", &[&leader]).success();
-    eventually(20, "all nodes trust only the new root", || check_trusted_roots(lab, other, &third, members));
+    eventually("all nodes trust only the new root", || check_trusted_roots(lab, other, &third, members));
     third
 }
 
@@ -100,7 +102,7 @@ fn old_token_is_refused(lab: &Lab, old: &str) {
 
     join(old).fails_with(&["remote CA does not match fingerprint"]);
     join(&lab.docker("m1", "swarm join-token -q worker").success()).prints(&["joined a swarm as a worker"]);
-    eventually(30, "the new node is ready", || {
+    eventually("the new node is ready", || {
         let nodes = lab.nodes("m1")?;
         if nodes.get("w2").is_some_and(|(status, _)| status == "Ready") {
             Ok(())
@@ -115,7 +117,7 @@ fn removing_a_lost_node_ends_the_wait(lab: &Lab, third: &str) {
     lab.drover("m1", "swarm ca --rotate --detach").success();
     let is_rotating = || lab.drover("m1", "swarm inspect --format '{{.RootRotationInProgress}}'").success();
     assert_eq!(is_rotating().trim(), "true");
-    eventually(30, "the others have new certificates", || {
+    eventually_within(RENEWAL_SECONDS_MAX, "the others have new certificates", || {
         let nodes = lab.docker("m1", "node ls --format '{{.Hostname}} {{.TLSStatus}}'").into_result()?;
         if nodes.matches("Ready").count() == 4 { Ok(()) } else { Err(nodes) }
     });
@@ -124,9 +126,5 @@ fn removing_a_lost_node_ends_the_wait(lab: &Lab, third: &str) {
 
     lab.drover("m1", "node rm --force w2").success();
 
-    eventually(
-        30,
-        "the rotation ends",
-        || if root(lab, "m1") == third { Err(is_rotating()) } else { Ok(()) },
-    );
+    eventually("the rotation ends", || if root(lab, "m1") == third { Err(is_rotating()) } else { Ok(()) });
 }

@@ -11,7 +11,7 @@ fn clients_reach_a_daemon_over_ssh() {
     let servers = SshServers::start(&lab, &["m1", "m2"]);
     let host = format!("ssh://root@{}", lab.address("m1"));
     lab.load_on_all_hosts(&box_archive(servers.dir()));
-    eventually(30, "m1 lists m2 as a manager", || {
+    eventually("m1 lists m2 as a manager", || {
         let managers = lab.drover("m1", "info --format '{{json .Swarm.RemoteManagers}}'").success();
         if managers.contains(&format!("{}:", lab.address("m2"))) { Ok(()) } else { Err(managers) }
     });
@@ -104,7 +104,7 @@ fn ssh_prompts_and_survives_an_interrupt(lab: &Lab, servers: &SshServers) {
 
     terminal.wait_for("status 7");
     assert_eq!(servers.logins("m1"), before + 1);
-    eventually(30, "ssh has ended", || {
+    eventually("ssh has ended", || {
         let open = lab.sh("m1", "ss -Htn state established sport = :22").success();
         if open.trim().is_empty() { Ok(()) } else { Err(open) }
     });

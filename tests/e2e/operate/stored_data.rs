@@ -89,7 +89,7 @@ fn compare(path: &str, reported: &Value, current: &Value, differences: &mut Vec<
 fn opens_with_all_objects(version: u32) -> Lab {
     let lab = open(&format!("stored{version}"), &stored(version), |_| ());
     let task = ["drover", "ps", "--quiet", "--filter", "name=web.1"];
-    let (container, _) = eventually(60, "the task is replaced", || {
+    let (container, _) = eventually("the task is replaced", || {
         Some(lab.run("m1", &task).into_result()?).filter(|id| !id.is_empty()).ok_or("no container".into())
     });
     Service::named(&lab, "m1", "web").wait_until_running(1);
@@ -107,7 +107,7 @@ fn opens_with_all_objects(version: u32) -> Lab {
         lab.drover("m1", &format!("exec {container} /busybox cat {files}")).success(),
         "from the image\nfrom the secret\nfrom the config\nfrom the volume"
     );
-    eventually(60, "the volume is bound", || {
+    eventually("the volume is bound", || {
         let list = lab.drover("m1", "volume ls --all-nodes").success();
         if ["files", "bound", "web.1"].iter().all(|word| list.contains(word)) { Ok(()) } else { Err(list) }
     });
@@ -140,7 +140,7 @@ fn data_of_format_3_opens_with_all_objects() {
     let lab = opens_with_all_objects(3);
 
     let request = "-sSk --noproxy * --connect-to ::127.0.0.1: --write-out %{certs} https://shop.test/none";
-    eventually(30, "the certificate is served", || {
+    eventually("the certificate is served", || {
         let text = lab.run_program("m1", "curl", request).into_result()?;
         if text.contains("Pebble Intermediate") { Ok(()) } else { Err(text) }
     });
@@ -182,7 +182,7 @@ fn data_that_requires_a_later_release_is_refused_and_kept() {
     // Its result says nothing: the socket of the API outlives the daemon.
     lab.run_lab("start", &["m1"]);
 
-    eventually(20, "the daemon has refused the data root", || {
+    eventually("the daemon has refused the data root", || {
         let log = fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
         let is_refusal = |line: &str| line.contains("open the data root") && line.contains(LATER);
         if log.lines().any(is_refusal) && lab.daemon_pid("m1").is_none() { Ok(()) } else { Err(log) }

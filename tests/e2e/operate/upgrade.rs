@@ -29,7 +29,7 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
     upgrade(&lab, "m1", &other.path(), "").prints(&["All selected nodes run this binary already."]);
     lab.drover("m2", "audit").prints(&["node install", &digest(&other.path())]);
 
-    let (leader, _) = eventually(60, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually("there is a leader", || lab.leader("m1"));
     let previous = binary(&lab, &leader).with_extension("previous");
     upgrade(&lab, &leader, &previous, "").prints(&[&format!("{leader}: back after")]);
 
@@ -41,7 +41,7 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
     lab.wait_until_clean();
     for host in lab.hosts() {
         let pid = lab.daemon_pid(host).unwrap().to_string();
-        eventually(30, "the shims of the former binary are reaped", || {
+        eventually("the shims of the former binary are reaped", || {
             let states = CommandOutput::run(Command::new("ps").args(["-o", "state=", "--ppid", &pid])).stdout;
             if states.contains('Z') { Err(states) } else { Ok(()) }
         });
@@ -59,7 +59,7 @@ fn features_of_the_next_format_are_refused_until_its_hold_is_released() {
 
     lab.drover("m1", "swarm update --hold-format=false").success();
 
-    eventually(30, "the format has risen", || lab.drover("m1", create).into_result());
+    eventually("the format has risen", || lab.drover("m1", create).into_result());
     lab.drover("m1", "info").prints(&["Active: 5", "Held: false"]);
 }
 
@@ -83,7 +83,7 @@ fn upgrade_stops_at_a_node_that_does_not_return() {
     configure(&lab, "w1", "{}");
     lab.run_lab("start", &["w1"]).success();
     assert_eq!(hosts_running(&lab, &drover()), ["m1", "w1"]);
-    eventually(60, "the same command continues", || {
+    eventually("the same command continues", || {
         upgrade(&lab, "m1", &other.path(), "--allow-quorum-loss").into_result()
     });
     assert_eq!(hosts_running(&lab, &other.path()), ["m1", "w1", "w2"]);
@@ -143,7 +143,7 @@ fn upgrade_changes_nothing_unless_it_can_succeed() {
     configure(&lab, "w1", r#"{"remote-upgrade": false}"#);
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     lab.run_lab("start", &["w1"]).success();
-    eventually(60, "w1 refuses upgrades", || {
+    eventually("w1 refuses upgrades", || {
         let error = upgrade(&lab, "m1", &other.path(), "--node w1").fails_with(&[]);
         if error.contains("--remote-upgrade=false") { Ok(()) } else { Err(error) }
     });
@@ -181,7 +181,7 @@ impl Workload {
         let web = Service::create(lab, "m1", "web", "--mode global --publish 8080:8080 drover/whoami");
         web.wait_until_running(hosts.len());
         for host in &hosts {
-            eventually(30, "all tasks answer", || fetch_from_replicas(*host, PORT, hosts.len()));
+            eventually("all tasks answer", || fetch_from_replicas(*host, PORT, hosts.len()));
         }
         let loads = [Load::start(&hosts, PORT), Load::start_keep_alive(&hosts, PORT)];
         Self { containers: lab.all_containers(), loads }
@@ -191,7 +191,7 @@ impl Workload {
         for load in self.loads {
             println!("{}", load.stop().assert_no_failures());
         }
-        eventually(30, "the same processes run", || {
+        eventually("the same processes run", || {
             let containers = lab.all_containers();
             if containers == self.containers { Ok(()) } else { Err(format!("{containers:?}")) }
         });
@@ -213,7 +213,7 @@ fn start_lab_with_defaults(test: &str, managers: u8, workers: u8, binary: &Path)
 }
 
 pub fn wait_until_ready(lab: &Lab, manager: &str) {
-    eventually(60, "all nodes are ready", || {
+    eventually("all nodes are ready", || {
         let nodes = lab.nodes(manager)?;
         let is_ready = |(host, (status, role)): (&String, &(String, String))| {
             status == "Ready" && (host.starts_with('w') || role == "Leader" || role == "Reachable")
@@ -232,9 +232,7 @@ pub fn replace_by_hand(lab: &Lab, host: &str, file: &Path) {
 }
 
 pub fn wait_until_exited(lab: &Lab, host: &str) {
-    eventually(60, "the daemon has exited", || {
-        lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string()))
-    });
+    eventually("the daemon has exited", || lab.daemon_pid(host).map_or(Ok(()), |pid| Err(pid.to_string())));
 }
 
 pub fn upgrade(lab: &Lab, host: &str, file: &Path, flags: &str) -> CommandOutput {

@@ -87,7 +87,7 @@ fn service_names_give_no_further_access(lab: &Lab, certificates: &str) {
         format!("DROVER_HOST=tcp://{address} DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH={certificates}");
     let drover = |args: &str| lab.sh("w1", &format!("{variables} drover {args}"));
 
-    eventually(60, "exec reaches a replica", || drover("exec shop_test_web true").into_result());
+    eventually("exec reaches a replica", || drover("exec shop_test_web true").into_result());
     drover("logs shop_test_web").success();
     drover("exec other_web true").fails_with(&["concerns the stack other"]);
 }
@@ -99,7 +99,7 @@ fn users_learn_only_of_the_lost_quorum(lab: &Lab, docker: Docker<'_>, certificat
         lab.address("m1")
     );
     let why = |expected: &str| {
-        eventually(60, expected, || {
+        eventually(expected, || {
             let text = lab.sh("w1", &format!("{variables} drover why")).stdout;
             if text.contains(expected) { Ok(text) } else { Err(text) }
         })
@@ -108,8 +108,8 @@ fn users_learn_only_of_the_lost_quorum(lab: &Lab, docker: Docker<'_>, certificat
         .success();
     why("misplaced");
     lab.drover("m1", "node promote w1").success();
-    eventually(60, "both are managers", || lab.drover("w1", "node ls").into_result());
-    eventually(60, "both vote", || {
+    eventually("both are managers", || lab.drover("w1", "node ls").into_result());
+    eventually("both vote", || {
         let statuses = lab.drover("m1", "node ls --format {{.ManagerStatus}}").into_result()?;
         if statuses.contains("Reachable") { Ok(()) } else { Err(statuses) }
     });
@@ -198,7 +198,7 @@ fn revoked_users_are_disconnected(lab: &Lab, docker: Docker<'_>, certificate: &s
 
     lab.drover("m1", "user rm viewer").success();
 
-    eventually(20, "the connection is closed", || match fs::exists(&marker) {
+    eventually("the connection is closed", || match fs::exists(&marker) {
         Ok(true) => Ok(()),
         _ => Err("docker events is running".to_owned()),
     });

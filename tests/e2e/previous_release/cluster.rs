@@ -57,7 +57,7 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
     upgrade(&lab, "m2", &drover(), "--hold-format").success();
 
     assert_eq!(hosts_running(&lab, &drover()), HOSTS);
-    eventually(30, "the previous client lists the same objects", || {
+    eventually("the previous client lists the same objects", || {
         let now = list_objects(previous_client);
         let first_difference = now.iter().zip(&listings).find(|(now, before)| now != before);
         if now == listings { Ok(()) } else { Err(format!("{first_difference:?} in {now:#?}")) }
@@ -117,7 +117,7 @@ fn previous_release_is_refused(previous_client: Client, previous: u32, current: 
     let unreadable = format!("requires format version {current}, and this binary supports up to {previous}");
     for (host, message) in [("w1", refusal("this node")), ("m3", unreadable)] {
         replace_by_hand(lab, host, file);
-        eventually(60, &format!("{host} logs {message:?}"), || {
+        eventually(&format!("{host} logs {message:?}"), || {
             let log = fs::read_to_string(lab.host_dir(host).join("daemon.log")).unwrap();
             if log.contains(&message) { Ok(()) } else { Err(log) }
         });
@@ -175,7 +175,7 @@ fn use_commands_that_docker_lacks(client: Client) {
     for (command, expected) in
         [("why", "No problems."), ("service why shop_api", "3 of 3 run"), ("network doctor", "ingress")]
     {
-        eventually(60, &format!("`{command}` prints {expected:?}"), || {
+        eventually(&format!("`{command}` prints {expected:?}"), || {
             let output = client.run(command).into_result()?;
             if output.contains(expected) { Ok(()) } else { Err(output) }
         });
@@ -202,7 +202,7 @@ fn format_version(client: Client) -> u32 {
 }
 
 fn wait_for_format(lab: &Lab, expected: &Value) {
-    eventually(60, &format!("the format is {expected}"), || {
+    eventually(&format!("the format is {expected}"), || {
         let text = lab.drover("m2", "info --format '{{json .Swarm.Cluster.Format}}'").into_result()?;
         if serde_json::from_str::<Value>(&text).unwrap() == *expected { Ok(()) } else { Err(text) }
     });

@@ -60,7 +60,7 @@ impl<'a> Shop<'a> {
     }
 
     fn assert_same_containers(&self) {
-        eventually(30, &format!("these processes run: {:?}", self.containers), || {
+        eventually(&format!("these processes run: {:?}", self.containers), || {
             let containers = self.lab.all_containers();
             if containers == self.containers { Ok(()) } else { Err(format!("{containers:?}")) }
         });
@@ -95,9 +95,9 @@ fn deploy_and_scale(client: Client, version: usize) -> BTreeMap<String, BTreeSet
         let is_settled = containers.len() == count && processes == count + 1;
         if is_settled { Ok(containers) } else { Err(format!("{containers:?}")) }
     };
-    let (containers, _) = eventually(60, "replaced containers have ended", settled);
+    let (containers, _) = eventually("replaced containers have ended", settled);
     for address in lab.addresses(&lab.hosts()) {
-        eventually(30, "all replicas answer", || fetch_from_replicas(address, ROUTE_PORT, SCALED_REPLICAS));
+        eventually("all replicas answer", || fetch_from_replicas(address, ROUTE_PORT, SCALED_REPLICAS));
     }
     containers
 }

@@ -47,7 +47,7 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
             .success();
     };
     let runs = |name: &str, version: u32| {
-        current.wait_for_output(60, &format!("exec shop_{name}.1 env"), &format!("VERSION={version}"));
+        current.wait_for_output(&format!("exec shop_{name}.1 env"), &format!("VERSION={version}"));
     };
     let unfinished_updates = || {
         [
@@ -57,7 +57,7 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
         ]
         .map(|(name, status)| {
             let format = "{{json .UpdateStatus}} {{json .Spec}} {{json .PreviousSpec}}";
-            previous.wait_for_output(60, &format!("service inspect --format '{format}' shop_{name}"), status)
+            previous.wait_for_output(&format!("service inspect --format '{format}' shop_{name}"), status)
         })
     };
     previous.load("busybox");
@@ -68,7 +68,7 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
 
     upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
     let is_raised = "info --format '{{eq .Swarm.Cluster.Format.Active .Swarm.Cluster.Format.Supported}}'";
-    current.wait_for_output(60, is_raised, "true");
+    current.wait_for_output(is_raised, "true");
     // The log is read again, with entries of both formats.
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
@@ -76,7 +76,7 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
 
     assert_eq!(unfinished_updates(), before);
     runs("web", 1);
-    eventually(30, "the label is removed", || current.run("node update --label-rm blocks m1").into_result());
+    eventually("the label is removed", || current.run("node update --label-rm blocks m1").into_result());
     runs("web", 2);
     runs("api", 1);
     previous.run("service rollback --detach shop_worker").success();

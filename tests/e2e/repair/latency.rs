@@ -23,7 +23,7 @@ fn distant_nodes_join_serve_update_and_fail_over() {
         .success();
     let (before, _) = web.wait_until_running(1);
     let request = format!("curl -sf -m 20 -o /dev/null -w '%{{time_total}}' {remote}:8080");
-    let (seconds, _) = eventually(60, "a request crosses the overlay", || {
+    let (seconds, _) = eventually("a request crosses the overlay", || {
         let output = lab.sh(follower, &request);
         if output.is_success() { Ok(output.success()) } else { Err(output.stderr) }
     });
@@ -37,10 +37,10 @@ fn distant_nodes_join_serve_update_and_fail_over() {
     let containers = lab.containers("w1");
 
     lab.run_lab("kill", &[&leader]).success();
-    let (_, time) = eventually(90, "there is another leader", || lab.leader(follower));
+    let (_, time) = eventually("there is another leader", || lab.leader(follower));
     println!("a read succeeded {} after the leader was killed", format_duration(time));
     lab.write(follower, "later").unwrap();
-    eventually(90, "the former leader is down", || {
+    eventually("the former leader is down", || {
         let mut nodes = lab.nodes(follower)?;
         let (state, _) = nodes.remove(&leader).ok_or("it is not listed")?;
         assert!(nodes.values().all(|(state, _)| state == "Ready"), "{nodes:?}");

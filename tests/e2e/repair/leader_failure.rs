@@ -3,8 +3,10 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::support::{Lab, Load, Service, eventually, fetch, format_duration};
+use crate::support::{Lab, Load, Service, eventually, eventually_within, fetch, format_duration};
 
+/// Limits the number of elections. Among many, one term might by chance be long enough to detect a dead node.
+const DETECTION_SECONDS_MAX: u64 = 90;
 const PORT: u16 = 8080;
 
 #[test]
@@ -15,7 +17,7 @@ fn killing_the_leader_loses_no_container_no_request_and_no_write() {
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");
     web.wait_until_running(10);
     for host in lab.hosts() {
-        eventually(60, &format!("{host} serves"), || fetch(lab.address(host), PORT));
+        eventually(&format!("{host} serves"), || fetch(lab.address(host), PORT));
     }
     let leader = lab.leader("m1").unwrap();
     let other_manager = *["m1", "m2", "m3"].iter().find(|host| **host != leader).unwrap();
@@ -30,12 +32,12 @@ fn cluster_stays_available(lab: &Lab, web: Service<'_>, leader: &str, other_mana
     let load = Load::start(&lab.addresses(&lab.hosts()), PORT);
 
     lab.run_lab("kill", &["--daemon", leader]).success();
-    let (_, time) = eventually(20, "a write without the old leader", || lab.write(other_manager, "proof"));
+    let (_, time) = eventually("a write without the old leader", || lab.write(other_manager, "proof"));
     println!("the next write was accepted after {}", format_duration(time));
     web.on_host(other_manager).wait_until_running(10);
     let started = Instant::now();
     lab.run_lab("start", &[leader]).success();
-    eventually(20, "the old leader catches up", || {
+    eventually("the old leader catches up", || {
         lab.drover(leader, "service inspect proof").into_result()?;
         let (other_view, leader_view) = (lab.nodes(other_manager)?, lab.nodes(leader)?);
         let is_healthy = |(status, manager): &(String, String)| status == "Ready" && manager != "Unreachable";
@@ -64,14 +66,14 @@ fn acknowledged_writes_survive_a_crash_of_all_managers(lab: &Lab, web: Service<'
     let started = Instant::now();
     lab.run_lab("start", &["m1", "m2", "m3"]).success();
     // A successful write proves that there is a leader. Without one, nothing is listed either.
-    eventually(30, "a write after the start of all managers", || lab.write("m3", "later"));
+    eventually("a write after the start of all managers", || lab.write("m3", "later"));
     println!(
         "the next write was accepted {} after the start of all managers",
         format_duration(started.elapsed())
     );
     for host in ["m1", "m2", "m3"] {
         // A lost write never reappears, so waiting cannot hide a loss.
-        eventually(60, &format!("{host} keeps every acknowledged write"), || {
+        eventually(&format!("{host} keeps every acknowledged write"), || {
             let services = lab.drover(host, "service ls --format '{{.Name}}'").into_result()?;
             let missing = names.iter().find(|name| !services.lines().any(|line| line == name.as_str()));
             missing.map_or(Ok(()), |name| Err(format!("{name} is missing among {services}")))
@@ -89,7 +91,7 @@ fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
     let other_manager = *["m1", "m2", "m3"].iter().find(|host| **host != leader).unwrap();
     let web = Service::named(lab, other_manager, "web");
     lab.run_lab("kill", &["--daemon", &leader]).success();
-    let (_, time) = eventually(60, "the failed manager is reported", || {
+    let (_, time) = eventually("the failed manager is reported", || {
         let nodes = lab.nodes(other_manager)?;
         let status = nodes.get(&leader).ok_or("it is not listed")?;
         if status.0 == "Down" && status.1 == "Unreachable" { Ok(()) } else { Err(format!("{nodes:?}")) }
@@ -100,7 +102,7 @@ fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
         running.len() == 10 && running.iter().all(|task| task.node != leader)
     });
     lab.run_lab("start", &[&leader]).success();
-    eventually(20, "no duplicate tasks run", || {
+    eventually("no duplicate tasks run", || {
         let count = lab.all_containers().len();
         if count == 10 { Ok(()) } else { Err(format!("{count} containers")) }
     });
@@ -118,7 +120,7 @@ fn repeated_elections_do_not_prevent_the_detection_of_a_dead_node() {
 
     lab.run_lab("kill", &["w1"]).success();
 
-    eventually(90, "w1 is down", || {
+    eventually_within(DETECTION_SECONDS_MAX, "w1 is down", || {
         let leader = lab.leader("m1")?;
         lab.run_lab("pause", &[&leader]).success();
         sleep(FREEZE);

@@ -15,7 +15,7 @@ fn node_serves_while_a_task_exhausts_its_memory() {
     Client::both(&lab, "m1")[0].load("busybox");
     let web = Service::create(&lab, "m1", "web", "--publish 8080:8080 drover/whoami");
     let (tasks, _) = web.wait_until_running(1);
-    eventually(30, "the port answers", || fetch(lab.address("m1"), 8080));
+    eventually("the port answers", || fetch(lab.address("m1"), 8080));
     let cgroup = format!("drover-{}-m1", lab.name());
     let pids = daemon_and_dataplanes(&cgroup);
     assert!(pids.len() >= 2, "{pids:?}");

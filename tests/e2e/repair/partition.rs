@@ -12,14 +12,14 @@ fn minority_accepts_no_writes_and_converges_afterwards() {
     let before = lab.all_containers();
 
     lab.run_lab("partition", &[&leader, "w1"]).success();
-    let (_, time) = eventually(20, "the majority has a leader", || lab.write(other, "large"));
+    let (_, time) = eventually("the majority has a leader", || lab.write(other, "large"));
     println!("the majority accepted a write {} after the partition", format_duration(time));
     minority_refuses_writes(&lab, &leader);
     web.on_host(other).wait_until("the tasks of the minority are replaced", |tasks| {
         let running: Vec<_> = tasks.iter().filter(|task| task.is_running()).collect();
         running.len() == 5 && running.iter().all(|task| task.node != "w1" && task.node != leader)
     });
-    eventually(30, "the majority serves", || fetch_from_replicas(lab.address("w2"), 8080, 5));
+    eventually("the majority serves", || fetch_from_replicas(lab.address("w2"), 8080, 5));
     let isolated_containers = lab.containers("w1");
     assert!(
         isolated_containers.iter().all(|(id, pids)| before.get(id) == Some(pids)),
@@ -28,7 +28,7 @@ fn minority_accepts_no_writes_and_converges_afterwards() {
     assert!(!isolated_containers.is_empty());
 
     lab.run_lab("heal", &[]).success();
-    let (_, time) = eventually(30, "all managers agree", || {
+    let (_, time) = eventually("all managers agree", || {
         let views: Vec<_> =
             ["m1", "m2", "m3"].iter().map(|host| lab.nodes(host)).collect::<Result<_, _>>()?;
         let is_healthy = |(status, manager): &(String, String)| status == "Ready" && manager != "Unreachable";
@@ -37,7 +37,7 @@ fn minority_accepts_no_writes_and_converges_afterwards() {
     });
     println!("all agreed {} after healing", format_duration(time));
     web.on_host(&leader).wait_until_running(5);
-    eventually(20, "no duplicate tasks run", || {
+    eventually("no duplicate tasks run", || {
         let all = lab.all_containers();
         if all.len() == 5 { Ok(()) } else { Err(format!("{} containers", all.len())) }
     });
@@ -48,7 +48,7 @@ fn minority_accepts_no_writes_and_converges_afterwards() {
 }
 
 fn minority_refuses_writes(lab: &Lab, leader: &str) {
-    eventually(20, "the old leader steps down", || {
+    eventually("the old leader steps down", || {
         let output = lab.drover(leader, "service create --detach --name small --replicas 0 drover/whoami");
         assert!(!output.is_success(), "a minority accepted a write");
         if output.stderr.contains("The swarm does not have a leader") { Ok(()) } else { Err(output.stderr) }

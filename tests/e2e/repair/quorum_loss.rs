@@ -26,17 +26,17 @@ fn only_the_manager_that_stays_frozen_is_down() {
     // The leader now reads the heartbeats that were sent before the sessions ended.
     lab.run_lab("resume", &[&leader]).success();
 
-    eventually(90, "the frozen manager is down", || {
+    eventually("the frozen manager is down", || {
         let mut nodes = lab.nodes(&leader)?;
         let (state, _) = nodes.remove(frozen).ok_or("it is not listed")?;
         assert!(nodes.values().all(|(state, _)| state == "Ready"), "{nodes:?}");
         if state == "Down" { Ok(()) } else { Err(state) }
     });
     assert!(resumed_at.elapsed() > RECONNECT_TIMEOUT, "down after {:?}", resumed_at.elapsed());
-    assert_eq!(eventually(20, "the tasks are listed", || tasks().into_result()).0, before);
+    assert_eq!(eventually("the tasks are listed", || tasks().into_result()).0, before);
     lab.run_lab("resume", &[frozen]).success();
     for message in ["node is down", "node is ready again"] {
-        eventually(60, &format!("a leader logs {message:?}"), || {
+        eventually(&format!("a leader logs {message:?}"), || {
             let read = |host| std::fs::read_to_string(lab.host_dir(host).join("daemon.log")).unwrap();
             let logs = ["m1", "m2", "m3"].map(read).concat();
             if logs.contains(&format!("{message} name={frozen:?}")) { Ok(()) } else { Err(logs) }

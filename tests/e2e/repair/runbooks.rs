@@ -31,12 +31,12 @@ fn join_token(lab: &Lab, role: &str) -> String {
 /// Makes `m1` the only one of three managers.
 fn demote_m2_and_m3(lab: &Lab) {
     lab.drover("m1", "node demote m2 m3").success();
-    eventually(60, "m1 is the only manager", || {
+    eventually("m1 is the only manager", || {
         let nodes = lab.nodes("m1")?;
         let managers = nodes.values().filter(|(_, manager)| !manager.is_empty());
         if managers.count() == 1 { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     for host in ["m2", "m3"] {
-        Client { lab, host, program: "docker" }.wait_for_output(60, "node ls", "Worker nodes can't be used");
+        Client { lab, host, program: "docker" }.wait_for_output("node ls", "Worker nodes can't be used");
     }
 }

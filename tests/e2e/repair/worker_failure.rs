@@ -30,10 +30,10 @@ fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
         "the other replicas kept running"
     );
     for address in &live_addresses {
-        eventually(30, "all replicas answer", || fetch_from_replicas(*address, PORT, 10));
+        eventually("all replicas answer", || fetch_from_replicas(*address, PORT, 10));
     }
     let second_load = Load::start(&live_addresses, PORT);
-    eventually(60, "two hundred requests", || {
+    eventually("two hundred requests", || {
         if second_load.requests() >= 200 { Ok(()) } else { Err(second_load.requests().to_string()) }
     });
     println!("afterwards: {}", second_load.stop().assert_no_failures());
@@ -44,18 +44,18 @@ fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
 fn restarted_host_rejoins_without_its_old_containers(lab: &Lab, web: Service<'_>) {
     let started = Instant::now();
     lab.run_lab("start", &["w2"]).success();
-    eventually(20, "w2 is ready again", || {
+    eventually("w2 is ready again", || {
         let nodes = lab.nodes("m1")?;
         if nodes.get("w2").is_some_and(|node| node.0 == "Ready") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
     println!("w2 was ready {} after its start", format_duration(started.elapsed()));
     web.wait_until_running(10);
-    eventually(20, "w2 runs none of its old containers", || {
+    eventually("w2 runs none of its old containers", || {
         let remaining = lab.container_resources("w2");
         if remaining.is_empty() { Ok(()) } else { Err(remaining.join("\n")) }
     });
     assert_eq!(lab.all_containers().len(), 10, "no duplicate tasks run");
-    eventually(30, "all replicas answer through w2", || fetch_from_replicas(lab.address("w2"), PORT, 10));
+    eventually("all replicas answer through w2", || fetch_from_replicas(lab.address("w2"), PORT, 10));
     web.remove();
     lab.wait_until_clean();
 }

@@ -13,7 +13,7 @@ const HTTP: &str = "--publish 8080:8080 --label drover.port.8080.app_protocol=ht
 
 /// Waits until `service why` says all of this.
 fn wait_for_why(lab: &Lab, host: &str, service: &str, expected: &[&str]) {
-    eventually(60, &format!("{service}: {expected:?}"), || {
+    eventually(&format!("{service}: {expected:?}"), || {
         let text = lab.drover(host, &format!("service why {service}")).into_result()?;
         if expected.iter().all(|part| text.contains(part)) { Ok(()) } else { Err(text) }
     });
@@ -85,7 +85,7 @@ fn cpu_and_connections_add_as_many_replicas_as_can_be_placed() {
     let flags =
         "--publish 8080:8080 --autoscale 1..9 --autoscale-target connections=1 --replicas-max-per-node 2";
     Service::create(&lab, "m1", "chat", &format!("{flags} drover/whoami"));
-    eventually(20, "chat serves", || fetch(lab.address("m1"), PORT));
+    eventually("chat serves", || fetch(lab.address("m1"), PORT));
 
     let _open: Vec<_> = (0..20).map(|_| TcpStream::connect((lab.address("m1"), PORT)).unwrap()).collect();
 
@@ -144,11 +144,11 @@ fn connections_include_the_queue_of_the_proxy_but_not_its_idle_pool() {
     let lab = Lab::start("autoscale-pool", 1, 0);
     let flags = "--autoscale 1..2 --autoscale-target connections=8 --max-concurrency 4";
     Service::create(&lab, "m1", "shop", &format!("{HTTP} {flags} drover/whoami"));
-    eventually(20, "shop serves", || fetch(lab.address("m1"), PORT));
+    eventually("shop serves", || fetch(lab.address("m1"), PORT));
 
     with_clients(&lab, "m1", || wait_for_why(&lab, "m1", "shop", &["2 of 2 run"]));
 
-    eventually(60, "the pool does not count", || {
+    eventually("the pool does not count", || {
         // This keeps a connection in the pool.
         fetch(lab.address("m1"), PORT).unwrap();
         let text = lab.drover("m1", "service why shop").into_result()?;
@@ -163,9 +163,9 @@ fn idle_replicas_go_first_and_a_busy_one_keeps_its_request() {
     let flags =
         "--replicas 4 --autoscale 2..4 --autoscale-target requests=9 --max-concurrency 1 --stop-signal KILL";
     Service::create(&lab, "m1", "shop", &format!("{HTTP} {flags} drover/whoami"));
-    eventually(60, "all replicas serve", || fetch_from_replicas(address, PORT, 4));
+    eventually("all replicas serve", || fetch_from_replicas(address, PORT, 4));
     let wait_for_containers = |count| {
-        eventually(60, &format!("{count} containers run"), || {
+        eventually(&format!("{count} containers run"), || {
             let ids = drover("ps --quiet").into_result()?;
             if ids.lines().count() == count { Ok(()) } else { Err(ids) }
         })

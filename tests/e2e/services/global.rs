@@ -18,7 +18,7 @@ fn global_service_runs_one_task_on_each_node_with_matching_labels() {
     wait_until_running_on(web, &["m1", "w1", "w2"]);
     docker.run("node update --availability pause w1").success();
     drover.run("service update --detach --env-add COLOUR=blue --update-monitor 200ms web").success();
-    eventually(30, "the update is completed on all available nodes", || {
+    eventually("the update is completed on all available nodes", || {
         let state = docker.run("service inspect web --format '{{.UpdateStatus.State}}'").into_result()?;
         if state == "completed" { Ok(()) } else { Err(state) }
     });
@@ -59,7 +59,7 @@ fn wait_until_running_on(web: Service<'_>, hosts: &[&str]) {
 fn global_service_without_an_eligible_node_reports_the_reason_and_ends_the_wait() {
     let lab = Lab::start("noeligible", 1, 0);
     let [drover, docker] = Client::both(&lab, "m1");
-    drover.wait_for_output(30, "node ls", "Ready");
+    drover.wait_for_output("node ls", "Ready");
     let reason = "has no node.labels.type, and node.labels.type==front is asked for";
     let flags = "--constraint node.labels.type==front --no-resolve-image drover/whoami";
 

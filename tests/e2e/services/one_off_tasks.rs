@@ -3,7 +3,10 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
-use crate::support::{Client, CommandOutput, Lab, eventually};
+use crate::support::{Client, CommandOutput, Lab, eventually_within};
+
+/// Shorter than the time after which a task expires.
+const REMOVAL_SECONDS_MAX: u64 = 30;
 
 #[test]
 fn one_off_task_has_the_settings_and_data_of_its_service() {
@@ -33,8 +36,7 @@ fn one_off_task_has_the_settings_and_data_of_its_service() {
     assert_eq!(lines.next().unwrap().unwrap(), "started");
     CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -INT {}", run.id())])).success();
     assert_eq!(run.wait().unwrap().code(), Some(130));
-    // The limit is shorter than the time after which a task expires.
-    eventually(30, "the containers are removed", || {
+    eventually_within(REMOVAL_SECONDS_MAX, "the containers are removed", || {
         let left = lab.drover("w1", "container ls --all --quiet").into_result()?;
         if left.is_empty() { Ok(()) } else { Err(left) }
     });

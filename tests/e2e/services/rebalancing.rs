@@ -17,7 +17,7 @@ fn surplus_tasks_move_without_failed_requests() {
     let auto = Service::create(&lab, "m1", "auto", &format!("{flags} --rebalance drover/whoami"));
     let (before, _) = web.wait_until_running(4);
     auto.wait_until_running(4);
-    eventually(30, "all replicas answer", || fetch_from_replicas(lab.address("m1"), 8080, 4));
+    eventually("all replicas answer", || fetch_from_replicas(lab.address("m1"), 8080, 4));
     drover("service rebalance web").prints(&["moved no task", "w1 is paused"]);
     let load = Load::start(&lab.addresses(&["m1"]), 8080);
 
@@ -64,7 +64,7 @@ fn obstacles_and_failures_are_reported(lab: &Lab) {
 #[test]
 fn rebalancing_survives_the_leader_and_forced_updates_spread_evenly() {
     let lab = Lab::start("rebalance-leader", 3, 0);
-    let (leader, _) = eventually(30, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually("there is a leader", || lab.leader("m1"));
     let host = lab.hosts_except(&[&leader])[0];
     let drover = |args: &str| lab.drover(host, args);
     let flags = format!(

@@ -44,7 +44,7 @@ fn runs_are_reported_with_result_and_output() {
     drover.run("service ls").prints(&["0/0 (last run failed)"]);
     drover.run("service why dump").prints(&["last run failed", "drover service run dump"]);
     let events =
-        drover.wait_for_output(30, "events --since 10m --until 0s --filter label=run.failed", "run.failed=1");
+        drover.wait_for_output("events --since 10m --until 0s --filter label=run.failed", "run.failed=1");
     assert!(events.contains("service run "), "{events}");
     let text = metrics(&lab);
     for (name, service, value) in [
@@ -70,7 +70,7 @@ fn runs_are_reported_with_result_and_output() {
     drover
         .run("service inspect --pretty dump")
         .prints(&["Time Zone:\tEurope/Berlin", "Last Result:\tcompleted"]);
-    eventually(30, "the problem of the failed run has closed", || {
+    eventually("the problem of the failed run has closed", || {
         let text = drover.run("service why dump").into_result()?;
         if text == "dump: idle; next run: paused" { Ok(()) } else { Err(text) }
     });
@@ -91,14 +91,14 @@ fn long_run_is_awaited_through_a_restart_and_ends_at_its_time_limit() {
 
     let waited = std::thread::scope(|scope| {
         let waiting = scope.spawn(|| drover.run("service run slow"));
-        drover.wait_for_output(30, "service ls", "1/1");
+        drover.wait_for_output("service ls", "1/1");
         drover.run("service run slow").fails_with(&["run"]);
         lab.run_lab("kill", &["--daemon", "m1"]).success();
         lab.run_lab("start", &["m1"]).success();
-        eventually(30, "the manager runs", || lab.leader("m1"));
+        eventually("the manager runs", || lab.leader("m1"));
 
         drover.run("service update --schedule-paused=false slow").success();
-        drover.wait_for_output(30, "service ps slow", "times, until");
+        drover.wait_for_output("service ps slow", "times, until");
         drover.run("service why slow").prints(&["run skipped", "the previous run had not ended"]);
         drover.run("service update --schedule-paused --schedule-timeout 1s slow").success();
         waiting.join().unwrap()
@@ -134,7 +134,7 @@ services:
 
     stack("deploy --detach=false").success();
 
-    drover.wait_for_output(30, "service logs shop_adopted", "tick");
+    drover.wait_for_output("service logs shop_adopted", "tick");
     drover.run("service run shop_own").fails_with(&["run 1 failed"]);
     drover.run("service update --schedule-paused shop_own").prints(&["job scheduled"]);
     stack("plan").prints(&["keep   service shop_adopted", "keep   service shop_own"]);

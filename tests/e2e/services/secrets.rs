@@ -35,7 +35,7 @@ fn secrets_are_readable_only_by_their_tasks() {
     let (tasks, _) = web.wait_until_running(2);
     let sum = "c01a79f1439b15211dfdadc828286bd6";
     for part in ["33 400", sum, "slot 1 of web on w1 is red", "slot 2 of web on w1 is red", "web-2"] {
-        docker.wait_for_output(30, "service logs --raw web", part);
+        docker.wait_for_output("service logs --raw web", part);
     }
     for client in [drover, docker] {
         client.run("secret rm key").fails_with(&["secret 'key' is in use by the following service: web"]);
@@ -69,13 +69,13 @@ fn worker_keeps_secrets_without_a_manager(lab: &Lab) {
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     lab.run_lab("start", &["w1"]).success();
-    eventually(20, "the worker's daemon answers again", || lab.drover("w1", "ps -q").into_result());
+    eventually("the worker's daemon answers again", || lab.drover("w1", "ps -q").into_result());
     for id in before.keys() {
         lab.drover("w1", &format!("exec {id} cat /run/secrets/key")).prints(&[VALUE]);
     }
     assert_eq!(lab.containers("w1").keys().collect::<Vec<_>>(), before.keys().collect::<Vec<_>>());
     lab.run_lab("start", &["m1"]).success();
-    eventually(30, "the manager answers again", || lab.drover("m1", "node ls").into_result());
+    eventually("the manager answers again", || lab.drover("m1", "node ls").into_result());
 }
 
 fn no_file_holds(dir: &Path, text: &str) {

@@ -55,7 +55,7 @@ fn flags(client: Client<'_>) {
         "options ndots:3",
         "/dev/pts/0",
     ];
-    let output = client.wait_for_output(20, &format!("service logs --raw {name}"), "/dev/pts/0");
+    let output = client.wait_for_output(&format!("service logs --raw {name}"), "/dev/pts/0");
     for expected in expected_lines {
         assert!(output.contains(expected), "{}: {expected:?} in {output}", client.program);
     }
@@ -79,12 +79,12 @@ fn privileges(lab: &Lab) {
     let [_, docker] = Client::both(lab, "m1");
     let all_capabilities = lab.sh("m1", "grep CapBnd /proc/self/status").success();
     for name in ["mighty", "mighty2"] {
-        let output = docker.wait_for_output(20, &format!("service logs --raw {name}"), "1:3");
+        let output = docker.wait_for_output(&format!("service logs --raw {name}"), "1:3");
         assert!(output.contains(&all_capabilities), "{name}: {all_capabilities} in {output}");
     }
 
     docker.run("service update --detach --env-add AGAIN=again mighty").success();
-    let output = docker.wait_for_output(30, "service logs --raw mighty", "again");
+    let output = docker.wait_for_output("service logs --raw mighty", "again");
     assert_eq!(output.matches("1:3").count(), 2, "another client's update keeps them: {output}");
     let refused = "service create --detach --container-label drover.privileged=maybe test/box:1";
     docker.run(refused).fails_with(&["drover.privileged", "use true or false"]);
@@ -104,7 +104,7 @@ fn health(lab: &Lab) {
     assert!(!fetch().is_success(), "a task that is not healthy yet gets no requests");
     make_healthy(lab, &starting);
     let (first, _) = web.wait_until_running(1);
-    eventually(30, "it serves", || fetch().into_result());
+    eventually("it serves", || fetch().into_result());
 
     let container = lab.docker("m1", "ps -q --filter name=web.1").success();
     lab.docker("m1", &format!("exec {container} busybox rm /tmp/ok")).success();
@@ -118,7 +118,7 @@ fn health(lab: &Lab) {
     lab.drover("m1", update).fails_with(&["service update paused", "failure or early termination of task"]);
     let is_unchanged = |task: &Task| task.is_running() && second.iter().any(|old| old.id == task.id);
     assert!(web.tasks().unwrap().iter().any(is_unchanged), "the former task keeps running");
-    eventually(30, "it serves", || fetch().into_result());
+    eventually("it serves", || fetch().into_result());
     web.remove();
 }
 
@@ -131,7 +131,7 @@ fn wait_for_starting_task(service: Service<'_>) -> Task {
 /// Creates the file that the health check of a task looks for, once its container runs.
 fn make_healthy(lab: &Lab, task: &Task) {
     let exec = format!("drover exec $(drover ps -qf name={}) sh -c 'echo fine > /tmp/ok'", task.id);
-    eventually(30, "the container runs", || lab.sh("m1", &exec).into_result());
+    eventually("the container runs", || lab.sh("m1", &exec).into_result());
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn container_of_a_task_has_endpoint_ids_and_is_restarted_in_place() {
     lab.docker("m1", &format!("restart {container}")).success();
 
     let [drover, _] = Client::both(&lab, "m1");
-    drover.wait_for_output(30, "service ls", "1/1");
+    drover.wait_for_output("service ls", "1/1");
     assert_ne!(inspect("{{.State.StartedAt}}"), started);
     assert_eq!(inspect("{{.State.Running}}"), "true");
     let task = lab.docker("m1", "service ps -q web").success();
@@ -161,10 +161,10 @@ fn container_of_a_task_has_endpoint_ids_and_is_restarted_in_place() {
     let endpoint = inspect("{{.NetworkSettings.Networks.back.EndpointID}}");
     assert_eq!(endpoint.len(), 64);
     let [_, docker] = Client::both(&lab, "m1");
-    docker.wait_for_output(30, "network inspect --verbose --format '{{json .Services}}' back", &endpoint);
+    docker.wait_for_output("network inspect --verbose --format '{{json .Services}}' back", &endpoint);
     lab.docker("m1", "network prune --force").success();
     let events =
-        docker.wait_for_output(30, "events --since 1h --until 0s --filter type=network", "network prune");
+        docker.wait_for_output("events --since 1h --until 0s --filter type=network", "network prune");
     assert!(events.contains("network create") && events.contains("name=back"), "{events}");
     let mistyped = lab.drover("m1", "events --until 0s --filter kind=network");
     assert!(mistyped.is_success() && mistyped.stderr.contains("'kind': it is ignored"), "{mistyped:?}");

@@ -44,7 +44,7 @@ fn service_that_exits_with_0_and_is_not_replaced_has_converged() {
 
     for version in [1, 1, 2] {
         stack.deploy(&services(version), WAIT).success();
-        eventually(30, "both have ended", || {
+        eventually("both have ended", || {
             let running = stack.run("service ps -q -f desired-state=running s_a s_b").stdout;
             if running.is_empty() { Ok(()) } else { Err(running) }
         });

@@ -46,7 +46,7 @@ fn init_and_join(lab: &Lab) {
                 .prints(&[&format!("This node joined a swarm as a {role}.")]);
         }
     }
-    eventually(60, "five ready nodes, three of them managers", || {
+    eventually("five ready nodes, three of them managers", || {
         let nodes = lab.nodes("m2")?;
         let is_ready = nodes.len() == 5 && nodes.values().all(|(status, _)| status == "Ready");
         let managers = nodes.values().filter(|(_, manager)| !manager.is_empty()).count();
@@ -57,7 +57,7 @@ fn init_and_join(lab: &Lab) {
 fn every_host_answers(lab: &Lab, count: usize) {
     for host in lab.hosts() {
         let address = lab.address(host);
-        eventually(60, &format!("{count} replicas answer through {host}"), || {
+        eventually(&format!("{count} replicas answer through {host}"), || {
             fetch_from_replicas(address, 8080, count)
         });
         let url = "http://localhost:8080/";
@@ -66,7 +66,7 @@ fn every_host_answers(lab: &Lab, count: usize) {
 }
 
 fn service_logs_include_every_task(lab: &Lab) {
-    eventually(60, "the log names each slot", || {
+    eventually("the log names each slot", || {
         let text = lab.drover("m2", "service logs web").success();
         if ["web.1.", "web.2.", "web.3."].iter().all(|slot| text.contains(slot)) { Ok(()) } else { Err(text) }
     });

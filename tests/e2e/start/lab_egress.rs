@@ -69,7 +69,7 @@ fn only_a_lab_with_egress_pulls_from_the_network_of_its_machine() {
 
     assert!(leftovers(&lab.name).concat().contains("lab relay"));
     lab.run("down", "").success();
-    eventually(10, "nothing remains of the lab", || {
+    eventually("nothing remains of the lab", || {
         let remaining = leftovers(&lab.name);
         if remaining.is_empty() { Ok(()) } else { Err(remaining.join("\n")) }
     });
@@ -91,7 +91,7 @@ fn configure_machine(outer: &Lab, dir: &str) -> BackgroundProcess {
     let command =
         outer.command_on("m1", &[PYTHON, program.to_str().unwrap(), &outer.address("w1").to_string()]);
     let server = BackgroundProcess::start(command);
-    eventually(20, "the name server answers", || {
+    eventually("the name server answers", || {
         outer.sh("m1", "getent hosts registry.example.test").into_result()
     });
     server

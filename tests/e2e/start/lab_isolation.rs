@@ -16,7 +16,7 @@ fn labs_are_isolated_and_removed_completely() {
             .wait_until_running(2);
     }
     for lab in [&one, &two] {
-        eventually(60, "the lab's own hosts respond", || fetch(lab.address("w1"), 8080));
+        eventually("the lab's own hosts respond", || fetch(lab.address("w1"), 8080));
     }
     assert_ne!(one.address("m1"), two.address("m1"));
     for command in ["pause w1", "start w1", "partition w1"] {
@@ -27,19 +27,19 @@ fn labs_are_isolated_and_removed_completely() {
     one.down();
     let output = CommandOutput::run(&mut one.lab_command("ps"));
     output.fails_with(&[one.name()]);
-    eventually(60, "the other lab keeps running", || fetch(two.address("w1"), 8080));
+    eventually("the other lab keeps running", || fetch(two.address("w1"), 8080));
     everything_is_killed(&two);
     assert!(!leftovers(two.name()).is_empty(), "there are resources to remove");
     two.down();
     for lab in [&one, &two] {
-        eventually(60, "nothing remains of the lab", || {
+        eventually("nothing remains of the lab", || {
             let remaining = leftovers(lab.name());
             if remaining.is_empty() { Ok(()) } else { Err(remaining.join("\n")) }
         });
     }
 
     let again = Lab::start("one", 1, 1);
-    eventually(60, "a new lab of the same name is empty", || {
+    eventually("a new lab of the same name is empty", || {
         let nodes = again.nodes("m1")?;
         if nodes.values().filter(|(status, _)| status == "Ready").count() == 2 {
             Ok(())

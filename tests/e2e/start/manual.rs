@@ -100,7 +100,7 @@ fn code_blocks(language: &str) -> String {
 /// Runs a step. Only queries are repeated, and the request after the restore, which does not wait for the replicas.
 fn follow(lab: &Lab, dir: &Path, step: &Step) {
     if step.command.split(' ').any(|word| QUERIES.contains(&word) || (step.host == SPARE && word == "curl")) {
-        eventually(90, &step.command, || run(lab, dir, step));
+        eventually(&step.command, || run(lab, dir, step));
     } else if let Err(error) = run(lab, dir, step) {
         panic!("{}: {error}", step.command);
     }

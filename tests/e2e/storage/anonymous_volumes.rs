@@ -18,7 +18,7 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
     let flags = format!("--no-resolve-image --update-monitor 1s localhost/db {PROGRAM}");
     let [old, db] = ["old", "db"].map(|name| Service::create(&lab, "m1", name, &flags));
     let wait_for_rows = |args: &str, count: usize| {
-        let (rows, _) = eventually(60, args, || {
+        let (rows, _) = eventually(args, || {
             let rows = drover(args).stdout;
             if rows.lines().count() == count { Ok(rows) } else { Err(rows) }
         });
@@ -26,7 +26,7 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
     };
     let log = lab.host_dir("m1").join("data/volumes/db.1.anonymous/_data/data/log");
     wait_for_rows("volume ls --retained --quiet", 2);
-    eventually(60, "the written volume is a problem", || {
+    eventually("the written volume is a problem", || {
         let text = drover("why db").stdout;
         if text.contains("anonymous volume at /data") { Ok(()) } else { Err(text) }
     });
@@ -41,7 +41,7 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
         db.wait_until_running(1);
         drover(&format!("service {change} --detach db")).success();
         let expected = "start\nend\n".repeat(predecessors) + "start";
-        eventually(60, &format!("the new task has its log after {change}"), || {
+        eventually(&format!("the new task has its log after {change}"), || {
             let text = drover("exec db cat /data/log").into_result()?;
             if text == expected { Ok(()) } else { Err(text) }
         });

@@ -158,7 +158,7 @@ fn create_objects(lab: &Lab, services: usize) {
         }
     });
     lab.drover("m1", "service update --detach --label-add previous=spec service-7").success();
-    eventually(120, "all services are planned", || {
+    eventually("all services are planned", || {
         let tasks = list(lab, "m1", "/tasks");
         let planned = tasks.values().filter(|task| task["Status"]["Err"].is_string()).count();
         if planned == services { Ok(()) } else { Err(format!("{planned} tasks")) }
@@ -191,7 +191,7 @@ fn restored_manager_restarts_and_accepts_another(lab: &Lab, services: &BTreeMap<
     lab.run_lab("kill", &["--daemon", "m2"]).success();
     lab.run_lab("start", &["m1", "m2"]).success();
     lab.drover("m1", "swarm leave --force").success();
-    eventually(30, "the manager runs", || lab.leader("m2"));
+    eventually("the manager runs", || lab.leader("m2"));
 
     join(lab, "m1", "manager", "m2");
 
@@ -228,7 +228,7 @@ fn tasks_and_nodes_continue_after_a_restore() {
     web.wait_until("they run on the new host", |tasks| {
         tasks.iter().filter(|task| task.is_running() && task.node == "m2").count() == 2
     });
-    eventually(30, "the published port answers", || fetch_from_replicas(lab.address("m2"), 8080, 2));
+    eventually("the published port answers", || fetch_from_replicas(lab.address("m2"), 8080, 2));
     db.wait_for_error("missing volume");
     lab.sh("m2", "tar -c -C /etc hostname | drover volume import data").success();
     lab.drover("m2", "node rm m1").fails_with(&["volume data has the data of db.1", "--force"]);
@@ -253,7 +253,7 @@ fn tasks_and_nodes_continue_after_a_restore() {
 }
 
 fn wait_for_status(lab: &Lab, host: &str, expected: &str) {
-    eventually(60, &format!("{host} is {expected}"), || {
+    eventually(&format!("{host} is {expected}"), || {
         let nodes = lab.nodes("m2")?;
         if nodes.get(host).is_some_and(|node| node.0 == expected) {
             Ok(())
@@ -282,7 +282,7 @@ fn former_manager_stays_out_until_it_joins_again(lab: &Lab, unlock_key: &str) {
     lab.run_lab("start", &["m1"]).success();
     lab.sh("m1", &format!("echo {unlock_key} | drover swarm unlock")).success();
 
-    eventually(30, "the former cluster works", || lab.write("m1", "in-the-former-cluster"));
+    eventually("the former cluster works", || lab.write("m1", "in-the-former-cluster"));
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     lab.run_lab("start", &["w1"]).success();
 
@@ -306,7 +306,7 @@ fn former_manager_is_refused_and_keeps_its_log() {
 
     init(&lab, "m1", &format!("--restore {backup}"));
 
-    eventually(60, "the former manager is told what to do", || {
+    eventually("the former manager is told what to do", || {
         let log = fs::read_to_string(lab.host_dir("m2").join("daemon.log")).unwrap();
         log.contains("was removed from the cluster: run `swarm leave --force`").then_some(()).ok_or(log)
     });

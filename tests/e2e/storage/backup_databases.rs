@@ -10,7 +10,7 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
 use crate::storage::postgres_faults::variable;
-use crate::support::{BackgroundProcess, Client, Lab, S3Target, eventually, repetitions};
+use crate::support::{BackgroundProcess, Client, Lab, S3Target, eventually, eventually_within, repetitions};
 
 /// The first backup includes the image.
 const BACKUP_SECONDS_MAX: u64 = 400;
@@ -80,7 +80,7 @@ impl Database {
                       --stop-signal KILL --env MODE=load";
         self.run_script(lab, "m1", create, "data");
         let is_ready = format!("exec db.1 ls {}/ready", self.directory);
-        eventually(180, "the tables exist", || lab.drover("m1", &is_ready).into_result());
+        eventually("the tables exist", || lab.drover("m1", &is_ready).into_result());
     }
 
     /// Runs a command of `drover` that takes the mount of a volume, the image and its script.
@@ -96,15 +96,16 @@ impl Database {
         let volume = format!("restored-{backup}");
         lab.drover("m1", &format!("volume restore data --at {backup} --node w1 --as {volume}")).success();
         let text = self.run_script(lab, "w1", "run --rm --network none --env MODE=check", &volume);
-        eventually(30, "the copy is removed", || {
-            lab.drover("w1", &format!("volume rm {volume}")).into_result()
-        });
+        eventually("the copy is removed", || lab.drover("w1", &format!("volume rm {volume}")).into_result());
         text.parse().unwrap_or_else(|_| panic!("backup {backup} has wrong sums: {text}"))
     }
 }
 
 fn back_up(lab: &Lab) -> Duration {
-    eventually(BACKUP_SECONDS_MAX, "a backup succeeds", || lab.drover("m1", "backup run").into_result()).1
+    eventually_within(BACKUP_SECONDS_MAX, "a backup succeeds", || {
+        lab.drover("m1", "backup run").into_result()
+    })
+    .1
 }
 
 /// Kills each process during a backup, in rounds, until the target lists `count` backups.
@@ -120,7 +121,7 @@ fn back_up_with_kills(lab: &Lab, target: &mut S3Target<'_>, count: usize) {
         let mut processes = [Process::Daemon, Process::Leader, Process::Target];
         processes.shuffle(&mut rng);
         for process in processes {
-            let (leader, _) = eventually(60, "a manager leads", || lab.leader("m1"));
+            let (leader, _) = eventually("a manager leads", || lab.leader("m1"));
             let delay = duration.mul_f64(rng.random());
             println!("killing {process:?} after {delay:.1?} of about {duration:.1?}");
             let _client = BackgroundProcess::start(lab.command_on("m1", &["drover", "backup", "run"]));

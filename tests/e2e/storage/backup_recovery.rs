@@ -50,13 +50,13 @@ fn stack_returns_on_a_new_host_and_a_rehearsal_changes_nothing() {
     new.run("backup restore --all").prints(&["restored shop_data on node m2", "The restore is complete."]);
 
     let read = "exec shop_app.1 cat /built /site/page /data/rows /run/secrets/token";
-    new.wait_for_output(60, read, "built\nshipped\nwritten\nsecret");
+    new.wait_for_output(read, "built\nshipped\nwritten\nsecret");
     rehearse(new);
     new.run(&format!("backup target set {}", target.arguments())).success();
     assert_eq!(target.contents(""), saved);
 
     new.run("backup resume").prints(&["Backups and scheduled jobs are resumed."]);
-    eventually(60, "the job runs", || new.run("volume inspect reports").into_result());
+    eventually("the job runs", || new.run("volume inspect reports").into_result());
     new.run("backup run shop").prints(&["Saved shop_data on m2"]);
 
     new.run("backup restore shop").prints(&["The restore is complete."]);
@@ -69,7 +69,7 @@ fn deploy(manager: Client<'_>, project: &Path) {
     manager.run(&format!("swarm init --advertise-addr {address} --dispatcher-heartbeat 5s")).success();
     let token = manager.run("swarm join-token --quiet worker").success();
     lab.drover("w1", &format!("swarm join --token {token} {address}:2377")).success();
-    eventually(60, "w1 has joined", || manager.run("node update --label-add disk=large w1").into_result());
+    eventually("w1 has joined", || manager.run("node update --label-add disk=large w1").into_result());
     manager.load("busybox");
     fs::create_dir(project.join("site")).unwrap();
     for (name, text) in [("compose.yaml", COMPOSE_FILE), ("site/page", "shipped\n"), ("token", "secret")] {
@@ -91,7 +91,7 @@ fn rehearse(manager: Client<'_>) {
 
     let runs = || manager.run("service ps --runs --format json report").success();
     let before = runs();
-    eventually(60, "a run is due", || if runs() == before { Err(before.clone()) } else { Ok(()) });
+    eventually("a run is due", || if runs() == before { Err(before.clone()) } else { Ok(()) });
 
     let states = manager.run("service ps --runs --format {{.State}} report").prints(&["Skipped"]);
     assert!(states.lines().all(|state| state.starts_with("Skipped")), "{states}");

@@ -26,7 +26,7 @@ fn backups_follow_their_schedule_and_failures_are_visible() {
     assert_eq!((wait_for_success(&lab, 0), files(&lab, &dir)), (time, first.clone()), "none is due");
 
     restart(&lab, &dir, "1s");
-    eventually(60, "two newer backups are kept", || {
+    eventually("two newer backups are kept", || {
         let files = files(&lab, &dir);
         if files.len() == 2 && !files.contains(&first[0]) { Ok(()) } else { Err(format!("{files:?}")) }
     });
@@ -81,14 +81,14 @@ fn metric(lab: &Lab, name: &str) -> Option<u64> {
 
 /// Waits for a backup after a time, and returns its time.
 fn wait_for_success(lab: &Lab, after: u64) -> u64 {
-    let (time, _) = eventually(90, "a backup succeeds", || {
+    let (time, _) = eventually("a backup succeeds", || {
         metric(lab, LAST_SUCCESS).filter(|time| *time > after).ok_or_else(|| lab.drover("m1", "info").stderr)
     });
     time
 }
 
 fn wait_for_warning(lab: &Lab, expected: &str) {
-    eventually(60, "info has a warning", || {
+    eventually("info has a warning", || {
         let warnings = lab.drover("m1", "info").stderr;
         let is_found = warnings.contains("scheduled backups fail") && warnings.contains(expected);
         if is_found { Ok(()) } else { Err(warnings) }

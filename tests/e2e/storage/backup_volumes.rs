@@ -55,11 +55,11 @@ fn backups_continue_after_a_full_target_and_a_lost_pack() {
     back_up(lab).fails_with(&["the backup target is full"]);
 
     lab.drover("m1", &format!("{set} 1")).success();
-    eventually(120, "the expired backup makes room", || back_up(lab).into_result());
+    eventually("the expired backup makes room", || back_up(lab).into_result());
 
     let lose_pack = format!("rm {dir}/filler; find {dir}/volumes -type f -size +400k -print -delete");
     lab.sh("m1", &lose_pack).prints(&["/data/"]);
-    eventually(120, "a backup repairs the repository", || back_up(lab).into_result());
+    eventually("a backup repairs the repository", || back_up(lab).into_result());
 
     lab.drover("m1", "volume restore data --node m1 --as repaired").success();
     assert_eq!(in_volume(lab, "repaired", "md5sum large"), checksum);
@@ -94,7 +94,7 @@ fn start_service(lab: &Lab) {
 /// Waits until the node has reported a new volume, which backups omit before that.
 fn wait_until_covered(lab: &Lab, volume: &str) {
     let prefix = format!("{volume}:");
-    eventually(60, "the volume is covered", || {
+    eventually("the volume is covered", || {
         let text = lab.drover("m1", "backup ls --format {{.Name}}:{{.Status}}").into_result()?;
         let status = text.lines().find_map(|line| line.strip_prefix(&prefix));
         if status.is_some_and(|it| it != "not covered") { Ok(()) } else { Err(text) }
@@ -112,7 +112,7 @@ fn back_up(lab: &Lab) -> CommandOutput {
 /// Runs a script in the volume of a service, once its task runs.
 fn in_task(lab: &Lab, service: &str, script: &str) -> String {
     let command = format!("exec -w /data {service}.1 sh -ec '{script}'");
-    eventually(60, &command, || lab.drover("m1", &command).into_result()).0
+    eventually(&command, || lab.drover("m1", &command).into_result()).0
 }
 
 fn in_volume(lab: &Lab, volume: &str, script: &str) -> String {
@@ -146,7 +146,7 @@ fn unchanged_volume_is_not_uploaded(lab: &Lab, target: &S3Target<'_>) {
     let repository = target.repository("data");
     let objects = || ["data", "snapshots"].map(|folder| target.contents(&format!("{repository}/{folder}")));
     // A volume that was written just before its last backup is read once more.
-    eventually(60, "a backup adds no pack and no snapshot", || {
+    eventually("a backup adds no pack and no snapshot", || {
         let (before, count) = (objects(), lab.backup_ids("data").len());
         back_up(lab).success();
         assert!(lab.backup_ids("data").len() > count);
@@ -185,7 +185,7 @@ fn export_on_a_worker_follows_max_pause(lab: &Lab) {
         let update = format!("service update --detach --label-add drover.backup.max_pause={limit} app");
         lab.drover("m1", &update).success();
 
-        eventually(60, &format!("an export has the limit {limit}"), || {
+        eventually(&format!("an export has the limit {limit}"), || {
             let text = lab.sh("w1", "drover volume export data 2>&1 >/dev/null").into_result()?;
             if text.contains("pauses of at most 1ms") == warns { Ok(()) } else { Err(text) }
         });
@@ -235,7 +235,7 @@ fn container_is_thawed_when_the_daemon_dies(lab: &Lab) {
     // On a tmpfs, all files are compared during the freeze.
     in_task(lab, "app", "mkdir -p many; for name in $(seq 4000); do echo text >many/$name; done");
 
-    eventually(120, "the daemon is killed during a freeze", || {
+    eventually("the daemon is killed during a freeze", || {
         thread::scope(|threads| {
             let backup = threads.spawn(|| back_up(lab));
             while !is_frozen() && !backup.is_finished() {
@@ -252,7 +252,7 @@ fn container_is_thawed_when_the_daemon_dies(lab: &Lab) {
         })
     });
 
-    eventually(30, "the container is thawed", || if is_frozen() { Err("frozen".into()) } else { Ok(()) });
+    eventually("the container is thawed", || if is_frozen() { Err("frozen".into()) } else { Ok(()) });
     lab.sh("w1", &format!("rm -r {}/data/_data/many", small_disk(lab))).success();
     lab.run_lab("start", &["w1"]).success();
     assert_eq!(in_task(lab, "app", READ), FIRST_CONTENT);
@@ -275,7 +275,7 @@ fn only_a_successful_dump_is_restored(lab: &Lab) {
     Service::create(lab, "m1", "db", &flags).wait_until_running(1);
     in_task(lab, "db", "echo complete >rows");
     wait_until_covered(lab, "rows");
-    eventually(60, "backups succeed again", || back_up(lab).into_result());
+    eventually("backups succeed again", || back_up(lab).into_result());
     in_task(lab, "db", "echo truncated >rows");
     back_up(lab).fails_with(&["the command exited with status 1"]);
 
@@ -290,15 +290,15 @@ fn backups_of_a_removed_volume_are_deleted(lab: &Lab, target: &S3Target<'_>) {
     lab.drover("m1", "backup rm --force rows").fails_with(&["backups still cover volume rows"]);
 
     lab.drover("m1", "service update --detach --label-add drover.backup.enabled=false db").success();
-    eventually(60, "the backups are removed", || lab.drover("m1", "backup rm --force rows").into_result());
+    eventually("the backups are removed", || lab.drover("m1", "backup rm --force rows").into_result());
     assert!(lab.backup_ids("rows").is_empty());
     lab.drover("m1", "service update --detach --label-rm drover.backup.enabled db").success();
-    eventually(120, "the volume is saved again", || {
+    eventually("the volume is saved again", || {
         if lab.backup_ids("rows").is_empty() { Err("it has no backup".into()) } else { Ok(()) }
     });
 
     for command in ["service rm db", "volume rm rows", "backup rm --force rows"] {
-        eventually(60, command, || lab.drover("m1", command).into_result());
+        eventually(command, || lab.drover("m1", command).into_result());
     }
 
     assert!(lab.backup_ids("rows").is_empty());

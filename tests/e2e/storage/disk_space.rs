@@ -52,9 +52,7 @@ fn pruning_all_nodes_keeps_what_services_need() {
     assert_eq!(registry_megabytes(&lab, "w1")[1], 1);
 
     // The leader asks for a second copy, so that both nodes could rely on the other one.
-    eventually(60, "the image is copied", || {
-        lab.drover("m1", &format!("image inspect {built}")).into_result()
-    });
+    eventually("the image is copied", || lab.drover("m1", &format!("image inspect {built}")).into_result());
 
     lab.sh("m1", "DOCKER_HOST=${DOCKER_HOST%.sock}-cluster.sock docker image prune -af").prints(&[&unused]);
 
@@ -83,7 +81,7 @@ fn pruning_all_nodes_keeps_what_services_need() {
         );
     }
     lab.sh("m1", &format!("echo {key} | drover swarm unlock")).success();
-    eventually(30, "the manager leads", || lab.leader("m1"));
+    eventually("the manager leads", || lab.leader("m1"));
     lab.drover("m1", "service scale --detach idle=1 shop=1").success();
     idle.wait_until_running(1);
     shop.wait_until_running(1);

@@ -37,19 +37,16 @@ fn volume_imports_are_atomic_and_changed_options_apply() {
         shell(&format!("{cut} | drover volume import data")).fails_with(&["import volume data"]);
     }
     let import = "drover volume import --node w1 --label tier=db -i data.tar data";
-    eventually(60, "the worker is connected", || shell(import).into_result());
+    eventually("the worker is connected", || shell(import).into_result());
     assert_eq!(lab.drover("w1", "volume inspect -f {{.Labels.tier}} data").success(), "db");
     let export = "drover volume export data | tar -xO ./large | cmp - large";
-    eventually(30, "the manager finds the only copy", || shell(export).into_result());
+    eventually("the manager finds the only copy", || shell(export).into_result());
 
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     fs::write(dir.path().join("stack.yaml"), STACK).unwrap();
     let has_device = |name: &str| {
-        Client { lab: &lab, host: "m1", program: "docker" }.wait_for_output(
-            60,
-            "exec s_app.1 cat /share/name",
-            name,
-        )
+        Client { lab: &lab, host: "m1", program: "docker" }
+            .wait_for_output("exec s_app.1 cat /share/name", name)
     };
     for name in ["former", "later"] {
         let deploy = "drover stack deploy --detach=false --resolve-image never -c stack.yaml s";
@@ -76,7 +73,7 @@ fn begin_import(lab: &Lab, archive: &[u8]) -> Child {
 fn wait_for_drafts(lab: &Lab, count: usize) {
     let root = lab.drover("w1", "info -f {{.DockerRootDir}}").success();
     let list = format!("find {root}/volumes -path '*/.draft-*/_data/first'");
-    eventually(30, "the drafts are as expected", || {
+    eventually("the drafts are as expected", || {
         let found = lab.sh("w1", &list).into_result()?;
         if found.lines().count() == count { Ok(()) } else { Err(found) }
     });

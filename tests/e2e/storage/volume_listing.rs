@@ -34,7 +34,7 @@ fn commands_explain_their_effect_on_data() {
 }
 
 fn wait_for_list(lab: &Lab, expected: &str) {
-    eventually(60, &format!("the list is {expected}"), || {
+    eventually(&format!("the list is {expected}"), || {
         let list = lab.drover("m1", LIST).into_result()?;
         if list == expected { Ok(()) } else { Err(list) }
     });

@@ -51,7 +51,7 @@ fn tasks_follow_their_volume() {
     service.remove();
     for (host, volume) in [(first.as_str(), "data"), (second, "imported")] {
         let remove = format!("volume rm {volume}");
-        eventually(30, "the containers are gone", || lab.docker(host, &remove).into_result());
+        eventually("the containers are gone", || lab.docker(host, &remove).into_result());
     }
     lab.wait_until_clean();
 }
@@ -101,13 +101,11 @@ fn killed_move_is_repeated(lab: &Lab, service: &Service<'_>, from: &str, to: &st
     let entries_before = entries();
 
     let command = BackgroundProcess::start(lab.command_on("m1", &["drover", "volume", "move", "data", to]));
-    eventually(60, "the copy has begun", || (entries() > entries_before).then_some(()).ok_or(String::new()));
+    eventually("the copy has begun", || (entries() > entries_before).then_some(()).ok_or(String::new()));
     lab.run_lab("kill", &["--daemon", "m1", to]).success();
     command.wait();
     lab.run_lab("start", &["m1", to]).success();
-    eventually(60, "the move is repeated", || {
-        lab.drover("m1", &format!("volume move data {to}")).into_result()
-    });
+    eventually("the move is repeated", || lab.drover("m1", &format!("volume move data {to}")).into_result());
 
     assert_moved(lab, service, from, to);
     assert_eq!(lab.docker("m1", checksum).success(), expected);
@@ -132,7 +130,7 @@ fn replica_leaves_its_data_only_by_force() {
     let second = other_worker(&first);
     // The first request to a host after its restart may use a connection from before.
     let read =
-        || eventually(30, "exec succeeds", || lab.docker("m1", "exec db.1 cat /data/file").into_result()).0;
+        || eventually("exec succeeds", || lab.docker("m1", "exec db.1 cat /data/file").into_result()).0;
     lab.docker("m1", "exec db.1 sh -c 'echo kept > /data/file && sync'").success();
     lab.docker(second, "run --rm -v data:/data busybox sh -c 'echo namesake > /data/file'").success();
     let data = "volume data has the data of db.1, which would then start on";
@@ -159,7 +157,7 @@ fn replica_leaves_its_data_only_by_force() {
     assert_eq!((node_of(&service), read()), (first, "kept".to_owned()));
 
     lab.drover("m1", "service update --detach --replicas 0 --constraint-rm node.role==worker db").success();
-    eventually(30, "the task has to stop", || lab.drover("m1", "volume bind data m1 --force").into_result());
+    eventually("the task has to stop", || lab.drover("m1", "volume bind data m1 --force").into_result());
     lab.drover("m1", "service scale --detach db=1").success();
     assert_eq!(node_of(&service), "m1");
     assert_eq!(lab.docker("m1", "exec db.1 ls /data").success(), "");
@@ -185,9 +183,7 @@ fn replica_is_bound_to_the_host_directory_that_it_has_used() {
 
     lab.drover("m1", "volume bind /run/db m1 --force").fails_with(&["is in use on node w1"]);
     lab.drover("m1", "service scale db=0").success();
-    eventually(30, "the task has to stop", || {
-        lab.drover("m1", "volume bind /run/db m1 --force").into_result()
-    });
+    eventually("the task has to stop", || lab.drover("m1", "volume bind /run/db m1 --force").into_result());
     lab.drover("m1", "service scale --detach db=1").success();
     service.wait_for_error("missing volume on 1 node");
     lab.drover("m1", "service why db").prints(&["lacks the data of directory /run/db, which is on m1"]);
@@ -224,7 +220,7 @@ fn each_slot_keeps_its_volume_until_volumes_are_per_node() {
     set_availability(&lab, drained, "drain");
     service.wait_for_error("missing volume");
     lab.drover("m1", "stack rm shop").success();
-    eventually(30, "the stack is deployed again", deploy);
+    eventually("the stack is deployed again", deploy);
     service.wait_for_error("missing volume");
     set_availability(&lab, drained, "active");
 
@@ -246,7 +242,7 @@ fn volume_of_a_service_without_replicas_is_not_pruned() {
     lab.docker("m1", "exec db.1 touch /data/file").success();
     lab.drover("m1", "service scale db=0").success();
     let wait_for = |command: &str, expected: &str| {
-        eventually(30, command, || {
+        eventually(command, || {
             let output = lab.docker(&node, command).into_result()?;
             if output == expected { Ok(()) } else { Err(output) }
         })

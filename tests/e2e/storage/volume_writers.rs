@@ -29,7 +29,7 @@ fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
     };
     let scale = || {
         lab.docker("m1", "service scale -d db=0").success();
-        eventually(60, "the task has to stop", || {
+        eventually("the task has to stop", || {
             let tasks = service.tasks()?;
             if tasks.iter().any(|task| task.is_running()) { Err(format!("{tasks:?}")) } else { Ok(()) }
         });
@@ -68,7 +68,7 @@ fn node_that_leaves_stops_its_tasks_together(lab: &Lab, data: &Path) {
 
     thread::scope(|scope| {
         let leaving = scope.spawn(|| lab.drover("w1", "swarm leave").success());
-        eventually(60, "only the writer runs", || {
+        eventually("only the writer runs", || {
             let names = lab.docker("w1", "ps --format {{.Names}}").into_result()?;
             if names.lines().count() == 1 && names.starts_with("db.1.") { Ok(()) } else { Err(names) }
         });
@@ -85,14 +85,14 @@ fn standalone_container_waits_too(lab: &Lab, data: &Path) {
     Service::named(lab, "m1", "db").wait_until_running(1);
     fs::remove_file(data.join("stopping")).unwrap();
     lab.docker("m1", "service scale -d db=0").success();
-    eventually(60, "the task is being stopped", || {
+    eventually("the task is being stopped", || {
         fs::read(data.join("stopping")).map_err(|error| error.to_string())
     });
 
     assert!(!lab.sh("w1", "timeout 2 drover start reader").is_success());
     fs::write(data.join("release"), "").unwrap();
 
-    eventually(60, "it has run after the task", || {
+    eventually("it has run after the task", || {
         let log = lab.docker("w1", "logs reader").into_result()?;
         if log == "end" { Ok(()) } else { Err(log) }
     });
@@ -122,7 +122,7 @@ fn task_with_fencing_ends_on_a_node_that_is_cut_off_before_its_replacement_start
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     lab.run_lab("start", &["w1"]).success();
 
-    let (log, _) = eventually(90, "the replacement writes", || {
+    let (log, _) = eventually("the replacement writes", || {
         Some(read_log(&shared)).filter(|log| log.matches("m1").count() >= 5).ok_or("too few lines".into())
     });
     let mut writers: Vec<&str> = log.lines().collect();
@@ -137,7 +137,7 @@ fn read_log(dir: &Path) -> String {
 }
 
 fn wait_for_log(dir: &Path, expected: &str) {
-    eventually(60, "each start follows an end", || {
+    eventually("each start follows an end", || {
         let log = read_log(dir);
         if log == expected { Ok(()) } else { Err(log) }
     });

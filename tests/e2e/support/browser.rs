@@ -15,9 +15,6 @@ use tokio::runtime::Runtime;
 use super::background_process::BackgroundProcess;
 use super::wait::eventually;
 
-/// The time limit for what a page shows.
-const SECONDS_MAX: u64 = 60;
-
 /// A browser without a window.
 pub struct Browser {
     runtime: Runtime,
@@ -53,7 +50,7 @@ impl Browser {
             let session = builder.capabilities(capabilities).connect(&url);
             runtime.block_on(session).map_err(|error| error.to_string())
         };
-        let client = eventually(SECONDS_MAX, "chromedriver starts a browser", connect).0;
+        let client = eventually("chromedriver starts a browser", connect).0;
         let browser = Self { runtime, client, driver_url: url, _driver: driver };
         browser.resize(1280, 800);
         browser
@@ -110,7 +107,7 @@ impl Browser {
             let clicking = async { self.client.find(Locator::XPath(&path)).await?.click().await };
             self.runtime.block_on(clicking).map_err(|error| error.to_string())
         };
-        eventually(SECONDS_MAX, &format!("{text:?} can be clicked"), click);
+        eventually(&format!("{text:?} can be clicked"), click);
     }
 
     /// Waits until an element has a text that satisfies a predicate, and returns it.
@@ -122,7 +119,7 @@ impl Browser {
             let notice = || self.run(script, &[".notice".into()]);
             if predicate(&text) { Ok(text) } else { Err(format!("{text}; notice: {}", notice())) }
         };
-        eventually(SECONDS_MAX, &format!("{css}: {condition}"), read).0
+        eventually(&format!("{css}: {condition}"), read).0
     }
 
     /// Waits until the page contains a text.

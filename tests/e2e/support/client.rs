@@ -36,14 +36,14 @@ impl<'a> Client<'a> {
 
     /// Runs a command until its output contains a text, and returns stdout.
     #[track_caller]
-    pub fn wait_for_output(&self, seconds: u64, args: &str, expected: &str) -> String {
+    pub fn wait_for_output(&self, args: &str, expected: &str) -> String {
         let condition = format!("`{} {args}` prints {expected:?}", self.program);
         let poll = || {
             let output = self.run(args);
             let all = format!("{}\n{}", output.stdout, output.stderr);
             if all.contains(expected) { Ok(output.stdout) } else { Err(all) }
         };
-        eventually(seconds, &condition, poll).0
+        eventually(&condition, poll).0
     }
 
     /// Sends requests to a port of the host until the response contains a text, and returns it with the status code.
@@ -55,7 +55,7 @@ impl<'a> Client<'a> {
                 .sh(self.host, &format!("curl -s -m 2 -w ' %{{http_code}}' http://127.0.0.1:{port}/"));
             if output.stdout.contains(expected) { Ok(output.stdout) } else { Err(format!("{output:?}")) }
         };
-        eventually(60, &format!("port {port} serves {expected:?}"), poll).0
+        eventually(&format!("port {port} serves {expected:?}"), poll).0
     }
 }
 

@@ -36,7 +36,7 @@ impl<'a> DockerRegistry<'a> {
         let client = BackgroundProcess::start(lab.command_on(host, &["sh", "-c", &line]));
         // Until then, the registry of the daemon may answer on the same port.
         let probe = format!("grep -q 'listening on' {} && curl -sSf http://{address}/v2/", log.display());
-        eventually(30, "the registry answers", || lab.sh(host, &probe).into_result());
+        eventually("the registry answers", || lab.sh(host, &probe).into_result());
         Self { lab, host, pid_file, _client: client, log }
     }
 }

@@ -47,7 +47,7 @@ impl Lab {
     #[track_caller]
     pub fn wait_until_clean(&self) {
         for host in self.hosts() {
-            eventually(60, &format!("{host} has no remains of containers"), || {
+            eventually(&format!("{host} has no remains of containers"), || {
                 let remaining = [self.container_directories(host), self.container_resources(host)].concat();
                 if remaining.is_empty() { Ok(()) } else { Err(remaining.join("\n")) }
             });

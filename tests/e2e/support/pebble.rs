@@ -41,7 +41,7 @@ impl Pebble {
             command.stdout(File::create(dir.join("pebble.log")).unwrap()),
         );
         let root = format!("curl -sSf --noproxy '*' --cacert {certificate} https://{address}:15000/roots/0");
-        let (root, _) = eventually(30, "pebble listens", || lab.sh(host, &root).into_result());
+        let (root, _) = eventually("pebble listens", || lab.sh(host, &root).into_result());
         std::fs::write(dir.join("root.pem"), root).unwrap();
         Self {
             dir,

@@ -45,7 +45,7 @@ impl<'a> S3Target<'a> {
         command.args(["--etag-hash=", "--addr", &self.address()]).arg(self.dir.path().join("buckets"));
         self.server = Some(BackgroundProcess::start(command));
         let request = format!("curl -sS -m 5 http://{}", self.address());
-        eventually(60, "rclone answers", || self.lab.sh(self.host, &request).into_result());
+        eventually("rclone answers", || self.lab.sh(self.host, &request).into_result());
     }
 
     /// Kills the server, which otherwise ends with the lab.
@@ -83,7 +83,7 @@ impl<'a> S3Target<'a> {
     pub fn contents(&self, folder: &str) -> BTreeSet<String> {
         let mut find = Command::new("find");
         find.arg(self.path(folder)).args(["-printf", "%p %T@\\n", "-type", "f", "-exec", "cksum", "{}", ";"]);
-        let (text, _) = eventually(30, "no object vanishes", || CommandOutput::run(&mut find).into_result());
+        let (text, _) = eventually("no object vanishes", || CommandOutput::run(&mut find).into_result());
         text.lines().map(str::to_owned).collect()
     }
 
@@ -111,7 +111,7 @@ impl Lab {
     /// Returns the ids of the backups of a volume in the target, the oldest first.
     pub fn backup_ids(&self, volume: &str) -> Vec<String> {
         let list = || self.drover("m1", "backup ls --all --format '{{.Name}} {{.ID}}'").into_result();
-        let (text, _) = eventually(60, "the backups are listed", list);
+        let (text, _) = eventually("the backups are listed", list);
         let prefix = format!("{volume} ");
         text.lines().rev().filter_map(|line| line.strip_prefix(&prefix)).map(str::to_owned).collect()
     }

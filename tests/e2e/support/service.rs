@@ -74,7 +74,7 @@ impl<'a> Service<'a> {
     /// Waits until the tasks satisfy a predicate, and returns them with the elapsed time.
     #[track_caller]
     pub fn wait_until(&self, condition: &str, predicate: impl Fn(&[Task]) -> bool) -> (Vec<Task>, Duration) {
-        eventually(60, &format!("{}: {condition}", self.name), || {
+        eventually(&format!("{}: {condition}", self.name), || {
             let tasks = self.tasks()?;
             if predicate(&tasks) { Ok(tasks) } else { Err(format!("{tasks:#?}")) }
         })

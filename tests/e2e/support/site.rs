@@ -7,8 +7,6 @@ use std::time::Duration;
 use super::wait::eventually;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The time limit until a page has the expected content.
-const TIMEOUT_SECONDS: u64 = 60;
 
 /// A website on a published port of one host.
 #[derive(Clone, Copy)]
@@ -34,7 +32,7 @@ impl Site {
     /// Requests a page until it contains all texts, and returns it.
     #[track_caller]
     pub fn wait_for_page(self, path: &str, expected: &[&str]) -> String {
-        eventually(TIMEOUT_SECONDS, &format!("{}{path} shows {expected:?}", self.0), || {
+        eventually(&format!("{}{path} shows {expected:?}", self.0), || {
             let page = self.get(path)?;
             if expected.iter().all(|text| page.contains(text)) { Ok(page) } else { Err(page) }
         })

@@ -49,7 +49,7 @@ impl SshServers {
             let line =
                 format!("mkdir -p /run/sshd && exec \"$(command -v sshd)\" -D -e -f {config} 2>>{log}");
             servers.push(BackgroundProcess::start(lab.command_on(host, &["sh", "-c", &line])));
-            eventually(30, "sshd listens", || {
+            eventually("sshd listens", || {
                 let text = fs::read_to_string(&log).unwrap_or_default();
                 if text.contains("Server listening") { Ok(()) } else { Err(text) }
             });

@@ -41,7 +41,7 @@ impl Terminal {
             let screen = self.run(&["capture-pane", "-p"]);
             if is_met(&screen) { Ok(screen) } else { Err(screen) }
         };
-        eventually(30, condition, read).0
+        eventually(condition, read).0
     }
 }
 

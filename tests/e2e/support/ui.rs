@@ -15,6 +15,6 @@ impl Lab {
             let text = std::fs::read_to_string(&output).unwrap();
             text.lines().next().map(str::to_owned).ok_or_else(|| "no link".to_owned())
         };
-        (process, eventually(20, "drover ui prints a link", link).0)
+        (process, eventually("drover ui prints a link", link).0)
     }
 }

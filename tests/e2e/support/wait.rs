@@ -3,6 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+/// The time limit of a wait. It only ends tests that have failed, so it is generous even for an overloaded machine.
+pub const WAIT_SECONDS_MAX: u64 = 180;
 /// The interval between polls is a fifth of the elapsed time, within these bounds. Each poll runs programs on a host:
 /// without a long interval, waiting tests would slow down others.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -10,7 +12,15 @@ const POLL_INTERVAL_MAX: Duration = Duration::from_millis(500);
 
 /// Polls until a value is available, and returns it with the elapsed time. Panics with the first and the last error
 /// after the time limit.
-pub fn eventually<T>(
+#[track_caller]
+pub fn eventually<T>(condition: &str, poll: impl FnMut() -> Result<T, String>) -> (T, Duration) {
+    eventually_within(WAIT_SECONDS_MAX, condition, poll)
+}
+
+/// Polls like [`eventually`], with another time limit. Pass a constant that states the reason, such as a timeout of the
+/// daemon after which the condition would be met anyway.
+#[track_caller]
+pub fn eventually_within<T>(
     seconds: u64,
     condition: &str,
     mut poll: impl FnMut() -> Result<T, String>,

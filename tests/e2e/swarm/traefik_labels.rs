@@ -36,7 +36,7 @@ fn stack_is_served_once_the_labels_of_one_refusal_are_removed() {
         lab.drover("m1", &format!("stack deploy --detach -c {} shop", file.display()))
     };
     let expect = |url: &str, expected: &str| {
-        eventually(120, &format!("{url} gets {expected}"), || {
+        eventually(&format!("{url} gets {expected}"), || {
             let curl = format!("curl -sSik --noproxy '*' --max-time 60 --connect-to ::{node}: https://{url}");
             let response = lab.sh("m1", &curl).into_result()?;
             if response.contains(expected) { Ok(()) } else { Err(response) }

@@ -13,8 +13,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{BackgroundProcess, Lab, PYTHON, Service, eventually};
+use crate::support::{BackgroundProcess, Lab, PYTHON, Service, eventually, eventually_within};
 
+/// Shorter than the request in flight, whose end would also release the namespace of its client.
+const RELEASE_SECONDS_MAX: u64 = 20;
 const PORT: u16 = 8080;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Connects, writes its own address to the socket on its standard output, and relays between the two.
@@ -79,7 +81,7 @@ impl Container {
             let answer = connection.get()?;
             if answer.contains_key("header forwarded") { Ok(connection) } else { Err(format!("{answer:?}")) }
         };
-        eventually(30, "the proxy balances the port", connect).0
+        eventually("the proxy balances the port", connect).0
     }
 }
 
@@ -109,7 +111,7 @@ impl Connection {
 
     fn wait_for_replicas(&mut self, count: usize) {
         let mut tasks = BTreeSet::new();
-        eventually(30, "one connection reaches all replicas", || {
+        eventually("one connection reaches all replicas", || {
             tasks.extend((0..10).map(|_| self.get().unwrap()["task"].clone()));
             if tasks.len() >= count { Ok(()) } else { Err(format!("{tasks:?}")) }
         });
@@ -122,7 +124,7 @@ fn virtual_ip(lab: &Lab, service: &str) -> Ipv4Addr {
         let text = lab.run("m1", &["drover", "service", "inspect", "--format", format, service]).success();
         text.split('/').next().unwrap().parse().map_err(|_| text.clone())
     };
-    eventually(10, "it has a virtual IP", inspect).0
+    eventually("it has a virtual IP", inspect).0
 }
 
 /// Repeats a request during `steps`.
@@ -156,7 +158,7 @@ pub fn dataplane(lab: &Lab, host: &str, former: Option<i32>) -> i32 {
             ref pids => Err(format!("{pids:?}")),
         }
     };
-    eventually(30, "one dataplane runs", find).0
+    eventually("one dataplane runs", find).0
 }
 
 fn has_open(pid: i32, target: &fs::Metadata) -> bool {
@@ -218,7 +220,7 @@ fn requests_survive_the_daemon_and_the_dataplane_and_no_namespace_is_kept() {
         lab.run_lab("kill", &["--daemon", "m1"]).success();
         pooled.get().unwrap();
         lab.run_lab("start", &["m1"]).success();
-        eventually(30, "it scales", || lab.drover("m1", "service scale --detach api=2").into_result());
+        eventually("it scales", || lab.drover("m1", "service scale --detach api=2").into_result());
         pooled.wait_for_replicas(2);
 
         // Another file counts as another build.
@@ -231,7 +233,7 @@ fn requests_survive_the_daemon_and_the_dataplane_and_no_namespace_is_kept() {
     });
     let second = dataplane(&lab, "m1", Some(first));
     lab.sh("m1", &format!("kill -KILL {second}")).success();
-    eventually(10, "it has ended", || fs::metadata(format!("/proc/{second}")).err().ok_or_else(String::new));
+    eventually("it has ended", || fs::metadata(format!("/proc/{second}")).err().ok_or_else(String::new));
     request();
 
     let holders = [dataplane(&lab, "m1", Some(second)), lab.daemon_pid("m1").unwrap()];
@@ -240,7 +242,7 @@ fn requests_survive_the_daemon_and_the_dataplane_and_no_namespace_is_kept() {
     let mut in_flight = client.connect_balanced(address);
     in_flight.stream.get_mut().write_all(b"GET /?wait=30000 HTTP/1.1\r\nHost: api\r\n\r\n").unwrap();
     lab.drover("m1", "rm --force client").success();
-    eventually(10, "the namespace is released", || {
+    eventually_within(RELEASE_SECONDS_MAX, "the namespace is released", || {
         holders.iter().find(|pid| has_open(**pid, &namespace)).map_or(Ok(()), |pid| Err(pid.to_string()))
     });
 }
@@ -278,9 +280,9 @@ fn connection_from_before_the_lower_bound_of_zero_counts_as_traffic() {
     api.wait_until_running(1);
     let (client, address) = (Container::run(&lab, "m1", "client", "back"), virtual_ip(&lab, "api"));
     let connect = || client.try_connect(address, TIMEOUT).map_err(|error| error.to_string());
-    let (mut connection, _) = eventually(30, "api accepts", connect);
+    let (mut connection, _) = eventually("api accepts", connect);
     let wait_for_why = |expected: &str| {
-        eventually(30, expected, || {
+        eventually(expected, || {
             let text = drover("service why api").into_result()?;
             if text.contains(expected) { Ok(()) } else { Err(text) }
         });

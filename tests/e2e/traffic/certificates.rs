@@ -23,7 +23,7 @@ fn start_knot(lab: &Lab) -> BackgroundProcess {
     std::fs::write(format!("{dir}/knot.conf"), config).unwrap();
     add_name(lab, "ns.shop.test", address);
     let knot = BackgroundProcess::start(lab.command_on("m1", &["knotd", "-c", &format!("{dir}/knot.conf")]));
-    eventually(30, "Knot has its zone", || zone_text(lab));
+    eventually("Knot has its zone", || zone_text(lab));
     knot
 }
 
@@ -32,7 +32,7 @@ fn zone_text(lab: &Lab) -> Result<String, String> {
 }
 
 fn wait_for(lab: &Lab, line: &str, expected: &str) {
-    eventually(120, &format!("{line} prints {expected:?}"), || {
+    eventually(&format!("{line} prints {expected:?}"), || {
         let text = lab.sh("m1", &format!("{line} || true")).success();
         if text.contains(expected) { Ok(()) } else { Err(text) }
     });
@@ -49,7 +49,7 @@ fn wait_for_certificate(lab: &Lab, root: &str, host: &str, former: &str) -> Stri
         let serial = lab.sh("m1", &line).into_result()?.replace("serial=", "");
         if serial == former { Err(serial) } else { Ok(serial) }
     };
-    eventually(120, &format!("{host} has a new certificate"), serial).0
+    eventually(&format!("{host} has a new certificate"), serial).0
 }
 
 #[test]

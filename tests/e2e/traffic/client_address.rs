@@ -20,7 +20,7 @@ fn tasks_see_the_address_of_the_client() {
     );
     web.wait_until_running(1);
     let expect = |host: &str, command: &str, expected: &str| {
-        eventually(30, &format!("{command} on {host} is seen as {expected}"), || {
+        eventually(&format!("{command} on {host} is seen as {expected}"), || {
             let text = lab.sh(host, command).into_result()?;
             if text.contains(&format!("client: {expected}")) { Ok(()) } else { Err(text) }
         });
@@ -47,7 +47,7 @@ fn tasks_see_the_address_of_the_client() {
             format!("bash -c 'exec 3<>/dev/udp/{}/9000; echo >&3; timeout 1 cat <&3; true'", address(node));
         expect("m1", &ask, &address("m1"));
     }
-    eventually(60, "the networks are as desired", || {
+    eventually("the networks are as desired", || {
         lab.drover("w1", "network doctor --exit-code").into_result()
     });
 }
@@ -71,7 +71,7 @@ fn server_on_its_host_name_is_served_from_the_proxy_subnet() {
     };
     let node = lab.address("m1").to_string();
     let expect = |port: u16, client: &str| {
-        eventually(30, &format!("port {port} sees the client {client}"), || {
+        eventually(&format!("port {port} sees the client {client}"), || {
             let text = get(&node, port).into_result()?;
             if text.contains(&format!("REMOTE_ADDR={client}")) { Ok(()) } else { Err(text) }
         });
@@ -92,7 +92,7 @@ fn server_on_its_host_name_is_served_from_the_proxy_subnet() {
         .fails_with(&["proxy subnet"]);
     expect(80, "10.254.");
     expect(3000, &node);
-    eventually(60, "the networks are as desired", || {
+    eventually("the networks are as desired", || {
         lab.drover("m1", "network doctor --exit-code").into_result()
     });
 

@@ -42,7 +42,7 @@ fn every_connection_ends_with_its_data_or_a_reset() {
         std::array::from_fn(|index| Row::open(&lab, index));
     // A download whose data has all left the replica may end without a reset.
     for row in [&update, &scale_down, &unhealthy, &crash] {
-        eventually(120, "the downloads have filled all buffers", || {
+        eventually("the downloads have filled all buffers", || {
             let log = lab.drover(row.node, &format!("logs {}", row.container)).into_result()?;
             if log.matches("blocked").count() >= DOWNLOAD_COUNT { Ok(()) } else { Err(log) }
         });
@@ -58,7 +58,7 @@ fn every_connection_ends_with_its_data_or_a_reset() {
 
     for row in [update, scale_down, unhealthy, crash] {
         let is_detached = format!("test ! -e /run/drover/net/netns/{}", row.container);
-        eventually(60, row.name, || lab.sh(row.node, &is_detached).into_result());
+        eventually(row.name, || lab.sh(row.node, &is_detached).into_result());
         row.check(END_SECONDS_MAX, |stream, end| {
             end == "reset" || end == "closed" && !stream.ends_with("download")
         });
@@ -139,7 +139,7 @@ fn resolve(lab: &Lab, name: &str) -> String {
         let address = text.split_once("Name:").and_then(|(_, answer)| answer.split_whitespace().last());
         address.map(str::to_owned).ok_or_else(|| text.clone())
     };
-    eventually(60, name, lookup).0
+    eventually(name, lookup).0
 }
 
 /// Opens streams from the network namespace of a process. The client exits when its input is closed.

@@ -2,7 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use crate::support::{Lab, Service, eventually, image_archive};
+use crate::support::{Lab, Service, eventually, eventually_within, image_archive};
+
+/// Shorter than the time after which a replica gets traffic although its port was not detected.
+const READY_SECONDS_MAX: u64 = 45;
 
 #[test]
 fn replica_waits_for_an_undeclared_port_and_outlasts_its_dns_answers() {
@@ -10,10 +13,10 @@ fn replica_waits_for_an_undeclared_port_and_outlasts_its_dns_answers() {
     let flags = "--no-resolve-image --init --network back -e SLOT={{.Task.Slot}}";
     let program = "until [ $SLOT = 1 -o -e /go ]; do sleep 0.1; done; exec httpd -f -h /etc";
     let web = Service::create(&lab, "m1", "web", &format!("{flags} busybox sh -c '{program}'"));
-    eventually(30, "the first replica answers", || get(&lab, "web"));
+    eventually_within(READY_SECONDS_MAX, "the first replica answers", || get(&lab, "web"));
 
     // Only a replica that is created after the discovery of the port waits for it.
-    eventually(60, "a new replica waits", || {
+    eventually("a new replica waits", || {
         lab.drover("m1", "service scale --detach web=1").success();
         web.wait_until("one replica is left", |tasks| tasks.len() == 1);
         lab.drover("m1", "service scale --detach web=2").success();
@@ -24,7 +27,7 @@ fn replica_waits_for_an_undeclared_port_and_outlasts_its_dns_answers() {
     let first = get(&lab, "web").unwrap();
     (0..8).for_each(|_| assert_eq!(get(&lab, "web").unwrap(), first));
     lab.sh("m1", "drover exec $(drover ps -q -f name=web.2) touch /go").success();
-    eventually(30, "the new replica answers", || {
+    eventually_within(READY_SECONDS_MAX, "the new replica answers", || {
         get(&lab, "web").and_then(|page| if page == first { Err(page) } else { Ok(()) })
     });
 
@@ -48,30 +51,26 @@ fn overloaded_replica_keeps_serving_and_one_that_hangs_is_withdrawn_before_it_st
         "web",
         &format!("{flags} busybox sh -c 'echo $$ >/pid; exec httpd -f -h /etc'"),
     );
-    let (page, _) = eventually(30, "the replica answers", || get(&lab, "web"));
+    let (page, _) = eventually("the replica answers", || get(&lab, "web"));
     let id = lab.drover("m1", "ps -q -f name=web").success();
     let load = "for i in $(seq 2000); do timeout 2 wget -qO /dev/null http://web/hostname; sleep 0.1; done";
     lab.drover("m1", &format!("exec -d client sh -c '{load}'")).success();
 
     lab.drover("m1", &format!("exec {id} touch /slow")).success();
 
-    eventually(60, "the overload is a problem", || {
-        lab.sh("m1", "drover why | grep 'so slowly'").into_result()
-    });
+    eventually("the overload is a problem", || lab.sh("m1", "drover why | grep 'so slowly'").into_result());
     assert_eq!(get(&lab, "web").unwrap(), page);
 
     lab.drover("m1", &format!("exec {id} sh -c 'kill -STOP $(cat /pid)'")).success();
 
-    eventually(60, "the replica does not count", || {
-        lab.sh("m1", "drover service ls | grep 0/1").into_result()
-    });
-    eventually(60, "the virtual IP has no backend", || {
+    eventually("the replica does not count", || lab.sh("m1", "drover service ls | grep 0/1").into_result());
+    eventually("the virtual IP has no backend", || {
         lab.sh("m1", "drover exec client timeout 5 wget -qO- http://web/ 2>&1 | grep refused").into_result()
     });
-    eventually(60, "the failure is a problem", || lab.sh("m1", "drover why | grep unhealthy").into_result());
+    eventually("the failure is a problem", || lab.sh("m1", "drover why | grep unhealthy").into_result());
     lab.drover("m1", &format!("kill {id}")).success();
     web.wait_for_error("unhealthy container");
-    eventually(30, "its replacement answers", || get(&lab, "web"));
+    eventually("its replacement answers", || get(&lab, "web"));
 }
 
 #[test]
@@ -82,11 +81,11 @@ fn replica_that_answers_its_check_with_a_late_error_is_unhealthy() {
     let web = Service::create(&lab, "m1", "web", &format!("{flags} busybox httpd -f -h /etc"));
     let load = "for i in $(seq 1000); do timeout 2 wget -qO /dev/null http://web/hostname; sleep 0.2; done";
     lab.drover("m1", &format!("exec -d client sh -c '{load}'")).success();
-    eventually(30, "the replica answers", || get(&lab, "web"));
+    eventually("the replica answers", || get(&lab, "web"));
 
     lab.sh("m1", "drover exec $(drover ps -q -f name=web) touch /broken").success();
 
-    eventually(120, "it is stopped", || lab.sh("m1", "drover service ps web | grep Failed").into_result());
+    eventually("it is stopped", || lab.sh("m1", "drover service ps web | grep Failed").into_result());
     web.wait_for_error("unhealthy container");
 }
 
@@ -101,7 +100,7 @@ fn replicas_whose_checks_time_out_together_stop_one_after_the_other() {
     let wait_for = |expected: &str| {
         let tasks = "$(drover service ps -q -f desired-state=running web)";
         let script = format!("drover inspect --type task -f '{{{{.Status.Message}}}}' {tasks} | xargs");
-        eventually(60, expected, || {
+        eventually(expected, || {
             lab.sh("m1", &script).into_result().and_then(|it| if it == expected { Ok(()) } else { Err(it) })
         });
     };

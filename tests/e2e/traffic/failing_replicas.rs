@@ -21,7 +21,7 @@ fn crashing_request_stops_two_replicas_or_one_without_retries() {
             format!("--no-resolve-image --replicas 6 --restart-condition none {publish} {option} {CRASHING}");
         let service = Service::create(&lab, "m1", name, &flags);
         service.wait_until_running(6);
-        eventually(20, "all replicas answer", || fetch_from_replicas(host, port, 6));
+        eventually("all replicas answer", || fetch_from_replicas(host, port, 6));
 
         let error = fetch_path(host, port, "/cgi-bin/crash").unwrap_err();
 
@@ -39,7 +39,7 @@ fn few_requests_fail_while_one_of_four_replicas_answers_503() {
     let flags =
         "--replicas 4 --publish published=8080,target=8080,app_protocol=http drover/whoami --fail-slot 2";
     Service::create(&lab, "m1", "web", flags).wait_until_running(4);
-    eventually(20, "the port answers", || fetch(lab.address("m1"), 8080));
+    eventually("the port answers", || fetch(lab.address("m1"), 8080));
 
     let failed = (0..1500).filter(|_| fetch(lab.address("m1"), 8080).is_err()).count();
 

@@ -28,14 +28,14 @@ fn ports_of_a_stack_are_open_only_on_their_addresses() {
 
     assert_private(&lab);
     drover.run("service ls").prints(&["*:8700->8080/tcp, 127.0.0.1:15432->8080/tcp, [::1]:15432->8080/tcp"]);
-    drover.wait_for_output(30, "service ps shop_agent", "127.0.0.1:8701->8080/tcp");
+    drover.wait_for_output("service ps shop_agent", "127.0.0.1:8701->8080/tcp");
     drover.run(&deploy).success();
     restart_as_another_build(&lab, "w1");
     assert_private(&lab);
 
     for service in ["shop_db", "shop_agent"] {
         docker.run(&format!("service update --detach --env-add A=b {service}")).success();
-        docker.wait_for_output(60, &format!("service inspect {service}"), "update completed");
+        docker.wait_for_output(&format!("service inspect {service}"), "update completed");
     }
     assert_private(&lab);
     docker.run("service update --detach --publish-add 8702:8080 shop_db").fails_with(&["name its address"]);
@@ -52,7 +52,7 @@ fn port_follows_its_address_through_updates_and_rollbacks() {
         .run(&format!("service create --detach --name web {port}={worker} {port}=192.0.2.7 drover/whoami"));
 
     assert!(created.stderr.contains("no node advertises 192.0.2.7"), "{created:?}");
-    eventually(30, "the node with the address answers", || fetch(worker, 30000));
+    eventually("the node with the address answers", || fetch(worker, 30000));
     lab.sh("m1", "ip address add 192.0.2.7/32 dev lo").success();
     wait_until_open(&lab, "m1", "192.0.2.7:30000");
     assert_closed(&lab, "w1", &format!("{}:30000", lab.address("m1")));
@@ -63,7 +63,7 @@ fn port_follows_its_address_through_updates_and_rollbacks() {
     wait_until_open(&lab, "w1", "127.0.0.1:30000");
 
     docker.run("service rollback --detach web").success();
-    eventually(30, "the port is restricted again", || {
+    eventually("the port is restricted again", || {
         let sockets = lab.sh("w1", "ss -Hltn sport = :30000").success();
         if sockets.contains("192.0.2.7") { fetch(worker, 30000) } else { Err(sockets) }
     });
@@ -113,7 +113,7 @@ fn loopback_ports_are_closed_to_neighbours_and_containers() {
 const CURL: &str = "curl -gsSf --noproxy '*' --connect-timeout 1 --max-time 10";
 
 fn wait_until_open(lab: &Lab, host: &str, address: &str) {
-    eventually(60, &format!("{host} reaches {address}"), || {
+    eventually(&format!("{host} reaches {address}"), || {
         lab.sh(host, &format!("{CURL} '{address}'")).into_result()
     });
 }
@@ -145,7 +145,10 @@ fn restart_as_another_build(lab: &Lab, host: &str) {
     lab.run_lab("kill", &["--daemon", host]).success();
     fs::rename(binary.with_extension("copy"), binary).unwrap();
     lab.run_lab("start", &[host]).success();
-    eventually(30, "another process listens", || {
-        if listeners() == before { Err(before.clone()) } else { Ok(()) }
-    });
+    eventually(
+        "another process listens",
+        || {
+            if listeners() == before { Err(before.clone()) } else { Ok(()) }
+        },
+    );
 }

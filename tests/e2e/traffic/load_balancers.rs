@@ -9,7 +9,7 @@ const CLIENT: &str = "-H X-Forwarded-Proto:https -H X-Forwarded-For:192.0.2.7";
 
 fn wait_for(lab: &Lab, args: &str, expected: &str) {
     let line = format!("curl -sSik --noproxy '*' --max-time 30 --connect-to ::{}: {args}", lab.address("w1"));
-    eventually(120, &format!("{args} prints {expected:?}"), || {
+    eventually(&format!("{args} prints {expected:?}"), || {
         lab.sh("m1", &line)
             .into_result()
             .and_then(|text| if text.contains(expected) { Ok(()) } else { Err(text) })
@@ -37,7 +37,7 @@ fn shared_options_apply_to_the_client_that_a_trusted_proxy_names() {
     wait_for(&lab, &format!("{CLIENT} http://shop.test/"), "x-real-ip: 192.0.2.7");
     wait_for(&lab, "--haproxy-protocol https://shop.test/", "service: web");
     wait_for(&lab, &request, " 503");
-    eventually(120, "the closed route is a problem", || {
+    eventually("the closed route is a problem", || {
         let text = run("why --format json").stdout;
         if text.contains("route-closed") { Ok(()) } else { Err(text) }
     });
@@ -56,7 +56,7 @@ fn shared_options_apply_to_the_client_that_a_trusted_proxy_names() {
 }
 
 fn access_log_has_the_requests_of_its_route(lab: &Lab) {
-    let (entries, _) = eventually(60, "the access log has the last request", || {
+    let (entries, _) = eventually("the access log has the last request", || {
         let text = std::fs::read_to_string(lab.host_dir("w1").join("data/access.log")).unwrap_or_default();
         let entries: Vec<Value> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
         if entries.iter().any(|entry| entry["status"] == 200 && entry["task"] != "") {

@@ -10,12 +10,12 @@ fn published_port_in_use_is_reported_until_it_is_free() {
     worker.load("busybox");
     let other_program = "sh -c 'httpd -p 8601 && echo listening; exec sleep 1000'";
     worker.run(&format!("run -d --name other --network host busybox {other_program}")).success();
-    worker.wait_for_output(20, "logs other", "listening");
+    worker.wait_for_output("logs other", "listening");
 
     manager.run("service create --detach --name web -p 8601:8080 drover/whoami").success();
 
     let failure = "cannot listen on port 8601/tcp: Address";
-    manager.wait_for_output(30, "service why web", failure);
+    manager.wait_for_output("service why web", failure);
     for client in [manager, worker] {
         client.run("network doctor").prints(&["w1: port 8601/tcp: cannot listen", "sport = :8601"]);
     }
@@ -25,7 +25,7 @@ fn published_port_in_use_is_reported_until_it_is_free() {
 
     worker.run("rm -f other").success();
 
-    eventually(30, "the port is no longer reported", || {
+    eventually("the port is no longer reported", || {
         let explanation = manager.run("service why web").into_result()?;
         let lines = explanation.lines().filter(|it| !it.is_empty() && !it.contains("are not observed"));
         if lines.eq(["web: 1 of 1 run"]) { Ok(()) } else { Err(explanation) }
@@ -55,7 +55,7 @@ fn node_keeps_its_own_port_from_an_existing_service(manager: Client<'_>, worker:
     let join = format!("swarm join --listen-addr 0.0.0.0:8601 --token {token} {}:2377", lab.address("m1"));
     worker.run(&join).success();
 
-    manager.wait_for_output(30, "service why web", "8601/tcp: the port is reserved for the daemon");
+    manager.wait_for_output("service why web", "8601/tcp: the port is reserved for the daemon");
     assert_eq!(lab.sh("w1", "ss -Hltn sport = :8601").success(), "");
     manager.run("service scale --detach web=2").success();
     let other = manager.run("service create --detach --name other -p 8601:8080 drover/whoami");

@@ -33,7 +33,7 @@ fn requests_contain_the_client_address(lab: &Lab) {
     web.wait_until_running(4);
     let client = client_address(lab.address("w1"));
 
-    eventually(30, "requests contain the client's address", || {
+    eventually("requests contain the client's address", || {
         let fields = fetch(lab.address("w1"), 8081)?;
         let field = |name: &str| fields.get(name).cloned().unwrap_or_default();
         let (forwarded_for, forwarded) = (field("header x-forwarded-for"), field("header forwarded"));
@@ -41,7 +41,7 @@ fn requests_contain_the_client_address(lab: &Lab) {
         if is_forwarded { Ok(()) } else { Err(format!("{fields:?}, not {client}")) }
     });
     let load = crate::support::Load::start_keep_alive(&[lab.address("w1")], 8081);
-    eventually(30, "fifty requests over one connection", || {
+    eventually("fifty requests over one connection", || {
         if load.requests() >= 50 { Ok(()) } else { Err(load.requests().to_string()) }
     });
     load.stop().assert_no_failures();
@@ -56,7 +56,7 @@ fn label_sets_a_timeout(lab: &Lab) {
 
     docker.run(&format!("{update}=200ms")).success();
 
-    eventually(20, "a silent client is closed long before the default timeout", || {
+    eventually("a silent client is closed long before the default timeout", || {
         let mut stream = TcpStream::connect((lab.address("w1"), 8081)).map_err(|error| error.to_string())?;
         stream.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
         stream.read_to_end(&mut Vec::new()).map_err(|error| error.to_string())
@@ -68,7 +68,7 @@ fn connections_contain_the_client_address(lab: &Lab) {
         let flags = format!("--publish published=9000,target=9000,proxy_protocol={version} {FIRST_LINE}");
         let first = Service::create(lab, "m1", "first", &flags);
         first.wait_until_running(1);
-        eventually(30, &format!("the header of {version} comes first"), || {
+        eventually(&format!("the header of {version} comes first"), || {
             let mut stream =
                 TcpStream::connect((lab.address("w1"), 9000)).map_err(|error| error.to_string())?;
             stream.set_read_timeout(Some(Duration::from_secs(3))).unwrap();
@@ -83,7 +83,7 @@ fn connections_contain_the_client_address(lab: &Lab) {
             }
         });
         first.remove();
-        eventually(20, "the port is free", || {
+        eventually("the port is free", || {
             TcpStream::connect((lab.address("w1"), 9000)).err().ok_or("open".to_owned())
         });
     }
@@ -93,15 +93,15 @@ fn free_ports_are_allocated_and_used_ports_refused(lab: &Lab, docker: Client<'_>
     docker.run("service create --detach --name range --publish 7000-7002:8080-8082 drover/whoami").success();
     docker.run("service create --detach --name any --publish 8080 drover/whoami").success();
     let ports = "{{range .Endpoint.Ports}}{{.PublishedPort}} {{end}}";
-    let range = docker.wait_for_output(30, &format!("service inspect range --format '{ports}'"), "7000");
+    let range = docker.wait_for_output(&format!("service inspect range --format '{ports}'"), "7000");
     let range: BTreeSet<&str> = range.split_whitespace().collect();
     assert_eq!(range, BTreeSet::from(["7000", "7001", "7002"]));
-    let (port, _) = eventually(30, "a port is given out", || {
+    let (port, _) = eventually("a port is given out", || {
         let output = docker.run(&format!("service inspect any --format '{ports}'")).into_result()?;
         output.trim().parse::<u16>().map_err(|error| format!("{output:?}: {error}"))
     });
     assert!((30_000..=32_767).contains(&port), "{port}");
-    eventually(30, "it answers", || fetch(lab.address("w1"), port));
+    eventually("it answers", || fetch(lab.address("w1"), port));
     docker.run("service create --name late --publish 7001:80 drover/whoami").fails_with(&["7001", "range"]);
     docker.run("service create --name wild --publish 70000:80 drover/whoami").fails_with(&["70000"]);
     docker
@@ -117,7 +117,7 @@ fn free_ports_are_allocated_and_used_ports_refused(lab: &Lab, docker: Client<'_>
 
 /// Without published ports, the ingress network can be replaced by one with another subnet.
 fn ingress_network_is_replaced(lab: &Lab, drover: Client<'_>, docker: Client<'_>) {
-    eventually(20, "the network is not in use", || {
+    eventually("the network is not in use", || {
         lab.sh("m1", "echo y | docker network rm ingress").into_result().map(drop)
     });
     drover.run("service create --detach --name early --publish 8080:8080 drover/whoami");
@@ -126,7 +126,7 @@ fn ingress_network_is_replaced(lab: &Lab, drover: Client<'_>, docker: Client<'_>
     let web = Service::create(lab, "m1", "web", "--replicas 2 --publish 8080:8080 drover/whoami");
     web.wait_until_running(2);
     for host in lab.hosts() {
-        eventually(20, &format!("{host} serves through the new network"), || {
+        eventually(&format!("{host} serves through the new network"), || {
             let fields = fetch(lab.address(host), 8080)?;
             let address = fields.get("address").cloned().unwrap_or_default();
             if address.starts_with("10.88.0.") { Ok(()) } else { Err(format!("{fields:?}")) }

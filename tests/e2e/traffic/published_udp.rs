@@ -20,7 +20,7 @@ fn datagrams_are_answered_on_every_node() {
     service.wait_until_running(1);
 
     for host in lab.hosts() {
-        eventually(20, &format!("{host} forwards datagrams"), || request(lab.address(host)));
+        eventually(&format!("{host} forwards datagrams"), || request(lab.address(host)));
     }
     service.remove();
     lab.wait_until_clean();

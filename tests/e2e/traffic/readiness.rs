@@ -2,8 +2,10 @@
 
 use std::thread;
 
-use crate::support::{Lab, Service, eventually, image_archive};
+use crate::support::{Lab, Service, eventually, eventually_within, image_archive};
 
+/// Shorter than the time after which a replica gets traffic although its port was not detected.
+const READY_SECONDS_MAX: u64 = 45;
 /// A web server that listens once `$GATE` exists. Its page `parts` pauses until `/resume` exists, and its page `late`
 /// begins once `/answer` exists.
 const SERVER: &str = r#"
@@ -27,7 +29,7 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
     let old = newest_container(&lab, "web");
     lab.drover("m1", &format!("exec {old} touch /go")).success();
     let get = || lab.drover("m1", "exec client timeout 5 wget -qO- http://web/").into_result();
-    let (old_page, _) = eventually(20, "the first task answers", get);
+    let (old_page, _) = eventually_within(READY_SECONDS_MAX, "the first task answers", get);
     // A second replica waits once managers know that the first one listens.
     lab.drover("m1", "service scale --detach web=2").success();
     web.wait_for_error("waits for port 80");
@@ -39,12 +41,12 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
     web.wait_for_error("waits for port 80");
     lab.sh("m1", "drover service why web || true").prints(&["no traffic until it listens on port 80"]);
     let new = newest_container(&lab, "web");
-    eventually(20, "peers find the waiting task", || {
+    eventually("peers find the waiting task", || {
         lab.drover("m1", &format!("exec client ping -c1 -W1 {new}")).into_result()
     });
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
-    eventually(20, "the daemon is back", get);
+    eventually("the daemon is back", get);
     for _ in 0..10 {
         assert_eq!(get().unwrap(), old_page);
     }
@@ -63,7 +65,7 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
     lab.drover("m1", "service update --detach --force silent").success();
     silent.wait_until("it is replaced", |tasks| tasks.iter().any(|task| task.state.starts_with("Shutdown")));
 
-    eventually(120, "the version with another port gets traffic", || {
+    eventually("the version with another port gets traffic", || {
         lab.drover("m1", "exec client timeout 5 wget -qO- http://exposed:3000/hostname").into_result()
     });
     wait_for_locking_release(&lab, "2");
@@ -75,7 +77,7 @@ fn restart_beside_another_replica_returns_once_the_task_listens(lab: &Lab, conta
     web.wait_for_error("waits for port 80");
     let other = newest_container(lab, "web");
     let page = lab.drover("m1", &format!("exec {other} sh -c 'touch /go; hostname'")).success();
-    eventually(30, "the other replica gets traffic", || {
+    eventually_within(READY_SECONDS_MAX, "the other replica gets traffic", || {
         fetch(lab, "http://web", "/").and_then(|text| if text == page { Ok(()) } else { Err(text) })
     });
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
@@ -84,7 +86,7 @@ fn restart_beside_another_replica_returns_once_the_task_listens(lab: &Lab, conta
     thread::scope(|scope| {
         let restart = scope.spawn(|| lab.docker("m1", &format!("restart -t 0 {container}")).success());
         web.wait_for_error("restarting");
-        eventually(20, "the container runs again", || exec("cat /www/index.html"));
+        eventually("the container runs again", || exec("cat /www/index.html"));
         lab.docker("m1", "service ps web").prints(&["restarting"]);
         assert!(!restart.is_finished());
         assert!(exec("touch /go").is_ok());
@@ -98,7 +100,7 @@ fn leave_exposed_port_closed(lab: &Lab) {
     let program = "localhost:5000/exposed sh -c 'sleep 1; exec httpd -f -h /etc -p $PORT'";
     let service = Service::create(lab, "m1", "exposed", &format!("{flags} {program}"));
     service.wait_until_running(1);
-    eventually(20, "the first version answers", || {
+    eventually("the first version answers", || {
         lab.drover("m1", "exec client timeout 5 wget -qO- http://exposed/hostname").into_result()
     });
     lab.drover("m1", "service update --detach --env-add PORT=3000 exposed").success();
@@ -132,7 +134,7 @@ fn update_program_that_locks_its_volume(lab: &Lab) {
 }
 
 fn wait_for_locking_release(lab: &Lab, release: &str) {
-    eventually(60, &format!("release {release} answers"), || {
+    eventually(&format!("release {release} answers"), || {
         let page = lab.drover("m1", "exec client timeout 5 wget -qO- http://locked/").into_result()?;
         if page == release { Ok(()) } else { Err(page) }
     });
@@ -143,14 +145,12 @@ fn service_that_has_exited_goes_to_zero_and_its_broken_update_is_rolled_back() {
     let lab = start("atzero", 0);
     let flags = "--no-resolve-image --init -p 8080:80 --autoscale 0..1 --restart-condition on-failure";
     let web = Service::create(&lab, "m1", "web", &format!("{flags} busybox true"));
-    eventually(30, "the service is at zero", || {
-        lab.sh("m1", "drover service ls | grep -F 0/0").into_result()
-    });
+    eventually("the service is at zero", || lab.sh("m1", "drover service ls | grep -F 0/0").into_result());
     web.wait_until("its task is removed", <[_]>::is_empty);
 
     lab.drover("m1", "service update --detach --update-failure-action rollback --args false web").success();
 
-    eventually(30, "the update is rolled back", || {
+    eventually("the update is rolled back", || {
         lab.sh("m1", "drover service inspect -f '{{.UpdateStatus.State}}' web | grep rollback").into_result()
     });
 }
@@ -219,7 +219,7 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
     let pooled = Service::create(&lab, "m1", "pooled", &format!("{common} {flags}"));
     for port in [80, 8082] {
         let get = format!("curl -fsS -m 5 --noproxy '*' -H Host:pool.test http://{proxy}:{port}/");
-        eventually(20, "the proxy has a connection", || lab.sh("m1", &get).into_result());
+        eventually("the proxy has a connection", || lab.sh("m1", &get).into_result());
     }
     lab.drover("m1", "service scale --detach pooled=0").success();
     pooled.wait_until("it has stopped", <[_]>::is_empty);
@@ -228,11 +228,11 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
 fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
     let container = newest_container(lab, name);
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
-    eventually(20, "the server answers", || fetch(lab, url, "/"));
+    eventually("the server answers", || fetch(lab, url, "/"));
 
     let response = thread::scope(|scope| {
         let response = scope.spawn(|| fetch(lab, url, "/cgi-bin/parts"));
-        eventually(20, "the response has begun", || exec("cat /begun"));
+        eventually("the response has begun", || exec("cat /begun"));
         lab.drover("m1", stop).success();
         if !stop.starts_with("service rm") {
             Service::named(lab, "m1", name).wait_until("it has to stop", |tasks| {
@@ -251,12 +251,12 @@ fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
 fn only_replica_waits_for_a_request_and_for_no_idle_connection(lab: &Lab, name: &str, url: &str) {
     let container = newest_container(lab, name);
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();
-    eventually(20, "the server answers", || fetch(lab, url, "/"));
+    eventually("the server answers", || fetch(lab, url, "/"));
 
     thread::scope(|scope| {
         let idle = scope.spawn(|| fetch(lab, url, "/cgi-bin/parts"));
         let response = scope.spawn(|| fetch(lab, url, "/cgi-bin/late"));
-        eventually(20, "both requests have arrived", || exec("cat /begun /asked"));
+        eventually("both requests have arrived", || exec("cat /begun /asked"));
         lab.drover("m1", &format!("service scale --detach {name}=0")).success();
         exec("sh -c 'sleep 1.5; touch /answer'").ok();
 

@@ -66,7 +66,7 @@ fn stack_is_behind_its_authentication_service_and_closed_without_it() {
     lab.drover("m1", "service rm shop_auth").success();
 
     wait_for(node, "--include --cookie user=ann http://shop.test/", " 500 ");
-    eventually(120, "`why` names the missing service", || {
+    eventually("`why` names the missing service", || {
         let text = lab.sh("m1", "drover why || true").into_result()?;
         if text.contains("authentication service 'shop_auth' does not exist") { Ok(()) } else { Err(text) }
     });

@@ -29,12 +29,12 @@ fn curl(node: Ipv4Addr, args: &str) -> Result<String, String> {
 pub fn wait_for(node: Ipv4Addr, args: &str, expected: &str) -> String {
     let respond =
         || curl(node, args).and_then(|text| if text.contains(expected) { Ok(text) } else { Err(text) });
-    eventually(120, &format!("{args} prints {expected:?}"), respond).0
+    eventually(&format!("{args} prints {expected:?}"), respond).0
 }
 
 /// Waits until the line of a URL in `route ls` has a text.
 fn wait_for_status(lab: &Lab, host: &str, url: &str, expected: &str) {
-    eventually(120, &format!("{url} is {expected:?}"), || {
+    eventually(&format!("{url} is {expected:?}"), || {
         let list = lab.drover(host, "route ls").into_result()?;
         let is_expected = |line: &str| line.starts_with(&format!("{url} ")) && line.contains(expected);
         if list.lines().any(is_expected) { Ok(()) } else { Err(list) }
@@ -105,15 +105,12 @@ fn one_order_serves_five_nodes_and_no_request_fails_during_changes() {
         wait_for(lab.address("w2"), &verified.replace("shop", "alpn"), "service: web");
         lab.drover(manager, "service update --force --replicas 4 web").success();
         lab.run_lab("kill", &[&leader]).success();
-        eventually(120, "the new leader renews the certificate", || {
+        eventually("the new leader renews the certificate", || {
             serial().and_then(|serial| if serial == first_serial { Err(serial) } else { Ok(()) })
         });
         lab.run_lab("pause", &["w2"]).success();
-        Client { host: manager, ..Client::both(&lab, manager)[0] }.wait_for_output(
-            60,
-            "node inspect --format {{.Status.State}} w2",
-            "down",
-        );
+        Client { host: manager, ..Client::both(&lab, manager)[0] }
+            .wait_for_output("node inspect --format {{.Status.State}} w2", "down");
     });
 
     assert_eq!(pebble.count("accounts in memory"), 1);
@@ -188,7 +185,7 @@ fn start_rate_limited_server(lab: &Lab) -> (BackgroundProcess, String) {
     let path = dir.join("nginx.conf").display().to_string();
     std::fs::write(&path, config).unwrap();
     let server = BackgroundProcess::start(lab.command_on("m1", &["nginx", "-c", &path]));
-    eventually(30, "nginx listens", || {
+    eventually("nginx listens", || {
         lab.sh("m1", &format!("curl -sSfk --noproxy '*' {url}/dir")).into_result()
     });
     (server, format!("--acme-directory {url}/dir --acme-ca {certificate}"))
@@ -283,7 +280,7 @@ fn routes_are_served_without_managers(lab: &Lab, args: &str) {
     under_load(&[lab.address("w1")], || {
         lab.run_lab("kill", &["--daemon", "w1"]).success();
         lab.run_lab("start", &["w1"]).success();
-        eventually(60, "the daemon has applied its journal", || {
+        eventually("the daemon has applied its journal", || {
             lab.drover("w1", "network inspect ingress").into_result()
         });
     });

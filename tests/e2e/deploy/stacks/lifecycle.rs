@@ -101,9 +101,9 @@ fn conflicts_with_the_cluster_are_refused_before_anything_is_created() {
     // A port that moves within the stack is no conflict.
     let [drover, _] = Client::both(lab, "m1");
     project.deploy(&services("", "ports: ['82:80']"), "").success();
-    drover.wait_for_output(60, "service ls --filter name=s_d", "82->80");
+    drover.wait_for_output("service ls --filter name=s_d", "82->80");
     project.deploy(&services("ports: ['82:80']", ""), "").success();
-    drover.wait_for_output(60, "service ls --filter name=s_b", "82->80");
+    drover.wait_for_output("service ls --filter name=s_b", "82->80");
 }
 
 #[test]
@@ -130,7 +130,7 @@ configs: {{site: {{content: c}}}}"
     assert_eq!(project.objects(), "s_back s_default s_key s_site s_spare s_web");
     lab.sh("m1", "for n in $(seq 10); do drover service update -d --label-add n=$n s_web; done").success();
 
-    eventually(60, "the revisions of the pruned service have expired", || {
+    eventually("the revisions of the pruned service have expired", || {
         let plan = project
             .run(&after, "drover stack plan --resolve-image never --prune -c compose.yaml s")
             .success();

@@ -22,7 +22,7 @@ pub(super) fn changes(lab: &Lab, dir: &Path) {
     with("red", "deploy --detach=false")
         .prints(&["Creating secret shop_db-password", "Stack shop converged"]);
     drover.wait_for_response(8081, "a red shop");
-    eventually(60, "the worker serves the prices", || {
+    eventually("the worker serves the prices", || {
         let page = lab.sh("w1", "curl -sS -m 10 http://127.0.0.1:8081/prices").into_result()?;
         if page.contains("shop_api") { Ok(()) } else { Err(page) }
     });
@@ -40,7 +40,7 @@ pub(super) fn changes(lab: &Lab, dir: &Path) {
     with("blue", &format!("deploy --check-index {index}")).prints(&["Updating service shop_db"]);
     with("blue", &format!("deploy --check-index {index}")).fails_with(&["has changed since it was planned"]);
     drover.wait_for_response(8081, "a blue shop");
-    eventually(30, "the database has its new secret", || {
+    eventually("the database has its new secret", || {
         let id = lab.drover("m1", "ps -q --filter name=shop_db").into_result()?;
         let output = lab.drover("m1", &format!("exec {id} cat /run/secrets/db-password")).into_result()?;
         if output == "another" { Ok(()) } else { Err(output) }

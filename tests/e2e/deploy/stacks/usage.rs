@@ -24,7 +24,7 @@ pub(super) fn use_all_stacks(stacks: &Stacks<'_>) {
 
     let manager = Client { lab: stacks.lab, host: "m1", program: "drover" };
     for progress in ["(2/2 completed)", "(6/6 completed)"] {
-        manager.wait_for_output(60, "stack services jobs", progress);
+        manager.wait_for_output("stack services jobs", progress);
     }
     for host in ["m1", "w1"] {
         stacks.wait_for_exec_output(
@@ -32,7 +32,7 @@ pub(super) fn use_all_stacks(stacks: &Stacks<'_>) {
             &format!("grep -m1 '{host} /logs_chatter' /logs/all"),
             "says hello",
         );
-        manager.wait_for_output(20, "service logs --raw collectors_load", &format!("{host} "));
+        manager.wait_for_output("service logs --raw collectors_load", &format!("{host} "));
     }
     let table = "CREATE TABLE IF NOT EXISTS posts (text TEXT); SELECT 17 AS made";
     stacks.wait_for_exec_output("blog_db", &format!("mariadb -uroot -pnot-a-secret blog -e '{table}'"), "17");

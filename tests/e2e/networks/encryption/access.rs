@@ -35,13 +35,13 @@ fn only_nodes_send_into_overlays() {
     }
 
     join(lab, "w2");
-    eventually(60, "w2 has a tunnel", || lab.sh("w2", "ip route | grep dwg0").into_result());
+    eventually("w2 has a tunnel", || lab.sh("w2", "ip route | grep dwg0").into_result());
     receiver.wait_for(&worker);
     // Without its daemon, the node keeps its key and its sessions.
     lab.run_lab("kill", &["--daemon", "w2"]).success();
     receiver.wait_for(&worker);
     lab.drover("m1", "node rm --force w2").success();
-    eventually(30, "the removed node has no access", || {
+    eventually("the removed node has no access", || {
         (0..3).try_for_each(|_| receiver.check_dropped(&worker, &manager))
     });
 
@@ -106,7 +106,7 @@ impl<'a> Receiver<'a> {
     /// Sends datagrams until one arrives.
     fn wait_for(&self, sender: &Sender) {
         let id = rand::random();
-        eventually(60, "a datagram arrives", || {
+        eventually("a datagram arrives", || {
             self.send(sender, id);
             if self.has_received(id) { Ok(()) } else { Err(format!("none of {sender:?}")) }
         });

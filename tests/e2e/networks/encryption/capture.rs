@@ -32,7 +32,7 @@ impl Capture {
         // Once this datagram is in the output, all earlier packets are.
         let end = format!("end-{}", rand::random::<u64>());
         let (socket, mut text) = (UdpSocket::bind("0.0.0.0:0").unwrap(), String::new());
-        eventually(60, "the capture is complete", || {
+        eventually("the capture is complete", || {
             socket.send_to(end.as_bytes(), (self.address, DISCARD_PORT)).unwrap();
             self.output.read_to_string(&mut text).unwrap();
             if text.contains(&end) { Ok(()) } else { Err(format!("{} bytes", text.len())) }

@@ -26,7 +26,7 @@ impl Connection {
             exchange(&mut stream, &message).map(|_| stream)
         };
         let (mut stream, _) =
-            eventually(60, "the server answers", || connect().map_err(|error| error.to_string()));
+            eventually("the server answers", || connect().map_err(|error| error.to_string()));
         let (sender, round_trips) = mpsc::channel();
         thread::spawn(move || {
             while sender.send(exchange(&mut stream, &message)).is_ok() {

@@ -74,7 +74,7 @@ fn blocked_port_stops_the_switch(lab: &Lab, traffic: &mut Traffic<'_>) {
     traffic.assert_open("a blocked switch");
     assert_eq!(traffic.clear_text(), CLEAR_TEXT);
     lab.sh("w1", "nft delete table netdev provider").success();
-    eventually(60, "the switch continues by itself", || {
+    eventually("the switch continues by itself", || {
         let state = lab.drover("m1", "swarm inspect --format {{.DataPathEncryption.State}}").into_result()?;
         if state == "enabled" { Ok(()) } else { Err(state) }
     });
@@ -88,7 +88,7 @@ fn blocked_port_stops_switching_off(lab: &Lab, traffic: &mut Traffic<'_>) {
     traffic.assert_open("a blocked switch to clear text");
     assert_eq!(traffic.clear_text(), [VXLAN], "only probes are outside of the tunnel");
     lab.sh("w1", "nft delete table netdev provider").success();
-    eventually(60, "the switch continues by itself", || {
+    eventually("the switch continues by itself", || {
         let swarm = lab.drover("m1", "swarm inspect").into_result()?;
         if swarm.contains("cannot reach") { Err(swarm) } else { Ok(()) }
     });
@@ -113,15 +113,13 @@ fn daemons_are_restarted_and_upgraded(lab: &Lab, traffic: &Traffic<'_>) {
     traffic.assert_open("the end of the daemons");
     lab.run_lab("start", &["m1", "w1"]).success();
     wait_until_ready(lab, "m1");
-    eventually(60, "the networks are intact", || {
-        lab.drover("m1", "network doctor --exit-code").into_result()
-    });
+    eventually("the networks are intact", || lab.drover("m1", "network doctor --exit-code").into_result());
     traffic.assert_open("a restart");
     assert_eq!(tunnel_process(lab), process);
 
     upgrade(lab, "m1", &OtherBuild::new().path(), "--node m1 --allow-quorum-loss").success();
 
-    eventually(60, "the new binary serves the tunnel", || {
+    eventually("the new binary serves the tunnel", || {
         if tunnel_process(lab) == process { Err(process.clone()) } else { Ok(()) }
     });
     traffic.assert_open("an upgrade");
@@ -151,7 +149,7 @@ fn broken_tunnel_is_repaired(lab: &Lab, traffic: &Traffic<'_>) {
 fn network_keeps_encryption_on(lab: &Lab) {
     let file = lab.host_dir("m1").join("compose.yaml");
     fs::write(&file, STACK).unwrap();
-    eventually(60, "the manager is back", || lab.leader("m1"));
+    eventually("the manager is back", || lab.leader("m1"));
 
     lab.drover("m1", &format!("stack deploy -c {} pay", file.display())).success();
 
@@ -162,7 +160,7 @@ fn network_keeps_encryption_on(lab: &Lab) {
 /// Returns the id of the process that serves the tunnel of `m1`.
 fn tunnel_process(lab: &Lab) -> String {
     let find = || lab.sh("m1", r"ss -ulnp 'sport = :4790' | grep -oP -m 1 'pid=\K\d+'").into_result();
-    eventually(60, "a process serves the tunnel", find).0.lines().next().unwrap().to_owned()
+    eventually("a process serves the tunnel", find).0.lines().next().unwrap().to_owned()
 }
 
 /// Connections through a published port and an overlay, requests for a route, and a capture of them on `m1`.

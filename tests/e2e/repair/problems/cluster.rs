@@ -73,7 +73,7 @@ fn failures_of_nodes_and_managers_are_named_and_remedied() {
 }
 
 fn restart_locked(lab: &Lab, host: &str) {
-    eventually(60, "its key is encrypted", || {
+    eventually("its key is encrypted", || {
         let identity =
             fs::read(lab.host_dir(host).join("data/swarm/identity.pem")).map_err(|it| it.to_string())?;
         if identity.starts_with(b"-----BEGIN") { Err("it is in plain text".to_owned()) } else { Ok(()) }
@@ -138,10 +138,10 @@ fn problem_keeps_its_start_on_all_managers_across_elections_and_restarts() {
     };
     check(&lab.hosts());
 
-    let (leader, _) = eventually(30, "there is a leader", || lab.leader("m1"));
+    let (leader, _) = eventually("there is a leader", || lab.leader("m1"));
     lab.run_lab("kill", &["--daemon", &leader]).success();
     let others = lab.hosts_except(&[&leader]);
-    eventually(60, "the former leader is down", || {
+    eventually("the former leader is down", || {
         let listed = problems(&lab, others[0])?;
         assert!(listed.iter().any(|problem| problem["Since"] == expected), "{listed:?}");
         listed.iter().any(|problem| problem["Kind"] == "node-down").then_some(()).ok_or(format!("{listed:?}"))
@@ -157,7 +157,7 @@ fn problem_keeps_its_start_on_all_managers_across_elections_and_restarts() {
 
 /// Waits for a current list with that problem.
 fn start_of_backup_problem(lab: &Lab, host: &str) -> i64 {
-    eventually(60, "backups fail", || {
+    eventually("backups fail", || {
         let output = lab.drover(host, "why --format json");
         let list: Value = serde_json::from_str(&output.stdout).map_err(|_| output.stderr)?;
         let problem = list["Problems"]

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::application::{MARKER, curl, exec};
-use super::table::{MANAGER, SECONDS_MAX, Shown, text};
+use super::table::{MANAGER, Shown, text};
 use crate::support::{Lab, eventually};
 
 /// The printed commands that only read, or that need systemd or input. The repair stands for them.
@@ -58,7 +58,7 @@ impl<'a> Failure<'a> {
     /// Waits until a shell command succeeds on the manager.
     pub fn wait_for(self, line: &str) -> Self {
         let line = line.to_owned();
-        self.step(move |lab| drop(eventually(SECONDS_MAX, &line, || lab.sh(MANAGER, &line).into_result())))
+        self.step(move |lab| drop(eventually(&line, || lab.sh(MANAGER, &line).into_result())))
     }
 
     /// Adds a shell command for the manager.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::application::{CREATE, MARKER, SERVER, curl, exec, route};
-use super::table::{SECONDS_MAX, Table, problems, text};
+use super::table::{Table, problems, text};
 use crate::support::{Lab, eventually};
 
 pub fn check(lab: &Lab, table: &Table) {
@@ -49,7 +49,7 @@ pub fn check(lab: &Lab, table: &Table) {
 }
 
 fn wait_for_entry(lab: &Lab, kind: &str, service: &str) -> Value {
-    let (entry, _) = eventually(SECONDS_MAX, &format!("{service} has the entry {kind}"), || {
+    let (entry, _) = eventually(&format!("{service} has the entry {kind}"), || {
         let listed = problems(lab, "m1")?;
         let entry = listed.iter().find(|it| it["Kind"] == kind && it["Object"]["Name"] == service);
         entry.cloned().ok_or_else(|| format!("{listed:?}"))
@@ -62,7 +62,7 @@ fn silence(lab: &Lab, entry: &Value) {
 }
 
 fn wait_for_success(lab: &Lab, line: &str) -> String {
-    let (printed, _) = eventually(SECONDS_MAX, line, || {
+    let (printed, _) = eventually(line, || {
         let output = lab.sh("m1", line);
         if output.is_success() { Ok(output.stdout) } else { Err(output.stdout + &output.stderr) }
     });

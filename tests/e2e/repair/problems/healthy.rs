@@ -21,7 +21,7 @@ fn cluster_under_load_has_no_problem_during_updates_and_scaling() {
         .run(&format!("{create} --name web --replicas 3 -p 8080:8080 --route http://web.test drover/whoami"))
         .success();
     let hosts = lab.addresses(&lab.hosts());
-    eventually(30, "all nodes serve", || hosts.iter().try_for_each(|host| fetch(*host, 8080).map(drop)));
+    eventually("all nodes serve", || hosts.iter().try_for_each(|host| fetch(*host, 8080).map(drop)));
     let load = Load::start(&hosts, 8080);
 
     for command in [
@@ -45,6 +45,6 @@ fn cluster_under_load_has_no_problem_during_updates_and_scaling() {
     wait_until_healthy(&lab, "m1");
     // One real problem shows that the events are complete up to here.
     drover.run("service create --detach --name marker --constraint node.labels.a==b drover/whoami").success();
-    let events = drover.wait_for_output(60, "events --since 1h --until 0s --filter type=problem", "marker");
+    let events = drover.wait_for_output("events --since 1h --until 0s --filter type=problem", "marker");
     assert_eq!(events.lines().count(), 1, "{events}");
 }

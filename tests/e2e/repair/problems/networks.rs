@@ -52,13 +52,11 @@ fn failures_of_the_data_path_are_named_and_remedied() {
                 lab.sh("w2", &outside("ip protocol != tcp ip length > 1380 drop")).success();
             }),
     ]);
-    eventually(60, "the running container has adapted to the path", || {
+    eventually("the running container has adapted to the path", || {
         let pid = "$(drover inspect --format '{{.State.Pid}}' $(drover ps --quiet))";
         lab.sh("w1", &format!("grep -x 1330 /proc/{pid}/root/sys/class/net/eth0/mtu")).into_result()
     });
-    eventually(60, "all nodes have the new MTU", || {
-        lab.drover("m1", "network doctor --exit-code").into_result()
-    });
+    eventually("all nodes have the new MTU", || lab.drover("m1", "network doctor --exit-code").into_result());
     lab.drover("m1", "route ls --exit-code").prints(&["ready"]);
 }
 
@@ -142,9 +140,7 @@ fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
             .repair("route renew shop.test", || {
                 lab.sh("m1", "nft delete table inet outside").success();
                 // An order that began before the repair may still fail.
-                eventually(60, "the order succeeds", || {
-                    lab.drover("m1", "route renew shop.test").into_result()
-                });
+                eventually("the order succeeds", || lab.drover("m1", "route renew shop.test").into_result());
             })
             .answers_at("https://shop.test"),
         Failure::new("certificate expires tomorrow", "certificate-expiring", "https://own.test")

@@ -30,9 +30,7 @@ impl Receiver {
             .success();
         let server = lab.command_on("w1", &["busybox", "httpd", "-f", "-p", "9000", "-h", &home]);
         let receiver = Self { dir, _server: BackgroundProcess::start(server) };
-        eventually(30, "the receiver listens", || {
-            lab.sh("w1", "ss -Hltn sport = :9000 | grep .").into_result()
-        });
+        eventually("the receiver listens", || lab.sh("w1", "ss -Hltn sport = :9000 | grep .").into_result());
         receiver
     }
 
@@ -42,7 +40,7 @@ impl Receiver {
 
     /// Waits until these are all notifications of a kind of problem.
     fn wait_for(&self, kind: &str, expected: &[&str]) {
-        eventually(120, &format!("{kind} is notified as {expected:?}"), || {
+        eventually(&format!("{kind} is notified as {expected:?}"), || {
             let text = self.requests();
             let bodies: Vec<Value> = text.lines().flat_map(serde_json::from_str).collect();
             let all = bodies.iter().flat_map(|body| body["Notifications"].as_array().unwrap());
@@ -69,8 +67,8 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
 
     let flags = "--label com.docker.stack.namespace=shop --constraint node.labels.a==b drover/whoami";
     let web = Service::create(&lab, drover.host, "web", flags);
-    drover.wait_for_output(60, "why", "302 Found");
-    drover.wait_for_output(60, "why --format {{.Kind}}", "unschedulable");
+    drover.wait_for_output("why", "302 Found");
+    drover.wait_for_output("why --format {{.Kind}}", "unschedulable");
     let of_stack = drover.run("why shop --format {{.Kind}}");
     assert!(!of_stack.is_success() && of_stack.stdout.contains("unschedulable"), "{}", of_stack.stderr);
     assert!(!of_stack.stdout.contains("webhook-failing"), "{}", of_stack.stdout);
@@ -78,7 +76,7 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     fs::write(receiver.dir.path().join("accept"), "").unwrap();
     receiver.wait_for("unschedulable", &["open"]);
     for follower in &followers {
-        eventually(60, "the webhook has recovered", || {
+        eventually("the webhook has recovered", || {
             let problems = problems(&lab, follower)?;
             if problems.len() == 1 { Ok(()) } else { Err(format!("{problems:?}")) }
         });
@@ -90,12 +88,12 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
     check_silence(&lab, drover.host);
 
     lab.run_lab("kill", &[&leader]).success();
-    drover.wait_for_output(60, "node ls", "Down");
+    drover.wait_for_output("node ls", "Down");
     check_audit_of_managers(&lab, followers[1], drover.host, &leader);
     web.remove();
     receiver.wait_for("unschedulable", &["open", "close"]);
     let events = "events --since 1h --until 0s --filter label=kind=unschedulable --format {{.Action}}";
-    assert_eq!(drover.wait_for_output(60, events, "close"), "open\nclose");
+    assert_eq!(drover.wait_for_output(events, "close"), "open\nclose");
 
     receiver.wait_for("node-down", &["open"]);
     drover.run(&format!("swarm update --webhook-url {url}?second")).success();

@@ -292,7 +292,7 @@ fn api(lab: &Lab, request: &str) -> Value {
 }
 
 fn assert_states(lab: &Lab, expected: &[(&str, &str)]) {
-    eventually(60, "the services have their states", || {
+    eventually("the services have their states", || {
         let services = api(lab, "watch")["Services"].take();
         let has = |(name, state): &(&str, &str)| {
             services.as_array().into_iter().flatten().any(|it| it["Name"] == *name && it["State"] == *state)

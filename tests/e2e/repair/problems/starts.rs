@@ -170,7 +170,7 @@ fn start_registry(lab: &Lab) -> BackgroundProcess {
     let script = r#"exec >/run/registry.log 2>&1; htpasswd -Bbc /run/users user right
         echo "$0" >/run/registry.yml; exec docker-registry serve /run/registry.yml"#;
     let registry = BackgroundProcess::start(lab.command_on("m1", &["sh", "-c", script, &config]));
-    eventually(60, "the registry answers", || {
+    eventually("the registry answers", || {
         lab.sh("m1", &format!("curl -sS --noproxy '*' {REGISTRY}/v2/")).into_result()
     });
     registry

@@ -9,11 +9,9 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use super::failure::Failure;
-use crate::support::{BackgroundProcess, Browser, Lab, eventually, format_duration};
+use crate::support::{BackgroundProcess, Browser, Lab, WAIT_SECONDS_MAX, eventually, format_duration};
 
 pub const MANAGER: &str = "m1";
-/// The time limit on a busy machine. The time that each failure took is printed.
-pub const SECONDS_MAX: u64 = 90;
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The kinds that change no exit status.
 const ADVICE: [&str; 4] = ["risk", "two-managers", "no-backup", "route-without-backend"];
@@ -124,7 +122,7 @@ impl<'a> Table<'a> {
         rows.iter_mut().for_each(|row| row.outcome = Err("the list cannot be read".to_owned()));
         let start = Instant::now();
         while rows.iter().any(|row| row.outcome.is_err()) {
-            if start.elapsed().as_secs() > SECONDS_MAX {
+            if start.elapsed().as_secs() > WAIT_SECONDS_MAX {
                 println!("{}", self.lab.drover(MANAGER, "why").stdout);
                 break;
             }
@@ -142,7 +140,7 @@ impl<'a> Table<'a> {
 
     fn wait_until_empty(&self) {
         wait_until_healthy(self.lab, MANAGER);
-        eventually(SECONDS_MAX, "the page lists no problem", || {
+        eventually("the page lists no problem", || {
             let page = self.page();
             let advice = problems(self.lab, MANAGER)?;
             let is_advice =
@@ -159,9 +157,8 @@ impl<'a> Table<'a> {
     fn exposure(&self) -> BTreeSet<String> {
         let script = r#"set -e; names=$(drover service ls --format '{{.Name}}'); for name in $names; do
             drover service exposure --format "$name {{.Address}} {{.Target}} {{.Kind}} {{.Restrictions}}" $name; done"#;
-        let (lines, _) = eventually(SECONDS_MAX, "the entry points are listed", || {
-            self.lab.sh(MANAGER, script).into_result()
-        });
+        let (lines, _) =
+            eventually("the entry points are listed", || self.lab.sh(MANAGER, script).into_result());
         lines.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }
 
@@ -218,7 +215,7 @@ pub fn problems(lab: &Lab, manager: &str) -> Result<Vec<Value>, String> {
 }
 
 pub fn wait_until_healthy(lab: &Lab, manager: &str) {
-    eventually(SECONDS_MAX, "`drover why` finds no problem", || {
+    eventually("`drover why` finds no problem", || {
         std::thread::sleep(POLL_INTERVAL);
         let output = lab.drover(manager, "why");
         if output.is_success() { Ok(()) } else { Err(output.stdout + &output.stderr) }

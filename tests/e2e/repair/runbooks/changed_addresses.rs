@@ -22,12 +22,12 @@ fn nodes_keep_their_identity_and_containers_with_other_addresses() {
 
     page.set("NEW_ADDRESS", change_address(&lab, "w1", "eth0"));
     page.follow("Another address on the same interface");
-    eventually(30, "the replica answers at its new address", || fetch(lab.address("m1"), PORT));
+    eventually("the replica answers at its new address", || fetch(lab.address("m1"), PORT));
 
     let address = change_address(&lab, "m3", "eth0:1");
     page.set("NEW_ADDRESS", address);
     page.follow("Several new addresses, or one on another interface");
-    eventually(30, "the manager that moved reaches the replica", || fetch(address, PORT));
+    eventually("the manager that moved reaches the replica", || fetch(address, PORT));
 
     demote_m2_and_m3(&lab);
     let address = change_address(&lab, "m1", "eth0:1");
@@ -35,7 +35,7 @@ fn nodes_keep_their_identity_and_containers_with_other_addresses() {
     page.follow("The only manager waits for its former address");
     failed_join_changes_nothing(&lab, &token, address);
     page.follow("Workers cannot find a manager");
-    eventually(30, "the only manager reaches the replica", || fetch(address, PORT));
+    eventually("the only manager reaches the replica", || fetch(address, PORT));
     assert_eq!(identities(), before);
     page.follow("After a planned change");
 
@@ -60,7 +60,7 @@ fn failed_join_changes_nothing(lab: &Lab, token: &str, manager: Ipv4Addr) {
     let record = || std::fs::read(lab.host_dir("w1").join("data/swarm/place.json")).unwrap();
     let before = record();
     let join = |arguments: String| lab.drover("w1", &format!("swarm join {arguments}"));
-    eventually(60, "w1 has noticed the loss", || {
+    eventually("w1 has noticed the loss", || {
         let error = lab.drover("w1", "info --format '{{.Swarm.Error}}'").success();
         if error.is_empty() { Err("no error".to_owned()) } else { Ok(()) }
     });

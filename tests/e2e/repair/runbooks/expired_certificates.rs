@@ -44,7 +44,7 @@ fn use_known_root(lab: &Lab) {
     lab.sh("m1", &script).success();
     let root = std::fs::read_to_string(dir.join("ca.pem")).unwrap();
     for host in lab.hosts() {
-        eventually(30, &format!("{host} trusts only the new root"), || {
+        eventually(&format!("{host} trusts only the new root"), || {
             let identity = std::fs::read_to_string(identity_file(lab, host)).unwrap();
             let roots = identity.split_once("Trusted roots:").unwrap().1;
             if roots.trim() == root.trim() { Ok(()) } else { Err(roots.to_owned()) }
@@ -54,7 +54,7 @@ fn use_known_root(lab: &Lab) {
 
 fn stop_worker(lab: &Lab) {
     stop_daemons(lab, &["w1"]);
-    eventually(30, "w1 is down", || {
+    eventually("w1 is down", || {
         let nodes = lab.nodes("m1")?;
         if nodes.get("w1").is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });
@@ -73,7 +73,7 @@ fn expire_certificate(lab: &Lab, host: &str) {
         identity_file(lab, host)
     );
     lab.sh(host, &script).success();
-    eventually(10, "the certificate has expired", || {
+    eventually("the certificate has expired", || {
         if has_valid_certificate(lab, host) { Err("it is valid".to_owned()) } else { Ok(()) }
     });
 }

@@ -15,10 +15,10 @@ fn manager_recovers_from_a_full_disk() {
         format!("cp -a {data} {data}.copy && mount -t tmpfs data {data} && cp -a {data}.copy/. {data}");
     lab.sh("m1", &mount).success();
     start_daemons(&lab, &["m1"]);
-    eventually(30, "the manager leads", || lab.leader("m1"));
+    eventually("the manager leads", || lab.leader("m1"));
     let web = Service::create(&lab, "m1", "web", "--restart-delay 1s --publish 8080:8080 drover/whoami");
     web.wait_until_running(1);
-    eventually(20, "the service answers", || fetch(lab.address("m1"), 8080));
+    eventually("the service answers", || fetch(lab.address("m1"), 8080));
     let containers = lab.containers("m1");
     Service::create(&lab, "m1", "old", "drover/whoami").wait_until_running(1);
     lab.drover("m1", "create --name stopped drover/whoami").success();
@@ -30,7 +30,7 @@ fn manager_recovers_from_a_full_disk() {
     )
     .success();
     lab.sh("m1", &format!("head -c 8M /dev/zero > {data}/filler")).fails_with(&["No space left on device"]);
-    eventually(30, "the node reports its disk", || {
+    eventually("the node reports its disk", || {
         lab.sh("m1", "drover info 2>&1 | grep 'no new tasks'").into_result()
     });
     lab.drover("m1", "service scale --detach web=2").success();
@@ -42,7 +42,7 @@ fn manager_recovers_from_a_full_disk() {
     fetch(lab.address("m1"), 8080).unwrap();
 
     lab.drover("m1", "service rm old").success();
-    eventually(30, "the task of the removed service is gone", || {
+    eventually("the task of the removed service is gone", || {
         lab.sh("m1", "! drover ps --all | grep -F old.1").into_result()
     });
 

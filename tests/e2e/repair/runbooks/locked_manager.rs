@@ -21,7 +21,7 @@ fn manager_needs_its_unlock_key_after_a_restart() {
     let locked = ["Swarm is encrypted and needs to be unlocked before it can be used."];
     lab.docker("m3", "node ls").fails_with(&locked);
     lab.drover("m3", "swarm leave").fails_with(&["Swarm is encrypted and locked."]);
-    eventually(30, "its container still answers", || fetch_from_replicas(lab.address("m1"), 8080, 3));
+    eventually("its container still answers", || fetch_from_replicas(lab.address("m1"), 8080, 3));
     unlock(&lab, "drover", "nonsense").fails_with(&["invalid key: an unlock key must be"]);
     page.set("UNLOCK_KEY", &first);
     page.follow("Command");
@@ -43,7 +43,7 @@ fn manager_needs_its_unlock_key_after_a_restart() {
 /// Rotates the key while `m3` is off, and returns the new key.
 fn rotate_without_m3(lab: &Lab) -> String {
     stop_daemons(lab, &["m3"]);
-    let (output, _) = eventually(30, "the others rotate the key", || {
+    let (output, _) = eventually("the others rotate the key", || {
         lab.drover("m1", "swarm unlock-key --rotate").into_result()
     });
     assert!(output.contains("Successfully rotated manager unlock key."), "{output}");
@@ -55,7 +55,7 @@ fn former_key_unlocks_a_manager_that_was_off(lab: &Lab, former_key: &str) {
     let key = rotate_without_m3(lab);
     assert_ne!(key, former_key);
     unlock(lab, "docker", former_key).success();
-    eventually(60, "the new key is required", || {
+    eventually("the new key is required", || {
         wait_until_ready(lab);
         restart(lab, "m3");
         unlock(lab, "drover", &key).into_result().inspect_err(|_| drop(unlock(lab, "drover", former_key)))
@@ -79,7 +79,7 @@ fn unlock(lab: &Lab, client: &str, key: &str) -> CommandOutput {
 }
 
 fn wait_until_ready(lab: &Lab) {
-    eventually(20, "all managers are ready", || {
+    eventually("all managers are ready", || {
         let nodes = lab.nodes("m3")?;
         let ready = nodes.values().filter(|(status, manager)| status == "Ready" && !manager.is_empty());
         if ready.count() == 3 { Ok(()) } else { Err(format!("{nodes:?}")) }
@@ -89,7 +89,7 @@ fn wait_until_ready(lab: &Lab) {
 /// Waits until the private key on a host's disk is encrypted, or is not.
 fn wait_until_encrypted(lab: &Lab, host: &str, expected: bool) {
     let file = lab.host_dir(host).join("data/swarm/identity.pem");
-    eventually(30, "the key on disk is encrypted as configured", || {
+    eventually("the key on disk is encrypted as configured", || {
         let text = std::fs::read(&file).map_err(|error| error.to_string())?;
         let is_unencrypted = text.starts_with(b"-----BEGIN");
         if is_unencrypted != expected { Ok(()) } else { Err(format!("plain: {is_unencrypted}")) }

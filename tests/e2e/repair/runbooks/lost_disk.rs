@@ -29,7 +29,7 @@ fn nodes_recover_from_lost_and_damaged_files() {
     page.follow("Empty disk");
     page.follow("Lost volume");
     assert_eq!(lab.sh("m3", "drover volume export data | tar -t | grep -c hostname").success(), "1");
-    eventually(30, "the former entry is removed", || {
+    eventually("the former entry is removed", || {
         let nodes = lab.drover("m3", "node ls -q").into_result()?;
         if nodes.lines().count() == 3 { Ok(()) } else { Err(nodes) }
     });
@@ -70,9 +70,7 @@ fn state_dir(lab: &Lab, host: &str) -> PathBuf {
 }
 
 fn wait_until_manager(lab: &Lab, host: &str) {
-    eventually(30, "it has the state of the cluster", || {
-        lab.drover(host, "service inspect web").into_result()
-    });
+    eventually("it has the state of the cluster", || lab.drover(host, "service inspect web").into_result());
 }
 
 fn remove_node_record(lab: &Lab, host: &str) {

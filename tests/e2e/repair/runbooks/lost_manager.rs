@@ -13,7 +13,7 @@ fn cluster_tolerates_another_failure_after_a_manager_is_replaced() {
     page.follow("Remove the node");
 
     lab.run_lab("kill", &["m3"]).success();
-    eventually(60, "m1 and w1 are a majority", || {
+    eventually("m1 and w1 are a majority", || {
         lab.drover("w1", "node update --label-add a=b w1").into_result()
     });
     assert!(!lab.nodes("w1").unwrap().contains_key("m2"));

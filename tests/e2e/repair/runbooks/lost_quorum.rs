@@ -10,20 +10,20 @@ fn cluster_recovers_from_a_lost_quorum() {
     let mut page = Runbook::open(&lab, "repair/lost-quorum");
     let flags = "--constraint node.role==worker --publish 8080:8080 drover/whoami";
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);
-    eventually(20, "the service answers", || fetch(lab.address("m1"), 8080));
+    eventually("the service answers", || fetch(lab.address("m1"), 8080));
 
     stop_daemons(&lab, &["m2", "m3"]);
     page.follow("Symptom");
     fetch(lab.address("m1"), 8080).unwrap();
     page.follow("The managers can be started again");
-    eventually(30, "a write with two managers", || lab.write("m1", "before"));
+    eventually("a write with two managers", || lab.write("m1", "before"));
 
     stop_daemons(&lab, &["m2"]);
     page.follow("The managers are lost for good");
-    eventually(30, "w1 answers as a manager", || lab.leader("w1"));
+    eventually("w1 answers as a manager", || lab.leader("w1"));
     lab.drover("w1", "service ls").prints(&["web", "before"]);
     lab.write("w1", "after").unwrap();
 
     page.follow("A former manager comes back");
-    eventually(30, "it has the new data", || lab.drover("m2", "service inspect after").into_result());
+    eventually("it has the new data", || lab.drover("m2", "service inspect after").into_result());
 }

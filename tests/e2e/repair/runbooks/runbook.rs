@@ -8,8 +8,6 @@ use crate::support::{Lab, eventually, tests_dir};
 
 /// The words of commands that change nothing. These are repeated until they print what the page shows.
 const QUERIES: [&str; 6] = ["info", "ls", "ps", "inspect", "df", "journalctl"];
-/// Longer than the longest backoff of a node.
-const TIMEOUT_SECONDS: u64 = 90;
 
 /// A page, with the sections that were not followed yet. None may be left when it is dropped.
 pub struct Runbook<'a> {
@@ -40,7 +38,7 @@ impl<'a> Runbook<'a> {
             if step.command == "systemctl start drover" {
                 start_daemons(self.lab, &[&step.host]);
             } else if shows_error(step) || step.command.split(' ').any(|word| QUERIES.contains(&word)) {
-                eventually(TIMEOUT_SECONDS, &title, || self.run(step));
+                eventually(&title, || self.run(step));
             } else if let Err(error) = self.run(step) {
                 panic!("{title}: {error}");
             }

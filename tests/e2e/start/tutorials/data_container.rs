@@ -25,12 +25,12 @@ fn rows_survive(client: Client<'_>) {
     let sql = |name: &str, text: &str| format!("exec {name} {MARIADB_CLIENT} '{text}'");
     client.run("create --name data -v rows:/var/lib/mysql busybox true").success();
     client.run(&format!("{run} --name first mariadb")).success();
-    client.wait_for_output(60, &sql("first", "CREATE TABLE goods (name TEXT); SELECT 17 AS made;"), "17");
+    client.wait_for_output(&sql("first", "CREATE TABLE goods (name TEXT); SELECT 17 AS made;"), "17");
     client.run(&sql("first", "INSERT INTO goods VALUES (\"lamp\");")).success();
     client.run("stop first").success();
     client.run("rm first").success();
     client.run(&format!("{run} --name second mariadb")).success();
-    client.wait_for_output(60, &sql("second", "SELECT name FROM goods;"), "lamp");
+    client.wait_for_output(&sql("second", "SELECT name FROM goods;"), "lamp");
     client.run("stop second").success();
     client.run("rm second").success();
 }
@@ -83,6 +83,6 @@ fn through_the_manager(lab: &Lab, on_m1: Client<'_>, on_w1: Client<'_>) {
 
 fn reads_rows(client: Client<'_>) {
     client.run("run -d --name reader -v rows:/var/lib/mysql mariadb").success();
-    client.wait_for_output(60, &format!("exec reader {MARIADB_CLIENT} 'SELECT name FROM goods;'"), "lamp");
+    client.wait_for_output(&format!("exec reader {MARIADB_CLIENT} 'SELECT name FROM goods;'"), "lamp");
     client.run("rm -f reader").success();
 }

@@ -22,12 +22,12 @@ fn cron_and_its_job_run_in_one_container() {
     docker.run(&format!("build -t report {}", dir.path().display())).success();
     for (client, name) in [(drover, "one"), (docker, "two")] {
         client.run(&format!("run -d --init --name {name} report")).success();
-        assert!(client.wait_for_output(30, &format!("top {name}"), "cron -f").contains("PID"));
+        assert!(client.wait_for_output(&format!("top {name}"), "cron -f").contains("PID"));
         orphans_are_reaped(client, name);
     }
     for (client, name) in [(drover, "one"), (docker, "two")] {
         let logs = || client.run(&format!("logs {name}")).success();
-        eventually(150, "the job has reported twice", || {
+        eventually("the job has reported twice", || {
             let text = logs();
             if text.lines().filter(|line| line.starts_with("report of ")).count() >= 2 {
                 Ok(())
@@ -43,7 +43,7 @@ fn cron_and_its_job_run_in_one_container() {
 /// The init process adopts processes whose parent has exited, and has to reap them.
 fn orphans_are_reaped(client: Client<'_>, name: &str) {
     client.run(&format!("exec {name} sh -c '(sleep 0.1 & ) ; exit 0'")).success();
-    eventually(30, "no zombie process remains", || {
+    eventually("no zombie process remains", || {
         let text = client.run(&format!("top {name} -eo pid,stat,args")).success();
         if text.contains(" Z") || text.contains("sleep") { Err(text) } else { Ok(()) }
     });

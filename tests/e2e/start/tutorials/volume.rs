@@ -36,12 +36,12 @@ fn database_survives(client: Client<'_>) {
         "\"Destination\": \"/var/lib/postgresql/data\"",
         "\"RW\": true",
     ]);
-    client.wait_for_output(60, &psql("my-postgres", "CREATE DATABASE mydb;"), "CREATE DATABASE");
+    client.wait_for_output(&psql("my-postgres", "CREATE DATABASE mydb;"), "CREATE DATABASE");
     client.run("volume rm mydata").fails_with(&["volume is in use", &id(client, "my-postgres")]);
     client.run("rm -f my-postgres").success();
 
     client.run(&format!("{run} --name second postgres")).success();
-    client.wait_for_output(60, &psql("second", "SELECT datname FROM pg_database;"), "mydb");
+    client.wait_for_output(&psql("second", "SELECT datname FROM pg_database;"), "mydb");
     client.run("stop second").success();
     client.run("volume rm mydata").fails_with(&["volume is in use"]);
     client.run("rm second").success();
@@ -53,7 +53,7 @@ fn containers_share_a_volume_and_mount_several_volumes(client: Client<'_>) {
     client
         .run("run -d --name writer -v shared:/out busybox sh -c 'echo hello >/out/word; sleep 1000'")
         .success();
-    client.wait_for_output(30, "run --rm -v shared:/in:ro busybox cat /in/word", "hello");
+    client.wait_for_output("run --rm -v shared:/in:ro busybox cat /in/word", "hello");
     client
         .run("run --rm -v shared:/in:ro busybox sh -c 'echo no >/in/word'")
         .fails_with(&["Read-only file system"]);

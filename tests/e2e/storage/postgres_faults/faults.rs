@@ -9,9 +9,6 @@ use rand::seq::IndexedRandom;
 
 use crate::support::{Lab, eventually, tests_dir};
 
-/// The time in which the managers must accept a command or notice a failure, also on a loaded machine.
-const MANAGER_SECONDS_MAX: u64 = 90;
-
 #[derive(Debug, Clone, Copy)]
 pub enum Fault {
     KillHost,
@@ -89,7 +86,7 @@ pub fn deploy(lab: &Lab, manager: &str) {
 }
 
 fn remove_stack(lab: &Lab, manager: &str) {
-    eventually(MANAGER_SECONDS_MAX, "the stack is removed", || {
+    eventually("the stack is removed", || {
         // A removal can take effect although its response is lost.
         let removal = lab.drover(manager, "stack rm --detach shop");
         let services = lab.drover(manager, "service ls -q").into_result()?;
@@ -99,11 +96,11 @@ fn remove_stack(lab: &Lab, manager: &str) {
 
 /// Repeats a command until it succeeds: the previous fault may have caused an election.
 fn run(lab: &Lab, host: &str, command: &str) {
-    eventually(MANAGER_SECONDS_MAX, command, || lab.drover(host, command).into_result());
+    eventually(command, || lab.drover(host, command).into_result());
 }
 
 fn wait_until_down(lab: &Lab, manager: &str, host: &str) {
-    eventually(MANAGER_SECONDS_MAX, &format!("{host} is down"), || {
+    eventually(&format!("{host} is down"), || {
         let nodes = lab.nodes(manager)?;
         if nodes.get(host).is_some_and(|node| node.0 == "Down") { Ok(()) } else { Err(format!("{nodes:?}")) }
     });

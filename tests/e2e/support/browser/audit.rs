@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{Browser, SECONDS_MAX, eventually, target_dir};
+use super::{Browser, eventually, target_dir};
 
 const VIOLATIONS: &str = "return axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
     violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}: ${nodes[0].failureSummary}`))";
@@ -14,7 +14,7 @@ impl Browser {
     /// Saves screenshots in both themes and two sizes. Asserts that the page fits, and that axe-core reports nothing.
     #[track_caller]
     pub fn audit(&self, name: &str) {
-        eventually(SECONDS_MAX, &format!("{name} is loaded"), || {
+        eventually(&format!("{name} is loaded"), || {
             let busy = self.run("return document.querySelector('[aria-busy=true]')?.outerHTML", &[]);
             if busy.is_null() { Ok(()) } else { Err(busy.to_string()) }
         });

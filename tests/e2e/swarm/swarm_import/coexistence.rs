@@ -28,7 +28,7 @@ fn both_clusters_work_after_a_reboot_in_either_order_of_the_daemons() {
     let dockerd = tests_dir().join("e2e/swarm/swarm_import/dockerd.sh");
     std::os::unix::fs::symlink(dockerd, lab.host_dir("w1").join("before-drover")).unwrap();
     lab.run_lab("start", &["m1"]).success();
-    eventually(60, "the node has started", || lab.sh("m1", "ss -ltn | grep ':794[67] '").into_result());
+    eventually("the node has started", || lab.sh("m1", "ss -ltn | grep ':794[67] '").into_result());
     swarm.start_dockerd("m1", "");
     lab.run_lab("start", &["w1"]).success();
 
@@ -96,7 +96,7 @@ fn services_answer(swarm: &Swarm) {
                 "{client} exec $({client} ps -q -f name=on-{host}) timeout 5 wget -qO- http://on-{other} {ports}"
             );
             let expected = format!("{client} {other}\ndocker {other}\ndrover {other}");
-            eventually(120, &format!("the task of {client} on {host} reaches {other}"), || {
+            eventually(&format!("the task of {client} on {host} reaches {other}"), || {
                 let answers = swarm.sh(host, &fetch).into_result()?;
                 if answers.trim() == expected { Ok(()) } else { Err(answers) }
             });

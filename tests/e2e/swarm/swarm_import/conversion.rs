@@ -85,7 +85,7 @@ fn switched_stack_differs_only_as_planned_and_its_file_keeps_its_objects() {
 
     sh("drover swarm import switch shop").success();
 
-    assert_eq!(eventually(60, "the task runs", || read_files("drover").into_result()).0, files);
+    assert_eq!(eventually("the task runs", || read_files("drover").into_result()).0, files);
     assert_eq!(json(&subnet("drover").success()), json(&subnet("docker").success()));
     assert_differs_as_planned(&original, &inspect("drover"), &plan);
 
@@ -93,7 +93,7 @@ fn switched_stack_differs_only_as_planned_and_its_file_keeps_its_objects() {
     sh(&format!("drover {deploy} --prune --detach=false")).success();
 
     assert_eq!(sh(LIST_OBJECTS).success(), objects);
-    assert_eq!(eventually(60, "the task runs", || read_files("drover").into_result()).0, files);
+    assert_eq!(eventually("the task runs", || read_files("drover").into_result()).0, files);
     assert_eq!(inspect("drover")[1]["Endpoint"]["Ports"], original[1]["Endpoint"]["Ports"]);
     sh("drover swarm import plan").prints(&["Group shop: switched", "keep     secret shop_key"]);
     risks_block_a_switch_until_each_is_accepted(&swarm);
@@ -106,7 +106,7 @@ fn risks_block_a_switch_until_each_is_accepted(swarm: &Swarm) {
     docker(&format!("{create} --name cache --mount dst=/data busybox sleep 3600"));
     docker(&format!("{create} --name seed --restart-condition on-failure busybox true"));
     swarm.wait_until_running("cache", 1);
-    eventually(60, "the seed has completed", || {
+    eventually("the seed has completed", || {
         swarm.sh("m1", "docker service ps seed | grep Complete").into_result()
     });
     let specs = || docker("service inspect -f '{{json .Spec}}' cache seed");

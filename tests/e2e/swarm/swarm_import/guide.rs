@@ -70,7 +70,7 @@ fn commands_of_the_migration_guide_print_what_it_shows() {
     ] {
         page.follow(section);
 
-        eventually(60, section, || {
+        eventually(section, || {
             let fields = fetch(lab.address("m1"), port)?;
             if fields.get("state").is_some_and(|found| found == state) {
                 Ok(())
@@ -84,7 +84,7 @@ fn commands_of_the_migration_guide_print_what_it_shows() {
 fn deploy_stacks(swarm: &Swarm) {
     let dir = swarm.lab.host_dir("m1");
     swarm.load("busybox");
-    eventually(30, "w1 has its label", || {
+    eventually("w1 has its label", || {
         swarm.docker("m1", "node update --label-add disk=ssd w1").into_result()
     });
     fs::write(dir.join("password"), "sesame").unwrap();

@@ -46,9 +46,7 @@ fn port_passes_from_dockerd_to_the_proxy_without_a_failed_request() {
         lab.sh(host, &format!("ss -Hltnp sport = :{PORT}")).prints(&["drover"]);
     }
     let sent = keep_alive.requests();
-    eventually(30, "more requests", || {
-        (keep_alive.requests() > sent + 20).then_some(()).ok_or_else(String::new)
-    });
+    eventually("more requests", || (keep_alive.requests() > sent + 20).then_some(()).ok_or_else(String::new));
     load.stop().assert_no_failures();
     keep_alive.stop().assert_no_failures();
 }
@@ -88,7 +86,7 @@ fn start_in_swarm(swarm: &Swarm) {
     let program = format!("sh -c 'echo {OF_SWARM} >index.html; exec httpd -f'");
     swarm.docker("m1", &format!("service create -d --name web {flags} busybox {program}")).success();
     for host in swarm.lab.hosts() {
-        eventually(90, "the swarm answers", || fetch(swarm.lab.address(host), PORT));
+        eventually("the swarm answers", || fetch(swarm.lab.address(host), PORT));
     }
 }
 
@@ -109,7 +107,7 @@ fn take_over(swarm: &Swarm, host: &str) -> String {
 }
 
 fn wait_for_end_of_redirect(lab: &Lab, host: &str) {
-    eventually(60, "the redirect ends", || {
+    eventually("the redirect ends", || {
         let tables = lab.sh(host, "nft list tables").into_result()?;
         if tables.contains("drover_redirect") { Err(tables) } else { Ok(()) }
     });

@@ -102,7 +102,7 @@ fn named<'a>(objects: &'a [Object], name: &str) -> &'a Object {
 }
 
 fn wait_until_equal(swarm: &Swarm, host: &str, key: Option<&str>) -> State {
-    eventually(60, &format!("the directory of {host} has the state of the API"), || {
+    eventually(&format!("the directory of {host} has the state of the API"), || {
         let state = swarm_import::swarm_state::read(&swarm.data_root(host).join("swarm"), key).unwrap();
         let mut networks = state.networks.clone();
         networks.retain(|network| network.json["Labels"]["com.docker.swarm.predefined"].is_null());

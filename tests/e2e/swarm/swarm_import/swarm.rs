@@ -63,7 +63,7 @@ impl Swarm {
                 format!("swarm join {} --token {} {}:2378", flags(host), token.trim(), lab.address("m1"));
             lab.drover(host, &join).success();
         }
-        eventually(60, "all nodes are ready", || {
+        eventually("all nodes are ready", || {
             let nodes = lab.nodes("m1")?;
             let ready = nodes.values().filter(|(status, _)| status == "Ready").count();
             if ready == lab.hosts().len() { Ok(()) } else { Err(format!("{nodes:?}")) }
@@ -121,7 +121,7 @@ impl Swarm {
     /// Waits until a service of the swarm has a number of running tasks.
     pub fn wait_until_running(&self, service: &str, count: usize) {
         let list = format!("service ps --no-trunc --format '{{{{.CurrentState}}}} {{{{.Error}}}}' {service}");
-        eventually(90, &format!("{service} has {count} running tasks in the swarm"), || {
+        eventually(&format!("{service} has {count} running tasks in the swarm"), || {
             let tasks = self.docker("m1", &list).into_result()?;
             let running = tasks.lines().filter(|task| task.starts_with("Running")).count();
             if running == count { Ok(()) } else { Err(tasks) }

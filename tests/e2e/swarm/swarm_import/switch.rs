@@ -146,7 +146,7 @@ fn kill_at(swarm: &Swarm, verb: &str, step: &str) {
 fn increment(swarm: &Swarm) -> String {
     let script =
         format!("exec 3<>/dev/tcp/{}/6379 && echo incr n >&3 && head -1 <&3", swarm.lab.address("m2"));
-    eventually(60, "the database answers", || {
+    eventually("the database answers", || {
         let reply = swarm.lab.run("m1", &["bash", "-c", &script]).into_result()?;
         if reply.starts_with(':') { Ok(reply.trim().to_owned()) } else { Err(reply) }
     })

@@ -70,9 +70,7 @@ fn volume_moves_only_while_unused(swarm: &Swarm, image: &str) {
     let command = "sh -c 'echo drover >> /data/log; sleep 1000'";
     lab.drover("m1", &format!("service create --name db {flags} {image} {command}")).success();
     wait_for_task(swarm, "db", &format!("w1 {image} Running"));
-    eventually(60, "the task has written", || {
-        lab.drover("m1", "exec db.1 grep drover /data/log").into_result()
-    });
+    eventually("the task has written", || lab.drover("m1", "exec db.1 grep drover /data/log").into_result());
     lab.drover("m1", "service rm db").success();
 
     for _ in 0..2 {
@@ -81,7 +79,7 @@ fn volume_moves_only_while_unused(swarm: &Swarm, image: &str) {
 
     run("--rm", "cat /data/log; ls -i /data").prints(&["docker\ndrover", inode.trim()]);
     swarm.docker("w1", "volume inspect -f {{.Labels}} data").prints(&["map[tier:gold]"]);
-    eventually(30, "the binding is released", || {
+    eventually("the binding is released", || {
         let copies = lab.drover("m1", "volume ls --all-nodes").into_result()?;
         if copies.contains("w1") { Err(copies) } else { Ok(()) }
     });
@@ -106,7 +104,7 @@ fn plan_sees_old_options_and_exited_tasks(swarm: &Swarm, image: &str) {
     let changed = "src=memory,dst=/memory,volume-opt=type=tmpfs,volume-opt=device=other";
     let flags = format!("{ON_WORKER} --restart-condition none --mount dst=/data --mount {changed}");
     swarm.docker("m1", &format!("service create --name once {flags} {image} touch /data/file")).success();
-    eventually(60, "the task has exited", || {
+    eventually("the task has exited", || {
         swarm.sh("m1", "docker service ps once | grep Complete").into_result()
     });
 
@@ -170,7 +168,7 @@ fn copy_that_would_fail_stops_nothing(swarm: &Swarm, image: &str) {
 
 fn wait_for_task(swarm: &Swarm, service: &str, expected: &str) {
     let list = "service ps --no-trunc --format '{{.Node}} {{.Image}} {{.CurrentState}} {{.Error}}'";
-    eventually(60, expected, || {
+    eventually(expected, || {
         let tasks = swarm.lab.drover("m1", &format!("{list} {service}")).into_result()?;
         if tasks.contains(expected) { Ok(()) } else { Err(tasks) }
     });
