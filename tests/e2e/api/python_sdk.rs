@@ -6,7 +6,7 @@ use crate::support::{CommandOutput, Lab, PYTHON, image_archive, tests_dir};
 
 #[test]
 fn sdk_works_and_responses_match_the_openapi_document() {
-    let lab = Lab::start("sdk", 1, 1);
+    let lab = Lab::start_for_faults("sdk", 1, 1);
 
     let output = run_with_sdk(&lab, &[&tests_dir().join("sdk")]);
 

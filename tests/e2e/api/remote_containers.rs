@@ -6,7 +6,7 @@ use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
 
 #[test]
 fn managers_reach_the_containers_of_all_tasks() {
-    let lab = Lab::start("remote", 3, 2);
+    let lab = Lab::start_for_faults("remote", 3, 2);
     for host in lab.hosts() {
         Client { lab: &lab, host, program: "drover" }.load("busybox");
     }

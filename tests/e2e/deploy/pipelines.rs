@@ -73,7 +73,7 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
 /// Lets the project and the cluster work without outside servers, and with one replica.
 fn prepare(lab: &Lab, project: &Path) {
     let [drover, _] = Client::both(lab, "m1");
-    drover.run("swarm update --acme-directory none --dispatcher-heartbeat 3s").success();
+    drover.run("swarm update --acme-directory none").success();
     // One of the compose examples needs it.
     drover.run("swarm update --data-path-encryption").success();
     for (image, name, file) in

@@ -57,8 +57,6 @@ fn files_follow_their_services_and_data_stays() {
     }
     let lab = Lab::start_hiding("project-files", 1, 1, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
-    // On a busy machine, a node that unpacks an image can miss heartbeats of a second.
-    drover.run("swarm update --dispatcher-heartbeat 3s").success();
     ["nginx", "postgres", "prometheus"].into_iter().for_each(|image| drover.load(image));
     let site = Site::at(lab.address("m1"), 8080);
 

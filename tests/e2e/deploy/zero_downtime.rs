@@ -48,7 +48,7 @@ fn no_request_fails_while_services_are_scaled() {
 #[test]
 fn no_request_fails_while_daemons_are_restarted() {
     let lab = Lab::start("daemons", 3, 1);
-    // By default, the tasks of a daemon that is away for three seconds are replaced.
+    // The tasks of a daemon that is away for three heartbeats are replaced.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     create_services(&lab, 4);
 

@@ -116,6 +116,7 @@ fn images_pushed_before_a_cluster_exists_are_shared_with_it() {
     docker.run("push localhost:5000/early:1").success();
 
     docker.run(&format!("swarm init --advertise-addr {}", lab.address("m1"))).success();
+    lab.slow_down_failure_detection();
     let token = docker.run("swarm join-token -q worker").success();
     lab.docker("w1", &format!("swarm join --token {token} {}:2377", lab.address("m1"))).success();
 

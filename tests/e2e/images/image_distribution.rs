@@ -6,7 +6,7 @@ use crate::support::{Client, DockerRegistry, Lab, Service, box_archive, eventual
 
 #[test]
 fn image_of_one_node_runs_on_every_node() {
-    let lab = Lab::start("spread", 1, 2);
+    let lab = Lab::start_for_faults("spread", 1, 2);
     let docker = |host| Client { lab: &lab, host, program: "docker" };
     docker("w1").load("busybox");
     build(docker("w1"), "shop:1");
@@ -123,7 +123,7 @@ fn second_copy_of_a_pushed_image_is_made_after_its_removal() {
 
 #[test]
 fn rollback_needs_no_node_that_has_built_the_image() {
-    let lab = Lab::start("kept-rollback", 1, 1);
+    let lab = Lab::start_for_faults("kept-rollback", 1, 1);
     let [manager, worker] = ["m1", "w1"].map(|host| Client { lab: &lab, host, program: "drover" });
     worker.load("busybox");
     worker.run("create --name source busybox true").success();

@@ -4,7 +4,7 @@ use crate::support::{Client, Lab, Service, box_archive, eventually};
 
 #[test]
 fn logs_outlive_their_tasks_and_a_reboot() {
-    let lab = Lab::start("logarchive", 1, 1);
+    let lab = Lab::start_for_faults("logarchive", 1, 1);
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));
     let [drover, docker] = Client::both(&lab, "m1");

@@ -7,7 +7,7 @@ use crate::support::{BackgroundProcess, Client, Lab, Service, box_archive, event
 
 #[test]
 fn followed_logs_survive_failures_of_daemons_and_hosts() {
-    let lab = Lab::start("logs", 1, 2);
+    let lab = Lab::start_for_faults("logs", 1, 2);
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));
     let count = "i=0; while :; do i=$((i+1)); echo line $i; busybox usleep 20000; done";

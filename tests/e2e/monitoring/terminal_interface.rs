@@ -63,7 +63,7 @@ fn cluster_is_operated_in_a_terminal() {
 
 #[test]
 fn old_state_is_not_shown_as_live_in_a_terminal() {
-    let lab = Lab::start("top-stale", 2, 0);
+    let lab = Lab::start_for_faults("top-stale", 2, 0);
     let terminal = start_top(&lab);
     terminal.wait_for("2 nodes");
 

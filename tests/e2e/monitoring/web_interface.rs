@@ -9,7 +9,7 @@ use crate::support::{BackgroundProcess, Browser, Lab, Service, drover, eventuall
 
 #[test]
 fn cluster_is_operated_from_a_browser() {
-    let lab = Lab::start("web-ui", 1, 2);
+    let lab = Lab::start_for_faults("web-ui", 1, 2);
     let (_ui, link) = lab.open_ui(&lab.socket("m1"));
     let browser = Browser::start();
     browser.open(&link);
@@ -210,7 +210,7 @@ fn live_manager_except(browser: &Browser, lost: &str) -> String {
 
 #[test]
 fn interface_survives_the_loss_of_a_manager() {
-    let lab = Lab::start("web-ui-managers", 3, 0);
+    let lab = Lab::start_for_faults("web-ui-managers", 3, 0);
     let dir = tempfile::tempdir().unwrap();
     let (_ui, link) = open_ui_over_tls(&lab, "m1", dir.path());
     let browser = Browser::start();
@@ -232,7 +232,7 @@ fn interface_survives_the_loss_of_a_manager() {
 
 #[test]
 fn old_state_is_never_shown_as_live() {
-    let lab = Lab::start("web-ui-stale", 2, 0);
+    let lab = Lab::start_for_faults("web-ui-stale", 2, 0);
     let (_ui, link) = lab.open_ui(&lab.socket("m1"));
     let browser = Browser::start();
     browser.open(&link);

@@ -8,7 +8,7 @@ const SERVER: &str = "busybox sh -c 'mkdir /www; hostname >/www/index.html; exec
 
 #[test]
 fn containers_join_networks_of_the_cluster() {
-    let lab = Lab::start("attached", 1, 1);
+    let lab = Lab::start_for_faults("attached", 1, 1);
     let [m1_drover, m1_docker] = Client::both(&lab, "m1");
     let [w1_drover, w1_docker] = Client::both(&lab, "w1");
     for client in [m1_drover, w1_drover] {

@@ -22,7 +22,7 @@ const DAMAGES: &[(&str, &str)] = &[
 
 #[test]
 fn manual_changes_of_networks_are_repaired_within_seconds() {
-    let lab = Lab::start("drift", 1, 2);
+    let lab = Lab::start_for_faults("drift", 1, 2);
     let [drover, _] = Client::both(&lab, "m1");
     let flags = "--replicas 3 --replicas-max-per-node 1 --publish 8080:8080 drover/whoami";
     let web = Service::create(&lab, "m1", "web", flags);

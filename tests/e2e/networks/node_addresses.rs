@@ -14,6 +14,7 @@ fn ipv6_needs_only_the_advertised_address() {
         lab.sh(host, &format!("ip address add {address}/64 dev eth0 nodad")).success();
     }
     lab.drover("m1", "swarm init --advertise-addr fd00::1").prints(&["[fd00::1]:2377"]);
+    lab.slow_down_failure_detection();
 
     let over_ipv4 = lab.address("m1");
     join(&lab, "w1", "worker", &over_ipv4.to_string()).fails_with(&["another IP version (fd00::1)"]);
@@ -37,6 +38,7 @@ fn nodes_behind_nat_connect_or_are_named() {
     let lab = separate_hosts("nat", 2);
     let router = Router::start(&lab);
     lab.drover("m1", "swarm init --advertise-addr 203.0.113.1").success();
+    lab.slow_down_failure_detection();
     join(&lab, "w1", "worker", "--data-path-addr 203.0.113.2 203.0.113.1").success();
     let web = Service::create(&lab, "m1", "web", WEB);
     web.wait_until_running(2);

@@ -36,7 +36,7 @@ fn containers_keep_running_without_their_daemon_and_without_managers() {
 
 #[test]
 fn restarted_worker_does_not_start_with_the_failed_manager_of_its_join() {
-    let lab = Lab::start("last-manager", 3, 1);
+    let lab = Lab::start_for_faults("last-manager", 3, 1);
     let run_on_worker = |name| {
         Service::create(&lab, "m2", name, "--constraint node.role==worker drover/whoami")
             .wait_until_running(1);

@@ -119,7 +119,7 @@ fn managers_leave(lab: &Lab) {
 
 #[test]
 fn host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
-    let lab = Lab::start("rejoin", 1, 1);
+    let lab = Lab::start_for_faults("rejoin", 1, 1);
     let [drover, docker] = Client::both(&lab, "m1");
     let id_of = |host| lab.drover(host, "info --format '{{.Swarm.NodeID}}'").success();
     let token = drover.run("swarm join-token -q worker").success();
@@ -144,7 +144,8 @@ fn host_that_joins_again_has_one_entry_unless_its_labels_would_be_lost() {
 
 #[test]
 fn nodes_are_ready_once_their_lab_is_up() {
-    let lab = Lab::start("ready", 1, 2);
+    // This constructor runs no further command on the cluster, during which the nodes could become ready.
+    let lab = Lab::start_for_faults("ready", 1, 2);
 
     let nodes = lab.drover("m1", "node ls --format {{.Hostname}}:{{.Status}}").success();
 

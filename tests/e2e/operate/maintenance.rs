@@ -10,7 +10,7 @@ const PROGRAM: &str = "sh -c 'trap \"exit 0\" TERM; echo $NAME >>/shared/starts;
 
 #[test]
 fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
-    let lab = Lab::start("maintenance", 1, 1);
+    let lab = Lab::start_for_faults("maintenance", 1, 1);
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));
     let context = dir.path().join("context");

@@ -21,7 +21,7 @@ const FRONTENDS: [u16; 2] = [18080, 18081];
 
 #[test]
 fn ten_rounds_of_drains_and_reboots_fail_no_request_and_repeat_no_job() {
-    let lab = Lab::start("drains", 3, 0);
+    let lab = Lab::start_for_faults("drains", 3, 0);
     let workload = Workload::start(&lab);
 
     for host in lab.hosts().repeat(10) {

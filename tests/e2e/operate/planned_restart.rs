@@ -8,7 +8,7 @@ const RETURNED: &str = "ready:.";
 
 #[test]
 fn restarting_worker_and_leader_keep_their_tasks_while_a_stopped_node_goes_down() {
-    let lab = Lab::start("planned-restart", 3, 2);
+    let lab = Lab::start_for_faults("planned-restart", 3, 2);
     let leader = lab.leader("m1").unwrap();
     let observer = lab.hosts_except(&[&leader])[0];
     let web = Service::create(&lab, observer, "web", "--mode global drover/whoami");
@@ -37,7 +37,7 @@ fn restarting_worker_and_leader_keep_their_tasks_while_a_stopped_node_goes_down(
 
 #[test]
 fn single_manager_restarts_and_a_worker_that_stays_away_is_down_at_its_deadline() {
-    let lab = Lab::start("restart-deadline", 1, 1);
+    let lab = Lab::start_for_faults("restart-deadline", 1, 1);
     let workload = Workload::start(&lab);
 
     signal(&lab, "m1", "INT");

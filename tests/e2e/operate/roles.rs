@@ -7,7 +7,7 @@ const ROUNDS: usize = 5;
 
 #[test]
 fn role_changes_interrupt_neither_containers_nor_requests() {
-    let lab = Lab::start("roles", 3, 1);
+    let lab = Lab::start_for_faults("roles", 3, 1);
     let web = Service::create(&lab, "m1", "web", "--replicas 8 --publish 8080:8080 drover/whoami");
     web.wait_until_running(8);
     for host in lab.hosts() {

@@ -8,7 +8,7 @@ const PORT: u16 = 8080;
 
 #[test]
 fn rotating_the_root_ca_fails_no_request_and_excludes_no_node() {
-    let lab = Lab::start("root", 3, 2);
+    let lab = Lab::start_for_faults("root", 3, 2);
     let web = Service::create(&lab, "m1", "web", "--replicas 8 --publish 8080:8080 drover/whoami");
     web.wait_until_running(8);
     for host in lab.hosts() {

@@ -207,7 +207,7 @@ pub fn start_lab(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
 }
 
 fn start_lab_with_defaults(test: &str, managers: u8, workers: u8, binary: &Path) -> Lab {
-    let lab = Lab::start_with(test, managers, workers, &["--binary", binary.to_str().unwrap()]);
+    let lab = Lab::start_for_faults_with(test, managers, workers, &["--binary", binary.to_str().unwrap()]);
     wait_until_ready(&lab, "m1");
     lab
 }

@@ -4,7 +4,7 @@ use crate::support::{Lab, Service, eventually, format_duration};
 
 #[test]
 fn distant_nodes_join_serve_update_and_fail_over() {
-    let lab = Lab::start("far", 3, 1);
+    let lab = Lab::start_for_faults("far", 3, 1);
     lab.drover("w1", "swarm leave").success();
     lab.drover("m1", "node rm --force w1").success();
     lab.drover("m1", "swarm update --data-path-encryption").success();

@@ -11,7 +11,7 @@ const PORT: u16 = 8080;
 
 #[test]
 fn killing_the_leader_loses_no_container_no_request_and_no_write() {
-    let lab = Lab::start("leader", 3, 2);
+    let lab = Lab::start_for_faults("leader", 3, 2);
     // The first leader has to return before it counts as down. The last step waits for that timeout.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 2s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");
@@ -116,7 +116,7 @@ fn repeated_elections_do_not_prevent_the_detection_of_a_dead_node() {
     // A freeze causes an election, and the next one comes before any timeout of the new leader.
     const FREEZE: Duration = Duration::from_millis(2200);
     const TERM: Duration = Duration::from_secs(4);
-    let lab = Lab::start("elections", 3, 2);
+    let lab = Lab::start_for_faults("elections", 3, 2);
 
     lab.run_lab("kill", &["w1"]).success();
 

@@ -11,7 +11,7 @@ const HOG: &str = "busybox dd if=/dev/zero of=/dev/null bs=600M count=1";
 
 #[test]
 fn node_serves_while_a_task_exhausts_its_memory() {
-    let lab = Lab::start("pressure", 1, 0);
+    let lab = Lab::start_for_faults("pressure", 1, 0);
     Client::both(&lab, "m1")[0].load("busybox");
     let web = Service::create(&lab, "m1", "web", "--publish 8080:8080 drover/whoami");
     let (tasks, _) = web.wait_until_running(1);

@@ -4,7 +4,7 @@ use crate::support::{Lab, Service, eventually, fetch_from_replicas, format_durat
 
 #[test]
 fn minority_accepts_no_writes_and_converges_afterwards() {
-    let lab = Lab::start("cut", 3, 2);
+    let lab = Lab::start_for_faults("cut", 3, 2);
     let web = Service::create(&lab, "m1", "web", "--replicas 5 --publish 8080:8080 drover/whoami");
     web.wait_until_running(5);
     let leader = lab.leader("m1").unwrap();

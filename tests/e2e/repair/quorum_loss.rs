@@ -11,7 +11,7 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[test]
 fn only_the_manager_that_stays_frozen_is_down() {
-    let lab = Lab::start("quorum-loss", 3, 4);
+    let lab = Lab::start_for_faults("quorum-loss", 3, 4);
     let web =
         Service::create(&lab, "m1", "web", "--mode global --constraint node.role==worker drover/whoami");
     web.wait_until_running(4);

@@ -48,7 +48,7 @@ fn with_clients(lab: &Lab, host: &str, steps: impl FnOnce()) {
 
 #[test]
 fn replicas_follow_requests_down_to_zero_and_across_a_change_of_the_leader() {
-    let lab = Lab::start("autoscale", 3, 0);
+    let lab = Lab::start_for_faults("autoscale", 3, 0);
     let leader = lab.leader("m1").unwrap();
     let follower = lab.hosts_except(&[&leader])[0];
     let flags = "--autoscale 0..3 --max-concurrency 4 --autoscale-down-delay 1s";

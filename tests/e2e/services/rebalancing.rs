@@ -63,7 +63,7 @@ fn obstacles_and_failures_are_reported(lab: &Lab) {
 
 #[test]
 fn rebalancing_survives_the_leader_and_forced_updates_spread_evenly() {
-    let lab = Lab::start("rebalance-leader", 3, 0);
+    let lab = Lab::start_for_faults("rebalance-leader", 3, 0);
     let (leader, _) = eventually("there is a leader", || lab.leader("m1"));
     let host = lab.hosts_except(&[&leader])[0];
     let drover = |args: &str| lab.drover(host, args);

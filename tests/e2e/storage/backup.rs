@@ -297,7 +297,7 @@ fn former_manager_stays_out_until_it_joins_again(lab: &Lab, unlock_key: &str) {
 /// The restored manager has the address of a lost one, so that the manager that is left calls it.
 #[test]
 fn former_manager_is_refused_and_keeps_its_log() {
-    let lab = Lab::start("restore-former", 2, 0);
+    let lab = Lab::start_for_faults("restore-former", 2, 0);
     let backup = back_up(&lab, "m2");
     lab.write("m1", "after-the-backup").unwrap();
     lab.run_lab("kill", &["m1"]).success();

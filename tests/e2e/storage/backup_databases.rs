@@ -74,7 +74,6 @@ impl Database {
     }
 
     fn start(&self, lab: &Lab) {
-        lab.drover("m1", "swarm update --dispatcher-heartbeat 5s").success();
         Client { lab, host: "w1", program: "drover" }.load(self.image);
         let create = "service create --detach --name db --no-resolve-image --constraint node.hostname==w1 \
                       --stop-signal KILL --env MODE=load";

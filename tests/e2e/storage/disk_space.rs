@@ -89,7 +89,7 @@ fn pruning_all_nodes_keeps_what_services_need() {
 
 #[test]
 fn image_of_a_lost_node_is_explained_and_can_be_loaded() {
-    let lab = Lab::start("lost-image", 1, 1);
+    let lab = Lab::start_for_faults("lost-image", 1, 1);
     Client { lab: &lab, host: "w1", program: "drover" }.load("busybox");
     let digest = push(&lab, "w1");
     let archive = lab.host_dir("m1").join("shop.tar").display().to_string();

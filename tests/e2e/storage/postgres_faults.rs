@@ -73,7 +73,7 @@ impl Drop for StopGuard<'_> {
 #[test]
 fn postgres_keeps_every_acknowledged_row() {
     let (seed, duration) = (variable("FAULT_SEED", 1), Duration::from_secs(variable("FAULT_SECONDS", 60)));
-    let lab = &Lab::start("postgres-faults", 3, 1);
+    let lab = &Lab::start_for_faults("postgres-faults", 3, 1);
     start_database(lab);
     let observations = &Observations::default();
 

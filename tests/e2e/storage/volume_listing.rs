@@ -9,7 +9,7 @@ volumes: {data: {name: data}}";
 
 #[test]
 fn commands_explain_their_effect_on_data() {
-    let lab = Lab::start("volume-listing", 1, 1);
+    let lab = Lab::start_for_faults("volume-listing", 1, 1);
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), STACK).unwrap();

@@ -10,7 +10,10 @@ const DATABASE: &str = "--constraint node.role==worker --stop-signal KILL --rest
                         --mount type=volume,source=data,target=/data,volume-label=keep=me busybox sleep 1000";
 
 fn start(name: &str) -> Lab {
-    let lab = Lab::start(name, 1, 2);
+    prepare(Lab::start(name, 1, 2))
+}
+
+fn prepare(lab: Lab) -> Lab {
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     lab
 }
@@ -124,7 +127,7 @@ fn task_is_placed_on_the_node_of_an_imported_volume(lab: &Lab, node: &str) {
 
 #[test]
 fn replica_leaves_its_data_only_by_force() {
-    let lab = start("volume-bind");
+    let lab = prepare(Lab::start_for_faults("volume-bind", 1, 2));
     let service = Service::create(&lab, "m1", "db", DATABASE);
     let first = node_of(&service);
     let second = other_worker(&first);

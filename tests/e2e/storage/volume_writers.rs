@@ -11,7 +11,7 @@ const SLOW_STOP: &str = "'trap \"touch /data/stopping; until rm /data/release; d
 
 #[test]
 fn replacement_waits_for_the_writer_of_its_volume_whatever_replaced_it() {
-    let lab = Lab::start("writers", 1, 1);
+    let lab = Lab::start_for_faults("writers", 1, 1);
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     let mount = "--mount type=volume,source=data,target=/data";
     let flags =
@@ -100,7 +100,7 @@ fn standalone_container_waits_too(lab: &Lab, data: &Path) {
 
 #[test]
 fn task_with_fencing_ends_on_a_node_that_is_cut_off_before_its_replacement_starts() {
-    let lab = Lab::start("fencing", 1, 1);
+    let lab = Lab::start_for_faults("fencing", 1, 1);
     Client { lab: &lab, host: "m1", program: "drover" }.load("busybox");
     let shared = lab.host_dir("m1").join("shared");
     fs::create_dir(&shared).unwrap();

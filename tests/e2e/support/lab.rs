@@ -13,6 +13,8 @@ const LABS_DIR: &str = "/var/lib/drover-lab";
 const LOG_LINES: usize = 15;
 /// The time limit of a command on a host, also for slow machines.
 const COMMAND_SECONDS_MAX: &str = "180";
+/// The heartbeat period of labs without faults. With the default of a second, nodes go down on a busy machine.
+const SLOW_HEARTBEAT: &str = "5s";
 
 /// Returns the path of the `drover` binary under test.
 pub fn drover() -> PathBuf {
@@ -33,10 +35,12 @@ pub fn drover() -> PathBuf {
 pub struct Lab {
     name: String,
     addresses: BTreeMap<String, Ipv4Addr>,
+    allows_faults: bool,
 }
 
 impl Lab {
-    /// Starts a lab whose hosts are joined to one cluster.
+    /// Starts a lab whose hosts are joined to one cluster. It detects failures slowly, so that neither a busy machine
+    /// nor the restart of a daemon takes a node down.
     pub fn start(test: &str, managers: u8, workers: u8) -> Self {
         Self::start_with(test, managers, workers, &[])
     }
@@ -62,8 +66,35 @@ impl Lab {
         flags: &[&str],
         variables: &[(&str, &str)],
     ) -> Self {
+        let mut lab = Self::up(test, managers, workers, flags, variables);
+        let has_cluster = !flags.contains(&"--no-init") && !flags.contains(&"--no-daemons");
+        if has_cluster {
+            lab.slow_down_failure_detection();
+            // No other node waits for the failure of a single host.
+            lab.allows_faults = managers + workers == 1;
+        }
+        lab
+    }
+
+    /// Starts a lab with the default heartbeat period, for a test in which hosts fail or nodes have to go down.
+    ///
+    /// A test chooses this at its start, because a shortened period only applies after three of the longer ones.
+    pub fn start_for_faults(test: &str, managers: u8, workers: u8) -> Self {
+        Self::start_for_faults_with(test, managers, workers, &[])
+    }
+
+    /// Starts a lab like [`Lab::start_for_faults`], with further flags of `lab up`.
+    pub fn start_for_faults_with(test: &str, managers: u8, workers: u8, flags: &[&str]) -> Self {
+        Self::up(test, managers, workers, flags, &[])
+    }
+
+    fn up(test: &str, managers: u8, workers: u8, flags: &[&str], variables: &[(&str, &str)]) -> Self {
         programs::require_all();
-        let mut lab = Self { name: format!("e2e-{test}-{}", std::process::id()), addresses: BTreeMap::new() };
+        let mut lab = Self {
+            name: format!("e2e-{test}-{}", std::process::id()),
+            addresses: BTreeMap::new(),
+            allows_faults: true,
+        };
         let (managers, workers) = (managers.to_string(), workers.to_string());
         let host_counts = ["--managers", &managers, "--workers", &workers];
         let mut up = lab.lab_command("up");
@@ -72,6 +103,13 @@ impl Lab {
         lab.addresses =
             CommandOutput::run(&mut lab.lab_command("ps")).success().lines().filter_map(address).collect();
         lab
+    }
+
+    /// Lengthens the heartbeat period of the cluster of `m1`. Only tests that create the cluster themselves need this.
+    pub fn slow_down_failure_detection(&self) {
+        let mut update = self.client(&self.socket("m1"));
+        update.args(["swarm", "update", "--dispatcher-heartbeat", SLOW_HEARTBEAT]);
+        CommandOutput::run(&mut update).success();
     }
 
     pub fn name(&self) -> &str {
@@ -86,7 +124,11 @@ impl Lab {
     }
 
     /// Runs a command on the lab, such as `lab kill`.
+    #[track_caller]
     pub fn run_lab(&self, verb: &str, args: &[&str]) -> CommandOutput {
+        let is_fault =
+            matches!(verb, "kill" | "pause" | "partition" | "delay") && !args.contains(&"--daemon");
+        assert!(self.allows_faults || !is_fault, "`lab {verb}` needs a lab of `Lab::start_for_faults`");
         CommandOutput::run(self.lab_command(verb).args(args))
     }
 

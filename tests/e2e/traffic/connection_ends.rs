@@ -33,7 +33,7 @@ struct Row {
 
 #[test]
 fn every_connection_ends_with_its_data_or_a_reset() {
-    let (lab, directory) = (Lab::start("ends", 1, 3), tempfile::tempdir().unwrap());
+    let (lab, directory) = (Lab::start_for_faults("ends", 1, 3), tempfile::tempdir().unwrap());
     lab.load_on_all_hosts(&box_archive(directory.path()));
     lab.drover("m1", "network create --driver overlay --attachable back").success();
     lab.drover("m1", "run --detach --name client --network back test/box:1 sleep 900").success();

@@ -73,7 +73,7 @@ fn under_load(nodes: &[Ipv4Addr], changes: impl FnOnce()) {
 
 #[test]
 fn one_order_serves_five_nodes_and_no_request_fails_during_changes() {
-    let lab = Lab::start("acme", 3, 2);
+    let lab = Lab::start_for_faults("acme", 3, 2);
     let pebble = Pebble::start(&lab, "w1", 45);
     add_name(&lab, "shop.test", lab.address("w2"));
     add_name(&lab, "alpn.test", lab.address("w1"));
@@ -193,7 +193,7 @@ fn start_rate_limited_server(lab: &Lab) -> (BackgroundProcess, String) {
 
 #[test]
 fn stack_has_routes_with_its_own_certificate() {
-    let lab = Lab::start("routes", 1, 1);
+    let lab = Lab::start_for_faults("routes", 1, 1);
     let (dir, node) = (lab.host_dir("m1"), lab.address("w1"));
     let (certificate, _) = create_certificate(&dir, "site", "DNS:shop.test,DNS:*.shop.test");
     let file = "

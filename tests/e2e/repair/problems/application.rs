@@ -33,7 +33,7 @@ const PATIENCE_SECONDS: usize = 15;
 
 /// Starts a lab whose hosts have the image and the files. Each host has its own `/run`.
 pub fn start_lab(name: &str, managers: u8, workers: u8) -> Lab {
-    let lab = Lab::start(name, managers, workers);
+    let lab = Lab::start_for_faults(name, managers, workers);
     lab.load_on_all_hosts(&image_archive("busybox"));
     let install = r#"mkdir -p /run/app/frontend/cgi-bin && cd /run/app && echo "$0" >index.html &&
         printf %s "$1" >frontend/cgi-bin/index.cgi && chmod -R 755 ."#;

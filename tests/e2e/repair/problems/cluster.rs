@@ -128,7 +128,7 @@ fn failures_of_disks_and_backups_are_named_and_remedied() {
 
 #[test]
 fn problem_keeps_its_start_on_all_managers_across_elections_and_restarts() {
-    let lab = Lab::start("problems-leader", 3, 0);
+    let lab = Lab::start_for_faults("problems-leader", 3, 0);
     crate::storage::backup_schedule::restart(&lab, &lab.host_dir("m1").join("backups"), "2s");
     let expected = start_of_backup_problem(&lab, "m1");
     let check = |hosts: &[&str]| {

@@ -13,8 +13,6 @@ fn cluster_under_load_has_no_problem_during_updates_and_scaling() {
     let lab = Lab::start("problems-healthy", 1, 2);
     let drover = Client { lab: &lab, host: "m1", program: "drover" };
     lab.load_on_all_hosts(&image_archive("busybox"));
-    // A busy machine must not cause a real problem.
-    drover.run("swarm update --dispatcher-heartbeat 5s").success();
     drover.run("network create --driver overlay app").success();
     let create = "service create --network app --update-monitor 1s --rollback-monitor 1s";
     drover

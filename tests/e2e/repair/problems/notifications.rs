@@ -53,7 +53,7 @@ impl Receiver {
 
 #[test]
 fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
-    let lab = Lab::start("problems-webhook", 3, 1);
+    let lab = Lab::start_for_faults("problems-webhook", 3, 1);
     let receiver = Receiver::start(&lab);
     let leader = lab.leader("m1").unwrap();
     let followers = lab.hosts_except(&[&leader, "w1"]);

@@ -10,7 +10,7 @@ const PORT: u16 = 8080;
 
 #[test]
 fn nodes_keep_their_identity_and_containers_with_other_addresses() {
-    let lab = Lab::start("addresses", 3, 1);
+    let lab = Lab::start_for_faults("addresses", 3, 1);
     let mut page = Runbook::open(&lab, "repair/changed-addresses");
     let token = join_token(&lab, "worker");
     page.set("TOKEN", &token);

@@ -6,7 +6,7 @@ use crate::support::{Lab, eventually};
 
 #[test]
 fn nodes_recover_from_expired_certificates() {
-    let lab = Lab::start("expired", 1, 1);
+    let lab = Lab::start_for_faults("expired", 1, 1);
     let mut page = Runbook::open(&lab, "repair/expired-certificates");
     use_known_root(&lab);
     page.set("TOKEN", join_token(&lab, "worker"));

@@ -6,7 +6,7 @@ use crate::support::{CommandOutput, Lab, Service, eventually, fetch_from_replica
 
 #[test]
 fn manager_needs_its_unlock_key_after_a_restart() {
-    let lab = Lab::start("autolock", 3, 0);
+    let lab = Lab::start_for_faults("autolock", 3, 0);
     let mut page = Runbook::open(&lab, "repair/locked-manager");
     let web = Service::create(&lab, "m1", "web", "--replicas 3 --publish 8080:8080 drover/whoami");
     web.wait_until_running(3);

@@ -13,7 +13,7 @@ const CHANGE_BYTES: usize = 100_000;
 
 #[test]
 fn nodes_recover_from_lost_and_damaged_files() {
-    let lab = Lab::start("lost-disk", 3, 0);
+    let lab = Lab::start_for_faults("lost-disk", 3, 0);
     let mut page = Runbook::open(&lab, "repair/lost-disk");
     page.set("TOKEN", join_token(&lab, "manager"));
     let archive = lab.host_dir("m1").join("data.tar").display().to_string();

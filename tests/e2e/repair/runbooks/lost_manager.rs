@@ -5,7 +5,7 @@ use crate::support::{Lab, eventually};
 
 #[test]
 fn cluster_tolerates_another_failure_after_a_manager_is_replaced() {
-    let lab = Lab::start("lost-manager", 3, 1);
+    let lab = Lab::start_for_faults("lost-manager", 3, 1);
     let mut page = Runbook::open(&lab, "repair/lost-manager");
     lab.run_lab("kill", &["m2"]).success();
 

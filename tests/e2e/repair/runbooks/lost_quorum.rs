@@ -6,7 +6,7 @@ use crate::support::{Lab, Service, eventually, fetch};
 
 #[test]
 fn cluster_recovers_from_a_lost_quorum() {
-    let lab = Lab::start("quorum", 3, 1);
+    let lab = Lab::start_for_faults("quorum", 3, 1);
     let mut page = Runbook::open(&lab, "repair/lost-quorum");
     let flags = "--constraint node.role==worker --publish 8080:8080 drover/whoami";
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);

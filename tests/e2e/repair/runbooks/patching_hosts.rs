@@ -6,7 +6,7 @@ use crate::support::Lab;
 
 #[test]
 fn three_hosts_are_patched_without_a_failed_request() {
-    let lab = Lab::start("patching", 3, 0);
+    let lab = Lab::start_for_faults("patching", 3, 0);
     let mut page = Runbook::open(&lab, "operate/patching-hosts");
     let workload = Workload::start(&lab);
     page.set("DELAY", BALANCER_DELAY);
