@@ -3,7 +3,6 @@
 mod audit;
 
 use std::net::TcpListener;
-use std::path::PathBuf;
 use std::process::Command;
 
 use fantoccini::wd::Capabilities;
@@ -13,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use super::background_process::BackgroundProcess;
+use super::directories::logs_dir;
 use super::wait::eventually;
 
 /// A browser without a window.
@@ -131,7 +131,7 @@ impl Browser {
     /// Saves a screenshot beside the logs of the tests.
     pub fn save_screenshot(&self, name: &str) {
         let image = self.runtime.block_on(self.client.screenshot()).unwrap();
-        let dir = target_dir().join("test-logs/screenshots");
+        let dir = logs_dir().join("screenshots");
         std::fs::create_dir_all(&dir).unwrap();
         std::fs::write(dir.join(format!("{name}.png")), image).unwrap();
     }
@@ -145,11 +145,4 @@ impl Drop for Browser {
         // Ends the browser; its driver is killed after that.
         let _closed = self.runtime.block_on(self.client.clone().close());
     }
-}
-
-/// Returns cargo's target directory.
-pub fn target_dir() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    // TARGET/x86_64-unknown-linux-gnu/debug/deps/e2e-…
-    test.ancestors().nth(4).expect("cargo's target directory").to_owned()
 }

@@ -1,11 +1,15 @@
 //! Labs. Each test has its own, which is removed when the test ends, even after a panic.
 
 use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, Write};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::command_output::CommandOutput;
+use super::cpu_time::CpuTime;
+use super::directories::{logs_dir, profile_dir};
 use super::programs;
 
 const LABS_DIR: &str = "/var/lib/drover-lab";
@@ -16,19 +20,16 @@ const COMMAND_SECONDS_MAX: &str = "180";
 /// The heartbeat period of labs without faults. With the default of a second, nodes go down on a busy machine.
 const SLOW_HEARTBEAT: &str = "5s";
 
-/// Returns the path of the `drover` binary under test.
+/// Returns the path of the `drover` binary under test: `DROVER_BIN`, or the one of the same profile as the tests.
 pub fn drover() -> PathBuf {
     if let Some(binary) = std::env::var_os("DROVER_BIN") {
         let binary = PathBuf::from(binary);
         assert!(binary.is_file(), "DROVER_BIN is {}, which is not a file", binary.display());
         return binary;
     }
-    let test = std::env::current_exe().unwrap();
-    let default_path = "x86_64-unknown-linux-gnu/release/drover";
-    let found = test.ancestors().map(|dir| dir.join(default_path)).find(|path| path.is_file());
-    found.unwrap_or_else(|| {
-        panic!("no {default_path} beside {}: `cargo xtask dist` builds it", test.display())
-    })
+    let binary = profile_dir().join("drover");
+    assert!(binary.is_file(), "{} does not exist: `cargo build -p drover` builds it", binary.display());
+    binary
 }
 
 /// A lab: hosts with running daemons.
@@ -36,6 +37,7 @@ pub struct Lab {
     name: String,
     addresses: BTreeMap<String, Ipv4Addr>,
     allows_faults: bool,
+    cpu_time: CpuTime,
 }
 
 impl Lab {
@@ -94,6 +96,7 @@ impl Lab {
             name: format!("e2e-{test}-{}", std::process::id()),
             addresses: BTreeMap::new(),
             allows_faults: true,
+            cpu_time: CpuTime::default(),
         };
         let (managers, workers) = (managers.to_string(), workers.to_string());
         let host_counts = ["--managers", &managers, "--workers", &workers];
@@ -129,6 +132,9 @@ impl Lab {
         let is_fault =
             matches!(verb, "kill" | "pause" | "partition" | "delay") && !args.contains(&"--daemon");
         assert!(self.allows_faults || !is_fault, "`lab {verb}` needs a lab of `Lab::start_for_faults`");
+        if matches!(verb, "kill" | "down") {
+            self.record_cpu_time();
+        }
         CommandOutput::run(self.lab_command(verb).args(args))
     }
 
@@ -252,12 +258,33 @@ impl Lab {
 
     /// Removes the lab. Panics on errors.
     pub fn down(&self) {
-        CommandOutput::run(&mut self.lab_command("down")).success();
+        self.run_lab("down", &[]).success();
+    }
+
+    fn record_cpu_time(&self) {
+        for host in self.hosts() {
+            self.cpu_time.record(&format!("drover-{}-{host}", self.name));
+        }
+    }
+
+    /// Copies the logs of all daemons out of the lab, and returns their directory.
+    fn save_logs(&self) -> io::Result<PathBuf> {
+        let dir = logs_dir().join("labs").join(&self.name);
+        fs::create_dir_all(&dir)?;
+        // If `lab up` has failed, only their directories name the hosts.
+        for host in fs::read_dir(Path::new(LABS_DIR).join(&self.name).join("hosts"))? {
+            let host = host?;
+            let log = host.path().join("daemon.log");
+            if log.exists() {
+                fs::copy(log, dir.join(host.file_name()).with_extension("log"))?;
+            }
+        }
+        Ok(dir)
     }
 
     fn show_logs(&self) {
         for host in self.hosts() {
-            let text = std::fs::read_to_string(self.host_dir(host).join("daemon.log")).unwrap_or_default();
+            let text = fs::read_to_string(self.host_dir(host).join("daemon.log")).unwrap_or_default();
             let lines: Vec<&str> = text.lines().filter(|line| !line.contains(" INFO ")).collect();
             let last = &lines[lines.len().saturating_sub(LOG_LINES)..];
             eprintln!("--- {host} of {}:\n{}", self.name, last.join("\n"));
@@ -269,11 +296,19 @@ impl Drop for Lab {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.show_logs();
+            match self.save_logs() {
+                Ok(dir) => eprintln!("the complete logs of the daemons are in {}", dir.display()),
+                Err(error) => eprintln!("the logs of {} were not saved: {error}", self.name),
+            }
         }
+        self.record_cpu_time();
+        // `cargo xtask test` reads this line. libtest would capture the output of `eprintln!`.
+        let line = format!("lab CPU time: {:.1} s\n", self.cpu_time.total().as_secs_f64());
+        let _ = io::stderr().write_all(line.as_bytes());
         if !Path::new(LABS_DIR).join(&self.name).exists() {
             return;
         }
-        let output = CommandOutput::run(&mut self.lab_command("down"));
+        let output = self.run_lab("down", &[]);
         if !output.is_success() {
             eprintln!("not removed after a test: {}", output.stderr);
         }

@@ -5,7 +5,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use super::{Browser, eventually, target_dir};
+use super::{Browser, eventually};
+use crate::support::directories::target_dir;
 
 const VIOLATIONS: &str = "return axe.run({ resultTypes: ['violations'] }).then(({ violations }) =>
     violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}: ${nodes[0].failureSummary}`))";
