@@ -39,4 +39,4 @@ pub use site::Site;
 pub use size::repetitions;
 pub use ssh_servers::SshServers;
 pub use terminal::Terminal;
-pub use wait::{WAIT_SECONDS_MAX, eventually, eventually_within, format_duration};
+pub use wait::{WAIT_SECONDS_MAX, eventually, eventually_prints, eventually_within, format_duration};

@@ -1,6 +1,6 @@
 //! The unmodified docker client, connected to a host's daemon.
 
-use crate::support::{BackgroundProcess, Lab, Service, box_archive, eventually};
+use crate::support::{BackgroundProcess, Lab, Service, box_archive, eventually, eventually_prints};
 
 #[test]
 fn docker_client_drives_the_cluster() {
@@ -70,7 +70,7 @@ fn services(lab: &Lab) {
     assert_eq!(id.len(), 25, "{id}");
     let web = Service::named(lab, "m1", "web");
     web.wait_until_running(2);
-    lab.docker("m1", "service ls").prints(&["web", "replicated", "2/2", "*:8080->8080/tcp"]);
+    eventually_prints(&["web", "replicated", "2/2", "*:8080->8080/tcp"], || lab.docker("m1", "service ls"));
     lab.docker("m1", "service ps web").prints(&["web.1", "web.2", "Running"]);
     lab.docker("m1", "service inspect --pretty web").prints(&["Name:", "web", "COLOUR=red", "Replicas:"]);
     lab.docker("m1", "service scale --detach web=4").prints(&["web scaled to 4"]);

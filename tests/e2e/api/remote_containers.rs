@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
+use crate::support::{BackgroundProcess, Client, Lab, Service, eventually, eventually_prints};
 
 #[test]
 fn managers_reach_the_containers_of_all_tasks() {
@@ -45,7 +45,7 @@ fn commands_work(client: Client<'_>) {
     assert_eq!(client.run("exec shop_web.1 hostname").success().len(), 12);
     let id = client.run("inspect --format {{.Id}} shop_web.1").success();
     assert_eq!(client.run(&format!("exec {} echo by id", &id[..12])).success(), "by id");
-    assert_eq!(client.run("logs shop_web.1").success(), "started");
+    assert_eq!(eventually_prints(&["started"], || client.run("logs shop_web.1")), "started");
     client.run("top shop_web.1").prints(&["sleep 1000"]);
     client.run("stats --no-stream --format {{.PIDs}} shop_web.1").prints(&["1"]);
     let terminal =

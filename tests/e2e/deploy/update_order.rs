@@ -1,6 +1,6 @@
 //! The order of updates: a new version starts only after its migration has completed.
 
-use crate::support::{Client, Lab, Service, eventually};
+use crate::support::{Client, Lab, Service, eventually, eventually_prints};
 
 /// The migration needs a node with the label of its release, and fails in release 2. Each release has another port.
 const FILE: &str = "
@@ -44,7 +44,9 @@ fn old_version_serves_until_a_migration_succeeds_even_across_a_restart_of_the_ma
     lab.run_lab("start", &["m1"]).success();
     migrate("2");
     drover.wait_for_output("service inspect --pretty shop_web", "shop_migrate, which has failed");
-    drover.run("service why shop_web").prints(&["service logs shop_migrate", "service rollback shop_web"]);
+    eventually_prints(&["service logs shop_migrate", "service rollback shop_web"], || {
+        drover.run("service why shop_web")
+    });
     docker.run("service update --env-add A=1 shop_web").fails_with(&["update paused", "shop_migrate"]);
     docker.run("service scale -d shop_web=2").success();
     Service::named(&lab, "m1", "shop_web").wait_until_running(2);

@@ -1,6 +1,6 @@
 //! The data path port, address pools beside the networks of hosts, and the network settings of `daemon.json`.
 
-use crate::support::{Client, Lab, Service, eventually, fetch_from_replicas};
+use crate::support::{Client, Lab, Service, eventually, eventually_prints, fetch_from_replicas};
 
 const SUBNET_FORMAT: &str = "--format '{{range .IPAM.Config}}{{.Subnet}} {{.Gateway}}{{end}}'";
 
@@ -96,5 +96,7 @@ fn network_settings_of_dockers_daemon_json_take_effect() {
     eventually("the container answers", || {
         docker.run("run --rm --network host drover/whoami --get http://127.0.0.1:7070/").into_result()
     });
-    lab.drover("m1", "network doctor").prints(&["drover1 is 100.72.0.254/24 and should be 100.73.0.1/24"]);
+    eventually_prints(&["drover1 is 100.72.0.254/24 and should be 100.73.0.1/24"], || {
+        lab.drover("m1", "network doctor")
+    });
 }

@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use crate::start::manual;
 use crate::support::{
-    CommandOutput, Lab, Pebble, S3Target, add_name, drover, eventually, format_duration, image_archive,
-    tests_dir,
+    CommandOutput, Lab, Pebble, S3Target, add_name, drover, eventually, eventually_prints, format_duration,
+    image_archive, tests_dir,
 };
 
 const WORKSTATION: &str = "w1";
@@ -57,10 +57,7 @@ impl Setup {
     }
 
     fn wait_for_output(&self, line: &str, expected: &str) {
-        eventually(&format!("`{line}` prints {expected:?}"), || {
-            let text = self.sh(line).into_result()?;
-            if text.contains(expected) { Ok(()) } else { Err(text) }
-        });
+        eventually_prints(&[expected], || self.sh(line));
     }
 }
 

@@ -6,17 +6,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{Lab, Service, eventually, fetch, fetch_from_replicas, image_archive};
+use crate::support::{
+    Lab, Service, eventually, eventually_prints, fetch, fetch_from_replicas, image_archive,
+};
 
 const PORT: u16 = 8080;
 const HTTP: &str = "--publish 8080:8080 --label drover.port.8080.app_protocol=http";
 
 /// Waits until `service why` says all of this.
 fn wait_for_why(lab: &Lab, host: &str, service: &str, expected: &[&str]) {
-    eventually(&format!("{service}: {expected:?}"), || {
-        let text = lab.drover(host, &format!("service why {service}")).into_result()?;
-        if expected.iter().all(|part| text.contains(part)) { Ok(()) } else { Err(text) }
-    });
+    eventually_prints(expected, || lab.drover(host, &format!("service why {service}")));
 }
 
 /// Sends a request, which may wait in the queue of the proxy until a replica has started.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{Client, Lab, Service, eventually};
+use crate::support::{Client, Lab, Service, eventually, eventually_prints};
 
 #[test]
 fn global_service_runs_one_task_on_each_node_with_matching_labels() {
@@ -10,7 +10,9 @@ fn global_service_runs_one_task_on_each_node_with_matching_labels() {
     let [drover, docker] = Client::both(&lab, "m1");
     let web = Service::create(&lab, "m1", "web", "--mode global --publish 8080:8080 drover/whoami");
     wait_until_running_on(web, &["m1", "w1", "w2"]);
-    docker.run("service ls --format '{{.Name}} {{.Mode}} {{.Replicas}}'").prints(&["web global 3/3"]);
+    eventually_prints(&["web global 3/3"], || {
+        docker.run("service ls --format '{{.Name}} {{.Mode}} {{.Replicas}}'")
+    });
 
     docker.run("node update --availability drain w2").success();
     wait_until_running_on(web, &["m1", "w1"]);
@@ -69,7 +71,9 @@ fn global_service_without_an_eligible_node_reports_the_reason_and_ends_the_wait(
     for output in updated.iter().chain([&created]) {
         assert!(output.is_success() && output.stderr.contains(reason), "{output:?}");
     }
-    drover.run("service why front").prints(&["0 of 0 run", reason, "node update --label-add type=front m1"]);
+    eventually_prints(&["0 of 0 run", reason, "node update --label-add type=front m1"], || {
+        drover.run("service why front")
+    });
     drover.run(&format!("service create --mode global-job {flags}")).fails_with(&["no node is eligible"]);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("compose.yml");

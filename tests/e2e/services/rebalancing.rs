@@ -1,6 +1,6 @@
 //! Rebalancing, by the command and by the option.
 
-use crate::support::{Lab, Load, Service, Task, eventually, fetch_from_replicas};
+use crate::support::{Lab, Load, Service, Task, eventually, eventually_prints, fetch_from_replicas};
 
 #[test]
 fn surplus_tasks_move_without_failed_requests() {
@@ -57,7 +57,7 @@ fn obstacles_and_failures_are_reported(lab: &Lab) {
 
     drover("service rebalance local").fails_with(&["local.2 stays", "only-on-w1"]);
 
-    drover("service why local").prints(&["rebalancing failed", "only-on-w1"]);
+    eventually_prints(&["rebalancing failed", "only-on-w1"], || drover("service why local"));
     assert_eq!(running_ids(), before);
 }
 

@@ -1,6 +1,6 @@
 //! Scheduled jobs as users see them.
 
-use crate::support::{Client, Lab, eventually};
+use crate::support::{Client, Lab, eventually, eventually_prints};
 
 const CREATE: &str = "service create --no-resolve-image --init";
 
@@ -36,13 +36,13 @@ fn runs_are_reported_with_result_and_output() {
         ))
         .success();
     drover.run("service ls").prints(&["NEXT RUN", "-02-29T02:00:00Z (in ", "0/0"]);
-    drover.run("service why dump").prints(&["dump: idle; next run"]);
+    eventually_prints(&["dump: idle; next run"], || drover.run("service why dump"));
 
     let failed = drover.run("service run dump");
     assert_eq!(failed.code, Some(3));
     failed.fails_with(&["run 1 failed", "    code 3"]);
     drover.run("service ls").prints(&["0/0 (last run failed)"]);
-    drover.run("service why dump").prints(&["last run failed", "drover service run dump"]);
+    eventually_prints(&["last run failed", "drover service run dump"], || drover.run("service why dump"));
     let events =
         drover.wait_for_output("events --since 10m --until 0s --filter label=run.failed", "run.failed=1");
     assert!(events.contains("service run "), "{events}");

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::support::{Lab, Service, eventually, fetch_from_replicas, format_duration};
+use crate::support::{Lab, Service, eventually, eventually_prints, fetch_from_replicas, format_duration};
 
 #[test]
 fn service_runs_on_five_hosts_and_is_removed_completely() {
@@ -76,7 +76,9 @@ fn service_logs_include_every_task(lab: &Lab) {
 
 fn lists_agree(lab: &Lab) {
     for host in ["m1", "m2", "m3"] {
-        lab.drover(host, "service ls").prints(&["web", "replicated", "10/10", "*:8080->8080/tcp"]);
+        eventually_prints(&["web", "replicated", "10/10", "*:8080->8080/tcp"], || {
+            lab.drover(host, "service ls")
+        });
         let ps = lab.drover(host, "service ps -q --filter desired-state=running web").success();
         assert_eq!(ps.lines().count(), 10, "{ps}");
         let format = "{{.Spec.Name}} {{.Spec.Mode.Replicated.Replicas}}";

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use crate::support::{BackgroundProcess, Client, Lab, Service, eventually};
+use crate::support::{BackgroundProcess, Client, Lab, Service, eventually, eventually_prints};
 
 /// The flags of a service on a worker with the volume `data`, which stops at once.
 const DATABASE: &str = "--constraint node.role==worker --stop-signal KILL --restart-delay 100ms \
@@ -43,7 +43,9 @@ fn tasks_follow_their_volume() {
 
     set_availability(&lab, &first, "drain");
     service.wait_for_error("missing volume on 1 node");
-    lab.drover("m1", "service why db").prints(&[&format!("lacks volume data, which is on {first}")]);
+    eventually_prints(&[&format!("lacks volume data, which is on {first}")], || {
+        lab.drover("m1", "service why db")
+    });
     set_availability(&lab, &first, "active");
     assert_eq!(node_of(&service), first);
 
@@ -189,7 +191,9 @@ fn replica_is_bound_to_the_host_directory_that_it_has_used() {
     eventually("the task has to stop", || lab.drover("m1", "volume bind /run/db m1 --force").into_result());
     lab.drover("m1", "service scale --detach db=1").success();
     service.wait_for_error("missing volume on 1 node");
-    lab.drover("m1", "service why db").prints(&["lacks the data of directory /run/db, which is on m1"]);
+    eventually_prints(&["lacks the data of directory /run/db, which is on m1"], || {
+        lab.drover("m1", "service why db")
+    });
 }
 
 const STACK: &str = r#"

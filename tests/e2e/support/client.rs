@@ -34,7 +34,7 @@ impl<'a> Client<'a> {
         self.run(&format!("load -i {}", image_archive(image).display())).prints(&["Loaded image"]);
     }
 
-    /// Runs a command until its output contains a text, and returns stdout.
+    /// Runs a command until stdout or stderr contains a text, even if it fails, and returns stdout.
     #[track_caller]
     pub fn wait_for_output(&self, args: &str, expected: &str) -> String {
         let condition = format!("`{} {args}` prints {expected:?}", self.program);

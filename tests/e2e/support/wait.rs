@@ -3,6 +3,8 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
+use super::command_output::CommandOutput;
+
 /// The time limit of a wait. It only ends tests that have failed, so it is generous even for an overloaded machine.
 pub const WAIT_SECONDS_MAX: u64 = 180;
 /// The interval between polls is a fifth of the elapsed time, within these bounds. Each poll runs programs on a host:
@@ -39,6 +41,23 @@ pub fn eventually_within<T>(
         assert!(!is_last, "{condition}: not within {seconds} s; at last: {error}\nat first: {first}");
         thread::sleep((started.elapsed() / 5).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX));
     }
+}
+
+/// Repeats a command until it succeeds and prints all texts, and returns stdout.
+///
+/// Use it instead of [`CommandOutput::prints`] for state that no earlier step has waited for: logs, problems, counts of
+/// replicas, and whatever another node has to learn.
+#[track_caller]
+pub fn eventually_prints(expected: &[&str], mut run: impl FnMut() -> CommandOutput) -> String {
+    let poll = || {
+        let output = run();
+        if output.is_success() && expected.iter().all(|text| output.stdout.contains(text)) {
+            Ok(output.stdout)
+        } else {
+            Err(format!("{output:#?}"))
+        }
+    };
+    eventually(&format!("the command prints {expected:?}"), poll).0
 }
 
 /// Formats a duration in seconds.

@@ -13,7 +13,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use crate::support::{BackgroundProcess, Lab, PYTHON, Service, eventually, eventually_within};
+use crate::support::{
+    BackgroundProcess, Lab, PYTHON, Service, eventually, eventually_prints, eventually_within,
+};
 
 /// Shorter than the request in flight, whose end would also release the namespace of its client.
 const RELEASE_SECONDS_MAX: u64 = 20;
@@ -282,10 +284,7 @@ fn connection_from_before_the_lower_bound_of_zero_counts_as_traffic() {
     let connect = || client.try_connect(address, TIMEOUT).map_err(|error| error.to_string());
     let (mut connection, _) = eventually("api accepts", connect);
     let wait_for_why = |expected: &str| {
-        eventually(expected, || {
-            let text = drover("service why api").into_result()?;
-            if text.contains(expected) { Ok(()) } else { Err(text) }
-        });
+        eventually_prints(&[expected], || drover("service why api"));
     };
 
     with_requests(

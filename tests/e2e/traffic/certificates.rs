@@ -2,7 +2,9 @@
 
 use serde_json::json;
 
-use crate::support::{BackgroundProcess, Lab, Pebble, Service, add_name, create_certificate, eventually};
+use crate::support::{
+    BackgroundProcess, Lab, Pebble, Service, add_name, create_certificate, eventually, eventually_prints,
+};
 
 /// The key for both TSIG and external account binding.
 const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWYwMTIz";
@@ -32,10 +34,7 @@ fn zone_text(lab: &Lab) -> Result<String, String> {
 }
 
 fn wait_for(lab: &Lab, line: &str, expected: &str) {
-    eventually(&format!("{line} prints {expected:?}"), || {
-        let text = lab.sh("m1", &format!("{line} || true")).success();
-        if text.contains(expected) { Ok(()) } else { Err(text) }
-    });
+    eventually_prints(&[expected], || lab.sh("m1", &format!("{line} || true")));
 }
 
 /// Waits until a host has a trusted certificate other than `former`, and returns its serial number.

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::support::{Client, Lab, eventually, fetch};
+use crate::support::{Client, Lab, eventually, eventually_prints, fetch};
 
 const STACK: &str = "
 services:
@@ -27,7 +27,9 @@ fn ports_of_a_stack_are_open_only_on_their_addresses() {
     drover.run(&deploy).success();
 
     assert_private(&lab);
-    drover.run("service ls").prints(&["*:8700->8080/tcp, 127.0.0.1:15432->8080/tcp, [::1]:15432->8080/tcp"]);
+    eventually_prints(&["*:8700->8080/tcp, 127.0.0.1:15432->8080/tcp, [::1]:15432->8080/tcp"], || {
+        drover.run("service ls")
+    });
     drover.wait_for_output("service ps shop_agent", "127.0.0.1:8701->8080/tcp");
     drover.run(&deploy).success();
     restart_as_another_build(&lab, "w1");

@@ -3,17 +3,13 @@
 
 use serde_json::Value;
 
-use crate::support::{Lab, eventually};
+use crate::support::{Lab, eventually, eventually_prints};
 
 const CLIENT: &str = "-H X-Forwarded-Proto:https -H X-Forwarded-For:192.0.2.7";
 
 fn wait_for(lab: &Lab, args: &str, expected: &str) {
     let line = format!("curl -sSik --noproxy '*' --max-time 30 --connect-to ::{}: {args}", lab.address("w1"));
-    eventually(&format!("{args} prints {expected:?}"), || {
-        lab.sh("m1", &line)
-            .into_result()
-            .and_then(|text| if text.contains(expected) { Ok(()) } else { Err(text) })
-    });
+    eventually_prints(&[expected], || lab.sh("m1", &line));
 }
 
 #[test]

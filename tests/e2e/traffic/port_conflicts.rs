@@ -1,6 +1,6 @@
 //! Published ports on which another program of a node listens, or its daemon.
 
-use crate::support::{Client, Lab, eventually};
+use crate::support::{Client, Lab, eventually, eventually_prints};
 
 #[test]
 fn published_port_in_use_is_reported_until_it_is_free() {
@@ -17,7 +17,9 @@ fn published_port_in_use_is_reported_until_it_is_free() {
     let failure = "cannot listen on port 8601/tcp: Address";
     manager.wait_for_output("service why web", failure);
     for client in [manager, worker] {
-        client.run("network doctor").prints(&["w1: port 8601/tcp: cannot listen", "sport = :8601"]);
+        eventually_prints(&["w1: port 8601/tcp: cannot listen", "sport = :8601"], || {
+            client.run("network doctor")
+        });
     }
     let update = manager.run("service update --update-monitor 100ms web");
     assert!(update.is_success(), "{update:?}");
@@ -30,7 +32,10 @@ fn published_port_in_use_is_reported_until_it_is_free() {
         let lines = explanation.lines().filter(|it| !it.is_empty() && !it.contains("are not observed"));
         if lines.eq(["web: 1 of 1 run"]) { Ok(()) } else { Err(explanation) }
     });
-    assert!(!manager.run("network doctor").success().contains("8601"));
+    eventually("the doctor no longer names the port", || {
+        let report = manager.run("network doctor").into_result()?;
+        if report.contains("8601") { Err(report) } else { Ok(()) }
+    });
 
     ports_of_daemons_are_refused(manager);
     node_keeps_its_own_port_from_an_existing_service(manager, worker);

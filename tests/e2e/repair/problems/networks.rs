@@ -3,7 +3,7 @@
 use super::application::{CREATE, SERVER, cluster_failure, create_database, shell, start_lab, update};
 use super::failure::Failure;
 use super::table::Table;
-use crate::support::{Lab, Pebble, add_name, create_certificate, eventually};
+use crate::support::{Lab, Pebble, add_name, create_certificate, eventually, eventually_prints};
 
 const WEB: &str = "--label drover.route.port=8080 busybox httpd -f -h /app -p 8080";
 
@@ -62,7 +62,7 @@ fn failures_of_the_data_path_are_named_and_remedied() {
 
 fn other_commands_name_the_blocked_path(lab: &Lab) {
     for command in ["network doctor", "route ls", "service why db"] {
-        lab.drover("m1", command).prints(&["(4789/udp) do not pass between w1"]);
+        eventually_prints(&["(4789/udp) do not pass between w1"], || lab.drover("m1", command));
         assert_eq!(lab.drover("m1", &format!("{command} --exit-code")).code, Some(1), "{command}");
     }
     lab.drover("m1", "network doctor --format '{{.Node}} {{.Name}} {{.State}}'")

@@ -6,7 +6,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use super::table::problems;
-use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, Service, eventually};
+use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, Service, eventually, eventually_prints};
 
 const SCRIPT: &str = r#"#!/bin/sh
 body=$(cat)
@@ -107,7 +107,7 @@ fn problem_is_notified_once_despite_failures_of_receiver_and_leader() {
 fn check_silence(lab: &Lab, host: &str) {
     let id = lab.drover(host, "why web --format {{.ID}}").stdout.trim().to_owned();
     lab.drover(host, &format!("why silence {id} --for 7d --comment planned")).success();
-    lab.drover(host, "why web").prints(&["No problems, except 1 silenced.", "planned"]);
+    eventually_prints(&["No problems, except 1 silenced.", "planned"], || lab.drover(host, "why web"));
     lab.drover(host, "why silence ls").prints(&[id.as_str()]);
     lab.drover(host, "audit --format json").prints(&["planned"]);
     lab.drover(host, &format!("why silence rm {id}")).success();

@@ -1,7 +1,7 @@
 //! The transfer of images and volumes between the two daemons of a host.
 
 use super::Swarm;
-use crate::support::{CommandOutput, DockerRegistry, eventually, image_archive};
+use crate::support::{CommandOutput, DockerRegistry, eventually, eventually_prints, image_archive};
 
 const REGISTRY: &str = "127.0.0.1:5001";
 const ON_WORKER: &str = "-d --no-resolve-image --stop-grace-period 0s --constraint node.role==worker";
@@ -168,10 +168,7 @@ fn copy_that_would_fail_stops_nothing(swarm: &Swarm, image: &str) {
 
 fn wait_for_task(swarm: &Swarm, service: &str, expected: &str) {
     let list = "service ps --no-trunc --format '{{.Node}} {{.Image}} {{.CurrentState}} {{.Error}}'";
-    eventually(expected, || {
-        let tasks = swarm.lab.drover("m1", &format!("{list} {service}")).into_result()?;
-        if tasks.contains(expected) { Ok(()) } else { Err(tasks) }
-    });
+    eventually_prints(&[expected], || swarm.lab.drover("m1", &format!("{list} {service}")));
 }
 
 fn post(swarm: &Swarm, path: &str) -> CommandOutput {
