@@ -7,6 +7,8 @@ suite=$1 dir=$2
 root=$dir/root
 packages=linux-image-cloud-amd64,systemd-sysv,udev,dbus,kmod,apparmor,iproute2,nftables,procps,curl
 packages+=,wireguard-tools,iperf3,tcpdump,openssh-server,sudo,ufw,pebble,openssl
+# The NSS modules of Debian's cloud images.
+packages+=,libnss-myhostname,libnss-resolve,libnss-systemd
 
 rm -rf --one-file-system "$dir"
 mkdir -p "$dir"
@@ -36,7 +38,8 @@ cp -a "$dir"/docker/usr/lib/*/xtables "$dir/programs/dockerd/"
 echo vm >"$root/etc/hostname"
 # On a busy host, udev needs longer to announce the disk than systemd waits by default.
 printf '%s\n' '/dev/vda / ext4 defaults 0 0' '/dev/vdb /mnt ext4 ro,x-systemd.device-timeout=20min 0 0' >"$root/etc/fstab"
-# The machine has no network.
+# The machine has no network. systemd-resolved has made this file a link.
+rm "$root/etc/resolv.conf"
 : >"$root/etc/resolv.conf"
 cat >"$root/etc/systemd/system/checks.service" <<'UNIT'
 [Unit]

@@ -5,6 +5,8 @@ mod daemon_command;
 mod lab_command;
 mod manual;
 mod memory_pressure;
+#[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+mod nss;
 mod provision_host;
 mod reexec;
 mod runtime;
@@ -90,6 +92,8 @@ fn main() -> ExitCode {
     if args.next().is_some_and(|name| container::is_init(&name)) {
         return container::init_main(args);
     }
+    #[cfg(all(target_env = "gnu", target_feature = "crt-static"))]
+    nss::use_builtin_sources();
     match args.next().as_deref().and_then(OsStr::to_str) {
         Some("shim") => return container::shim_main(args),
         Some(provision_cli::host::SUBCOMMAND) => return exit_code(provision_host::run()),

@@ -11,7 +11,7 @@ pub const RULE: Rule = Rule {
     description: "`unsafe` is allowed in `cgroup`, `shim`, `container` and `network`, for system calls without \
            a safe wrapper, in `thread-safe`, \
            in the file of `image` that starts writeback, in the file of `daemon` that trims the heap, \
-           in the file of `userspace-wireguard` that opens the TUN link, \
+           in the file of `userspace-wireguard` that opens the TUN link, in the file of `drover` that configures NSS, \
            in the file of `lab` that runs code between fork and exec, and in the file of `simulation` that replaces functions of \
            the C library",
     check,
@@ -22,6 +22,7 @@ const ALLOWED_FILES: &[&str] = &[
     "crates/daemon/daemon/src/resident_memory.rs",
     "crates/daemon/lab/src/process.rs",
     "crates/dev/simulation/src/interpose.rs",
+    "crates/drover/src/nss.rs",
     "crates/image/image/src/disk.rs",
     "crates/network/userspace-wireguard/src/tun.rs",
 ];
