@@ -1,47 +1,57 @@
-# Everything a person or a machine runs here. Building needs cargo and a C compiler; the rest needs root and
-# Debian's packages, which the targets provide themselves. They enable no service, and remove no package.
+# The entry points of this repository. Run them as an ordinary user: they call sudo where they need root.
+# They provide the Debian packages that they need, but enable no service and remove no package.
 
 CARGO ?= cargo
 NAME ?= lab
+PREFIX ?= /usr/local
+SUDO = $(if $(filter 0,$(shell id -u)),,sudo)
+DEMO_BINARY = $(or $(CARGO_TARGET_DIR),target)/$(shell uname -m)-unknown-linux-gnu/debug/drover
 BENCH = ./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask bench $(if $(DROVER),--drover $(DROVER))
+PACKAGES = $(addprefix packages-,package demo test clients vm arm64 bench)
+REQUIREMENTS = $(addprefix requirements-,build optimized release lab)
 
 .NOTPARALLEL:
 
-.PHONY: programs-backups programs-bench help build docs package release demo test test-clients test-release test-vm test-arm64 test-affected test-pure check fmt clippy tidy deny advisories bench clean-lab root packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench packages-linker
+.PHONY: help demo shell clean-lab build install package release docs bench deny advisories
+.PHONY: test test-all test-system test-web test-clients test-release test-vm test-arm64 check fmt clippy tidy
+.PHONY: root programs-backups programs-bench $(PACKAGES) $(REQUIREMENTS)
 
 help: ## Show this list
-	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 20
+	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
 
-build: ## Build the static release binary and print its path
-	@$(CARGO) xtask dist
-
-package: packages-package ## Build the Debian package and the container image, and print their paths
-	@$(CARGO) xtask package
-
-release: packages-arm64 ## Build the binaries and packages of all platforms with an install script, and print their directory
-	@$(CARGO) xtask release
-
-docs: ## Build the manual as a site, with python3 and mdBook from the PATH or conda-forge, and print its path
-	@./tests/with-programs.sh docs ./deploy/build-manual.py
-
-demo: root packages-demo ## Show a cluster of five hosts on this machine, and leave it up; with EGRESS=1 it can pull public images
+demo: requirements-build requirements-lab ## Show a cluster of five hosts on this machine, and leave it up; with EGRESS=1 it can pull public images
 	@$(CARGO) xtask demo --name $(NAME) $(if $(filter-out 0,$(EGRESS)),--egress)
 
-clean-lab: root ## Take down what `make demo` left up
-	@"$$($(CARGO) xtask dist --quick)" lab down --name $(NAME)
+# The status of a shell is that of the user's last command, which is no error of make.
+shell: ## Open a shell on a manager of the demo
+	@test -x "$(DEMO_BINARY)" || { echo 'error: run `make demo` first' >&2; exit 1; }
+	@$(SUDO) "$(DEMO_BINARY)" lab exec --name $(NAME) m1 -- sh -c 'bash || true'
 
-check: fmt clippy tidy test-pure ## What to run before a commit; no root
+clean-lab: ## Take down what `make demo` left up
+	@test -x "$(DEMO_BINARY)" || $(CARGO) xtask dist --quick
+	@$(SUDO) "$(DEMO_BINARY)" lab down --name $(NAME)
 
-test: root packages-test programs-backups ## Run every check and test; needs root
+test: requirements-build ## Test decisions and formats, run the simulation and, where labs work, a few end-to-end tests
 	@$(CARGO) xtask test
 
-test-clients: root packages-test packages-clients ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge; needs root
+check: fmt tidy clippy ## Check the format, the rules of the repository and the lints
+
+test-all: requirements-lab packages-test programs-backups fmt test test-web test-system ## Run `make test`, and the tests that need root or outside programs
+
+test-system: requirements-build requirements-lab packages-test programs-backups
+	@$(CARGO) xtask test --suite system
+
+# The web interface is written in JavaScript, with types in its comments.
+test-web: packages-test
+	cd crates/daemon/web-ui && tsc --project . && node --test
+
+test-clients: requirements-build requirements-lab packages-test packages-clients ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge
 	./tests/with-programs.sh workflows actionlint examples/ci/github/*.yml
-	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/with-cadvisor.sh ./tests/current-dockerd.sh $(CARGO) xtask test --clients
+	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/with-cadvisor.sh ./tests/current-dockerd.sh $(CARGO) xtask test --suite clients
 
 test-release: root test-arm64 packages-test programs-backups ## Run the long tests, and those with the previous release and on arm64; needs root
-	@FULL_SIZE=1 ./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --release
-	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation long_runs:: -- --test-threads=1
+	@FULL_SIZE=1 ./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --suite release
+	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation --test long_runs -- --test-threads=1
 	FULL_SIZE=1 $(CARGO) xtask test --only zero_downtime:: upgrade::upgrade_and_rollback
 	PROPTEST_CASES=1024 $(CARGO) test --locked -p testkit --test stages invariants_hold_for_any_sequence
 	RELEASE_SEEDS=0..2000 $(CARGO) test --locked -p control --test verbs release_model
@@ -54,8 +64,22 @@ test-vm: root packages-vm ## Test the package in an emulated machine with system
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
 	@CARGO="$(CARGO)" ./deploy/with-toolchain.sh aarch64-unknown-linux-gnu ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
 
-test-affected: root packages-test programs-backups ## Run the tests that a change in CRATE can make fail; needs root
-	@$(CARGO) xtask test --affected-by $(CRATE)
+build: requirements-optimized ## Build the optimized static binary and print its path
+	@$(CARGO) xtask dist
+
+install: requirements-optimized ## Build that binary, and install it as PREFIX/bin/drover; the default is /usr/local
+	@binary=$$($(CARGO) xtask dist) && \
+	{ install -D "$$binary" $(PREFIX)/bin/drover 2>/dev/null || $(SUDO) install -D "$$binary" $(PREFIX)/bin/drover; }
+	@echo "Installed $(PREFIX)/bin/drover"
+
+package: requirements-optimized packages-package ## Build the Debian package and the container image, and print their paths
+	@$(CARGO) xtask package
+
+release: requirements-release packages-arm64 ## Build the binaries and packages of all platforms with an install script, and print their directory
+	@$(CARGO) xtask release
+
+docs: ## Build the manual as a site, with python3 and mdBook from the PATH or conda-forge, and print its path
+	@./tests/with-programs.sh docs ./deploy/build-manual.py
 
 bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, Caddy and restic on this machine
 	@$(BENCH) start $(if $(CHART),--chart $(CHART))
@@ -88,27 +112,23 @@ advisories: ## Check dependencies against the RustSec database, which it downloa
 fmt:
 	$(CARGO) fmt --all --check
 
+# --all-targets leaves out the test programs with `test = false`.
 clippy:
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
+	$(CARGO) clippy --locked --workspace --test '*' -- -D warnings
 
 tidy:
 	@$(CARGO) xtask tidy
 
-# Decisions only: no kernel, no network, no root.
-test-pure:
-	$(CARGO) test --locked --quiet -p model -p store -p orchestrator -p allocator -p scheduler -p diagnosis -p authorization -p provision -p testkit -p wire -p engine-json
+$(REQUIREMENTS):
+	@./deploy/check-requirements.sh $(@:requirements-%=%)
 
 root:
 	@test "$$(id -u)" = 0 || { echo "error: this makes network namespaces, mounts and containers, which only root may: run it as root" >&2; exit 1; }
 
 # deploy/packages.txt lists the packages of each set.
-packages-package packages-demo packages-test packages-clients packages-vm packages-arm64 packages-bench packages-linker:
+$(PACKAGES):
 	@./deploy/packages.sh $(@:packages-%=%)
-
-# crates/dev/xtask/test-build.toml selects this linker.
-ifeq ($(shell uname -m),aarch64)
-packages-demo packages-test: packages-linker
-endif
 
 # Debian 12 has a restic that is too old, and an rclone without an S3 server.
 programs-backups:

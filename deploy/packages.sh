@@ -68,7 +68,7 @@ refuse_services() {
 }
 
 install_packages() {
-    [ "$(id -u)" = 0 ] || fail "these packages are missing: $*; install them, or run this as root"
+    [ "$(id -u)" = 0 ] || fail "packages are missing: run \`sudo apt-get install --no-install-recommends $*\`"
     echo "installing $*"
     download --no-remove "$@"
     refuse_services

@@ -53,14 +53,14 @@ END
     chmod +x "$TOOLCHAIN/rustc"
 }
 
-# Makes gcc link with LLD. The unoptimized code exceeds the 128 MiB that a call can span on arm64, and in a static program
+# Lets the cross compiler find LLD. The unoptimized code exceeds the 128 MiB that a call can span on arm64, and in a static program
 # GNU ld adds no veneers for the indirect functions of glibc, such as memcpy.
 use_lld() {
     local lld
     lld=$(command -v ld.lld) || fail "the PATH lacks ld.lld: run \`make packages-arm64\`"
     export COMPILER_PATH=$CARGO_TARGET_DIR/linker
     mkdir -p "$COMPILER_PATH"
-    ln -sf "$lld" "$COMPILER_PATH/ld"
+    ln -sf "$lld" "$COMPILER_PATH/ld.lld"
 }
 
 prepare_linux_arm64() {

@@ -9,10 +9,17 @@ use serde_json::Value;
 
 use crate::{program, workspace};
 
+/// Lets the linker fold identical functions (ICF). On x86-64 rustc links with LLD, which supports it; linkers of other
+/// targets may not.
+const FOLD_FUNCTIONS: &str =
+    r#"target.'cfg(target_arch = "x86_64")'.rustflags = ["-Clink-arg=-Wl,--icf=all"]"#;
+
 /// The settings of a build.
 #[derive(Debug, Clone, Copy)]
 pub enum Profile {
     Release,
+    /// Optimized across crates too (LTO), for published files.
+    Dist,
     /// Unoptimized. The test programs and the binary of tests and of the demo share their libraries.
     Test,
     /// Optimized where the simulation spends its time.
@@ -23,22 +30,13 @@ impl Profile {
     /// Returns the flags of cargo.
     pub fn flags(self) -> &'static [&'static str] {
         match self {
-            // The linker folds identical functions (ICF). On x86-64 rustc links with LLD, which supports it; linkers of
-            // other targets may not.
-            Self::Release => &[
-                "--release",
-                "--config",
-                r#"target.'cfg(target_arch = "x86_64")'.rustflags = ["-Clink-arg=-Wl,--icf=all"]"#,
-            ],
-            Self::Test => &["--config", "crates/dev/xtask/test-build.toml"],
+            Self::Release => &["--release", "--config", FOLD_FUNCTIONS],
+            Self::Dist => &["--profile=dist", "--config", FOLD_FUNCTIONS],
+            Self::Test => &[],
             Self::Simulation => &["--config", "crates/dev/simulation/profile.toml"],
         }
     }
 }
-
-/// The unoptimized binary. With any test among the targets, dependencies have the features of `make test`, and are
-/// not compiled again; this one is small, and needs no further library.
-pub const QUICK_TARGETS: &[&str] = &["--workspace", "--bin", "drover", "--test", "records"];
 
 /// Flags of the build.
 #[derive(Debug, Default, clap::Args)]
@@ -50,7 +48,7 @@ pub struct Arguments {
 
 /// Builds the binary, prints its path and size, and returns the path.
 pub fn run(arguments: Arguments) -> Result<PathBuf> {
-    let path = build_drover(&arguments)?;
+    let path = build_drover(if arguments.quick { Profile::Test } else { Profile::Release })?;
     let size =
         std::fs::metadata(&path).with_context(|| format!("read the size of {}", path.display()))?.len();
     eprintln!("static binary, {:.1} MiB:", size as f64 / f64::from(1 << 20));
@@ -59,11 +57,11 @@ pub fn run(arguments: Arguments) -> Result<PathBuf> {
 }
 
 /// Builds the binary, and returns its path.
-pub fn build_drover(arguments: &Arguments) -> Result<PathBuf> {
-    if arguments.quick {
-        build(Profile::Test, QUICK_TARGETS)
-    } else {
-        build(Profile::Release, &["--package", "drover", "--bin", "drover"])
+pub fn build_drover(profile: Profile) -> Result<PathBuf> {
+    match profile {
+        // Without `--package`, libraries have the features that tests need, and are compiled once for both.
+        Profile::Test | Profile::Simulation => build(profile, &["--bin", "drover"]),
+        Profile::Release | Profile::Dist => build(profile, &["--package", "drover", "--bin", "drover"]),
     }
 }
 
@@ -74,16 +72,20 @@ pub fn build(profile: Profile, target_args: &[&str]) -> Result<PathBuf> {
     run_build(build)
 }
 
-/// Runs a build command of cargo, and returns the path of its program.
-pub fn run_build(mut build: Command) -> Result<PathBuf> {
+/// Runs a build command of cargo, and returns its JSON messages.
+pub fn build_messages(build: &mut Command) -> Result<String> {
     build.args(["--locked", "--message-format=json-render-diagnostics"]);
-    workspace::disable_incremental(&mut build);
     // RUSTFLAGS would replace the flags of `.cargo/config.toml`.
     build.env_remove("RUSTFLAGS").env_remove("CARGO_ENCODED_RUSTFLAGS");
-    let messages = program::output(build.stderr(Stdio::inherit()))?;
+    program::output(build.stderr(Stdio::inherit()))
+}
+
+/// Runs a build command of cargo, and returns the path of its program.
+pub fn run_build(mut build: Command) -> Result<PathBuf> {
+    let messages = build_messages(&mut build)?;
     let executable = |line| {
         let message: Value = serde_json::from_str(line).ok()?;
-        message["executable"].as_str().filter(|_| message["target"]["kind"][0] != "test").map(PathBuf::from)
+        message["executable"].as_str().map(PathBuf::from)
     };
     messages
         .lines()

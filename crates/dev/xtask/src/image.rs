@@ -24,7 +24,7 @@ const EXCLUDED_PATHS: &[&str] =
 /// Flags of the image build.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Directories of tests/images; by default all of them
+    /// Directories of tests/images; by default all that tests need
     names: Vec<String>,
     /// Rebuild images that are up to date
     #[arg(long)]
@@ -33,7 +33,7 @@ pub struct Arguments {
 
 /// Builds images, and prints the paths of their archives.
 pub fn run(arguments: Arguments) -> Result<()> {
-    let names = if arguments.names.is_empty() { recipe::all_names()? } else { arguments.names };
+    let names = if arguments.names.is_empty() { names_for_tests()? } else { arguments.names };
     for name in &names {
         let path = build(name, arguments.force).with_context(|| format!("build image {name}"))?;
         println!("{}", path.display());
@@ -41,14 +41,14 @@ pub fn run(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Builds all images of tests that are missing or whose recipes have changed.
-pub fn build_all() -> Result<()> {
+fn names_for_tests() -> Result<Vec<String>> {
+    let mut names = Vec::new();
     for name in recipe::all_names()? {
         if !Recipe::read(&name)?.is_benchmark_only {
-            build(&name, false).with_context(|| format!("build image {name}"))?;
+            names.push(name);
         }
     }
-    Ok(())
+    Ok(names)
 }
 
 /// Builds an image if it is missing or its recipe has changed, and returns the path of its archive.

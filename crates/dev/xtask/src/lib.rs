@@ -14,6 +14,7 @@ pub mod package;
 pub mod program;
 pub mod release;
 pub mod sim;
+pub mod sudo;
 pub mod test;
 pub mod tidy;
 pub mod vm;

@@ -28,7 +28,7 @@ enum Command {
     Demo(demo::Arguments),
     /// Build the images of tests/images and print the paths of their archives
     Image(image::Arguments),
-    /// Run all checks and tests, and print their durations; needs root
+    /// Build and run a suite of tests, and print what each costs
     Test(test::Arguments),
     /// Simulate clusters with faults, deterministically
     Sim(sim::Arguments),

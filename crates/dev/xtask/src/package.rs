@@ -32,7 +32,7 @@ pub fn build_release() -> Result<Packages> {
 
 /// Builds uncompressed packages of the unoptimized binary.
 pub fn build_quick() -> Result<Packages> {
-    build(&dist::build(dist::Profile::Test, dist::QUICK_TARGETS)?, "package-quick", "none")
+    build(&dist::build_drover(dist::Profile::Test)?, "package-quick", "none")
 }
 
 fn build(binary: &Path, dir: &str, compression: &str) -> Result<Packages> {

@@ -24,6 +24,21 @@ pub fn output(command: &mut Command) -> Result<String> {
         .with_context(|| format!("{} printed invalid UTF-8", format_command(command)))
 }
 
+/// Appends a command to one that runs its arguments, such as `timeout`, and keeps its directory and environment.
+pub fn wrap(mut wrapper: Command, command: &Command) -> Command {
+    wrapper.arg(command.get_program()).args(command.get_args());
+    if let Some(dir) = command.get_current_dir() {
+        wrapper.current_dir(dir);
+    }
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => wrapper.env(name, value),
+            None => wrapper.env_remove(name),
+        };
+    }
+    wrapper
+}
+
 /// Formats a command as it would be typed in a shell.
 pub fn format_command(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());

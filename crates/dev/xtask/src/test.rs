@@ -1,8 +1,7 @@
-//! `cargo xtask test`: runs all checks and tests, and prints a table of their durations.
+//! `cargo xtask test`: builds and runs a suite of tests, and prints what each of them costs.
 //!
-//! clippy runs as part of the build. Test programs and end-to-end tests run in parallel. A failure does not stop the others.
+//! Test programs run in parallel, and then the end-to-end tests do. A failure does not stop the others.
 
-mod dependents;
 mod memory_limit;
 mod pool;
 mod programs;
@@ -10,26 +9,20 @@ mod suite;
 mod summary;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Instant;
+use std::{fs, thread};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
-use crate::{image, workspace};
+use crate::{program, sudo, workspace};
 use memory_limit::LimitTests;
 use pool::Job;
-use programs::BuildResult;
+use programs::{END_TO_END, Program};
 use suite::Suite;
-use summary::{Counts, Outcome, Stage};
+use summary::Stage;
 
-/// The crate of the end-to-end tests, each of which is a job of its own.
-const END_TO_END: &str = "tests";
-const SIMULATION: &str = "simulation";
-/// The tests of the simulation that `make test-release` runs in an optimized build.
-const LONG_SIMULATIONS: &str = "long_runs::";
 /// More than one, because most tests wait for processes, elections and timeouts.
 const JOBS_PER_CPU: usize = 2;
 /// The file with the duration of each job, by which the longest are started first.
@@ -38,155 +31,138 @@ const DURATIONS: &str = "durations.json";
 /// Flags of the test run.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Run only the tests that a change in these crates can affect; no lints and no end-to-end tests
-    #[arg(long, value_name = "CRATE", num_args = 1..)]
-    affected_by: Vec<String>,
-    /// Run only the test programs and end-to-end tests whose names contain one of these words
-    #[arg(long, value_name = "WORD", num_args = 1.., conflicts_with = "affected_by")]
+    /// The tests to run; the targets of the Makefile provide their programs
+    #[arg(long, value_enum, default_value_t = Suite::Basic)]
+    suite: Suite,
+    /// Run only the end-to-end tests whose names contain one of these words
+    #[arg(long, value_name = "WORD", num_args = 1..)]
     only: Vec<String>,
-    /// Run the tests with current docker, buildx and compose instead of the others; `make test-clients` installs these
-    #[arg(long, conflicts_with = "affected_by")]
-    clients: bool,
-    /// Run the long tests and those with the previous release instead of the others; `make test-release` builds that
-    #[arg(long, conflicts_with_all = ["affected_by", "clients"])]
-    release: bool,
     /// Number of parallel jobs; by default two per CPU
     #[arg(long, value_name = "COUNT")]
     jobs: Option<usize>,
 }
 
-impl Arguments {
-    fn suite(&self) -> Suite {
-        match (self.clients, self.release) {
-            (true, _) => Suite::Clients,
-            (false, true) => Suite::Release,
-            (false, false) => Suite::Default,
-        }
-    }
-}
-
-/// Runs the selected checks and tests. Returns an error if any of them fails.
+/// Runs the selected tests. Returns an error if any of them fails.
 pub fn run(arguments: &Arguments) -> Result<()> {
     let started = Instant::now();
-    let logs = pool::logs_dir(&workspace::target_dir()?);
-    let affected = match arguments.affected_by.as_slice() {
-        [] => None,
-        changed => Some(dependents::affected(changed)?),
-    };
-
-    let (mut stages, mut built) = build(affected.is_none())?;
-    if let Some(affected) = &affected {
-        built.programs.retain(|program| program.package != END_TO_END && affected.contains(&program.package));
+    let logs = workspace::target_dir()?.join("test-logs");
+    let is_whole_basic_suite = arguments.suite == Suite::Basic && arguments.only.is_empty();
+    let lab_error = check_labs().err();
+    match &lab_error {
+        None => sudo::keep_authenticated(),
+        Some(error) if is_whole_basic_suite => println!("The end-to-end tests will be left out: {error}"),
+        Some(error) => bail!("{error}"),
     }
-    let mut jobs = test_jobs(&built, arguments)?;
-    sort_by_duration(&mut jobs, &logs);
-    let warnings = String::from_iter(std::mem::take(&mut built.warnings));
-    eprint!("{warnings}");
-    if affected.is_none() && arguments.only.is_empty() && arguments.suite() == Suite::Default {
-        stages.push(stage("clippy", Duration::ZERO, Some(warnings).filter(|text| !text.is_empty())));
-        jobs.splice(..0, lints());
+
+    // Labs come last and by themselves, because their daemons miss deadlines beside programs that only compute.
+    let mut phases = Vec::new();
+    if arguments.only.is_empty() {
+        phases.push(program_jobs(arguments.suite)?);
+    }
+    if lab_error.is_none() {
+        phases.push(end_to_end_jobs(arguments, &logs)?);
     }
     let cpus = thread::available_parallelism().map_or(1, usize::from);
-    stages.extend(pool::run(jobs, arguments.jobs.unwrap_or(JOBS_PER_CPU * cpus).max(1), &logs)?);
+    let workers = arguments.jobs.unwrap_or(JOBS_PER_CPU * cpus).max(1);
+    let mut stages = Vec::new();
+    for mut jobs in phases {
+        sort_by_duration(&mut jobs, &logs);
+        stages.extend(pool::run(jobs, workers, &logs)?);
+    }
     save_durations(&stages, &logs)?;
 
     print!("{}", summary::report(&mut stages, started.elapsed()));
+    if is_whole_basic_suite {
+        println!("Left out: the tests with kernel features or outside programs, which `make test-all` adds.");
+    }
+    if let Some(error) = lab_error {
+        println!("Left out: the end-to-end tests, because {error}");
+    }
     match stages.iter().filter(|stage| stage.is_failed()).count() {
         0 => Ok(()),
-        count => bail!("{count} of {} stages failed", stages.len()),
+        count => bail!("{count} of {} jobs failed", stages.len()),
     }
 }
 
-/// Builds the test programs and the binary, and on request the images of the end-to-end tests.
-fn build(with_images: bool) -> Result<(Vec<Stage>, BuildResult)> {
-    thread::scope(|scope| {
-        // Building images downloads packages, which can happen while cargo compiles.
-        let images = with_images.then(|| scope.spawn(|| timed("images", image::build_all)));
-        let started = Instant::now();
-        let built = programs::build()?;
-        let mut stages = vec![stage("build", started.elapsed(), built.failure.clone())];
-        if let Some(images) = images {
-            stages.push(images.join().map_err(|_| anyhow::anyhow!("building the images panicked"))?);
-        }
-        Ok((stages, built))
-    })
+/// Returns an error with the cause and the remedy if labs do not work here.
+fn check_labs() -> Result<()> {
+    let script = workspace::root().join("deploy/check-requirements.sh");
+    let output = Command::new(&script).arg("lab").output();
+    let output = output.with_context(|| format!("start {}", script.display()))?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{}", stderr.trim().trim_start_matches("error: "));
+    Ok(())
 }
 
-fn timed(name: &str, work: impl FnOnce() -> Result<()>) -> Stage {
-    let started = Instant::now();
-    let failure = work().err().map(|error| format!("{error:#}"));
-    stage(name, started.elapsed(), failure)
-}
-
-fn stage(name: &str, duration: Duration, failure: Option<String>) -> Stage {
-    let outcome = failure.map_or(Outcome::Passed, Outcome::Failed);
-    let stage = Stage { name: name.to_owned(), duration, tests: Counts::default(), outcome };
-    println!("{stage}");
-    stage
-}
-
-fn lints() -> Vec<Job> {
-    let mut fmt = workspace::cargo();
-    fmt.args(["fmt", "--all", "--check"]);
-    // The web interface is written in JavaScript, with types in its comments.
-    let script = |program: &str, args: &[&str]| {
-        let mut command = Command::new(program);
-        command.current_dir(workspace::root().join("crates/daemon/web-ui")).args(args);
-        command
+/// Builds the test programs of a suite, and returns a job for each.
+fn program_jobs(suite: Suite) -> Result<Vec<Job>> {
+    let limit_tests = LimitTests::read(&workspace::root())?;
+    let job = |program: &Program, args: &[&str]| {
+        let mut job = Job::new(&program.name, program.command());
+        job.command.args(args);
+        job.memory_limit_bytes = limit_tests.memory_limit_bytes(&program.source_prefix());
+        job.needs_root = suite != Suite::Basic;
+        job
     };
-    let types = Job::new("web-ui/types", script("tsc", &["--project", "."]));
-    let tests = script("node", &["--test"]);
-    vec![Job::new("fmt", fmt), types, Job::new("web-ui/scripts", tests)]
-}
-
-/// Returns a job for each test program, and one for each end-to-end test.
-fn test_jobs(built: &BuildResult, arguments: &Arguments) -> Result<Vec<Job>> {
-    let root = workspace::root();
-    let limit_tests = LimitTests::read(&root)?;
     let mut jobs = Vec::new();
-    for program in &built.programs {
-        if program.package == SIMULATION {
-            // Each of its tests uses all processors, and shares them with the other jobs.
-            let mut command = program.command();
-            command.args(["--test-threads=1", "--skip", LONG_SIMULATIONS]);
-            jobs.push(Job::new(&program.name, command));
-            continue;
+    match suite {
+        Suite::Basic => {
+            for program in programs::build(&["--tests"])?.programs {
+                jobs.push(job(&program, &[]));
+            }
         }
-        if program.package != END_TO_END {
-            let memory_limit_bytes = limit_tests.memory_limit_bytes(&program.source_prefix());
-            jobs.push(Job { memory_limit_bytes, ..Job::new(&program.name, program.command()) });
-            continue;
+        Suite::System | Suite::Clients => {
+            for program in programs::build(&["--test", "*"])?.programs {
+                if !program.is_default && program.name != "tests/e2e" && Suite::of(&program.name) == suite {
+                    jobs.push(job(&program, &[]));
+                }
+            }
         }
-        // They run it. The stage of the build says why there is none.
-        let Some(drover) = &built.drover else { continue };
-        for test in program.tests()? {
-            let mut command = program.command();
-            command.args(["--exact", &test]).env("DROVER_BIN", drover);
-            let module = test.split("::").next().unwrap_or_default();
-            let memory_limit_bytes = limit_tests.memory_limit_bytes(&root.join("tests/e2e").join(module));
-            jobs.push(Job { memory_limit_bytes, ..Job::new(format!("{END_TO_END}/{test}"), command) });
-        }
-    }
-    let filters = &arguments.only;
-    jobs.retain(|job| arguments.suite().selects(&job.name, filters));
-    if !filters.is_empty() && jobs.is_empty() && built.failure.is_none() {
-        bail!("no test program and no end-to-end test has {} in its name", filters.join(" or "));
+        Suite::Release => {}
     }
     Ok(jobs)
 }
 
+/// Builds the binary, the end-to-end tests and their images, and returns a job for each selected test.
+fn end_to_end_jobs(arguments: &Arguments, logs: &Path) -> Result<Vec<Job>> {
+    let built = programs::build(&["--bin", "drover", "--test", END_TO_END])?;
+    let drover = built.drover.context("cargo built no binary")?;
+    let program = built.programs.first().context("cargo built no end-to-end tests")?;
+    let mut tests = program.tests(&[])?;
+    tests.retain(|test| arguments.suite.selects(test, &arguments.only));
+    ensure!(!tests.is_empty(), "no end-to-end test has {} in its name", arguments.only.join(" or "));
+    if tests.iter().any(|test| Suite::of(test) != Suite::Basic) {
+        program::run(sudo::xtask().arg("image").stdout(Stdio::null()))?;
+    }
+
+    let limit_tests = LimitTests::read(&workspace::root())?;
+    let mut jobs = Vec::new();
+    for test in tests {
+        let mut job = Job::new(format!("{END_TO_END}/{test}"), program.command());
+        job.command.args(["--exact", &test]).env("DROVER_BIN", &drover).env("TEST_LOGS_DIR", logs);
+        let (module, _name) = test.rsplit_once("::").unwrap_or_default();
+        let source = workspace::root().join("tests/e2e").join(module.replace("::", "/"));
+        job.memory_limit_bytes = limit_tests.memory_limit_bytes(&source);
+        job.needs_root = true;
+        jobs.push(job);
+    }
+    Ok(jobs)
+}
+
+fn read_durations(logs: &Path) -> BTreeMap<String, u64> {
+    let json = fs::read(logs.join(DURATIONS)).unwrap_or_default();
+    serde_json::from_slice(&json).unwrap_or_default()
+}
+
 /// Sorts jobs by their last duration, longest first. Jobs without a known duration come before all others.
 fn sort_by_duration(jobs: &mut [Job], logs: &Path) {
-    let json = fs::read(logs.join(DURATIONS)).unwrap_or_default();
-    let durations: BTreeMap<String, u64> = serde_json::from_slice(&json).unwrap_or_default();
+    let durations = read_durations(logs);
     jobs.sort_by_key(|job| std::cmp::Reverse(durations.get(&job.name).copied().unwrap_or(u64::MAX)));
 }
 
 fn save_durations(stages: &[Stage], logs: &Path) -> Result<()> {
+    let mut durations = read_durations(logs);
+    durations.extend(stages.iter().map(|stage| (stage.name.clone(), stage.duration.as_millis() as u64)));
     let file = logs.join(DURATIONS);
-    let json = fs::read(&file).unwrap_or_default();
-    let mut durations: BTreeMap<String, u64> = serde_json::from_slice(&json).unwrap_or_default();
-    let new_durations = stages.iter().map(|stage| (stage.name.clone(), stage.duration.as_millis() as u64));
-    durations.extend(new_durations);
     fs::write(&file, serde_json::to_vec(&durations)?).with_context(|| format!("write {}", file.display()))
 }

@@ -52,10 +52,3 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
     }
     cargo
 }
-
-/// Disables incremental compilation, unless the environment sets it. A first build is a fifth faster without it.
-pub fn disable_incremental(cargo: &mut Command) {
-    if std::env::var_os("CARGO_INCREMENTAL").is_none() {
-        cargo.env("CARGO_INCREMENTAL", "0");
-    }
-}

@@ -60,8 +60,9 @@ impl Platform {
 
     /// Builds the binary, and returns its path.
     pub(super) fn build(self, arguments: &dist::Arguments) -> Result<PathBuf> {
+        let profile = if arguments.quick { dist::Profile::Test } else { dist::Profile::Dist };
         if self.target() == format!("{ARCH}-unknown-linux-gnu") {
-            return dist::build_drover(arguments);
+            return dist::build_drover(profile);
         }
         let mut build = workspace::command(workspace::root().join("deploy/with-toolchain.sh"));
         build.env("CARGO_TARGET_DIR", workspace::target_dir()?).args([self.target(), "cargo"]);
@@ -69,7 +70,7 @@ impl Platform {
             Self::LinuxAmd64 | Self::LinuxArm64 => build.arg("build"),
             Self::DarwinArm64 => build.arg("zigbuild").envs(commit().map(|commit| ("DROVER_COMMIT", commit))),
         };
-        build.args(self.selection()).args((!arguments.quick).then_some("--release"));
+        build.args(self.selection()).args(profile.flags());
         dist::run_build(build)
     }
 }

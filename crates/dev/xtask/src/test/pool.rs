@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -11,10 +11,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-use super::summary::{Outcome, Stage, count_tests};
+use super::summary::{Outcome, Stage, count_tests, cpu_time};
+use crate::{program, sudo};
 
-/// The default time limit. A test program that takes longer is considered hung, and is killed.
+/// The time limit, in the syntax of `timeout`. A test program that takes longer is considered hung, and is killed.
 const TIME_LIMIT: &str = "15m";
+/// A script that runs its arguments, and prints their CPU time in the form that [`cpu_time`] reads.
+const REPORT_CPU_TIME: &str = r#"TIMEFORMAT=$'user CPU time: %U s\nsystem CPU time: %S s'; time "$@""#;
 /// The number of output lines that are printed for a failed job. The log file has all of them.
 const EXCERPT_LINES: usize = 150;
 
@@ -22,15 +25,14 @@ const EXCERPT_LINES: usize = 150;
 pub struct Job {
     pub name: String,
     pub command: Command,
-    /// The time limit, in the syntax of `timeout`.
-    pub time_limit: &'static str,
+    pub needs_root: bool,
     /// The limit of the private memory of each of its processes (`RLIMIT_DATA`).
     pub memory_limit_bytes: Option<u64>,
 }
 
 impl Job {
     pub fn new(name: impl Into<String>, command: Command) -> Self {
-        Self { name: name.into(), command, time_limit: TIME_LIMIT, memory_limit_bytes: None }
+        Self { name: name.into(), command, needs_root: false, memory_limit_bytes: None }
     }
 }
 
@@ -64,45 +66,35 @@ fn run_one(job: Job, logs: &Path) -> Stage {
     let output = String::from_utf8_lossy(&fs::read(&log).unwrap_or_default()).into_owned();
     let outcome = match result {
         Ok(status) if status.success() => Outcome::Passed,
-        Ok(status) => Outcome::Failed(format!(
-            "{}\n{}",
-            reason(status, duration, job.time_limit),
-            excerpt(&output, &log)
-        )),
+        Ok(status) => Outcome::Failed(format!("{}\n{}", reason(status, duration), excerpt(&output, &log))),
         Err(error) => Outcome::Failed(format!("it could not be started: {error}")),
     };
-    Stage { name: job.name, duration, tests: count_tests(&output), outcome }
+    Stage { name: job.name, duration, cpu_time: cpu_time(&output), tests: count_tests(&output), outcome }
 }
 
 /// Runs a command under `timeout`, which ends its whole process group.
 ///
 /// That group is not the terminal's, so that Ctrl-C ends this process alone, and `timeout` by the signal for that case.
 fn execute(job: &Job, log: &Path) -> io::Result<ExitStatus> {
-    let command = &job.command;
     let mut limited = Command::new("setpriv");
-    limited.args(["--pdeathsig=TERM", "timeout", "--kill-after=10", job.time_limit]);
+    limited.args(["--pdeathsig=TERM", "timeout", "--kill-after=10", TIME_LIMIT]);
+    limited.args(["bash", "-c", REPORT_CPU_TIME, "bash"]);
     if let Some(bytes) = job.memory_limit_bytes {
         limited.args(["prlimit", &format!("--data={bytes}")]);
     }
-    limited.arg(command.get_program()).args(command.get_args());
-    if let Some(dir) = command.get_current_dir() {
-        limited.current_dir(dir);
-    }
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => limited.env(name, value),
-            None => limited.env_remove(name),
-        };
+    let mut command = program::wrap(limited, &job.command);
+    if job.needs_root {
+        command = sudo::as_root(command);
     }
     let output = File::create(log)?;
-    limited.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).status()
+    command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).status()
 }
 
-fn reason(status: ExitStatus, duration: Duration, time_limit: &str) -> String {
+fn reason(status: ExitStatus, duration: Duration) -> String {
     /// The exit status of `timeout` for a program that it has killed.
     const TIMED_OUT: i32 = 124;
     match status.code() {
-        Some(TIMED_OUT) => format!("it did not end within {time_limit}"),
+        Some(TIMED_OUT) => format!("it did not end within {TIME_LIMIT}"),
         _ => format!("{status} after {:.1} s", duration.as_secs_f64()),
     }
 }
@@ -112,11 +104,6 @@ fn excerpt(output: &str, log: &Path) -> String {
     let lines: Vec<&str> = output.lines().collect();
     let last = lines[lines.len().saturating_sub(EXCERPT_LINES)..].join("\n");
     format!("{last}\ncomplete output: {}", log.display())
-}
-
-/// Returns the directory of the log files in cargo's target directory.
-pub fn logs_dir(target: &Path) -> PathBuf {
-    target.join("test-logs")
 }
 
 #[cfg(test)]
@@ -149,7 +136,8 @@ mod tests {
         assert!(failure(failed).contains("exit status: 3") && failure(failed).contains("what went wrong"));
         assert_eq!((failure(passed).as_str(), passed.tests.passed), ("", 7));
         assert!(failure(missing).contains("/no/such/program"), "{}", failure(missing));
-        assert_eq!(fs::read_to_string(logs.join("crate-bad.log")).unwrap(), "what went wrong\n");
+        let log = fs::read_to_string(logs.join("crate-bad.log")).unwrap();
+        assert!(log.starts_with("what went wrong\nuser CPU time: "), "{log}");
         fs::remove_dir_all(logs).unwrap();
     }
 
@@ -161,7 +149,7 @@ mod tests {
         let status = execute(&job, &log).unwrap();
 
         assert!(status.success(), "{status}");
-        assert_eq!(fs::read_to_string(&log).unwrap(), "1048576\n");
+        assert_eq!(fs::read_to_string(&log).unwrap().lines().next(), Some("1048576"));
         fs::remove_file(log).unwrap();
     }
 }

@@ -1,60 +1,71 @@
 //! The suites into which the tests are divided.
 
-/// The start of the names of the jobs that need current releases of docker, buildx and compose.
-const CLIENTS: &str = "tests/clients::";
-/// The job that needs ntfy, which is installed with them.
-const RECEIVERS: &str = "problem-monitor/receivers";
-/// The start of the names of the jobs that need the previous release.
-const PREVIOUS_RELEASE: &str = "tests/previous_release::";
-/// The start of the names of the jobs that import from dockerd 28 with the classic image store.
-const CLASSIC_STORE: &str = "tests/swarm::swarm_import::current_docker::";
-/// The start of the names of the jobs that compare many sequences of requests with dockerd 28.
-const DIFFERENTIAL: &str = "tests/swarm::differential::";
-/// The starts of the names of long jobs. Their features have other end-to-end tests in the default suite.
+/// The start of the names of the end-to-end tests that need no more than the demo.
+const SMOKE: &str = "smoke::";
+/// The starts of the names of the tests that need current releases of docker, buildx, compose or ntfy.
+const CLIENTS: &[&str] = &["clients::", "problem-monitor/receivers"];
+/// The starts of the names of the tests that need the previous release or dockerd 28.
+const OTHER_RELEASES: &[&str] =
+    &["previous_release::", "swarm::swarm_import::current_docker::", "swarm::differential::"];
+/// The starts of the names of long tests. Their features have other end-to-end tests in `make test-all`.
 const LONG: &[&str] = &[
-    "tests/storage::backup::thousand_services",
-    "tests/storage::backup_databases::",
-    "tests/storage::backup_volumes::backups_continue",
-    "tests/images::build_cache_property::",
-    "tests/containers::daemon_crashes::two_hundred_containers",
-    "tests/repair::leader_failure::repeated_elections",
-    "tests/start::manual::whole_tutorial",
-    "tests/operate::node_drain::ten_rounds",
-    "tests/operate::planned_restart::single_manager",
-    "tests/storage::postgres_faults::",
-    "tests/operate::provisioning::lost_server",
-    "tests/operate::provisioning::servers_become",
-    "tests/deploy::release_series::thirty_judged",
-    "tests/deploy::release_series::twenty_releases",
+    "simulation/long_runs",
+    "storage::backup::thousand_services",
+    "storage::backup_databases::",
+    "storage::backup_volumes::backups_continue",
+    "images::build_cache_property::",
+    "containers::daemon_crashes::two_hundred_containers",
+    "repair::leader_failure::repeated_elections",
+    "start::manual::whole_tutorial",
+    "operate::node_drain::ten_rounds",
+    "operate::planned_restart::single_manager",
+    "storage::postgres_faults::",
+    "operate::provisioning::lost_server",
+    "operate::provisioning::servers_become",
+    "deploy::release_series::thirty_judged",
+    "deploy::release_series::twenty_releases",
 ];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Suite {
-    /// `make test`
-    Default,
-    /// `make test-clients`
+    /// `make test`: the tests of `cargo test`, and a few end-to-end tests where labs work
+    Basic,
+    /// What `make test-all` adds: the tests that need root or outside programs
+    System,
+    /// `make test-clients`: the tests with current docker, buildx and compose
     Clients,
-    /// `make test-release`
+    /// `make test-release`: the long tests, and those with the previous release
     Release,
 }
 
 impl Suite {
-    /// Returns `true` if a run of this suite includes a job. With filters, its name must contain one of them.
-    pub fn selects(self, job: &str, filters: &[String]) -> bool {
-        if !filters.is_empty() && !filters.iter().any(|filter| job.contains(filter)) {
-            return false;
-        }
-        if job.starts_with(CLIENTS) || job.starts_with(RECEIVERS) {
-            self == Self::Clients
-        } else if [PREVIOUS_RELEASE, CLASSIC_STORE, DIFFERENTIAL].iter().any(|start| job.starts_with(start)) {
-            self == Self::Release
-        } else if LONG.iter().any(|long| job.starts_with(long)) {
-            // It needs nothing that the default suite lacks, so that its name suffices.
-            self == Self::Release || (self == Self::Default && !filters.is_empty())
+    /// Returns the suite of an end-to-end test, or of a program that `cargo test` leaves out.
+    pub fn of(test: &str) -> Self {
+        if test.starts_with(SMOKE) {
+            Self::Basic
+        } else if starts_with_any(test, CLIENTS) {
+            Self::Clients
+        } else if starts_with_any(test, OTHER_RELEASES) || starts_with_any(test, LONG) {
+            Self::Release
         } else {
-            self == Self::Default
+            Self::System
         }
     }
+
+    /// Returns `true` if a run of this suite includes an end-to-end test. With filters, its name must contain one of them.
+    pub fn selects(self, test: &str, filters: &[String]) -> bool {
+        if filters.is_empty() {
+            return self == Self::of(test);
+        }
+        // Only the target of their suite provides the programs of these tests. For the others, the name suffices.
+        let needs_its_suite = starts_with_any(test, CLIENTS) || starts_with_any(test, OTHER_RELEASES);
+        let can_run = self == Self::of(test) || (self == Self::Basic && !needs_its_suite);
+        can_run && filters.iter().any(|filter| test.contains(filter))
+    }
+}
+
+fn starts_with_any(name: &str, starts: &[&str]) -> bool {
+    starts.iter().any(|start| name.starts_with(start))
 }
 
 #[cfg(test)]
@@ -62,25 +73,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_job_is_in_one_suite_and_a_long_one_also_runs_by_its_name() {
-        use Suite::{Clients, Default, Release};
-        let long = "tests/storage::postgres_faults::rows";
+    fn each_test_is_in_one_suite_and_most_also_run_by_their_name() {
+        use Suite::{Basic, Clients, Release, System};
+        let long = "storage::postgres_faults::rows";
 
-        for (job, filter, expected) in [
-            ("dns/server", None, &[Default][..]),
-            ("dns/server", Some("dns"), &[Default]),
-            ("dns/server", Some("secrets"), &[]),
-            ("tests/clients::build", None, &[Clients]),
-            ("tests/clients::build", Some("build"), &[Clients]),
-            ("tests/previous_release::upgrade", Some("upgrade"), &[Release]),
+        for (test, filter, expected) in [
+            ("smoke::scale", None, &[Basic][..]),
+            ("networks::dns::names", None, &[System]),
+            ("networks::dns::names", Some("dns"), &[Basic, System]),
+            ("networks::dns::names", Some("secrets"), &[]),
+            ("clients::build", None, &[Clients]),
+            ("clients::build", Some("build"), &[Clients]),
+            ("previous_release::upgrade", Some("upgrade"), &[Release]),
             (long, None, &[Release]),
-            (long, Some("postgres"), &[Default, Release]),
+            (long, Some("postgres"), &[Basic, Release]),
         ] {
             let filters = Vec::from_iter(filter.map(str::to_owned));
 
-            let suites = [Default, Clients, Release].into_iter().filter(|suite| suite.selects(job, &filters));
+            let suites =
+                [Basic, System, Clients, Release].into_iter().filter(|suite| suite.selects(test, &filters));
 
-            assert_eq!(Vec::from_iter(suites), expected, "{job} {filter:?}");
+            assert_eq!(Vec::from_iter(suites), expected, "{test} {filter:?}");
         }
     }
 }

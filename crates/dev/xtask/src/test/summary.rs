@@ -3,11 +3,16 @@
 use std::fmt;
 use std::time::Duration;
 
-/// A stage of the run: a check, a build, a test program or an end-to-end test.
+/// The number of stages that the report repeats. Each stage is printed when it ends.
+const COSTLIEST_STAGES: usize = 10;
+
+/// A stage of the run: a test program or an end-to-end test.
 #[derive(Debug)]
 pub struct Stage {
     pub name: String,
     pub duration: Duration,
+    /// The CPU time of its processes and labs.
+    pub cpu_time: Duration,
     pub tests: Counts,
     pub outcome: Outcome,
 }
@@ -35,7 +40,8 @@ impl Stage {
 impl fmt::Display for Stage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = if self.is_failed() { "FAILED" } else { "ok" };
-        write!(formatter, "{verdict:<6} {:>7.1} s  {}", self.duration.as_secs_f64(), self.name)?;
+        let (elapsed, cpu) = (self.duration.as_secs_f64(), self.cpu_time.as_secs_f64());
+        write!(formatter, "{verdict:<6} {elapsed:>6.1} s {cpu:>6.1} s CPU  {}", self.name)?;
         match self.tests.passed + self.tests.failed {
             0 => Ok(()),
             1 => write!(formatter, " (1 test)"),
@@ -56,18 +62,28 @@ pub fn count_tests(output: &str) -> Counts {
     })
 }
 
-/// Formats the failures, the stages with the slowest first, and the number of tests.
+/// Sums up the CPU times in the output of a job, such as `lab CPU time: 12.3 s`.
+pub fn cpu_time(output: &str) -> Duration {
+    let parse = |line: &str| {
+        let (_source, time) = line.split_once(" CPU time: ")?;
+        // bash uses the decimal separator of the locale.
+        let seconds = time.strip_suffix(" s")?.replace(',', ".").parse().ok()?;
+        Duration::try_from_secs_f64(seconds).ok()
+    };
+    output.lines().filter_map(parse).sum()
+}
+
+/// Formats the stages with the most CPU time, the failures, and the number of tests.
 pub fn report(stages: &mut [Stage], total: Duration) -> String {
-    stages.sort_by_key(|stage| std::cmp::Reverse(stage.duration));
-    let mut text = String::new();
+    stages.sort_by_key(|stage| std::cmp::Reverse(stage.cpu_time));
+    let mut text = String::from("\n=== Most CPU time\n");
+    for stage in stages.iter().take(COSTLIEST_STAGES) {
+        text += &format!("{stage}\n");
+    }
     for stage in stages.iter() {
         if let Outcome::Failed(reason) = &stage.outcome {
             text += &format!("\n=== {} failed: {reason}\n", stage.name);
         }
-    }
-    text += "\n=== Stages, slowest first\n";
-    for stage in stages.iter() {
-        text += &format!("{stage}\n");
     }
     let sum = |count: fn(&Counts) -> usize| stages.iter().map(|stage| count(&stage.tests)).sum::<usize>();
     let seconds = total.as_secs();
@@ -98,29 +114,38 @@ mod tests {
     }
 
     #[test]
-    fn slowest_stage_comes_first_and_failures_are_named() {
+    fn cpu_times_of_processes_and_labs_are_added() {
+        let output =
+            "test a ... lab CPU time: 12.5 s\nok\nuser CPU time: 1,250 s\nsystem CPU time: 0.250 s\n";
+
+        assert_eq!(cpu_time(output), Duration::from_secs(14));
+    }
+
+    #[test]
+    fn costliest_stage_comes_first_and_failures_are_named() {
         let stage = |name: &str, seconds, passed, outcome| Stage {
             name: name.to_owned(),
             duration: Duration::from_secs(seconds),
+            cpu_time: Duration::from_secs(2 * seconds),
             tests: Counts { passed, failed: 0 },
             outcome,
         };
         let mut stages = [
-            stage("fmt", 1, 0, Outcome::Passed),
+            stage("wire", 1, 0, Outcome::Passed),
             stage("dns", 70, 1, Outcome::Passed),
-            stage("clippy", 3, 0, Outcome::Failed("exit status: 101".into())),
+            stage("engine", 3, 0, Outcome::Failed("exit status: 101".into())),
         ];
 
         let text = report(&mut stages, Duration::from_secs(74));
 
         assert_eq!(
             text,
-            "\n=== clippy failed: exit status: 101\n\
-             \n=== Stages, slowest first\n\
-             ok        70.0 s  dns (1 test)\n\
-             FAILED     3.0 s  clippy\n\
-             ok         1.0 s  fmt\n\
-             \n1 min 14 s in total; failed: clippy\n\
+            "\n=== Most CPU time\n\
+             ok       70.0 s  140.0 s CPU  dns (1 test)\n\
+             FAILED    3.0 s    6.0 s CPU  engine\n\
+             ok        1.0 s    2.0 s CPU  wire\n\
+             \n=== engine failed: exit status: 101\n\
+             \n1 min 14 s in total; failed: engine\n\
              1 passed, 1 failed\n"
         );
     }

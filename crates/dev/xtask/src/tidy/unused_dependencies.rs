@@ -10,6 +10,8 @@ pub const RULE: Rule = Rule {
     check,
 };
 
+/// The crate that has no code, and only enables features.
+const WORKSPACE_HACK: &str = "workspace-hack";
 /// Dependencies that only generated code uses.
 const USED_BY_GENERATED_CODE: &[(&str, &str)] =
     &[("wire", "tonic-prost"), ("wire", "prost"), ("buildkit-wire", "tonic-prost")];
@@ -19,7 +21,8 @@ fn check(repository: &Repository) -> Vec<Violation> {
     for krate in &repository.crates {
         for dependency in &krate.dependencies {
             let name = dependency.name.as_str();
-            if !is_used(krate, &name.replace('-', "_"))
+            if name != WORKSPACE_HACK
+                && !is_used(krate, &name.replace('-', "_"))
                 && !USED_BY_GENERATED_CODE.contains(&(krate.name.as_str(), name))
             {
                 let message = format!("`{}` does not use `{name}`", krate.name);
