@@ -7,6 +7,8 @@ use crate::support::{Lab, Service, eventually, eventually_within, image_archive}
 /// Shorter than the time after which a replica gets traffic although its port was not detected.
 const READY_SECONDS_MAX: u64 = 45;
 
+/// A task outlasts its DNS answers only if another replica remains, all nodes withdraw it within 2 s, and
+/// the daemon that has answered has not restarted since.
 #[test]
 fn replica_waits_for_an_undeclared_port_and_outlasts_its_dns_answers() {
     let lab = start("undeclared");

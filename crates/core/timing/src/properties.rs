@@ -55,6 +55,8 @@ proptest! {
         prop_assert!(timing.period + FORWARDING < timing.heartbeat_skew_max());
     }
 
+    /// Assumes that the lost session has reset the backoff, that managers answer within the queueing delay,
+    /// and that the agent knows no removed managers.
     #[test]
     fn node_is_down_only_after_its_agent_could_have_left_all_failed_managers(timing in timings()) {
         let session = timing.session;

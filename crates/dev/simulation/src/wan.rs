@@ -1,4 +1,6 @@
 //! A cluster whose nodes are far apart. No operation may fail, and only a failure may cause an election or take a node down.
+//!
+//! This assumes that no segment is lost four times, nor the first SYN of a join twice.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

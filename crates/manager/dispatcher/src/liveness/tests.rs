@@ -112,6 +112,7 @@ fn nodes_get_the_time_to_try_each_failed_manager() {
     }
 }
 
+/// Assumes that this leader stays the leader, and that the cluster has at most 1,000 nodes.
 #[test]
 fn first_leader_after_an_outage_waits_until_nodes_have_tried_the_failed_managers() {
     let view = view(NodeState::Ready);
