@@ -3,13 +3,13 @@
 //! A rule is a function that returns the violations in a [`Repository`]. Each rule is a file, and an entry in
 //! [`RULES`]. Rules see code without comments and string literals, and most of them ignore tests.
 
+mod cited_tests;
 mod crate_docs;
 mod duplicates;
 mod environment;
 mod external_crates;
 mod file_length;
 mod file_names;
-mod guarantees;
 mod labels;
 mod layers;
 mod links;
@@ -61,7 +61,7 @@ const RULES: &[Rule] = &[
     versions::RULE,
     duplicates::RULE,
     unused_dependencies::RULE,
-    guarantees::RULE,
+    cited_tests::RULE,
     links::RULE,
     summary::RULE,
 ];
@@ -136,8 +136,7 @@ mod tests {
                 .collect();
         files.push(("crates/core/model/src/lib.rs".into(), "//! Words.\n".into()));
         files.push(("Cargo.lock".into(), String::new()));
-        files.push((guarantees::PAGE.into(), String::new()));
-        files.push((summary::PAGE.into(), "- [A](dev/guarantees.md)\n".into()));
+        files.push((summary::PAGE.into(), String::new()));
         files.retain(|(known, _)| known != Path::new(path));
         files.push((path.into(), text.replace("MANIFEST ", &manifest("model"))));
         (rule.check)(&Repository::of(files))
@@ -180,7 +179,7 @@ mod tests {
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),
             (summary::RULE, "docs/guarantees.md", "# A\n", 0),
             (links::RULE, "README.md", "# A\n[b](#b)\n", 2),
-            (guarantees::RULE, guarantees::PAGE, "# A\n| a | b | `tests/a.rs::removed` |\n", 2),
+            (cited_tests::RULE, "docs/guarantees.md", "# A\n| a | b | `tests/a.rs::removed` |\n", 2),
         ];
 
         for (rule, path, text, line) in cases {
