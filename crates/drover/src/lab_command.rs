@@ -31,6 +31,9 @@ pub enum Command {
         /// The number of workers.
         #[arg(long, default_value_t = 2)]
         workers: u8,
+        /// Initialize the cluster with `swarm init --production`.
+        #[arg(long, conflicts_with_all = ["no_init", "no_daemons"])]
+        production: bool,
         /// Only start the daemons, and do not initialize a cluster.
         #[arg(long)]
         no_init: bool,
@@ -186,6 +189,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
         Command::Up {
             managers,
             workers,
+            production,
             no_init,
             no_daemons,
             egress,
@@ -206,7 +210,9 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             if no_daemons {
                 return Ok(Lab::create(&spec, &mut |progress| println!("{progress}")).map(drop)?);
             }
-            up(&spec, no_init, &binary, &flags)
+            let init_flags: &[&str] = if production { &["--production"] } else { &[] };
+            let init_flags = if no_init { None } else { Some(init_flags) };
+            up(&spec, init_flags, &binary, &flags)
         }
         Command::Down { which } => {
             Ok(lab::down(&which.name, &which.directory(), &mut |progress| println!("{progress}"))?)
@@ -257,7 +263,8 @@ fn for_each_host(
     hosts.iter().try_for_each(|host| action(&lab, host)).map_err(Into::into)
 }
 
-fn up(spec: &LabSpec, no_init: bool, binary: &Path, flags: &[String]) -> anyhow::Result<()> {
+/// Starts the daemons with `flags`. With `init_flags`, which are those of `swarm init`, they form a cluster.
+fn up(spec: &LabSpec, init_flags: Option<&[&str]>, binary: &Path, flags: &[String]) -> anyhow::Result<()> {
     if !nix::unistd::geteuid().is_root() {
         bail!("a lab creates network namespaces, which needs root privileges: run it as root");
     }
@@ -301,8 +308,8 @@ fn up(spec: &LabSpec, no_init: bool, binary: &Path, flags: &[String]) -> anyhow:
     for host in lab.hosts() {
         wait_until_ready(host)?;
     }
-    if !no_init {
-        init_cluster(&lab)?;
+    if let Some(init_flags) = init_flags {
+        init_cluster(&lab, init_flags)?;
     }
     println!(
         "lab {} is up after {:.1} s: {} hosts",
@@ -320,10 +327,12 @@ fn install(binary: &Path, path: &Path) -> std::io::Result<()> {
 }
 
 /// Initializes a cluster on the first host, and joins the other hosts with join tokens.
-fn init_cluster(lab: &Lab) -> anyhow::Result<()> {
+fn init_cluster(lab: &Lab, init_flags: &[&str]) -> anyhow::Result<()> {
     let Some((first, others)) = lab.hosts().split_first() else { return Ok(()) };
     let address = first.address.to_string();
-    run_client(first, &["swarm", "init", "--advertise-addr", &address])?;
+    let mut init = vec!["swarm", "init", "--advertise-addr", &address];
+    init.extend_from_slice(init_flags);
+    run_client(first, &init)?;
     println!("{} initialized the cluster", first.name);
     let token = |role: &str| {
         run_client(first, &["swarm", "join-token", "-q", role]).map(|token| token.trim().to_owned())

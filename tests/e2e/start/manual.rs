@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::support::transcript::{self, Step};
 use crate::support::{Client, Lab, eventually, tests_dir};
 
-const LAB_UP: &str = "drover lab up --managers 1 --workers 2 --egress --private-dir ~/notes";
+const LAB_UP: &str = "drover lab up --production --managers 1 --workers 2 --egress --private-dir ~/notes";
 const SPARE_UP: &str =
     "drover lab up --name spare --managers 1 --workers 0 --no-init --egress --private-dir ~/notes";
 /// The name of the second lab, and the prompt of its only host.
@@ -26,7 +26,12 @@ const FAILURE: &str = "[exit 1]";
 fn commands_of_the_tutorial_print_what_it_shows() {
     assert!(code_blocks("sh").contains(LAB_UP));
     let dir = copy_example();
-    let lab = Lab::start_for_faults_with("tutorial", 1, 2, &["--private-dir", dir.path().to_str().unwrap()]);
+    let lab = Lab::start_for_faults_with(
+        "tutorial",
+        1,
+        2,
+        &["--production", "--private-dir", dir.path().to_str().unwrap()],
+    );
     prepare_cluster(&lab);
     let blocks = code_blocks("console");
 
@@ -39,8 +44,12 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 fn whole_tutorial_ends_with_a_restore_on_a_new_address() {
     assert!(code_blocks("sh").contains(SPARE_UP));
     let (dir, home) = (copy_example(), tempfile::tempdir().unwrap());
-    let lab =
-        Lab::start_for_faults_with("tutorial-lost", 1, 2, &["--private-dir", dir.path().to_str().unwrap()]);
+    let lab = Lab::start_for_faults_with(
+        "tutorial-lost",
+        1,
+        2,
+        &["--production", "--private-dir", dir.path().to_str().unwrap()],
+    );
     let flags = ["--no-init", "--private-dir", dir.path().to_str().unwrap()];
     let spare = Lab::start_with("tutorial-spare", 1, 0, &flags);
     assert_ne!(lab.address("m1"), spare.address("m1"));

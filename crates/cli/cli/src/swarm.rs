@@ -14,6 +14,7 @@ mod leave;
 mod node_options;
 pub(crate) mod passphrase;
 pub(crate) mod patch;
+mod production;
 mod restore;
 mod settings;
 mod show_settings;

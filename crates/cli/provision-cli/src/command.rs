@@ -12,7 +12,7 @@ use provision::{Api, Host, Membership, NamedContext, Operation, PlanRequest, Pla
 use crate::binaries::Binaries;
 use crate::execution::{Execution, UNCHANGED, refusal};
 use crate::session::Session;
-use crate::{cluster, login, network_check};
+use crate::{cluster, login, network_check, preset};
 
 const TUNNEL_PORT_DEFAULT: u16 = 4790;
 
@@ -82,7 +82,8 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     let has_settings = spec != SwarmSpec::default() || !pools.is_empty();
     let mut init = InitRequest { default_addr_pool: pools, ..InitRequest::default() };
     init.address_pools().context("--default-addr-pool")?;
-    let tunnel_port = add_defaults(&mut spec, name)?;
+    add_name(&mut spec, name)?;
+    let tunnel_port = tunnel_port(&spec)?;
     let store = ContextStore::of_user()?;
     // A selection would redirect the user's scripts on this node, such as those of cron.
     let keeps_local_daemon = std::path::Path::new(DaemonHost::DEFAULT_SOCKET).exists()
@@ -101,10 +102,8 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     });
     let operation = Operation::Create { name: name.to_owned(), context: named, tunnel_port };
     let (planner, sessions) = check(operation, options, logins)?;
-    if restore.is_none() && !spec.labels.contains_key(label::PROXY_SUBNET.name) {
-        let subnet =
-            planner.proxy_subnet().context("no private subnet is free: name one with --proxy-subnet")?;
-        spec.labels.insert(label::PROXY_SUBNET.name.to_owned(), subnet);
+    if restore.is_none() {
+        preset::apply(&mut spec.labels, &planner.host_networks())?;
     }
     if init.default_addr_pool.is_empty() {
         init.default_addr_pool.extend(planner.address_pool());
@@ -139,14 +138,17 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     Ok(Outcome::Applied)
 }
 
-/// Adds the name, and the settings that no flag has set. Returns the port of tunnels, unless encryption is off.
-fn add_defaults(spec: &mut SwarmSpec, name: &str) -> Result<Option<u16>> {
+fn add_name(spec: &mut SwarmSpec, name: &str) -> Result<()> {
     let flag = spec.labels.insert(label::CLUSTER_NAME.name.to_owned(), name.to_owned());
     ensure!(flag.is_none_or(|flag| flag == name), "the first argument is the name: leave --name out");
-    for key in [label::DATA_PATH_ENCRYPTION.name, label::REFUSE_RISKS.name, label::CHECK_REQUESTS.name] {
-        spec.labels.entry(key.to_owned()).or_insert_with(|| true.to_string());
-    }
-    let labels = ClusterLabels::from(spec.labels.clone());
+    Ok(())
+}
+
+/// Validates the settings before any login. Returns the port of tunnels, unless a flag turns encryption off.
+fn tunnel_port(spec: &SwarmSpec) -> Result<Option<u16>> {
+    let mut labels = spec.labels.clone();
+    preset::apply(&mut labels, &[])?;
+    let labels = ClusterLabels::from(labels);
     labels.validate()?;
     let settings = labels.extensions();
     Ok(settings.encrypts_data_path.then_some(settings.tunnel_port.unwrap_or(TUNNEL_PORT_DEFAULT)))
@@ -282,14 +284,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn protections_are_on_unless_a_flag_switches_them_off() {
+    fn tunnel_port_is_opened_unless_a_flag_turns_encryption_off() {
         let mut spec = SwarmSpec::default();
+        assert_eq!(tunnel_port(&spec).unwrap(), Some(4790));
 
-        assert_eq!(add_defaults(&mut spec, "prod").unwrap(), Some(4790));
-        for key in [label::DATA_PATH_ENCRYPTION.name, label::REFUSE_RISKS.name, label::CHECK_REQUESTS.name] {
-            assert_eq!(spec.labels.insert(key.to_owned(), "false".to_owned()).unwrap(), "true");
-        }
-        assert_eq!(add_defaults(&mut spec, "prod").unwrap(), None);
-        assert!(add_defaults(&mut spec, "other").is_err());
+        spec.labels.insert(label::DATA_PATH_ENCRYPTION.name.to_owned(), "false".to_owned());
+
+        assert_eq!(tunnel_port(&spec).unwrap(), None);
+    }
+
+    #[test]
+    fn second_name_is_refused() {
+        let mut spec = SwarmSpec::default();
+        add_name(&mut spec, "prod").unwrap();
+
+        assert!(add_name(&mut spec, "prod").is_ok());
+        assert!(add_name(&mut spec, "other").is_err());
     }
 }

@@ -12,12 +12,18 @@ use super::encryption::{self, DesiredState, Output};
 use super::node_options::NodeOptions;
 use super::restore::RestoreOptions;
 use super::settings::Settings;
-use super::{advertised_address, join_token, patch, restore, trusted_proxies, unlock_key};
+use super::{advertised_address, join_token, patch, production, restore, trusted_proxies, unlock_key};
 
 /// Returns the flags for what a backup determines. The group that clap derives for [`Settings`] cannot stand for its
 /// flags: it is empty for a struct with a flattened field.
 fn not_with_restore() -> Vec<Id> {
-    let own = ["data_path_port", "default_addr_pool", "default_addr_pool_mask_length", "force_new_cluster"];
+    let own = [
+        "data_path_port",
+        "default_addr_pool",
+        "default_addr_pool_mask_length",
+        "force_new_cluster",
+        "production",
+    ];
     let settings = Settings::augment_args(Command::new("settings"));
     settings.get_arguments().map(|flag| flag.get_id().clone()).chain(own.map(Id::from)).collect()
 }
@@ -39,6 +45,8 @@ pub struct Arguments {
     /// Create a new single-node cluster from the state of this node, keeping every object
     #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port", "hold_format"])]
     force_new_cluster: bool,
+    #[arg(long, help = production::HELP, conflicts_with = "force_new_cluster")]
+    production: bool,
     /// Restore the swarm and its settings from a target (`s3://BUCKET/PREFIX`, `/DIRECTORY/`), a file of `swarm backup`, or standard input (`-`)
     #[arg(long, value_name = "FILE", conflicts_with_all = not_with_restore())]
     restore: Option<PathBuf>,
@@ -54,6 +62,10 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     arguments.restore_options.check_unused()?;
     let mut spec = SwarmSpec::default();
+    if arguments.production {
+        // The daemon refuses a proxy subnet that its host uses.
+        spec.labels = production::additions(&spec, &arguments.settings, &[])?;
+    }
     arguments.settings.apply(&mut spec);
     patch::check_supported(context, &spec.labels).await?;
     let is_locking = arguments.settings.autolock.unwrap_or(false);
@@ -84,11 +96,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         unlock_key::print_unlock_instructions(context).await?;
     }
     arguments.settings.webhook.send_trial(context, &request.spec).await;
-    match arguments.settings.data_path_encryption {
-        Some(true) => encryption::wait(context, DesiredState::Enabled, Output::Quiet).await,
-        None if !arguments.force_new_cluster => recommend_encryption(context, &arguments.settings).await,
-        Some(false) | None => Ok(()),
+    if production::is_on(&request.spec, label::DATA_PATH_ENCRYPTION.name) {
+        encryption::wait(context, DesiredState::Enabled, Output::Quiet).await?;
+    } else if arguments.settings.data_path_encryption.is_none() && !arguments.force_new_cluster {
+        recommend_encryption(context, &arguments.settings).await?;
     }
+    Ok(())
 }
 
 /// Names the ports if the daemon has not chosen the usual ones.

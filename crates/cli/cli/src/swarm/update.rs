@@ -3,17 +3,19 @@
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{Risk, Swarm, SwarmSpec};
+use engine_json::{Labels, Risk, Swarm, SwarmSpec};
 
 use super::encryption::{self, DesiredState, Output};
 use super::settings::Settings;
-use super::{Rotate, active_format, patch, trusted_proxies, unlock_key};
+use super::{Rotate, active_format, patch, production, trusted_proxies, unlock_key};
 
 /// Arguments of `swarm update`.
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
+    #[arg(long, help = production::HELP, conflicts_with = "rotate_data_path_keys")]
+    production: bool,
     /// Accept these comma-separated risks for this change
     #[arg(long, value_name = "RISK", value_delimiter = ',', conflicts_with = "rotate_data_path_keys")]
     accept_risk: Vec<Risk>,
@@ -26,11 +28,16 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    if arguments.settings.is_empty() && !arguments.rotate_data_path_keys {
+    if arguments.settings.is_empty() && !arguments.production && !arguments.rotate_data_path_keys {
         bail!("nothing to update: give at least one setting; 'drover swarm update --help' lists them");
     }
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
     let was_locking = swarm.spec.has_autolock();
+    let mut additions = Labels::new();
+    if arguments.production {
+        let used_networks = production::used_networks(context).await?;
+        additions = production::additions(&swarm.spec, &arguments.settings, &used_networks)?;
+    }
     let spec = if arguments.rotate_data_path_keys {
         // One request, so that a refused rotation changes no setting.
         let mut named = SwarmSpec::default();
@@ -41,6 +48,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     } else {
         let risks = patch::RiskOptions { accept_risk: arguments.accept_risk.clone(), refuse_risks: false };
         let (spec, warnings) = patch::store_with(context, &risks, |spec| {
+            for (name, value) in &additions {
+                spec.labels.entry(name.clone()).or_insert_with(|| value.clone());
+            }
             arguments.settings.apply(spec);
             Ok(())
         })
@@ -62,6 +72,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             .console
             .write_error_line("WARNING: --trusted-proxy-header has no effect without --trusted-proxies");
     }
+    if arguments.production {
+        production::report(&mut context.console, &additions, &spec)?;
+    }
     context.console.write_line("Swarm updated.")?;
     if spec.has_autolock() && !was_locking {
         unlock_key::print_unlock_instructions(context).await?;
@@ -70,12 +83,24 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.settings.hold_format.is_some() {
         active_format::print(context).await?;
     }
-    let switch = arguments
-        .settings
-        .data_path_encryption
-        .map(|is_on| if is_on { DesiredState::Enabled } else { DesiredState::Disabled });
+    if !arguments.detach {
+        wait_for_encryption(context, &arguments, &spec).await?;
+    }
+    Ok(())
+}
+
+/// Waits for the switch of encryption and for the new keys, if the command has asked for them.
+async fn wait_for_encryption(context: &mut Context, arguments: &Arguments, spec: &SwarmSpec) -> Result<()> {
+    let switch = match arguments.settings.data_path_encryption {
+        Some(true) => Some(DesiredState::Enabled),
+        Some(false) => Some(DesiredState::Disabled),
+        None if arguments.production && production::is_on(spec, label::DATA_PATH_ENCRYPTION.name) => {
+            Some(DesiredState::Enabled)
+        }
+        None => None,
+    };
     let rotation = arguments.rotate_data_path_keys.then_some(DesiredState::KeysReplaced);
-    for desired in switch.into_iter().chain(rotation).filter(|_| !arguments.detach) {
+    for desired in switch.into_iter().chain(rotation) {
         service_cli::until_interrupted(context, "drover info", tokio::signal::ctrl_c(), async |context| {
             encryption::wait(context, desired, Output::Progress).await
         })

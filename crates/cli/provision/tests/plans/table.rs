@@ -224,7 +224,8 @@ fn proxy_subnet_avoids_the_networks_of_all_hosts() {
         let mut fixture = Fixture::new(2);
         fixture.hosts[1].facts.system.addresses.push((address.parse().unwrap(), prefix));
 
-        assert_eq!(fixture.planner().unwrap().proxy_subnet().unwrap(), expected);
+        let used = fixture.planner().unwrap().host_networks();
+        assert_eq!(provision::proxy_subnet(&used).unwrap(), expected);
     }
 }
 
