@@ -1,19 +1,20 @@
-//! The demo: starts a cluster of five hosts on this machine, deploys a service, kills hosts, overloads a service,
-//! and prints how long recovery takes.
+//! The demo: starts a cluster of five hosts on this machine, creates a service, deploys a stack, scales it under
+//! load, kills hosts, and prints how long recovery takes.
 //!
 //! It uses only commands of the `drover` binary and published ports.
 
 pub mod cluster;
 mod requests;
-mod spike;
+mod stack;
 mod steps;
 
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use crate::{dist, program};
+use crate::{dist, sudo};
 use cluster::Cluster;
 
 /// Flags of the demo.
@@ -40,46 +41,45 @@ struct Step {
 
 const STEPS: &[Step] = &[
     Step {
-        title: "Five hosts: 3 managers and 2 workers, joined over mutual TLS",
+        title: "Five hosts: 3 managers and 2 workers, with the settings for production",
         hint: "the daemons' logs are /var/lib/drover-lab/LAB/hosts/HOST/daemon.log",
         run: steps::bring_up,
     },
     Step {
         title: "A service of 3 replicas, published on port 8080",
-        hint: "see `drover lab exec m1 -- drover service ps web --no-trunc`",
+        hint: "in `make shell`, see `drover service ps web --no-trunc`",
         run: steps::create,
     },
     Step {
         title: "Port 8080 of every host answers, from every replica",
-        hint: "see `drover lab exec m1 -- drover service ps web` and curl port 8080 of the hosts in `drover lab ps`",
+        hint: "in `make shell`, see `drover why` and `curl localhost:8080`",
         run: steps::request_every_host,
     },
     Step {
-        title: "Scale to 10 replicas",
-        hint: "see `drover lab exec m1 -- drover service ps web --no-trunc`",
-        run: steps::scale,
+        title: "A stack from a compose file",
+        hint: "in `make shell`, see `drover stack ps shop --no-trunc`",
+        run: stack::deploy,
+    },
+    Step {
+        title: "Scale from 2 to 10 replicas under load: requests wait in the proxy, and none fails",
+        hint: "in `make shell`, see `drover service why shop_web`",
+        run: stack::scale_under_load,
     },
     Step {
         title: "Kill the leader's daemon: the cluster stays available, no container stops, the daemon catches up",
-        hint: "see `drover lab exec m2 -- drover node ls` and the managers' daemon.log",
+        hint: "the managers' logs are /var/lib/drover-lab/LAB/hosts/HOST/daemon.log",
         run: steps::kill_leader,
     },
     Step {
-        title: "A traffic spike: requests wait in the proxy while autoscaling adds replicas",
-        hint: "see `drover lab exec m1 -- drover service why shop`",
-        run: spike::run,
-    },
-    Step {
         title: "Kill a worker host under load: its replicas are replaced on other hosts",
-        hint: "see `drover lab exec m1 -- drover service ps web` and `drover lab ps`",
+        hint: "in `make shell`, see `drover service ps shop_web`",
         run: steps::kill_worker,
     },
-    Step { title: "The lab keeps running", hint: "", run: steps::print_next_steps },
 ];
 
 /// Runs all steps, and leaves the lab running.
 pub fn run(arguments: Arguments) -> Result<()> {
-    require_root()?;
+    sudo::keep_authenticated();
     let drover = match arguments.drover {
         Some(path) => std::fs::canonicalize(&path).with_context(|| format!("find {}", path.display()))?,
         None => {
@@ -87,31 +87,53 @@ pub fn run(arguments: Arguments) -> Result<()> {
             dist::run(dist::Arguments { quick: true })?
         }
     };
+    if !sudo::is_root() {
+        let mut demo = sudo::xtask();
+        demo.args(["demo", "--name", &arguments.name, "--drover"]).arg(drover);
+        if arguments.egress {
+            demo.arg("--egress");
+        }
+        return Err(demo.exec()).context("start sudo");
+    }
     let mut cluster = Cluster::new(drover, arguments.name);
     cluster.has_egress = arguments.egress;
     let started = Instant::now();
     for (index, step) in STEPS.iter().enumerate() {
         println!("\n=== {}. {}", index + 1, step.title);
-        let failed = || {
+        (step.run)(&mut cluster).with_context(|| {
+            let clean = make_command(&cluster, "clean-lab");
             format!(
-                "step {} failed\nhint: {}\nthe lab keeps running for inspection; take it down with: {} lab down --name {}",
+                "step {} failed\nhint: {}\nthe lab keeps running until `{clean}`\ncause",
                 index + 1,
-                step.hint,
-                cluster.drover().display(),
-                cluster.name()
+                step.hint
             )
-        };
-        let failed = failed();
-        (step.run)(&mut cluster).context(failed)?;
+        })?;
     }
     println!("\nall steps passed; {} in total", format_seconds(started.elapsed()));
+    print_next_steps(&cluster);
     Ok(())
+}
+
+fn print_next_steps(cluster: &Cluster) {
+    println!("\nThe lab keeps running: http://{}:{}/", cluster.hosts["m1"], steps::PORT);
+    if !cluster.has_egress {
+        println!("It cannot pull public images; that of `make demo EGRESS=1` can.");
+    }
+    println!("  {}        # a shell on m1; try `drover service ls`", make_command(cluster, "shell"));
+    println!("  {}    # removes the lab with its processes and files", make_command(cluster, "clean-lab"));
+}
+
+/// Returns the command that runs a target of the Makefile for this lab.
+fn make_command(cluster: &Cluster, target: &str) -> String {
+    match cluster.name() {
+        "lab" => format!("make {target}"),
+        name => format!("make {target} NAME={name}"),
+    }
 }
 
 /// Fails unless this process runs as root, which creating namespaces requires.
 pub fn require_root() -> Result<()> {
-    let user = program::output(std::process::Command::new("id").arg("-u"))?;
-    if user.trim() != "0" {
+    if !sudo::is_root() {
         bail!("this creates network namespaces and containers, which requires root");
     }
     Ok(())

@@ -17,8 +17,6 @@ pub struct Cluster {
     name: String,
     /// Addresses by host name.
     pub hosts: BTreeMap<String, Ipv4Addr>,
-    /// Hosts that were killed and not started again.
-    pub killed_hosts: BTreeSet<String>,
     /// Set if the hosts reach the networks of this machine.
     pub has_egress: bool,
 }
@@ -33,7 +31,7 @@ pub struct Replica {
 impl Cluster {
     /// Returns a handle on a lab that does not exist yet.
     pub fn new(drover: PathBuf, name: String) -> Self {
-        Self { drover, name, hosts: BTreeMap::new(), killed_hosts: BTreeSet::new(), has_egress: false }
+        Self { drover, name, hosts: BTreeMap::new(), has_egress: false }
     }
 
     pub fn drover(&self) -> &Path {
@@ -100,10 +98,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the addresses of all running hosts except `excluded`.
-    pub fn running_hosts_except(&self, excluded: &str) -> Vec<Ipv4Addr> {
-        let is_running = |host: &&String| *host != excluded && !self.killed_hosts.contains(*host);
-        self.hosts.keys().filter(is_running).map(|host| self.hosts[host]).collect()
+    /// Returns the addresses of all hosts except `excluded`.
+    pub fn addresses_except(&self, excluded: &str) -> Vec<Ipv4Addr> {
+        self.hosts.keys().filter(|host| *host != excluded).map(|host| self.hosts[host]).collect()
     }
 
     /// Returns the manager status of each manager by name, as `node ls` on `host` prints it.

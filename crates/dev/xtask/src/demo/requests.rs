@@ -11,14 +11,13 @@ use anyhow::{Context, Result, bail};
 
 use crate::http::{Body, Connection};
 
-pub const PORT: u16 = 8080;
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// Up to a hundred requests per second to each host: enough to notice an interruption, without loading the machine.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Sends a request to a host's published port, and returns the fields of the response.
-pub fn request(host: Ipv4Addr) -> Result<BTreeMap<String, String>> {
-    let address = SocketAddr::from((host, PORT));
+pub fn request(host: Ipv4Addr, port: u16) -> Result<BTreeMap<String, String>> {
+    let address = SocketAddr::from((host, port));
     let response = Connection::connect_tcp(address, TIMEOUT)
         .and_then(|mut connection| connection.request("GET", "/", &Body::Empty))
         .with_context(|| format!("request http://{address}/"))?;
@@ -47,11 +46,11 @@ pub struct RequestStats {
 
 impl RequestLoop {
     /// Starts one thread per host.
-    pub fn start(hosts: &[Ipv4Addr]) -> Self {
+    pub fn start(hosts: &[Ipv4Addr], port: u16) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let start = |host: &Ipv4Addr| {
             let (host, stop) = (*host, Arc::clone(&stop));
-            thread::spawn(move || send_requests(host, &stop))
+            thread::spawn(move || send_requests(host, port, &stop))
         };
         let threads = hosts.iter().map(start).collect();
         Self { stop, threads }
@@ -73,12 +72,12 @@ impl RequestLoop {
     }
 }
 
-fn send_requests(host: Ipv4Addr, stop: &AtomicBool) -> RequestStats {
+fn send_requests(host: Ipv4Addr, port: u16, stop: &AtomicBool) -> RequestStats {
     let mut stats = RequestStats::default();
     let mut last_response = Instant::now();
     while !stop.load(Ordering::Relaxed) {
         stats.sent += 1;
-        match request(host) {
+        match request(host, port) {
             Ok(_) => {
                 stats.longest_interruption = stats.longest_interruption.max(last_response.elapsed());
                 last_response = Instant::now();

@@ -1,4 +1,4 @@
-//! The implementation of each step.
+//! The steps that start the cluster, create a service, and kill hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -7,12 +7,13 @@ use anyhow::{Context, Result, bail};
 
 use super::cluster::Cluster;
 use super::requests::{self, RequestLoop};
+use super::stack::{self, REPLICAS_SCALED};
 use super::{format_seconds, wait_for};
 use crate::program;
 
 const SERVICE: &str = "web";
 const REPLICAS: usize = 3;
-const REPLICAS_SCALED: usize = 10;
+pub const PORT: u16 = 8080;
 /// Enough requests that a replica without a response is a fault and not chance: (2/3)^60 is below one in a billion.
 const REQUESTS_PER_HOST_MAX: usize = 60;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -23,25 +24,19 @@ pub fn bring_up(cluster: &mut Cluster) -> Result<()> {
         println!("a lab called {} exists; taking it down first", cluster.name());
         program::output(&mut cluster.lab_command("down"))?;
     }
-    let started = Instant::now();
-    program::run(
-        cluster
-            .lab_command("up")
-            .args(["--managers", "3", "--workers", "2"])
-            .args(cluster.has_egress.then_some("--egress")),
-    )?;
+    let mut flags = vec!["--production", "--managers", "3", "--workers", "2"];
+    if cluster.has_egress {
+        flags.push("--egress");
+    }
+    println!("$ drover lab up {}", flags.join(" "));
+    program::run(cluster.lab_command("up").args(flags))?;
     cluster.find_hosts()?;
-    let count = cluster.hosts.len();
-    wait_for(&format!("{count} nodes ready"), TIMEOUT, || {
-        Ok((cluster.ready_nodes("m1")? == count).then_some(()))
-    })?;
-    println!("five hosts, one cluster: {}", format_seconds(started.elapsed()));
     cluster.run_on("m1", &["node", "ls"])
 }
 
 pub fn create(cluster: &mut Cluster) -> Result<()> {
     let replicas = REPLICAS.to_string();
-    let publish = format!("{0}:{0}", requests::PORT);
+    let publish = format!("{PORT}:{PORT}");
     let args = [
         "service",
         "create",
@@ -64,25 +59,18 @@ pub fn request_every_host(cluster: &mut Cluster) -> Result<()> {
     for (host, address) in &cluster.hosts {
         let mut responses: BTreeMap<String, usize> = BTreeMap::new();
         for _ in 0..REQUESTS_PER_HOST_MAX {
-            let fields = requests::request(*address)?;
+            let fields = requests::request(*address, PORT)?;
             let field = |name: &str| fields.get(name).map_or("?", String::as_str);
             *responses.entry(format!("{SERVICE}.{} on {}", field("slot"), field("node"))).or_default() += 1;
         }
         let summary: Vec<String> =
             responses.iter().map(|(replica, count)| format!("{replica} ×{count}")).collect();
         let note = if nodes.contains(host.as_str()) { "" } else { "  (runs no replica itself)" };
-        println!("{host} {address}:{} → {}{note}", requests::PORT, summary.join(", "));
+        println!("{host} {address}:{PORT} → {}{note}", summary.join(", "));
         if responses.len() < replicas.len() {
             bail!("only {} of {} replicas answered through {host}", responses.len(), replicas.len());
         }
     }
-    Ok(())
-}
-
-pub fn scale(cluster: &mut Cluster) -> Result<()> {
-    let args = ["service", "scale", &format!("{SERVICE}={REPLICAS_SCALED}")];
-    let time = cluster.run_until_replicas("m1", &args, SERVICE, REPLICAS_SCALED)?;
-    println!("{REPLICAS_SCALED}/{REPLICAS_SCALED} running after {}", format_seconds(time));
     Ok(())
 }
 
@@ -93,7 +81,7 @@ pub fn kill_leader(cluster: &mut Cluster) -> Result<()> {
     let leader = leader.context("`drover node ls` names no leader")?;
     let other_manager = managers.keys().find(|name| **name != leader).context("there is only one manager")?;
     let pids_before = cluster.replica_pids()?;
-    let stream = RequestLoop::start(&cluster.running_hosts_except(&leader));
+    let stream = RequestLoop::start(&cluster.addresses_except(&leader), stack::PORT);
 
     println!("$ drover lab kill --daemon {leader}");
     program::run(cluster.lab_command("kill").args(["--daemon", &leader]))?;
@@ -102,7 +90,7 @@ pub fn kill_leader(cluster: &mut Cluster) -> Result<()> {
         program::output(&mut cluster.command_on(other_manager, &create)).map(|_| Some(()))
     })?;
     println!("the next write was accepted through {other_manager} after {}", format_seconds(time));
-    cluster.wait_for_replicas(other_manager, SERVICE, REPLICAS_SCALED, |_| true)?;
+    cluster.wait_for_replicas(other_manager, stack::SERVICE, REPLICAS_SCALED, |_| true)?;
     let stats = stream.stop();
     let pids_after = cluster.replica_pids()?;
     println!(
@@ -134,18 +122,17 @@ pub fn kill_leader(cluster: &mut Cluster) -> Result<()> {
 }
 
 pub fn kill_worker(cluster: &mut Cluster) -> Result<()> {
-    let replicas = cluster.running_replicas("m1", SERVICE)?;
+    let replicas = cluster.running_replicas("m1", stack::SERVICE)?;
     let replicas_on = |host: &str| replicas.iter().filter(|replica| replica.node == host).count();
     let workers = cluster.hosts.keys().filter(|host| host.starts_with('w'));
     let worker = workers.max_by_key(|host| replicas_on(host)).context("the lab has no worker")?.clone();
     let lost_replicas = replicas_on(&worker);
-    let stream = RequestLoop::start(&cluster.running_hosts_except(&worker));
+    let stream = RequestLoop::start(&cluster.addresses_except(&worker), stack::PORT);
 
     println!("$ drover lab kill {worker}        # {lost_replicas} replicas run there");
     let started = Instant::now();
     program::run(cluster.lab_command("kill").arg(&worker))?;
-    cluster.killed_hosts.insert(worker.clone());
-    cluster.wait_for_replicas("m1", SERVICE, REPLICAS_SCALED, |replicas| {
+    cluster.wait_for_replicas("m1", stack::SERVICE, REPLICAS_SCALED, |replicas| {
         replicas.iter().all(|replica| replica.node != worker)
     })?;
     println!(
@@ -157,44 +144,5 @@ pub fn kill_worker(cluster: &mut Cluster) -> Result<()> {
     if stats.sent == stats.failed {
         bail!("no request was answered");
     }
-    cluster.run_on("m1", &["service", "ps", SERVICE, "--filter", "desired-state=running"])
-}
-
-pub fn print_next_steps(cluster: &mut Cluster) -> Result<()> {
-    let dir = cluster.drover().parent().context("the binary has no parent directory")?.display();
-    let name_flag =
-        if cluster.name() == "lab" { String::new() } else { format!(" --name {}", cluster.name()) };
-    let mut lines = vec![
-        (format!("export PATH={dir}:$PATH"), "add drover to the PATH".to_owned()),
-        (format!("drover lab ps{name_flag}"), "the hosts".to_owned()),
-        (format!("drover lab exec{name_flag} m1 -- drover node ls"), "any command on a host".to_owned()),
-        (
-            format!("drover lab exec{name_flag} m1 -- docker service ps {SERVICE}"),
-            "the docker client, too".to_owned(),
-        ),
-    ];
-    if let Some((host, address)) =
-        cluster.hosts.iter().find(|(host, _)| !cluster.killed_hosts.contains(*host))
-    {
-        lines.push((
-            format!("curl http://{address}:{}/", requests::PORT),
-            format!("port of {host}, from this machine"),
-        ));
-    }
-    for host in &cluster.killed_hosts {
-        lines.push((format!("drover lab start{name_flag} {host}"), "start the killed host again".to_owned()));
-    }
-    lines.push((
-        format!("drover lab down{name_flag}"),
-        "remove the lab and all of its processes and files".to_owned(),
-    ));
-    for (command, description) in lines {
-        println!("{command:<56}  # {description}");
-    }
-    if !cluster.has_egress {
-        println!(
-            "\nThis lab cannot pull public images; one of `make demo EGRESS=1` or `drover lab up --egress` can."
-        );
-    }
-    Ok(())
+    cluster.run_on("m1", &["service", "ps", stack::SERVICE, "--filter", "desired-state=running"])
 }
