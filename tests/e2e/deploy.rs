@@ -16,4 +16,3 @@ mod stacks;
 mod start_order;
 mod update_assets;
 mod update_order;
-mod zero_downtime;

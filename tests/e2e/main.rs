@@ -14,6 +14,7 @@ mod operate;
 mod previous_release;
 mod repair;
 mod services;
+mod smoke;
 mod start;
 mod storage;
 mod support;

@@ -1,6 +1,5 @@
 //! The first steps of a user: the tutorial, common container tutorials, and labs.
 
-mod first_steps;
 mod lab_egress;
 mod lab_isolation;
 pub mod manual;

@@ -15,7 +15,7 @@ const LONG: &[&str] = &[
     "storage::backup_volumes::backups_continue",
     "images::build_cache_property::",
     "containers::daemon_crashes::two_hundred_containers",
-    "repair::leader_failure::repeated_elections",
+    "repair::elections::",
     "start::manual::whole_tutorial",
     "operate::node_drain::ten_rounds",
     "operate::planned_restart::single_manager",

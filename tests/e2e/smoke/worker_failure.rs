@@ -8,7 +8,9 @@ const PORT: u16 = 8080;
 
 #[test]
 fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
-    let lab = Lab::start_for_faults("worker", 3, 2);
+    let lab = Lab::start_for_faults_with("worker", 3, 2, &["--production"]);
+    // With the default, a busy machine can take other nodes down too.
+    lab.drover("m1", "swarm update --dispatcher-heartbeat 2s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");
     let (before, _) = web.wait_until_running(10);
     let lost_tasks = before.iter().filter(|task| task.node == "w2").count();

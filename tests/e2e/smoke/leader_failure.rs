@@ -1,17 +1,14 @@
 //! Failures of the leader, and of all managers at once.
 
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use crate::support::{Lab, Load, Service, eventually, eventually_within, fetch, format_duration};
+use crate::support::{Lab, Load, Service, eventually, fetch, format_duration};
 
-/// Limits the number of elections. Among many, one term might by chance be long enough to detect a dead node.
-const DETECTION_SECONDS_MAX: u64 = 90;
 const PORT: u16 = 8080;
 
 #[test]
 fn killing_the_leader_loses_no_container_no_request_and_no_write() {
-    let lab = Lab::start_for_faults("leader", 3, 2);
+    let lab = Lab::start_for_faults_with("leader", 3, 2, &["--production"]);
     // The first leader has to return before it counts as down. The last step waits for that timeout.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 2s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");
@@ -109,25 +106,4 @@ fn tasks_of_a_leader_that_stays_down_are_rescheduled(lab: &Lab) {
     web.wait_until_running(10);
     web.remove();
     lab.wait_until_clean();
-}
-
-#[test]
-fn repeated_elections_do_not_prevent_the_detection_of_a_dead_node() {
-    // A freeze causes an election, and the next one comes before any timeout of the new leader.
-    const FREEZE: Duration = Duration::from_millis(2200);
-    const TERM: Duration = Duration::from_secs(4);
-    let lab = Lab::start_for_faults("elections", 3, 2);
-
-    lab.run_lab("kill", &["w1"]).success();
-
-    eventually_within(DETECTION_SECONDS_MAX, "w1 is down", || {
-        let leader = lab.leader("m1")?;
-        lab.run_lab("pause", &[&leader]).success();
-        sleep(FREEZE);
-        lab.run_lab("resume", &[&leader]).success();
-        sleep(TERM);
-        let nodes = lab.nodes("m1")?;
-        assert_eq!(nodes["w2"].0, "Ready");
-        if nodes["w1"].0 == "Down" { Ok(()) } else { Err(format!("{nodes:?}")) }
-    });
 }

@@ -1,0 +1,10 @@
+//! The tests of `make test`: services, stacks, scaling under load, and failover, with the production preset.
+//!
+//! They need only what the demo needs: the set `demo` of `deploy/packages.txt`, and the built-in image `drover/whoami`.
+
+mod first_steps;
+mod leader_failure;
+mod preset;
+mod stacks;
+mod worker_failure;
+mod zero_downtime;
