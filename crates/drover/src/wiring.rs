@@ -232,7 +232,11 @@ async fn open_images(config: &Config, engine_id: &str, peers: ContentExchange) -
     let images = ImageStore::open(images).await.context("open the images")?;
     let own_binary = std::env::current_exe().context("find this program")?;
     let name = embedded_image::NAME.parse().context("name the embedded image")?;
-    images.install_embedded(&name, &own_binary).await.context("install the embedded image")?;
+    let digest_cache = std::env::var_os("DROVER_DIGEST_CACHE").map(Into::into);
+    images
+        .install_embedded_with(&name, &own_binary, digest_cache)
+        .await
+        .context("install the embedded image")?;
     Ok(images)
 }
 

@@ -28,7 +28,7 @@ pub fn drover() -> PathBuf {
         return binary;
     }
     let binary = profile_dir().join("drover");
-    assert!(binary.is_file(), "{} does not exist: `cargo build -p drover` builds it", binary.display());
+    assert!(binary.is_file(), "{} does not exist: `cargo build --bin drover` builds it", binary.display());
     binary
 }
 
@@ -102,6 +102,9 @@ impl Lab {
         let host_counts = ["--managers", &managers, "--workers", &workers];
         let mut up = lab.lab_command("up");
         up.args(host_counts).args(flags).envs(variables.iter().copied());
+        let digest_cache = profile_dir().join("digest-cache");
+        fs::create_dir_all(&digest_cache).unwrap();
+        up.env("DROVER_DIGEST_CACHE", digest_cache);
         CommandOutput::run(&mut up).success();
         lab.addresses =
             CommandOutput::run(&mut lab.lab_command("ps")).success().lines().filter_map(address).collect();

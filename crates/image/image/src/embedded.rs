@@ -31,8 +31,19 @@ impl ImageStore {
     /// The layer contains a hard link to the program if possible, so that daemon and containers share its pages in
     /// memory. Does not read the program if it is already installed and unchanged.
     pub async fn install_embedded(&self, name: &Reference, file: &Path) -> Result<Image, Error> {
+        self.install_embedded_with(name, file, None).await
+    }
+
+    /// Like [`install_embedded`](Self::install_embedded), with a directory in which the stores of one machine share the
+    /// digests of static programs. Hashing an unoptimized binary takes a second, and tests start hundreds of daemons.
+    pub async fn install_embedded_with(
+        &self,
+        name: &Reference,
+        file: &Path,
+        digest_cache: Option<PathBuf>,
+    ) -> Result<Image, Error> {
         let (images, name, file) = (self.clone(), name.clone(), file.to_owned());
-        run_blocking(move || images.install_blocking(&name, &file)).await
+        run_blocking(move || images.install_blocking(&name, &file, digest_cache.as_deref())).await
     }
 
     /// Returns the modification time of an embedded image's program, in nanoseconds since 1970, or `None` for other
@@ -48,7 +59,12 @@ impl ImageStore {
         self.find(&name.to_string()).filter(|image| image.id == id)
     }
 
-    fn install_blocking(&self, name: &Reference, file: &Path) -> Result<Image, Error> {
+    fn install_blocking(
+        &self,
+        name: &Reference,
+        file: &Path,
+        digest_cache: Option<&Path>,
+    ) -> Result<Image, Error> {
         let mut program = File::open(file).map_err(disk_error("open", file))?;
         let metadata = program.metadata().map_err(disk_error("read", file))?;
         if let Some(image) = self.find_installed(name, &metadata) {
@@ -59,7 +75,13 @@ impl ImageStore {
             Vec::new()
         });
         let tar = LayerTar::of(metadata.len(), &libraries).map_err(disk_error("read", file))?;
-        let diff_id = tar.digest(&mut program).map_err(disk_error("read", file))?;
+        let diff_id = match digest_cache {
+            Some(cache) if libraries.is_empty() => {
+                tar.cached_digest(&mut program, &cache.join(cache_key(&metadata)))
+            }
+            Some(_) | None => tar.digest(&mut program),
+        };
+        let diff_id = diff_id.map_err(disk_error("read", file))?;
         let pin = self.inner.layers.pin(diff_id);
         if self.inner.layers.get(diff_id).is_none() {
             let staging = self.inner.layers.create_staging()?;
@@ -106,6 +128,12 @@ fn fingerprint(id: Digest, metadata: &fs::Metadata) -> EmbeddedSource {
         size_bytes: metadata.len(),
         modified_ns,
     }
+}
+
+/// Returns a file name that changes whenever the [`fingerprint`] of a program does.
+fn cache_key(metadata: &fs::Metadata) -> String {
+    let modified = format!("{}.{:09}", metadata.mtime(), metadata.mtime_nsec());
+    format!("{}-{}-{}-{modified}", metadata.dev(), metadata.ino(), metadata.len())
 }
 
 /// The tar stream from which the layer would have been unpacked. It is never stored, but determines the layer's digest,
@@ -185,6 +213,18 @@ impl LayerTar {
             (tar_file.header.as_bytes().len() + tar_file.padding.len()) as u64 + tar_file.size
         };
         self.files.iter().map(length).sum()
+    }
+
+    fn cached_digest(&self, program: &mut File, entry: &Path) -> io::Result<Digest> {
+        // An entry that another process is still writing is too short to be parsed.
+        if let Ok(digest) = fs::read_to_string(entry).unwrap_or_default().parse() {
+            return Ok(digest);
+        }
+        let digest = self.digest(program)?;
+        if let Err(error) = fs::write(entry, digest.to_string()) {
+            tracing::debug!(entry = %entry.display(), %error, "the digest of the program was not cached");
+        }
+        Ok(digest)
     }
 
     fn digest(&self, program: &mut File) -> io::Result<Digest> {

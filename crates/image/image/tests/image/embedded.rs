@@ -101,6 +101,28 @@ async fn embedded_image_saves_and_loads_like_any_other() {
 }
 
 #[tokio::test]
+async fn digest_cache_does_not_change_the_id() {
+    let (store, cache) = (TestStore::open().await, tempfile::tempdir().unwrap());
+
+    for content in ["first program", "second program"] {
+        let program = write_program(&store, content.as_bytes());
+        let expected = store.images.install_embedded(&name(), &program).await.unwrap().id;
+        let install_elsewhere = async || {
+            let (other, cache) = (TestStore::open().await, Some(cache.path().to_owned()));
+            other.images.install_embedded_with(&name(), &program, cache).await.unwrap().id
+        };
+
+        assert_eq!(install_elsewhere().await, expected, "without an entry");
+        assert_eq!(install_elsewhere().await, expected, "with an entry");
+        for entry in fs::read_dir(cache.path()).unwrap() {
+            fs::write(entry.unwrap().path(), "sha256:12").unwrap();
+        }
+        assert_eq!(install_elsewhere().await, expected, "with an incomplete entry");
+    }
+    assert_eq!(fs::read_dir(cache.path()).unwrap().count(), 2);
+}
+
+#[tokio::test]
 async fn missing_program_is_named() {
     let store = TestStore::open().await;
 
