@@ -67,16 +67,16 @@ fn definition() -> clap::Command {
     cli::command_help::add_to(cli::allow_hyphen_values(Program::command()))
 }
 
-/// Parses the commands that run once per container, or per command in a lab, without the [`definition`] of all others,
+/// Parses the commands that run once per container, or again and again in scripts, without the [`definition`] of all others,
 /// which takes 4 ms and 2 MiB. Returns `None` for other commands, for errors and for help.
 fn parse_frequent_command(args: &[OsString]) -> Option<clap::ArgMatches> {
     let command = match args.get(1)?.to_str()? {
         "run" => cli::RunArguments::augment_args(clap::Command::new("run")),
         "whoami" => whoami::Args::augment_args(clap::Command::new("whoami")),
-        "lab" if args.get(2)? == "exec" => {
-            lab_command::Command::augment_subcommands(clap::Command::new("lab"))
+        "lab" => {
+            lab_command::Command::augment_subcommands(clap::Command::new("lab").subcommand_required(true))
         }
-        _ => return None,
+        name => cli::Command::frequent_group(name)?,
     };
     let program = cli::ConnectionFlags::augment_args(clap::Command::new("drover"));
     program.subcommand(cli::allow_hyphen_values(command)).try_get_matches_from(args).ok()
@@ -316,6 +316,17 @@ mod tests {
             "lab",
             "lab exec --help",
             "lab exec --name a m1 -- ls --help",
+            "lab ps",
+            "network ls -q",
+            "node update --label-add -a=b m1",
+            "service",
+            "service help",
+            "service ls -H tcp://a:1",
+            "service create --name a --name b --host a:1.2.3.4 image ls --help",
+            "service logs --tail -1 web",
+            "stack deploy -c - shop",
+            "swarm join-token -q worker",
+            "volume ls",
         ] {
             let args: Vec<OsString> = format!("drover {line}").split(' ').map(OsString::from).collect();
             let expected = definition().try_get_matches_from(&args).ok().map(describe);

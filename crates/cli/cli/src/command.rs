@@ -121,6 +121,21 @@ pub enum Command {
 }
 
 impl Command {
+    /// Returns the definition of a group of commands that scripts poll, without building those of all others. It is meant
+    /// for parsing only: its help is incomplete.
+    pub fn frequent_group(name: &str) -> Option<clap::Command> {
+        let group = |name: &'static str| clap::Command::new(name).subcommand_required(true);
+        match name {
+            "network" => Some(network::Command::augment_subcommands(group("network"))),
+            "node" => Some(node::Command::augment_subcommands(group("node"))),
+            "service" => Some(service::Command::augment_subcommands(group("service"))),
+            "stack" => Some(stack::Command::augment_subcommands(group("stack"))),
+            "swarm" => Some(swarm::Command::augment_subcommands(group("swarm"))),
+            "volume" => Some(container_cli::volume::Command::augment_subcommands(group("volume"))),
+            _ => None,
+        }
+    }
+
     pub(crate) async fn run(self, context: &mut Context, program: fn() -> clap::Command) -> Result<()> {
         match self {
             Self::Cluster(command) => Box::pin(command.run(context)).await,
