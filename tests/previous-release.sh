@@ -4,7 +4,7 @@
 # the sources from git and builds the binary; both stay in the target directory.
 set -eu
 
-commit=50f022adfbe813e02c3d68633d5d07e3dc37b84d
+commit=ac3f78749e2126bc8f84230224db084a1f6d408a
 
 fail() { echo "error: $*" >&2 && exit 1; }
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND…" >&2 && exit 2; }

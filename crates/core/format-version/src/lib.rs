@@ -30,6 +30,8 @@ impl FormatVersion {
     pub const CURRENT: Self = Self::V5;
     /// The oldest version with which this binary works in one cluster.
     pub const PREVIOUS: Self = Self::V4;
+    /// The version of the previous release. It never changes, and equals [`Self::CURRENT`] until something is added.
+    pub const RELEASED: Self = Self::V5;
 
     /// Returns the version with this number. Zero, the value of an absent field, is the first version.
     pub fn new(number: u32) -> Self {

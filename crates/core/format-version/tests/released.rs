@@ -7,12 +7,13 @@ use std::path::Path;
 use format_version::FormatVersion;
 
 /// The digests of the declarations in `proto/`, the labels, and the members of records, by version from 1. A row is added
-/// when the next version begins.
-const DIGESTS: [[u64; 3]; FormatVersion::CURRENT.number() as usize - 1] = [
+/// at each release.
+const DIGESTS: [[u64; 3]; FormatVersion::RELEASED.number() as usize] = [
     [0x174e_3fe7_5b8a_66e0, 0x4a1f_6245_dc15_2509, 0xcbf2_9ce4_8422_2325],
     [0xe674_766f_14bf_3694, 0x7f94_329f_b857_c20a, 0x98cb_1651_e49a_620b],
     [0xe303_e481_cbc3_028d, 0x9185_e469_2538_b62d, 0xcbf2_9ce4_8422_2325],
     [0xd1f5_f4c3_9c01_4d18, 0x4663_4331_f8e4_76c8, 0x3af8_d02c_19d9_e8db],
+    [0x95ca_d38c_47f5_96cf, 0x4b30_b857_6677_93dd, 0x8116_ebc6_ec7a_7ac1],
 ];
 
 /// Returns the lines of a file of the repository, without comments.
@@ -64,7 +65,7 @@ fn released_format_versions_are_unchanged() {
                 "the {name} of the released format version {version} have changed, to the digest {:#x}: list \
                  additions under version {}",
                 digest(list),
-                FormatVersion::CURRENT
+                FormatVersion::RELEASED.number() + 1
             );
         }
     }

@@ -9,18 +9,18 @@ use label::{CATALOGUE, Change, Group, Label, Object, Type};
 const MARKER: &str = "<!-- The rest is generated from crates/core/label/src/catalogue.rs by `UPDATE_GOLDEN=1 cargo test -p label`. -->\n";
 
 #[test]
-fn new_labels_and_route_options_have_the_current_format_version() {
+fn new_labels_and_route_options_have_an_unreleased_format_version() {
     let released = include_str!("released.txt").lines().filter(|line| !line.starts_with('#'));
     let released: BTreeSet<String> = released.map(str::to_owned).collect();
 
-    let earlier = CATALOGUE.iter().filter(|label| label.since != FormatVersion::CURRENT);
+    let earlier = CATALOGUE.iter().filter(|label| label.since <= FormatVersion::RELEASED);
     let earlier = earlier.map(|label| match label.value {
         Type::Choice(words) => format!("{} {} {}", label.since, label.name, words.join(" ")),
         _ => format!("{} {}", label.since, label.name),
     });
 
     let differences = &released ^ &earlier.collect();
-    assert!(differences.is_empty(), "a new label needs the current format version: {differences:?}");
+    assert!(differences.is_empty(), "a new label needs an unreleased format version: {differences:?}");
 }
 
 #[test]
