@@ -372,7 +372,7 @@ impl WorkerEnvironment for FakeHost {
         }));
         self.0.state().tls = Some(tls.clone());
         self.0.state().tunnel = Some(TunnelHandle::new(node));
-        Box::pin(self.0.images().track())
+        Box::pin(std::future::pending())
     }
 
     fn disconnect(&self, _reason: Disconnect) {}
