@@ -315,7 +315,7 @@ impl agent::Runtime for FakeRuntime {
         let node = testkit::notation::node(&self.host.to_string());
         let mut description = *node.description.expect("the notation describes nodes");
         let version = self.state().format_version.unwrap_or(FormatVersion::CURRENT);
-        description.engine.plugins = vec![Plugin::format(version), Plugin::encryption()];
+        description.engine.plugins = vec![Plugin::format(version), Plugin::encryption(), Plugin::host_ip()];
         description
     }
 
