@@ -77,6 +77,24 @@ if ((version >= 4)); then
     service --name fenced --replicas 0 --fencing-timeout 30s stored/tiny:1 /busybox true
 fi
 
+deploy() {
+    echo "services: {api: {image: 'localhost:5000/stored/tiny:1', environment: [VERSION=$1], deploy: {replicas: 0}}}" \
+        >"$work/compose.yaml"
+    drover stack deploy --detach=false -c "$work/compose.yaml" shop
+}
+if ((version >= 5)); then
+    wait_for 'w1 .*Down' node ls
+    deploy 1
+    drover swarm update --name stored
+    drover user update --grant-add secret=password deployer
+    drover registry login --username ci --password stored --stack shop localhost:5000
+    echo 'a passphrase that protects nothing' >"$work/passphrase"
+    on m1 mkdir /run/backups
+    # With this schedule, a backup is due whenever the data is opened, so that tests do not depend on the date.
+    drover backup target set /run/backups --schedule '* * * * *' --passphrase-file "$work/passphrase"
+    drover backup run
+fi
+
 # What follows is only in the log, behind the last snapshot.
 drover swarm update --snapshot-interval 10000
 service --name pending --mode global --constraint node.labels.zone==c stored/tiny:1 /busybox true
@@ -84,6 +102,7 @@ service --name idle --replicas 0 --endpoint-mode dnsrr stored/tiny:1 /busybox tr
 drover service update --detach --no-resolve-image --env-add MODE=updated idle
 drover config create removed "$work/config"
 drover config rm removed
+((version < 5)) || deploy 2
 wait_for 'w1 .*Down' node ls
 
 # It contains the whole binary. A daemon creates it again when it starts.
@@ -94,6 +113,7 @@ urls=(swarm nodes services tasks secrets configs networks/{ingress,overlay-net,b
 ((version < 2)) || urls+=(drover/users)
 ((version < 3)) || urls+=(drover/routes)
 ((version < 4)) || urls+=(drover/volumes)
+((version < 5)) || urls+=(drover/{tags,registry/logins} drover/stacks/shop/{releases,revisions})
 mkdir -p "$output"
 for url in "${urls[@]}"; do
     echo "\"/v1.47/$url\": $(curl -sSf --unix-socket $host/drover.sock "http://localhost/v1.47/$url")"

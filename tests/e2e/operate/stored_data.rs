@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::support::{CommandOutput, Lab, Service, eventually, tests_dir};
+use crate::support::{Client, CommandOutput, Lab, Service, eventually, tests_dir};
 
 /// Starts a lab whose host has a stored data root, and the address of the host that wrote it. `change` runs before the
 /// daemon starts.
@@ -47,6 +47,9 @@ fn changing_fields(object: &Value) -> &'static [&'static str] {
         &["Version", "UpdatedAt", "Description"]
     } else if object["Status"]["State"] == "running" {
         &["Version", "UpdatedAt", "Status", "DesiredState"]
+    } else if object["WaitingFor"].is_array() {
+        // The status of the active format depends on the binary.
+        &["Supported", "WaitingFor"]
     } else if object["Scope"] == "swarm" || object["DriverState"].is_object() {
         // An overlay network, or its copy in a task: the new task gets an address.
         &["Version", "UpdatedAt", "Containers"]
@@ -118,7 +121,9 @@ fn opens_with_all_objects(version: u32) -> Lab {
     );
     lab.drover("m1", "start --attach created").success();
     let log = fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
-    assert!(!log.contains(" ERROR ") && !log.contains("damaged"), "{log}");
+    // The directory of the backup target is not stored.
+    let is_error = |line: &str| line.contains(" ERROR ") && !line.contains("a backup has failed");
+    assert!(!log.lines().any(is_error) && !log.contains("damaged"), "{log}");
     lab
 }
 
@@ -147,11 +152,29 @@ fn data_of_format_3_opens_with_all_objects() {
 }
 
 #[test]
-fn data_of_format_4_opens_with_all_objects() {
+fn data_of_format_4_opens_with_all_objects_and_is_converted() {
     let lab = opens_with_all_objects(4);
+    let client = Client { lab: &lab, host: "m1", program: "drover" };
+    let create = "service create --detach --replicas 0 --label drover.drain.idle_timeout=5s drover/whoami";
+    client.run("swarm update --hold-format").success();
+    client.run("node rm w1").success();
+    client.run("info").prints(&["Active: 4", "Held: true"]);
+    client.run(create).fails_with(&["requires format 5"]);
 
-    // Fails when format version 6 begins: version 5 is then released, and needs a data root and a test of its own.
-    lab.drover("m1", "node inspect --pretty m1").prints(&["Format:\t\t5\n"]);
+    client.run("swarm update --hold-format=false").success();
+
+    client.wait_for_output("image ls --cluster", "stored/tiny");
+    client.run(create).success();
+    client.run("info").prints(&["Active: 5", "Held: false"]);
+}
+
+#[test]
+fn data_of_format_5_opens_with_all_objects() {
+    let lab = opens_with_all_objects(5);
+
+    lab.drover("m1", "backup target show").prints(&["/run/backups"]);
+    lab.drover("m1", "stack rollback shop").success();
+    lab.drover("m1", "service inspect shop_api --format '{{json .Spec}}'").prints(&["VERSION=1"]);
 }
 
 #[test]
