@@ -3,6 +3,7 @@
 
 mod clients;
 mod cluster;
+mod format4;
 mod shop;
 mod updates;
 

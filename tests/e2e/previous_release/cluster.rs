@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
-use crate::images::image_conversion::assert_tags_are_converted;
 use crate::operate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, Lab, Service, drover, eventually};
 
@@ -93,15 +92,6 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
         previous_release_is_refused(previous_client, previous, current);
         backup_of_the_previous_client_is_complete(previous_client);
     }
-}
-
-#[test]
-fn tags_keep_their_meaning_in_an_upgrade() {
-    let lab = start_lab("previous-tags", 1, 1, &PreviousRelease::from_environment().binary);
-
-    assert_tags_are_converted(&lab, || {
-        upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
-    });
 }
 
 fn previous_release_is_refused(previous_client: Client, previous: u32, current: u32) {

@@ -69,7 +69,7 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
     upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
     let is_raised = "info --format '{{eq .Swarm.Cluster.Format.Active .Swarm.Cluster.Format.Supported}}'";
     current.wait_for_output(is_raised, "true");
-    // The log is read again, with entries of both formats.
+    // The log is read again, with entries of both releases.
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     lab.run_lab("start", &["m1"]).success();
     wait_until_ready(&lab, "m1");
