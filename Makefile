@@ -6,7 +6,7 @@ NAME ?= lab
 PREFIX ?= /usr/local
 SUDO = $(if $(filter 0,$(shell id -u)),,sudo)
 DEMO_BINARY = $(or $(CARGO_TARGET_DIR),target)/$(shell uname -m)-unknown-linux-gnu/debug/drover
-BENCH = ./tests/runner.sh ./tests/with-programs.sh clients $(CARGO) xtask bench $(if $(DROVER),--drover $(DROVER))
+BENCH = ./tests/runner.sh ./tests/scripts/with-programs.sh clients $(CARGO) xtask bench $(if $(DROVER),--drover $(DROVER))
 PACKAGES = $(addprefix packages-,package demo test clients vm arm64 bench)
 REQUIREMENTS = $(addprefix requirements-,build optimized release lab)
 
@@ -46,23 +46,23 @@ test-web: packages-test
 	cd crates/daemon/web-ui && tsc --project . && node --test
 
 test-clients: requirements-build requirements-lab packages-test packages-clients ## Test with current docker, buildx, compose and Traefik, from the PATH or conda-forge
-	./tests/with-programs.sh workflows actionlint examples/ci/github/*.yml
-	@./tests/runner.sh ./tests/with-programs.sh clients ./tests/with-cadvisor.sh ./tests/current-dockerd.sh $(CARGO) xtask test --suite clients
+	./tests/scripts/with-programs.sh workflows actionlint examples/ci/github/*.yml
+	@./tests/runner.sh ./tests/scripts/with-programs.sh clients ./tests/scripts/with-cadvisor.sh ./tests/scripts/current-dockerd.sh $(CARGO) xtask test --suite clients
 
 test-release: root test-arm64 packages-test programs-backups ## Run the long tests, and those with the previous release and on arm64; needs root
-	@FULL_SIZE=1 ./tests/previous-release.sh ./tests/current-dockerd.sh $(CARGO) xtask test --suite release
+	@FULL_SIZE=1 ./tests/scripts/previous-release.sh ./tests/scripts/current-dockerd.sh $(CARGO) xtask test --suite release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation --test long_runs -- --test-threads=1
 	FULL_SIZE=1 $(CARGO) xtask test --only zero_downtime:: upgrade::upgrade_and_rollback
 	PROPTEST_CASES=1024 $(CARGO) test --locked -p testkit --test stages invariants_hold_for_any_sequence
 	RELEASE_SEEDS=0..2000 $(CARGO) test --locked -p control --test verbs release_model
-	@./tests/minimal-root.sh bookworm
-	@./tests/minimal-root.sh trixie
+	@./tests/scripts/minimal-root.sh bookworm
+	@./tests/scripts/minimal-root.sh trixie
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm --release
 
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
-	@CARGO="$(CARGO)" ./deploy/with-toolchain.sh aarch64-unknown-linux-gnu ./tests/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
+	@CARGO="$(CARGO)" ./deploy/with-toolchain.sh aarch64-unknown-linux-gnu ./tests/scripts/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege
 
 build: requirements-optimized ## Build the optimized static binary and print its path
 	@$(CARGO) xtask dist
@@ -79,7 +79,7 @@ release: requirements-release packages-arm64 ## Build the binaries and packages 
 	@$(CARGO) xtask release
 
 docs: ## Build the manual as a site, with python3 and mdBook from the PATH or conda-forge, and print its path
-	@./tests/with-programs.sh docs ./deploy/build-manual.py
+	@./tests/scripts/with-programs.sh docs ./deploy/build-manual.py
 
 bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, Caddy and restic on this machine
 	@$(BENCH) start $(if $(CHART),--chart $(CHART))
@@ -104,10 +104,10 @@ bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, 
 
 # tidy also needs the entries of deny.toml for other platforms and for tests, which cargo-deny does not see.
 deny: ## Check bans, licences and sources of dependencies, with cargo-deny from the PATH or conda-forge
-	@./tests/with-programs.sh deny cargo-deny --locked check --allow unmatched-skip --allow unnecessary-skip bans licenses sources
+	@./tests/scripts/with-programs.sh deny cargo-deny --locked check --allow unmatched-skip --allow unnecessary-skip bans licenses sources
 
 advisories: ## Check dependencies against the RustSec database, which it downloads
-	@./tests/with-programs.sh deny cargo-deny --locked check advisories
+	@./tests/scripts/with-programs.sh deny cargo-deny --locked check advisories
 
 fmt:
 	$(CARGO) fmt --all --check
@@ -132,7 +132,7 @@ $(PACKAGES):
 
 # Debian 12 has a restic that is too old, and an rclone without an S3 server.
 programs-backups:
-	@./tests/with-programs.sh backups true
+	@./tests/scripts/with-programs.sh backups true
 
 programs-bench: packages-bench programs-backups
-	@./tests/with-programs.sh clients ./tests/with-programs.sh nomad ./tests/current-dockerd.sh true
+	@./tests/scripts/with-programs.sh clients ./tests/scripts/with-programs.sh nomad ./tests/scripts/current-dockerd.sh true

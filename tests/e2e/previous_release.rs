@@ -1,4 +1,4 @@
-//! This build together with the previous release. `make test-release` runs these through `tests/previous-release.sh`,
+//! This build together with the previous release. `make test-release` runs these through `tests/scripts/previous-release.sh`,
 //! which provides the binary and the tests of that release.
 
 mod clients;

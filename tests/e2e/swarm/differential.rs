@@ -9,7 +9,8 @@ fn many_sequences_have_the_results_of_swarm() {
 
 /// Starts two clusters of one node, and runs the comparison with these flags.
 pub fn compare_with_swarm(test: &str, flags: &[&str]) {
-    let programs = std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/current-dockerd.sh runs this test");
+    let programs =
+        std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/scripts/current-dockerd.sh runs this test");
     let lab = Lab::start_with(test, 1, 1, &["--no-init"]);
     lab.run_lab("kill", &["--daemon", "w1"]).success();
     let script = tests_dir().join("e2e/swarm/swarm_import/dockerd.sh");

@@ -44,7 +44,7 @@ pub fn measure(work_dir: &WorkDir, archive: &[u8], plan: &ScalingOptions) -> Res
 
 /// Returns the path of the program, which the first call on a machine installs.
 fn install() -> Result<PathBuf> {
-    let mut script = workspace::command(workspace::root().join("tests/with-programs.sh"));
+    let mut script = workspace::command(workspace::root().join("tests/scripts/with-programs.sh"));
     let output = program::output(script.args(["nomad", "which", "nomad"]))?;
     output.lines().last().map(PathBuf::from).context("find nomad")
 }

@@ -15,7 +15,7 @@ const PROGRAMS: [&str; 5] = ["dockerd", "containerd", "containerd-shim-runc-v2",
 
 /// Returns the directory of the programs, which the first call on a machine unpacks.
 fn directory() -> Result<PathBuf> {
-    let mut script = workspace::command(workspace::root().join("tests/current-dockerd.sh"));
+    let mut script = workspace::command(workspace::root().join("tests/scripts/current-dockerd.sh"));
     Ok(program::output(script.args(["printenv", "DROVER_CURRENT_DOCKERD"]))?.trim_end().into())
 }
 

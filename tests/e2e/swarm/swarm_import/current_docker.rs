@@ -10,7 +10,8 @@ fn group_switches_and_reverts_with_the_classic_store() {
 
 /// Runs the scenario against a dockerd with these flags.
 pub fn switch_and_revert(test: &str, flags: &str) {
-    let programs = std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/current-dockerd.sh runs this test");
+    let programs =
+        std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/scripts/current-dockerd.sh runs this test");
     let script = tests_dir().join("e2e/swarm/swarm_import/dockerd.sh");
     let start = format!("PATH={programs}:$PATH {} {flags}", script.display());
     let swarm = Swarm::start_with(test, 1, 0, |swarm, host| drop(swarm.lab.sh(host, &start).success()));

@@ -136,7 +136,7 @@ impl Testbed {
 
 /// Returns a `PATH` with dockerd 28, and current releases of docker and buildx.
 fn docker_path() -> Result<String> {
-    let mut script = workspace::command(workspace::root().join("tests/with-programs.sh"));
+    let mut script = workspace::command(workspace::root().join("tests/scripts/with-programs.sh"));
     let output =
         program::output(script.env("PATH", swarm::search_path()?).args(["clients", "printenv", "PATH"]))?;
     output.lines().last().map(str::to_owned).context("find the docker client")

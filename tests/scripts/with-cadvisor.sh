@@ -5,7 +5,7 @@
 set -eu
 
 version=0.38.7
-dir=$(realpath -m "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/cadvisor-$version")
+dir=$(realpath -m "${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/cadvisor-$version")
 export DROVER_CADVISOR="$dir/cadvisor"
 
 apt_of_suite() {

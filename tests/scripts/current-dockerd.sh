@@ -13,7 +13,7 @@ fail() { echo "error: $*" >&2 && exit 1; }
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND…" >&2 && exit 2; }
 [ -z "${DROVER_CURRENT_DOCKERD:-}" ] || exec "$@"
 
-dir=$(realpath -m "${CARGO_TARGET_DIR:-$(dirname "$0")/../target}/current-dockerd")
+dir=$(realpath -m "${CARGO_TARGET_DIR:-$(dirname "$0")/../../target}/current-dockerd")
 request="$dir $suite $major $packages"
 
 apt_of_suite() {

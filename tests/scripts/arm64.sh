@@ -5,7 +5,7 @@
 # `make test-arm64` runs it below deploy/with-toolchain.sh, which provides the compiler.
 set -euo pipefail
 
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 readonly TARGET=aarch64-unknown-linux-gnu CARGO=${CARGO:-cargo}
 export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64
 

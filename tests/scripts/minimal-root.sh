@@ -4,7 +4,7 @@
 # By default it checks both cases. It needs root and mmdebstrap, and downloads about 1 GB.
 set -euo pipefail
 
-cd "$(dirname "${BASH_SOURCE[0]}")/.."
+cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 fail() { echo "FAILED: $*" >&2 && exit 1; }
 
@@ -106,7 +106,7 @@ apt-config dump | grep -E '^Acquire::(https?::Proxy|Check-)' >"$work/apt.conf" |
 mmdebstrap --quiet --variant=minbase --format=directory --include=make --aptopt="$work/apt.conf" \
     --dpkgopt=force-unsafe-io "$suite" "$work/base"
 mkdir "$work/base/drover"
-cp --parents Makefile deploy/packages.{sh,txt} tests/{runner,minimal-root}.sh "$work/base/drover"
+cp --parents Makefile deploy/packages.{sh,txt} tests/{runner,scripts/minimal-root}.sh "$work/base/drover"
 cp --remove-destination /etc/resolv.conf /etc/hosts "$work/base/etc/"
 
 for case; do
@@ -114,7 +114,7 @@ for case; do
     # The root must be a mount point, so that programs can have mount namespaces in it.
     # shellcheck disable=SC2016 # For the inner shell.
     unshare --mount --pid --fork --kill-child sh -ec 'mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; mount --rbind /dev "$0/dev"
-        exec chroot "$0" env -i HOME=/root PATH=/usr/bin:/bin:/usr/sbin:/sbin /drover/tests/minimal-root.sh --in-root "$1"' "$work/$case" "$case"
+        exec chroot "$0" env -i HOME=/root PATH=/usr/bin:/bin:/usr/sbin:/sbin /drover/tests/scripts/minimal-root.sh --in-root "$1"' "$work/$case" "$case"
     echo "ok: $suite, $case"
     rm -rf --one-file-system "${work:?}/$case"
 done

@@ -9,7 +9,7 @@ commit=ac3f78749e2126bc8f84230224db084a1f6d408a
 fail() { echo "error: $*" >&2 && exit 1; }
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND…" >&2 && exit 2; }
 
-repository=$(realpath "$(dirname "$0")/..")
+repository=$(realpath "$(dirname "$0")/../..")
 release=$(realpath -m "${CARGO_TARGET_DIR:-$repository/target}/previous-release/$commit")
 short_commit=$(printf %.8s $commit)
 
