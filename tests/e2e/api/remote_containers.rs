@@ -12,7 +12,7 @@ fn managers_reach_the_containers_of_all_tasks() {
     }
     let script = "echo started; mkdir /data; exec sleep 1000";
     let flags = format!("--constraint node.role==worker busybox sh -c '{script}'");
-    let service = Service::create(&lab, "m1", "shop_web", &flags);
+    let service = Service::create_with_quick_stop(&lab, "m1", "shop_web", &flags);
     service.wait_until_running(1);
     let dir = tempfile::tempdir().unwrap();
     let large = dir.path().join("large");

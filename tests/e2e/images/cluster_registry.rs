@@ -22,8 +22,8 @@ fn image_pushed_on_one_node_runs_on_every_node() {
         assert_eq!(list("_catalog"), r#"{"repositories":["team/shop"]}"#, "{host}");
         assert_eq!(list("team/shop/tags/list"), r#"{"name":"team/shop","tags":["1","2"]}"#, "{host}");
     }
-    let flags =
-        "--detach --name shop --replicas 3 --replicas-max-per-node 1 localhost:5000/team/shop:1 sleep 1000";
+    let flags = "--detach --name shop --replicas 3 --replicas-max-per-node 1 --stop-grace-period 1s \
+         localhost:5000/team/shop:1 sleep 1000";
     docker("m1").run(&format!("service create {flags}")).success();
     let service = Service::named(&lab, "m1", "shop");
     let (tasks, _) = service.wait_until_running(3);

@@ -156,7 +156,7 @@ fn build(client: Client<'_>, name: &str) {
 }
 
 fn create<'a>(client: Client<'a>, name: &'a str, args: &str) -> Service<'a> {
-    client.run(&format!("service create --detach --name {name} {args}")).success();
+    client.run(&format!("service create --detach --stop-grace-period 1s --name {name} {args}")).success();
     Service::named(client.lab, client.host, name)
 }
 
@@ -175,7 +175,7 @@ fn registry_is_read_once_and_then_not_needed() {
 
     let flags =
         "--constraint node.role==worker --replicas 3 --replicas-max-per-node 1 m1:5000/box:1 sleep 1000";
-    let service = Service::create(&lab, "m1", "box", flags);
+    let service = Service::create_with_quick_stop(&lab, "m1", "box", flags);
     service.wait_until_running(3);
     let requests = fs::read_to_string(&registry.log).unwrap().split_off(uploaded);
     drop(registry);

@@ -21,8 +21,12 @@ fn every_host_pulls_from_a_registry() {
 
     lab.drover("w1", "image pull m1:5000/box:1").prints(&["m1:5000/box:1"]);
     lab.docker("w1", "image pull m1:5000/box:1").prints(&["Image is up to date"]);
-    let service =
-        Service::create(&lab, "m1", "box", "--replicas 3 --replicas-max-per-node 1 m1:5000/box:1 sleep 1000");
+    let service = Service::create_with_quick_stop(
+        &lab,
+        "m1",
+        "box",
+        "--replicas 3 --replicas-max-per-node 1 m1:5000/box:1 sleep 1000",
+    );
     let (tasks, _) = service.wait_until_running(3);
     assert!(tasks.iter().all(|task| task.image.starts_with("m1:5000/box:1")), "{tasks:?}");
     let spec = "{{.Spec.TaskTemplate.ContainerSpec.Image}}";
@@ -60,7 +64,7 @@ fn images_of_docker_hub_come_from_a_mirror_and_info_shows_the_settings() {
     lab.run_lab("start", &["m1"]).success();
     eventually("the manager leads", || lab.leader("m1"));
 
-    let service = Service::create(&lab, "m1", "box", "box:1 sleep 1000");
+    let service = Service::create_with_quick_stop(&lab, "m1", "box", "box:1 sleep 1000");
 
     service.wait_until_running(1);
     lab.drover("m1", "service inspect box").prints(&["box:1@sha256:"]);
@@ -96,7 +100,8 @@ fn images_with_the_same_name_are_distinguished(lab: &Lab, dir: &std::path::Path)
         lab.drover(host, "inspect --format {{.Id}} own:1").success()
     });
     assert_ne!(ids[0], ids[1]);
-    let service = Service::create(lab, "m1", "own", "--constraint node.hostname==w1 own:1 sleep 1000");
+    let service =
+        Service::create_with_quick_stop(lab, "m1", "own", "--constraint node.hostname==w1 own:1 sleep 1000");
     service.wait_until_running(1);
     let container = lab.drover("w1", "ps -q --filter label=com.docker.swarm.service.name=own").success();
     lab.drover("w1", &format!("inspect --format {{{{.Image}}}} {container}")).prints(&[&ids[1]]);

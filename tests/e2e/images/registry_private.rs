@@ -58,8 +58,9 @@ fn push_and_pull(client: Client<'_>, dir: &Path) {
 fn serves_a_service(client: Client<'_>, image: &str, config: &Path) {
     let (lab, program) = (client.lab, client.program);
     let create = |flags: &str| {
-        let args =
-            format!("service create --detach --no-resolve-image --name box {flags} {image} sleep 1000");
+        let args = format!(
+            "service create --detach --no-resolve-image --name box {flags} --stop-grace-period 1s {image} sleep 1000"
+        );
         lab.sh(client.host, &format!("DOCKER_CONFIG={} {program} {args}", config.display())).success();
         Service::named(lab, client.host, "box")
     };

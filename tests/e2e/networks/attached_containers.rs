@@ -18,7 +18,12 @@ fn containers_join_networks_of_the_cluster() {
     m1_drover.run("network create --driver overlay --subnet 10.79.0.0/30 --attachable tiny").success();
     m1_drover.run("network create --driver overlay shut").success();
     let replica_flags = "--replicas 2 --replicas-max-per-node 1";
-    let web = Service::create(&lab, "m1", "web", &format!("{replica_flags} --network open {SERVER}"));
+    let web = Service::create_with_quick_stop(
+        &lab,
+        "m1",
+        "web",
+        &format!("{replica_flags} --network open {SERVER}"),
+    );
 
     w1_docker
         .run(&format!("run -d --name guest --network open --network-alias visitor -p 8091:80 {SERVER}"))

@@ -19,7 +19,7 @@ fn services_communicate_only_on_their_networks() {
         Client { host, ..drover }.load("busybox");
     }
     networks_are_made(drover, docker);
-    let web = Service::create(
+    let web = Service::create_with_quick_stop(
         &lab,
         "m1",
         "web",
@@ -57,7 +57,11 @@ fn fetch_script(address: &str) -> String {
 struct ProbeService<'a>(Service<'a>, &'a Lab, &'a str);
 
 fn create_probe<'a>(lab: &'a Lab, name: &'a str, flags: &str) -> ProbeService<'a> {
-    ProbeService(Service::create(lab, "m1", name, &format!("{flags} busybox sleep 100000")), lab, name)
+    ProbeService(
+        Service::create_with_quick_stop(lab, "m1", name, &format!("{flags} busybox sleep 100000")),
+        lab,
+        name,
+    )
 }
 
 impl ProbeService<'_> {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::support::{BackgroundProcess, Client, CommandOutput, Lab, Service, eventually};
 
 const STACK: &str = "services:\n  web:\n    image: busybox\n    command: sleep 1000\n    environment: [PASSWORD=hidden]\n    \
+                     stop_grace_period: 1s\n    \
      deploy: {placement: {constraints: [node.role==worker]}}\n";
 
 #[test]

@@ -29,7 +29,7 @@ fn secrets_are_readable_only_by_their_tasks() {
 
     let flags = "service create --detach --name web --replicas 2 --constraint node.hostname==w1 --env COLOUR=red \
                  --hostname 'web-{{.Task.Slot}}' --secret source=key,uid=33,mode=0400 \
-                 --config source=site,target=/etc/site";
+                 --stop-grace-period 1s --config source=site,target=/etc/site";
     docker.run(&format!("{flags} busybox sh -c '{PRINT_ATTRIBUTES}'")).success();
     let web = Service::named(&lab, "m1", "web");
     let (tasks, _) = web.wait_until_running(2);

@@ -59,6 +59,13 @@ impl<'a> Service<'a> {
         Self { lab, host, name }
     }
 
+    /// Creates a service like [`Service::create`], for a program that ignores SIGTERM as process 1, such as `sleep`. Each
+    /// stop of a task would otherwise take ten seconds.
+    #[track_caller]
+    pub fn create_with_quick_stop(lab: &'a Lab, host: &'a str, name: &'a str, args: &str) -> Self {
+        Self::create(lab, host, name, &format!("--stop-grace-period 1s {args}"))
+    }
+
     /// Returns a handle on the same service that uses another host.
     pub fn on_host(self, host: &'a str) -> Self {
         Self { host, ..self }
