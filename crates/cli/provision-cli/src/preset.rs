@@ -5,16 +5,24 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result};
-use engine_json::Labels;
+use engine_json::{ClusterLabels, Labels};
 
-/// The labels of the settings that the preset turns on.
-pub const PROTECTIONS: [&str; 3] =
-    [label::DATA_PATH_ENCRYPTION.name, label::REFUSE_RISKS.name, label::CHECK_REQUESTS.name];
+/// Returns the labels of the settings that the preset turns on, and that are off in a cluster with these labels.
+pub fn missing_protections(labels: &Labels) -> Vec<&'static str> {
+    let labels = ClusterLabels::from(labels.clone());
+    let settings = labels.extensions();
+    let protections = [
+        (label::DATA_PATH_ENCRYPTION.name, settings.encrypts_data_path),
+        (label::REFUSE_RISKS.name, settings.refuses_risks),
+        (label::CHECK_REQUESTS.name, settings.checks_requests),
+    ];
+    protections.into_iter().filter(|(_, is_on)| !is_on).map(|(name, _)| name).collect()
+}
 
 /// Adds the settings that the labels of a cluster lack. The proxy subnet avoids `used_networks`, which are addresses
 /// with their prefix lengths.
 pub fn apply(labels: &mut Labels, used_networks: &[(IpAddr, u8)]) -> Result<()> {
-    for name in PROTECTIONS {
+    for name in missing_protections(labels) {
         labels.entry(name.to_owned()).or_insert_with(|| true.to_string());
     }
     if !labels.contains_key(label::PROXY_SUBNET.name) {

@@ -96,7 +96,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         unlock_key::print_unlock_instructions(context).await?;
     }
     arguments.settings.webhook.send_trial(context, &request.spec).await;
-    if production::is_on(&request.spec, label::DATA_PATH_ENCRYPTION.name) {
+    if production::has_encryption(&request.spec) {
         encryption::wait(context, DesiredState::Enabled, Output::Quiet).await?;
     } else if arguments.settings.data_path_encryption.is_none() && !arguments.force_new_cluster {
         recommend_encryption(context, &arguments.settings).await?;

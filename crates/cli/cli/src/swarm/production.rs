@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use anyhow::Result;
 use client::{Console, Context, Route};
-use engine_json::{Labels, NetworkInspect, Node, SwarmSpec};
+use engine_json::{ClusterLabels, Labels, NetworkInspect, Node, SwarmSpec};
 use model::Subnet;
 use provision_cli::preset;
 
@@ -53,20 +53,18 @@ pub(super) fn report(console: &mut Console, additions: &Labels, stored: &SwarmSp
     for (name, value) in additions {
         console.write_line(&format!("Set {}={value}", flag_of(name)))?;
     }
-    for name in preset::PROTECTIONS {
-        if !is_on(stored, name) {
-            let flag = flag_of(name);
-            console.write_error_line(&format!(
-                "WARNING: --production keeps {flag}=false; 'drover swarm update {flag}' turns it on"
-            ));
-        }
+    for name in preset::missing_protections(&stored.labels) {
+        let flag = flag_of(name);
+        console.write_error_line(&format!(
+            "WARNING: --production keeps {flag}=false; 'drover swarm update {flag}' turns it on"
+        ));
     }
     Ok(())
 }
 
-/// Returns `true` if the setting with this label is turned on.
-pub(super) fn is_on(spec: &SwarmSpec, name: &str) -> bool {
-    spec.labels.get(name).is_some_and(|text| label::value::boolean(text) == Some(true))
+/// Returns `true` if a spec turns encryption on, by a flag or by the preset.
+pub(super) fn has_encryption(spec: &SwarmSpec) -> bool {
+    ClusterLabels::from(spec.labels.clone()).extensions().encrypts_data_path
 }
 
 fn flag_of(name: &str) -> &str {

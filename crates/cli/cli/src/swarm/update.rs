@@ -94,9 +94,7 @@ async fn wait_for_encryption(context: &mut Context, arguments: &Arguments, spec:
     let switch = match arguments.settings.data_path_encryption {
         Some(true) => Some(DesiredState::Enabled),
         Some(false) => Some(DesiredState::Disabled),
-        None if arguments.production && production::is_on(spec, label::DATA_PATH_ENCRYPTION.name) => {
-            Some(DesiredState::Enabled)
-        }
+        None if arguments.production && production::has_encryption(spec) => Some(DesiredState::Enabled),
         None => None,
     };
     let rotation = arguments.rotate_data_path_keys.then_some(DesiredState::KeysReplaced);
