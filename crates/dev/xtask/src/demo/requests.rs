@@ -11,7 +11,8 @@ use anyhow::{Context, Result, bail};
 
 use crate::http::{Body, Connection};
 
-const TIMEOUT: Duration = Duration::from_secs(3);
+/// Longer than the detection of a dead host, after which the proxy repeats the requests that were in flight there.
+const TIMEOUT: Duration = Duration::from_secs(15);
 /// Up to a hundred requests per second to each host: enough to notice an interruption, without loading the machine.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 
