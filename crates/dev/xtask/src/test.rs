@@ -2,6 +2,7 @@
 //!
 //! Test programs run in parallel, and then the end-to-end tests do. A failure does not stop the others.
 
+mod cpu_usage;
 mod memory_limit;
 mod pool;
 mod programs;
@@ -9,6 +10,7 @@ mod suite;
 mod summary;
 
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -24,7 +26,7 @@ use suite::Suite;
 use summary::Stage;
 
 /// More than one, because most tests wait for processes, elections and timeouts.
-const JOBS_PER_CPU: usize = 2;
+const JOBS_PER_CPU_MAX: usize = 3;
 /// The file with the duration of each job, by which the longest are started first.
 const DURATIONS: &str = "durations.json";
 
@@ -37,9 +39,9 @@ pub struct Arguments {
     /// Run only the end-to-end tests whose names contain one of these words
     #[arg(long, value_name = "WORD", num_args = 1..)]
     only: Vec<String>,
-    /// Number of parallel jobs; by default two per CPU
+    /// Number of parallel jobs; by default one to three per CPU, by their load
     #[arg(long, value_name = "COUNT")]
-    jobs: Option<usize>,
+    jobs: Option<NonZeroUsize>,
 }
 
 /// Runs the selected tests. Returns an error if any of them fails.
@@ -63,11 +65,14 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         phases.push(end_to_end_jobs(arguments, &logs)?);
     }
     let cpus = thread::available_parallelism().map_or(1, usize::from);
-    let workers = arguments.jobs.unwrap_or(JOBS_PER_CPU * cpus).max(1);
+    let parallel = match arguments.jobs {
+        Some(count) => count.get()..=count.get(),
+        None => cpus..=JOBS_PER_CPU_MAX * cpus,
+    };
     let mut stages = Vec::new();
     for mut jobs in phases {
         sort_by_duration(&mut jobs, &logs);
-        stages.extend(pool::run(jobs, workers, &logs)?);
+        stages.extend(pool::run(jobs, &parallel, &logs)?);
     }
     save_durations(&stages, &logs)?;
 

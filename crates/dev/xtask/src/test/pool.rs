@@ -1,19 +1,26 @@
-//! A pool of threads that runs jobs in parallel, each with its output in a log file.
+//! Runs jobs in parallel, each with its output in a log file.
+//!
+//! Some tests only compute, and others mostly wait for timeouts. A fixed number of jobs would either waste the
+//! processors or overload them, so further jobs start only while the processors have idle time.
 
-use std::collections::VecDeque;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, Write};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
-use std::sync::{Mutex, PoisonError};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
+use super::cpu_usage::CpuUsage;
 use super::summary::{Outcome, Stage, count_tests, cpu_time};
 use crate::{program, sudo};
 
+/// The idle share of the processors from which a further job starts, and the time over which it is measured.
+const IDLE_PERCENT_MIN: u64 = 30;
+const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit, in the syntax of `timeout`. A test program that takes longer is considered hung, and is killed.
 const TIME_LIMIT: &str = "15m";
 /// A script that runs its arguments, and prints their CPU time in the form that [`cpu_time`] reads.
@@ -36,25 +43,35 @@ impl Job {
     }
 }
 
-/// Runs jobs in their order, up to `workers` in parallel, and returns their results.
-pub fn run(jobs: Vec<Job>, workers: usize, logs: &Path) -> Result<Vec<Stage>> {
+/// Runs jobs in their order, with the number of parallel jobs in a range, and returns their results.
+pub fn run(jobs: Vec<Job>, parallel: &RangeInclusive<usize>, logs: &Path) -> Result<Vec<Stage>> {
     fs::create_dir_all(logs).with_context(|| format!("make {}", logs.display()))?;
-    let queue = Mutex::new(VecDeque::from(jobs));
-    let stages = Mutex::new(Vec::new());
+    let (sender, results) = mpsc::channel();
+    let mut stages = Vec::new();
     thread::scope(|scope| {
-        for _ in 0..workers {
-            scope.spawn(|| {
-                loop {
-                    let next = queue.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-                    let Some(job) = next else { break };
-                    let stage = run_one(job, logs);
-                    println!("{stage}");
-                    stages.lock().unwrap_or_else(PoisonError::into_inner).push(stage);
+        for (started, job) in jobs.into_iter().enumerate() {
+            let mut idle_percent = 0;
+            while !can_start(started - stages.len(), parallel, idle_percent) {
+                let before = CpuUsage::read();
+                match results.recv_timeout(IDLE_INTERVAL) {
+                    Ok(stage) => stages.push(stage),
+                    Err(_timeout) => idle_percent = CpuUsage::read().idle_percent_since(before),
                 }
+            }
+            scope.spawn(|| {
+                let stage = run_one(job, logs);
+                // `println!` would panic on a closed pipe, and the result would never arrive.
+                let _ = writeln!(io::stdout(), "{stage}");
+                sender.send(stage).expect("the receiver outlives the jobs");
             });
         }
     });
-    Ok(stages.into_inner().unwrap_or_else(PoisonError::into_inner))
+    stages.extend(results.try_iter());
+    Ok(stages)
+}
+
+fn can_start(running: usize, parallel: &RangeInclusive<usize>, idle_percent: u64) -> bool {
+    running < *parallel.start() || (running < *parallel.end() && idle_percent >= IDLE_PERCENT_MIN)
 }
 
 fn run_one(job: Job, logs: &Path) -> Stage {
@@ -117,6 +134,15 @@ mod tests {
     }
 
     #[test]
+    fn jobs_beyond_the_minimum_start_only_on_idle_processors() {
+        for (running, idle_percent, expected) in
+            [(1, 0, true), (2, 10, false), (2, 50, true), (6, 100, false)]
+        {
+            assert_eq!(can_start(running, &(2..=6), idle_percent), expected, "{running} {idle_percent}");
+        }
+    }
+
+    #[test]
     fn failed_job_stops_no_other_and_its_output_is_kept() {
         let logs = std::env::temp_dir().join(format!("xtask-pool-{}", std::process::id()));
         let jobs = vec![
@@ -125,7 +151,7 @@ mod tests {
             Job::new("missing", Command::new("/no/such/program")),
         ];
 
-        let mut stages = run(jobs, 2, &logs).unwrap();
+        let mut stages = run(jobs, &(2..=2), &logs).unwrap();
         stages.sort_by(|one, other| one.name.cmp(&other.name));
 
         let failure = |stage: &Stage| match &stage.outcome {

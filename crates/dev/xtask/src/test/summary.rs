@@ -11,7 +11,7 @@ const COSTLIEST_STAGES: usize = 10;
 pub struct Stage {
     pub name: String,
     pub duration: Duration,
-    /// The CPU time of its processes and labs.
+    /// The CPU time of its processes plus that of its labs. Commands that a test runs on a host count in both.
     pub cpu_time: Duration,
     pub tests: Counts,
     pub outcome: Outcome,
