@@ -2,6 +2,7 @@
 
 mod daemon_config;
 mod daemon_restart;
+mod host_libraries;
 mod join_and_leave;
 mod maintenance;
 mod masking;

@@ -44,3 +44,13 @@ test_only_root_and_the_group_docker_reach_the_socket() {
     expect_eq "$(setpriv --reuid nobody --regid docker --clear-groups "${ping[@]}")" OK
     expect_failure setpriv --reuid nobody --regid nogroup --clear-groups "${ping[@]}"
 }
+
+test_lookup_of_a_name_loads_no_nss_module() {
+    local daemon
+    daemon=$(systemctl show --property MainPID --value drover)
+    grep -E '^hosts:.* (myhostname|resolve)' /etc/nsswitch.conf
+
+    expect_failure drover pull registry.test/web:1
+
+    expect_eq "$(grep -c '\.so' "/proc/$daemon/maps")" 0
+}
