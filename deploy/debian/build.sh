@@ -44,7 +44,7 @@ cp -R --no-preserve=mode "$source/docs" "$root/$doc/"
 cp -R --no-preserve=mode "$source/deploy/grafana" "$source/deploy/prometheus" "$source/examples/notes" "$source/examples/ci" "$root/$doc/examples/"
 
 (cd "$root" && find usr lib -type f -exec md5sum {} + | sort -k 2) | write DEBIAN/md5sums
-for script in preinst postinst prerm postrm; do write DEBIAN/$script 755 <"$source/deploy/debian/$script"; done
+for script in postinst prerm postrm; do write DEBIAN/$script 755 <"$source/deploy/debian/$script"; done
 sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" \
     -e "s/@SIZE@/$(du -sk "$root" | cut -f 1)/" "$source/deploy/debian/control" | write DEBIAN/control
 dpkg-deb --root-owner-group -Z"$compression" --build "$root" "$package" >/dev/null

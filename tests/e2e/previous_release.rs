@@ -3,7 +3,6 @@
 
 mod clients;
 mod cluster;
-mod format4;
 mod shop;
 mod updates;
 

@@ -162,7 +162,7 @@ fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()
 
 fn validate(config: Config) -> anyhow::Result<()> {
     daemon::data_root::version::check(&config.data_root)?;
-    daemon::self_update::check_replaced_daemon(&config.api.listen)?;
+    daemon::self_update::check_replaced_daemon()?;
     if let daemon::Tls::Files(files) = &config.api.tls {
         daemon::tls_acceptor(files)?;
     }

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
+use crate::images::image_conversion::{assert_tags_are_converted, start_at_format_4};
 use crate::operate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, Lab, Service, drover, eventually};
 
@@ -92,6 +93,20 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
         previous_release_is_refused(previous_client, previous, current);
         backup_of_the_previous_client_is_complete(previous_client);
     }
+}
+
+#[test]
+fn cluster_at_format_4_keeps_its_nodes_and_tags_when_only_its_manager_is_replaced() {
+    let lab = start_at_format_4("previous-tags", &PreviousRelease::from_environment().binary);
+
+    replace_by_hand(&lab, "m1", &drover());
+
+    wait_until_ready(&lab, "m1");
+    lab.drover("m1", "info").prints(&["Active: 4"]);
+    assert_tags_are_converted(&lab, || {
+        upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
+        lab.drover("m1", "swarm update --hold-format=false").success();
+    });
 }
 
 fn previous_release_is_refused(previous_client: Client, previous: u32, current: u32) {

@@ -35,6 +35,12 @@ pub struct Node {
 }
 
 impl Node {
+    /// Returns `true` if the node has reported that it honours the host addresses of ports.
+    pub fn supports_host_ips(&self) -> bool {
+        let mut plugins = self.description.iter().flat_map(|description| &description.engine.plugins);
+        plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::HOST_IP)
+    }
+
     /// Returns `true` if the node is labelled to run the builds of stacks.
     pub fn is_builder(&self) -> bool {
         self.spec.labels.get(label::BUILDER.name).is_some_and(|value| value == "true")
@@ -86,11 +92,6 @@ impl Node {
 }
 
 impl NodeDescription {
-    /// Returns `true` if the node honours the host addresses of ports. Early builds of format version 4 do not.
-    pub fn supports_host_ips(&self) -> bool {
-        self.format_version() >= FormatVersion::V5 || self.engine.plugins.contains(&Plugin::host_ip())
-    }
-
     /// Returns the newest format version that the node supports.
     pub fn format_version(&self) -> FormatVersion {
         let mut plugins = self.engine.plugins.iter().filter(|plugin| plugin.kind == Plugin::FORMAT);

@@ -1,6 +1,4 @@
-//! Second copies that a leader of an earlier release announces in format 4.
-//!
-//! A worker does not know the active format, so it can be upgraded while its cluster still has that one.
+//! Second copies while format 4 is active. From format 5 on, the leader announces none.
 
 use std::sync::Arc;
 use std::time::Duration;

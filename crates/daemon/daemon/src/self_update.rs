@@ -5,13 +5,12 @@
 //!
 //! It does not restart the daemon, which waits for [`Updater::installed`], and knows nothing of other nodes.
 
-mod admission;
 mod elf;
 mod error;
 mod files;
 mod probe;
 mod updater;
 
-pub use admission::check_replaced_daemon;
 pub use error::Error;
+pub use probe::check_replaced_daemon;
 pub use updater::{Config, Updater};

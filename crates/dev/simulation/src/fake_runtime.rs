@@ -315,7 +315,7 @@ impl agent::Runtime for FakeRuntime {
         let node = testkit::notation::node(&self.host.to_string());
         let mut description = *node.description.expect("the notation describes nodes");
         let version = self.state().format_version.unwrap_or(FormatVersion::CURRENT);
-        description.engine.plugins = vec![Plugin::format(version), Plugin::encryption(), Plugin::host_ip()];
+        description.engine.plugins = vec![Plugin::format(version), Plugin::encryption()];
         description
     }
 
@@ -372,7 +372,7 @@ impl WorkerEnvironment for FakeHost {
         }));
         self.0.state().tls = Some(tls.clone());
         self.0.state().tunnel = Some(TunnelHandle::new(node));
-        Box::pin(std::future::pending())
+        Box::pin(self.0.images().track())
     }
 
     fn disconnect(&self, _reason: Disconnect) {}

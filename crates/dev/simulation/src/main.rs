@@ -129,6 +129,9 @@ enum Workload {
     Images,
     /// By seed, the loss of a build, of a node, or of a registry before an update
     ImageLoss,
+    /// The same while format 4 is active, which fails each of them
+    #[value(name = "image-loss-format4")]
+    ImageLossFormat4,
 }
 
 impl Workload {
@@ -159,6 +162,7 @@ impl Workload {
             Self::Endpoints => "endpoints",
             Self::Images => "images",
             Self::ImageLoss => "image-loss",
+            Self::ImageLossFormat4 => "image-loss-format4",
         }
     }
 }

@@ -14,8 +14,7 @@ use consensus::{ClusterState, Config, Proposer, Raft, Start};
 use control::{Control, InitialCluster};
 use identity::{JoinToken, NodeIdentity, Role, RootCa, SigningRequest, Subject, Tls, VALIDITY_DEFAULT};
 use model::{
-    Availability, ClusterId, ClusterSpec, FormatVersion, JoinTokens, Meta, NetworkId, NodeId, Service,
-    Subnet, Timestamp,
+    Availability, ClusterId, ClusterSpec, JoinTokens, Meta, NetworkId, NodeId, Service, Subnet, Timestamp,
 };
 use store::{Change, Object, View};
 use tempfile::TempDir;
@@ -74,11 +73,9 @@ impl TestManager {
         drop(elected.expect("a single manager becomes the leader").unwrap());
         let control = Control::new(Proposer::new(raft, clock, entry_bytes_max), clock);
         let manager = Self { control, node, root, tls, _dir: dir };
-        let mut initial = InitialCluster { spec, ..initial_cluster(&manager.root, node) };
-        if initial.spec.labels.extensions().holds_format {
-            initial.format = FormatVersion::PREVIOUS;
-        }
-        manager.put(control::initial_changes(initial)).await;
+        manager
+            .put(control::initial_changes(InitialCluster { spec, ..initial_cluster(&manager.root, node) }))
+            .await;
         manager
     }
 
@@ -134,6 +131,5 @@ fn initial_cluster(root: &RootCa, node: NodeId) -> InitialCluster {
         node,
         availability: Availability::Active,
         ingress: NetworkId::from_bits(9),
-        format: FormatVersion::CURRENT,
     }
 }

@@ -2,13 +2,12 @@
 //!
 //! * [`ContentTracker`] serves the sessions of nodes.
 //! * `tracker` decides from which node content is read, so that each blob is downloaded from its registry only once.
-//! * `conversion` writes the tags of nodes into the log of a cluster that does not have them yet.
+//! * `format4` has the tags and copies of clusters that do not have them in the log yet.
 //!
 //! The index is only in memory: nodes report their content again to a new leader. Nodes transfer the content among
 //! themselves, and verify it by its digest.
 
-mod conversion;
-mod disconnected;
+mod format4;
 mod holders;
 mod relay;
 mod service;

@@ -20,8 +20,9 @@ use wire::pb::content_notice::Kind as Notice;
 use wire::pb::content_report::Kind as Report;
 use wire::pb::content_tracker_server::{self, ContentTrackerServer};
 
-use crate::conversion;
-use crate::disconnected::DisconnectedNodes;
+use crate::format4;
+use crate::format4::copies::{AnnouncedCopies, ImageCopy, Scope};
+use crate::format4::disconnected::DisconnectedNodes;
 use crate::relay::{self, Relay};
 use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Tracker};
 
@@ -31,8 +32,10 @@ const OUTBOX_CAPACITY: usize = 4096;
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
 /// Longer than the name of any image.
 const NAME_BYTES_MAX: usize = 1024;
-/// The interval in which leadership and the states of nodes are checked.
+/// The interval in which leadership and the copies of images are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval after which nodes are told again which images to keep.
+const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The gRPC service for the content sessions of nodes.
 #[derive(Clone)]
@@ -51,11 +54,15 @@ struct Leadership {
     sessions: BTreeMap<NodeId, Session>,
     disconnected: DisconnectedNodes,
     last_session: u64,
+    announced: AnnouncedCopies,
+    announced_at: Instant,
     /// An expected node that has not reported. While that is so, the others need no check.
     awaited: Option<NodeId>,
     latency: Latency,
     /// The view of the last periodic check.
     checked_view: View,
+    /// Nodes or their content have changed since the copies of all services were planned.
+    are_copies_stale: bool,
 }
 
 struct Session {
@@ -84,22 +91,16 @@ impl ContentTracker {
         let mut statuses = self.proposer.statuses();
         let mut tick = tokio::time::interval(CHECK_INTERVAL);
         loop {
-            let is_periodic = tokio::select! {
+            let scope = tokio::select! {
                 // The status changes with each write.
-                changed = statuses.changed() => if changed.is_ok() { false } else { return },
-                _ = tick.tick() => true,
+                changed = statuses.changed() => if changed.is_ok() { Scope::Written } else { return },
+                _ = tick.tick() => Scope::All,
             };
             let view = self.proposer.view();
             let conversion = self.lock_current().as_mut().and_then(|leadership| {
-                if !leadership.tracker.is_complete() {
-                    leadership.check_reports(&view);
-                }
-                if is_periodic {
-                    leadership.check_nodes(&view);
-                    leadership.check_disconnected(&view, Instant::now());
-                }
+                leadership.check(&view, scope);
                 let has_all_tags = leadership.tracker.is_complete() && leadership.disconnected.is_empty();
-                has_all_tags.then(|| conversion::next_entry(&view, &leadership.tracker)).flatten()
+                has_all_tags.then(|| format4::conversion(&view, &leadership.tracker)).flatten()
             });
             if let Some(changes) = conversion
                 && let Err(error) = self.proposer.propose(changes).await
@@ -160,16 +161,20 @@ impl ContentTracker {
 
 impl Leadership {
     fn new(term: u64, latency: Latency) -> Self {
+        let now = Instant::now();
         Self {
             term,
-            since: Instant::now(),
+            since: now,
             tracker: Tracker::default(),
             sessions: BTreeMap::new(),
             disconnected: DisconnectedNodes::default(),
             last_session: 0,
+            announced: AnnouncedCopies::default(),
+            announced_at: now,
             awaited: None,
             latency,
             checked_view: View::default(),
+            are_copies_stale: true,
         }
     }
 
@@ -187,6 +192,9 @@ impl Leadership {
             waiting_queries: Vec::new(),
         };
         self.sessions.insert(node, session);
+        // The node may have restarted before it had the images.
+        self.announced.remove_node(node);
+        self.are_copies_stale = true;
         self.send(answers);
         number
     }
@@ -196,6 +204,7 @@ impl Leadership {
     }
 
     fn apply(&mut self, node: NodeId, report: Report) -> Result<(), Status> {
+        self.are_copies_stale |= matches!(report, Report::Inventory(_) | Report::End(_));
         let answers = match report {
             Report::Inventory(inventory) => {
                 self.disconnected.remove(node);
@@ -205,7 +214,9 @@ impl Leadership {
                         session.address.clone_from(&inventory.address);
                     }
                 }
-                self.tracker.update(node, inventory_change(inventory)?)
+                let change = inventory_change(inventory)?;
+                self.announced.remove_content(node, &change);
+                self.tracker.update(node, change)
             }
             Report::Request(request) => self.tracker.request(node, content_request(request)?),
             Report::End(pb::RequestEnd { id, is_complete }) => {
@@ -258,7 +269,7 @@ impl Leadership {
     }
 
     fn disconnect(&mut self, node: NodeId) {
-        self.sessions.remove(&node);
+        self.are_copies_stale |= self.sessions.remove(&node).is_some();
         self.disconnected.insert(node, self.tracker.tags_of(node), Instant::now());
         let answers = self.tracker.disconnect(node);
         self.send(answers);
@@ -313,10 +324,37 @@ impl Leadership {
         }
         for difference in store::named_object_differences(&previous, view) {
             let Key::Node(id) = difference.key() else { continue };
+            self.are_copies_stale = true;
             let was_up = state_of(&previous, id).is_some_and(|state| state != NodeState::Down);
             if was_up && state_of(view, id) == Some(NodeState::Down) {
                 self.disconnect(id);
             }
+        }
+    }
+
+    /// Follows the state of nodes, and announces images to keep.
+    fn check(&mut self, view: &View, mut scope: Scope) {
+        if !self.tracker.is_complete() {
+            self.check_reports(view);
+        }
+        if self.announced_at.elapsed() >= COPIES_INTERVAL {
+            self.announced = AnnouncedCopies::default();
+            self.announced_at = Instant::now();
+        }
+        if let Scope::All = scope {
+            self.check_nodes(view);
+            self.check_disconnected(view, Instant::now());
+            if !std::mem::take(&mut self.are_copies_stale) {
+                scope = Scope::Written;
+            }
+        }
+        if !format4::is_active(view) {
+            // Its view would keep old state in memory.
+            self.announced = AnnouncedCopies::default();
+            return;
+        }
+        for ImageCopy { node, owner, image, digest: _ } in self.announced.update(view, &self.tracker, scope) {
+            self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
         }
     }
 }
@@ -524,7 +562,7 @@ mod tests {
         let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
             let view = notation::parse(cluster);
             let session = leadership.connect(node, mpsc::channel(1).0);
-            leadership.check_nodes(&view);
+            leadership.check(&view, Scope::All);
             leadership.has_session(node, session)
         });
 

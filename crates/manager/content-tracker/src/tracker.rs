@@ -229,6 +229,11 @@ impl Tracker {
         self.contents.get(&digest).into_iter().flat_map(|content| content.holders.by_id())
     }
 
+    /// Returns the connected nodes.
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.nodes.keys().copied()
+    }
+
     fn remove_name(&mut self, node: NodeId, name: &str) {
         if let Some(images) = self.images.get_mut(name) {
             images.remove(&node);

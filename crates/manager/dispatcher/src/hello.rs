@@ -57,11 +57,6 @@ impl Hello {
         if let Some(error) = checked.err().filter(|_| !mutant::is_active("older-node-served")) {
             return Err(Status::failed_precondition(error.to_string()));
         }
-        if !self.description.supports_host_ips() {
-            return Err(Status::failed_precondition(
-                "this node would ignore the host addresses of ports: upgrade Drover on it",
-            ));
-        }
         if has_tunnels(view) && !self.description.supports_encryption() {
             return Err(Status::failed_precondition(
                 "this cluster encrypts its data path: upgrade Drover on this node",
@@ -140,19 +135,6 @@ mod tests {
 
         assert!(hello.needs_repeat(&view));
         assert_eq!(tunnel_to_store(&view, &stored, None), None);
-    }
-
-    #[test]
-    fn node_that_would_ignore_host_addresses_gets_no_session() {
-        for (words, is_admitted) in
-            [("a format=4", false), ("a format=4 plugin=Ports:host-ip", true), ("a format=5", true)]
-        {
-            let node = testkit::notation::node(words);
-            let hello =
-                Hello { node: node.id, description: node.description.unwrap(), address: None, size_bytes: 1 };
-
-            assert_eq!(hello.check(&View::default()).is_ok(), is_admitted, "{words}");
-        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod constraint;
 mod disk_space;
+mod host_ip;
 mod host_port;
 mod image;
 mod max_replicas;
@@ -59,6 +60,7 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &ready::Ready,
     &resource::Resource,
     &plugin::Plugin,
+    &host_ip::HostIps,
     &constraint::Constraints,
     &platform::Platforms,
     &image::Images,

@@ -1,14 +1,13 @@
-//! Changes of the settings of the cluster, also through dockerd.
+//! Changes of the settings of the cluster, also through a daemon of the previous release.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use client::{Context, Route};
 use engine_json::{ClusterSettings, Labels, SettingsUpdated, Swarm, SwarmSpec};
-use model::Risk;
+use model::{FormatVersion, Risk};
 
 use super::Rotate;
 
 pub(super) const PATH: &str = "/drover/swarm/settings";
-const UNSUPPORTED: &str = "this daemon could ignore the setting: upgrade it first, or use its own client";
 
 /// What a change of option sets does with its risks.
 #[derive(Debug, Default, clap::Args)]
@@ -50,9 +49,9 @@ pub(crate) async fn store_with(
         let mut updated = SettingsUpdated::default();
         match context.engine.post_raw(route, &ClusterSettings::patch(&current, &next)).await {
             Ok(body) => updated = serde_json::from_slice(&body).unwrap_or_default(),
-            Err(error) if error.is_not_found() && lacks_route(context).await => {
+            Err(error) if error.is_not_found() && is_older_daemon(context).await => {
                 ensure!(!risks.refuse_risks, "this daemon would ignore --refuse-risks: upgrade it first");
-                ensure!(current.labels == next.labels, UNSUPPORTED);
+                check_for_older_daemon(&current.labels, &next.labels)?;
                 context.engine.post_raw(Rotate::Nothing.route(version.index), &next).await?;
             }
             Err(error) => return Err(error.into()),
@@ -64,14 +63,30 @@ pub(crate) async fn store_with(
 
 /// Refuses the settings that the daemon would ignore.
 pub(super) async fn check_supported(context: &Context, labels: &Labels) -> Result<()> {
-    if !labels.is_empty() {
-        ensure!(!lacks_route(context).await, UNSUPPORTED);
+    match check_for_older_daemon(&Labels::new(), labels) {
+        Err(error) if is_older_daemon(context).await => Err(error),
+        Ok(()) | Err(_) => Ok(()),
     }
-    Ok(())
 }
 
-async fn lacks_route(context: &Context) -> bool {
+async fn is_older_daemon(context: &Context) -> bool {
     context.engine.get_raw(Route::new(PATH)).await.is_err_and(|error| error.is_not_found())
+}
+
+/// Refuses the changes that a daemon of format version 4 accepts without effect.
+fn check_for_older_daemon(current: &Labels, next: &Labels) -> Result<()> {
+    let changed = next.keys().filter(|name| current.get(*name) != next.get(*name));
+    if let Some(entry) =
+        changed.filter_map(|name| label::find(name)).find(|entry| entry.since > FormatVersion::V4)
+    {
+        bail!("this daemon would ignore {}: upgrade it first", entry.flag.unwrap_or(entry.name));
+    }
+    ensure!(
+        current.is_empty() || !next.is_empty(),
+        "this daemon would ignore the removal of the last setting: upgrade it, or first store a default with \
+         'drover swarm update --cronjob-labels=false'"
+    );
+    Ok(())
 }
 
 #[cfg(test)]
@@ -83,7 +98,7 @@ mod tests {
     #[tokio::test]
     async fn older_daemon_gets_only_the_changes_that_it_applies() {
         for (flag, is_sent) in [
-            ("--task-history-limit=3", true),
+            ("--traefik-labels", true),
             ("--name=shop", false),
             ("--refuse-risks", false),
             ("--acme-email=", false),

@@ -10,7 +10,7 @@ use engine_json::extension::StagedBinary;
 use format_version::FormatVersion;
 use tokio::process::Command;
 
-use crate::self_update::Error;
+use crate::self_update::{Error, files};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
@@ -42,7 +42,7 @@ pub(crate) async fn probe(
 }
 
 /// Returns the format version in the output of `--version`. Binaries below version 4 name none.
-pub(super) fn named_format(text: &str) -> FormatVersion {
+fn named_format(text: &str) -> FormatVersion {
     let named = text.split_once(", format ").and_then(|(_, rest)| rest.split(')').next()?.parse().ok());
     named.map_or(FormatVersion::V3, FormatVersion::new)
 }
@@ -57,6 +57,29 @@ fn check_format(file: FormatVersion, active: FormatVersion) -> Result<(), Error>
         return Ok(());
     };
     Err(Error::Unsuitable(format!("the active format of the cluster is {active}, and {problem}")))
+}
+
+/// Refuses to replace a daemon that does not work in one cluster with this binary. It has an effect only if this process
+/// is the staged file, and so a child of that daemon, which is too old to make this check itself.
+pub fn check_replaced_daemon() -> Result<(), Error> {
+    if !std::env::current_exe().is_ok_and(|path| files::is_staged(&path)) {
+        return Ok(());
+    }
+    let daemon = format!("/proc/{}/exe", std::os::unix::process::parent_id());
+    let output = std::process::Command::new(&daemon).arg("--version").stdin(Stdio::null()).output();
+    let output = output.map_err(Error::file("run", Path::new(&daemon)))?;
+    check_replaced(named_format(&String::from_utf8_lossy(&output.stdout)))
+}
+
+fn check_replaced(daemon: FormatVersion) -> Result<(), Error> {
+    let (previous, current) = (FormatVersion::PREVIOUS, FormatVersion::CURRENT);
+    if daemon >= previous {
+        return Ok(());
+    }
+    Err(Error::Unsuitable(format!(
+        "the file has format version {current}, and the daemon one below {previous}: first upgrade all nodes to format \
+         version {previous}, or stop all daemons and replace their binaries by hand"
+    )))
 }
 
 async fn run(program: &Path, args: impl IntoIterator<Item: AsRef<OsStr>>) -> Result<Output, Error> {
@@ -102,5 +125,13 @@ mod tests {
             let result = result.map_or_else(|error| error.to_string(), |()| "accepted".to_owned());
             assert!(result.contains(expected), "{text} {active}: {result}");
         }
+    }
+
+    #[test]
+    fn upgrade_that_skips_a_version_is_refused() {
+        let refusal = check_replaced(named_format("drover 0.1.0\n")).unwrap_err().to_string();
+
+        assert!(refusal.contains("first upgrade all nodes to format version 4"), "{refusal}");
+        assert!(check_replaced(FormatVersion::PREVIOUS).is_ok());
     }
 }

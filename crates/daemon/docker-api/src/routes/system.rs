@@ -121,13 +121,6 @@ fn swarm_info(membership: &Membership) -> json::SwarmInfo {
         super::node::report_former_nodes(&mut info, &view);
         info.warnings.extend(diagnosis::duplicate_volumes(&view).iter().map(|volume| volume.warning()));
         info.warnings.extend(diagnosis::disk_pressure_warning(&view));
-        if view.format() < model::FormatVersion::V5 {
-            info.warnings.push(
-                "WARNING: Images get no second copy until the active format is 5. Release its hold, and upgrade, \
-                 repair or remove the nodes for which it waits."
-                    .into(),
-            );
-        }
         info.cluster = view.cluster().map(|cluster| {
             let format = super::swarm::format_status(&view, control);
             json::ClusterInfo::new(

@@ -49,7 +49,7 @@ async fn node_below_the_active_format_neither_joins_nor_is_promoted() {
 }
 
 #[tokio::test]
-async fn held_cluster_accepts_nodes_of_its_active_format() {
+async fn cluster_that_starts_with_a_hold_accepts_the_previous_release() {
     let cluster = held_cluster().await;
     cluster.propose_notation("node old format=4").await;
 

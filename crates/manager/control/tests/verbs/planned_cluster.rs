@@ -38,6 +38,7 @@ impl PlannedCluster {
         assert_eq!(manager.view().format(), format);
         let mut node = notation::node("m manager format=4");
         (node.id, node.meta) = (manager.node, manager.view().node(manager.node).unwrap().meta);
+        node.description.as_mut().unwrap().engine.plugins.push(model::Plugin::host_ip());
         manager.put(vec![Change::Put(node.into())]).await;
         let mut cluster = Self {
             planned: manager.view(),

@@ -21,7 +21,7 @@ pub(super) type Keys = BTreeSet<ItemKey>;
 pub(super) struct ChangedKeys {
     /// Of all topics but those of proxies.
     pub topics: BTreeMap<Topic, Keys>,
-    /// Of [`Topic::Proxy`].
+    /// Of each [`Topic::Proxy`].
     pub proxies: Keys,
     /// Of the own items of nodes.
     pub own: BTreeMap<NodeId, Keys>,

@@ -150,8 +150,10 @@ impl Publisher {
     /// Adds the difference of each topic to the updates of its subscribers. Returns the keys of the nodes that were sent: each
     /// of these replaces the item that the node has of itself.
     fn publish_differences(&mut self, before: &Snapshot, keys: &ChangedKeys, updates: &mut Updates) -> Keys {
+        let topics = self.topics.keys().copied().take_while(|topic| topic.network().is_none());
+        let proxies: Vec<_> = topics.filter(|topic| matches!(topic, Topic::Proxy { .. })).collect();
         let mut sent_nodes = Keys::new();
-        for (&topic, keys) in keys.topics.iter().chain([(&Topic::Proxy, &keys.proxies)]) {
+        for (&topic, keys) in keys.topics.iter().chain(proxies.iter().map(|topic| (topic, &keys.proxies))) {
             let Some(state) = self.topics.get_mut(&topic) else { continue };
             let changes =
                 difference(keys, |key| before.item(topic, key), |key| self.snapshot.item(topic, key));

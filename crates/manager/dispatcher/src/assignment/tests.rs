@@ -149,8 +149,9 @@ fn routes_and_certificates_reach_a_node_without_tasks() {
 }
 
 #[test]
-fn restricted_port_is_sent_with_its_address() {
-    let views = ["node a", "node a | db has=81:80@127.0.0.1"].map(notation::parse);
+fn restricted_port_reaches_only_nodes_that_honour_its_address() {
+    let views = ["format=4", "plugin=Ports:host-ip"]
+        .map(|node| notation::parse(&format!("node a {node} | db has=81:80@127.0.0.1")));
     let (managers, node) = (ManagerAddresses::new(), node_id("a"));
     let [old, new] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
 
