@@ -200,6 +200,9 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             which,
         } => {
             let mut flags = vec!["--log-level".to_owned(), log_level];
+            if production {
+                flags.push(format!("--{}", provision_cli::preset::DAEMON_FLAG));
+            }
             for registry in insecure_registries {
                 flags.extend(["--insecure-registry".to_owned(), registry]);
             }

@@ -48,7 +48,8 @@ fn check_host(image: &str) {
     host.drover(&format!("tag busybox {IMAGE}")).success();
     host.drover(&format!("push {IMAGE}")).success();
     host.drover(&format!("rmi busybox {IMAGE}")).success();
-    host.drover(&format!("swarm init --production --advertise-addr {address}")).success();
+    let init = host.drover(&format!("swarm init --production --advertise-addr {address}"));
+    assert!(init.is_success() && init.stderr.contains("4790/udp"), "{init:?}");
 
     host.drover("stack deploy --detach=false -c /compose.yaml shop").success();
     host.drover("service scale shop_web=3").success();
@@ -118,6 +119,7 @@ impl<'a> Host<'a> {
             self.lab.run("m1", &["env", "-i", "PATH=/usr/bin", "LANG=ja_JP.EUC-JP", "sh", "-c", &line]);
         let trace = fs::read_to_string(self.root.join("trace")).unwrap();
         let (_nsenter, client) = trace.split_once("execve(\"/drover\"").unwrap_or_default();
+        assert!(!output.is_success() || client.contains("/etc/passwd"), "no user was looked up:\n{trace}");
         assert!(!client.contains(".so"), "`drover {args}` looks for a library:\n{client}");
         output
     }

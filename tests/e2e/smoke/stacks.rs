@@ -83,6 +83,14 @@ fn stack_with_a_risk_is_refused_until_the_risk_is_accepted() {
     deploy(&lab, WITH_TWO_WRITERS, "--accept-risk two-writers").prints(&["Stack shop converged"]);
 }
 
+#[test]
+fn image_from_the_registry_of_the_cluster_is_no_risk() {
+    let lab = Lab::start_with("own-registry", 1, 0, &["--production"]);
+    let compose = "services: {web: {image: 'localhost:5000/web:1', deploy: {replicas: 0}}}";
+
+    deploy(&lab, compose, "--resolve-image never").prints(&["Stack shop converged"]);
+}
+
 /// Deploys the text of a compose file as the stack `shop`, and waits for the outcome.
 fn deploy(lab: &Lab, compose: &str, flags: &str) -> CommandOutput {
     let file = lab.host_dir("m1").join("compose.yaml");

@@ -106,7 +106,7 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
         preset::apply(&mut spec.labels, &planner.host_networks())?;
     }
     if init.default_addr_pool.is_empty() {
-        init.default_addr_pool.extend(planner.address_pool());
+        init.default_addr_pool.extend(preset::address_pool(&planner.host_networks()));
     }
     init.spec = spec;
     if has_settings && planner.hosts().iter().any(|host| host.facts.cluster.is_some()) {

@@ -6,6 +6,10 @@ use std::net::IpAddr;
 
 use anyhow::{Context as _, Result};
 use engine_json::{ClusterLabels, Labels};
+pub use provision::address_pool;
+
+/// The flag of the daemon that belongs to the preset. It is a setting of each host, which the cluster does not store.
+pub const DAEMON_FLAG: &str = "registry-port-read-only";
 
 /// Returns the labels of the settings that the preset turns on, and that are off in a cluster with these labels.
 pub fn missing_protections(labels: &Labels) -> Vec<&'static str> {

@@ -58,21 +58,20 @@ impl Planner {
     pub fn host_networks(&self) -> Vec<(IpAddr, u8)> {
         self.hosts.iter().flat_map(|host| &host.facts.system.addresses).copied().collect()
     }
+}
 
-    /// Returns the largest free part of the default pool of overlays, if a host uses the start of that pool.
-    /// The first manager allocates `ingress` there before it knows the other hosts.
-    pub fn address_pool(&self) -> Option<String> {
-        let used = self.host_networks();
-        if is_free(&used, Ipv4Addr::new(10, 0, 0, 0), 16) {
-            return None;
-        }
-        // Each part is larger than the proxy subnet, which it may contain.
-        (9..=15_u8).find_map(|length| {
-            let mut parts =
-                (0..=u8::MAX).step_by(1_usize << (16 - length)).map(|second| Ipv4Addr::new(10, second, 0, 0));
-            parts.find(|part| is_free(&used, *part, length)).map(|part| format!("{part}/{length}"))
-        })
+/// Returns the largest free part of the default pool of overlays, if a host uses the start of that pool.
+/// The first manager allocates `ingress` there before it knows the other hosts.
+pub fn address_pool(used: &[(IpAddr, u8)]) -> Option<String> {
+    if is_free(used, Ipv4Addr::new(10, 0, 0, 0), 16) {
+        return None;
     }
+    // Each part is larger than the proxy subnet, which it may contain.
+    (9..=15_u8).find_map(|length| {
+        let mut parts =
+            (0..=u8::MAX).step_by(1_usize << (16 - length)).map(|second| Ipv4Addr::new(10, second, 0, 0));
+        parts.find(|part| is_free(used, *part, length)).map(|part| format!("{part}/{length}"))
+    })
 }
 
 /// Returns a private subnet that overlaps with none of these networks.

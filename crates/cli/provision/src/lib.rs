@@ -15,7 +15,7 @@ mod planner;
 mod probe;
 mod restart;
 
-pub use addresses::{is_private, proxy_subnet};
+pub use addresses::{address_pool, is_private, proxy_subnet};
 pub use facts::{Api, Cluster, Daemon, Facts, Host, Membership, Node, Role, System};
 pub use finding::{Finding, Reason};
 pub use firewall::{Firewall, FirewallRules};

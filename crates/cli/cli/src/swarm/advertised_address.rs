@@ -21,7 +21,7 @@ pub(super) async fn warn(context: &mut Context, requested: &str, data_path: &str
 }
 
 /// Returns `None` for a name, or for an address that leaves the choice to the daemon.
-fn parse(text: &str) -> Option<IpAddr> {
+pub(super) fn parse(text: &str) -> Option<IpAddr> {
     let address = text.parse::<SocketAddr>().map(|it| it.ip()).or_else(|_| text.parse::<IpAddr>()).ok()?;
     (!address.is_unspecified()).then_some(address.to_canonical())
 }

@@ -62,9 +62,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     arguments.restore_options.check_unused()?;
     let mut spec = SwarmSpec::default();
+    let mut pools = arguments.default_addr_pool;
     if arguments.production {
-        // The daemon refuses a proxy subnet that its host uses.
-        spec.labels = production::additions(&spec, &arguments.settings, &[])?;
+        let used_networks = production::named_addresses(&arguments.membership);
+        spec.labels = production::additions(&spec, &arguments.settings, &used_networks)?;
+        if pools.is_empty() {
+            pools.extend(provision_cli::preset::address_pool(&used_networks));
+        }
     }
     arguments.settings.apply(&mut spec);
     patch::check_supported(context, &spec.labels).await?;
@@ -78,7 +82,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         spec,
         auto_lock_managers: is_locking,
         availability: arguments.membership.availability,
-        default_addr_pool: arguments.default_addr_pool,
+        default_addr_pool: pools,
         subnet_size: arguments.default_addr_pool_mask_length,
     };
     let node: String = context.engine.post(Route::new("/swarm/init"), &request).await?;
@@ -98,8 +102,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     arguments.settings.webhook.send_trial(context, &request.spec).await;
     if production::has_encryption(&request.spec) {
         encryption::wait(context, DesiredState::Enabled, Output::Quiet).await?;
+        let port = tunnel_port(context, &arguments.settings).await?;
+        context.console.write_error_line(&format!("Encryption needs {port}/udp between the nodes."));
     } else if arguments.settings.data_path_encryption.is_none() && !arguments.force_new_cluster {
         recommend_encryption(context, &arguments.settings).await?;
+    }
+    if arguments.production {
+        production::print_host_step(&mut context.console);
     }
     Ok(())
 }
@@ -117,9 +126,13 @@ async fn report_chosen_ports(context: &mut Context) -> Result<()> {
     Ok(())
 }
 
-async fn recommend_encryption(context: &mut Context, settings: &Settings) -> Result<()> {
+async fn tunnel_port(context: &Context, settings: &Settings) -> Result<u32> {
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-    let port = settings.data_path_encryption_port.map_or(swarm.data_path_port + 1, u32::from);
+    Ok(settings.data_path_encryption_port.map_or(swarm.data_path_port + 1, u32::from))
+}
+
+async fn recommend_encryption(context: &mut Context, settings: &Settings) -> Result<()> {
+    let port = tunnel_port(context, settings).await?;
     context.console.write_error_line(&format!(
         "Traffic between nodes is not encrypted. To encrypt it, open {port}/udp between them and run \
          'drover swarm update --data-path-encryption'."

@@ -8,6 +8,8 @@ use engine_json::{ClusterLabels, Labels, NetworkInspect, Node, SwarmSpec};
 use model::Subnet;
 use provision_cli::preset;
 
+use super::advertised_address;
+use super::node_options::NodeOptions;
 use super::settings::Settings;
 
 pub(super) const HELP: &str = "Use the defaults of `cluster create` for settings without a value: encrypt traffic, \
@@ -27,6 +29,24 @@ pub(super) fn additions(
     flags.apply(&mut complete);
     complete.labels.retain(|name, _| !chosen.labels.contains_key(name));
     Ok(complete.labels)
+}
+
+/// Returns the addresses that the flags of `swarm init` name, which are all that the client knows of the host.
+pub(super) fn named_addresses(node: &NodeOptions) -> Vec<(IpAddr, u8)> {
+    let flags = [&node.advertise_addr, &node.data_path_addr, &node.listen_addr];
+    flags
+        .into_iter()
+        .filter_map(|text| advertised_address::parse(text))
+        .map(|address| (address, 32))
+        .collect()
+}
+
+/// Names the part of the preset that no command of the cluster can set.
+pub(super) fn print_host_step(console: &mut Console) {
+    console.write_error_line(&format!(
+        "To deploy images of the registry localhost:5000, each host also needs \"{}\": true in its daemon.json.",
+        preset::DAEMON_FLAG
+    ));
 }
 
 /// Returns the subnets of the cluster's networks, and the addresses of its nodes. The API does not list the other
@@ -52,6 +72,9 @@ pub(super) async fn used_networks(context: &Context) -> Result<Vec<(IpAddr, u8)>
 pub(super) fn report(console: &mut Console, additions: &Labels, stored: &SwarmSpec) -> Result<()> {
     for (name, value) in additions {
         console.write_line(&format!("Set {}={value}", flag_of(name)))?;
+    }
+    if additions.contains_key(label::REFUSE_RISKS.name) {
+        print_host_step(console);
     }
     for name in preset::missing_protections(&stored.labels) {
         let flag = flag_of(name);
@@ -112,6 +135,17 @@ mod tests {
     async fn init_has_the_preset_only_with_the_flag() {
         assert_eq!(init("").await, json!({}));
         assert_eq!(init("--production").await, preset_labels());
+    }
+
+    #[tokio::test]
+    async fn init_keeps_overlays_and_proxies_away_from_the_addresses_of_its_host() {
+        let daemon = responses([("GET /drover/swarm/settings", json!({}))]);
+        let command = "swarm init --production --advertise-addr 10.0.0.5:2377 --data-path-addr 10.254.0.5";
+
+        let request = posted(&run(command, daemon).await);
+
+        assert_eq!(request["DefaultAddrPool"], json!(["10.64.0.0/10"]));
+        assert_eq!(request["Spec"]["Labels"][label::PROXY_SUBNET.name], "10.253.0.0/16");
     }
 
     #[tokio::test]

@@ -287,6 +287,7 @@ fn pool_of_ingress_avoids_the_networks_of_all_hosts() {
             host.facts.system.addresses = vec![(address.parse().unwrap(), 24)];
         }
 
-        assert_eq!(fixture.planner().unwrap().address_pool().as_deref(), expected);
+        let networks = fixture.planner().unwrap().host_networks();
+        assert_eq!(provision::address_pool(&networks).as_deref(), expected);
     }
 }
