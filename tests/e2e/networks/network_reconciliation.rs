@@ -1,6 +1,8 @@
 //! Reconciliation of networks: manual changes of a host's networks are detected, repaired and reported.
 
-use crate::support::{Client, Lab, Service, eventually, fetch_from_replicas, format_duration};
+use crate::support::{
+    Client, Lab, Service, eventually, eventually_within, fetch_from_replicas, format_duration,
+};
 
 /// Commands that damage the networks of a host, and a word of the report on each.
 const DAMAGES: &[(&str, &str)] = &[
@@ -19,6 +21,8 @@ const DAMAGES: &[(&str, &str)] = &[
         "eth0",
     ),
 ];
+/// The time in which a damage must be repaired, also on a busy machine.
+const REPAIR_SECONDS_MAX: u64 = 20;
 
 #[test]
 fn manual_changes_of_networks_are_repaired_within_seconds() {
@@ -46,7 +50,7 @@ fn manual_changes_of_networks_are_repaired_within_seconds() {
         lab.sh("w1", line).success();
         let get_states =
             || drover.run("network doctor --format '{{.Node}} {{.State}} {{.Repaired}}'").into_result();
-        let (_, time) = eventually(&format!("{line}: it is repaired"), || {
+        let (_, time) = eventually_within(REPAIR_SECONDS_MAX, &format!("{line}: it is repaired"), || {
             let states_now = get_states()?;
             let w1_states: Vec<&str> = states_now.lines().filter(|line| line.starts_with("w1 ")).collect();
             let is_healthy = w1_states.iter().all(|line| line.starts_with("w1 ok "));

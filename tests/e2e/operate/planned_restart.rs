@@ -1,10 +1,12 @@
 //! A daemon that announces its restart keeps its tasks. SIGINT is what `systemctl restart` sends.
 
 use crate::operate::upgrade::{Workload, wait_until_exited, wait_until_ready};
-use crate::support::{Lab, Service, eventually};
+use crate::support::{Lab, Service, eventually_within};
 
 const RESTARTING: &str = "ready:its daemon is restarting.";
 const RETURNED: &str = "ready:.";
+/// The time in which a node that stays away must be down, also on a busy machine.
+const STATUS_SECONDS_MAX: u64 = 90;
 
 #[test]
 fn restarting_worker_and_leader_keep_their_tasks_while_a_stopped_node_goes_down() {
@@ -70,7 +72,7 @@ fn status(lab: &Lab, manager: &str, host: &str) -> Result<String, String> {
 }
 
 fn wait_for_status(lab: &Lab, manager: &str, host: &str, start: &str) {
-    eventually(&format!("{host} is {start}"), || {
+    eventually_within(STATUS_SECONDS_MAX, &format!("{host} is {start}"), || {
         let status = status(lab, manager, host)?;
         if status.starts_with(start) { Ok(()) } else { Err(status) }
     });

@@ -121,8 +121,9 @@ fn opens_with_all_objects(version: u32) -> Lab {
     );
     lab.drover("m1", "start --attach created").success();
     let log = fs::read_to_string(lab.host_dir("m1").join("daemon.log")).unwrap();
-    // The directory of the backup target is not stored.
-    let is_error = |line: &str| line.contains(" ERROR ") && !line.contains("a backup has failed");
+    // From version 5, the data names a backup target, whose directory is not stored.
+    let is_expected = |line: &str| version >= 5 && line.contains("a backup has failed");
+    let is_error = |line: &str| line.contains(" ERROR ") && !is_expected(line);
     assert!(!log.lines().any(is_error) && !log.contains("damaged"), "{log}");
     lab
 }
@@ -172,6 +173,8 @@ fn data_of_format_4_opens_with_all_objects_and_is_converted() {
 fn data_of_format_5_opens_with_all_objects() {
     let lab = opens_with_all_objects(5);
 
+    // Fails when format version 7 begins: version 6 is then released, and needs a data root and a test of its own.
+    lab.sh("m1", "drover --version | grep 'format [56])'").success();
     lab.drover("m1", "backup target show").prints(&["/run/backups"]);
     lab.drover("m1", "stack rollback shop").success();
     lab.drover("m1", "service inspect shop_api --format '{{json .Spec}}'").prints(&["VERSION=1"]);

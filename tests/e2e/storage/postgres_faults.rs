@@ -17,10 +17,12 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
-use crate::support::{Client, Lab, eventually};
+use crate::support::{Client, Lab, eventually, eventually_within};
 use connection::Connection;
 use faults::{FAULTS, Injector};
 
+/// The time in which the database must serve after a fault, also on a busy machine.
+const RECOVERY_SECONDS_MAX: u64 = 120;
 /// The number of new rows that show that the database serves.
 const RECOVERY_ROWS: usize = 50;
 const ROWS_MIN: usize = 200;
@@ -53,7 +55,7 @@ impl Observations {
 
     fn wait_for_new_rows(&self) {
         let expected = self.row_count() + RECOVERY_ROWS;
-        eventually("the database accepts rows", || {
+        eventually_within(RECOVERY_SECONDS_MAX, "the database accepts rows", || {
             self.assert_no_violation();
             let count = self.row_count();
             if count >= expected { Ok(()) } else { Err(format!("{count} of {expected} rows")) }
