@@ -1,4 +1,4 @@
-# The entry points of this repository. Run them as an ordinary user: they call sudo where they need root.
+# The entry points of this repository. They build as the user, and call sudo for labs and packages; a few need root.
 # They provide the Debian packages that they need, but enable no service and remove no package.
 
 CARGO ?= cargo
@@ -9,6 +9,9 @@ DEMO_BINARY = $(or $(CARGO_TARGET_DIR),target)/$(shell uname -m)-unknown-linux-g
 BENCH = ./tests/runner.sh ./tests/scripts/with-programs.sh clients $(CARGO) xtask bench $(if $(DROVER),--drover $(DROVER))
 PACKAGES = $(addprefix packages-,package demo test clients vm arm64 bench)
 REQUIREMENTS = $(addprefix requirements-,build optimized release lab)
+
+# They would replace the flags of .cargo/config.toml.
+unexport RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
 
 .NOTPARALLEL:
 
@@ -32,7 +35,7 @@ clean-lab: ## Take down what `make demo` left up
 	@$(SUDO) "$(DEMO_BINARY)" lab down --name $(NAME)
 
 test: requirements-build ## Test decisions and formats, run the simulation and, where labs work, a few end-to-end tests
-	@$(CARGO) xtask test
+	@$(CARGO) xtask test $(if $(filter test-all,$(MAKECMDGOALS)),--require-labs)
 
 check: fmt tidy clippy ## Check the format, the rules of the repository and the lints
 
@@ -81,7 +84,7 @@ release: requirements-release packages-arm64 ## Build the binaries and packages 
 docs: ## Build the manual as a site, with python3 and mdBook from the PATH or conda-forge, and print its path
 	@./tests/scripts/with-programs.sh docs ./deploy/build-manual.py
 
-bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, Caddy and restic on this machine
+bench: root programs-bench ## Compare with Docker, Nomad, etcd, HAProxy, nginx, Caddy and restic on this machine; needs root
 	@$(BENCH) start $(if $(CHART),--chart $(CHART))
 	@$(BENCH) container
 	@$(BENCH) build

@@ -5,6 +5,7 @@ set -euo pipefail
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export PATH=$PATH:/usr/sbin:/sbin
+as_root=()
 
 fail() { echo "error: $*" >&2 && exit 1; }
 
@@ -49,7 +50,7 @@ check_build() {
     check_c_toolchain
     gigabytes=$((($(memory_bytes) + 500000000) / 1000000000))
     ((gigabytes >= $1)) || fail "this build needs $1 GB of memory, and has $gigabytes GB: add memory or swap"
-    if ((jobs > gigabytes)); then
+    if [[ $jobs =~ ^[0-9]+$ ]] && ((jobs > gigabytes)); then
         echo "warning: $jobs compilers may need more than $gigabytes GB of memory: if one is killed, set CARGO_BUILD_JOBS=$((gigabytes / 2))" >&2
     fi
 }
@@ -57,7 +58,7 @@ check_build() {
 # probe WHAT REMEDY SCRIPT: runs a script in namespaces that end with it.
 probe() {
     local output
-    output=$(unshare --net --mount --uts --ipc --pid --fork sh -ec "$3" 2>&1) || fail "labs need $1 ($output): $2"
+    output=$("${as_root[@]}" unshare --net --mount --uts --ipc --pid --fork sh -ec "$3" 2>&1) || fail "labs need $1 ($output): $2"
 }
 
 check_lab() {
@@ -67,16 +68,18 @@ check_lab() {
         has sudo || fail "labs need root, and the PATH lacks sudo: install sudo, or run this as root"
         if [ -t 0 ]; then sudo --prompt 'Labs need root. Password of %p for sudo: ' true || true; fi
         sudo --non-interactive true 2>/dev/null || fail "labs need root: run \`sudo -v\` first, as a user who may use sudo"
-        exec sudo --non-interactive deploy/check-requirements.sh lab
+        as_root=(sudo --non-interactive)
     fi
     has unshare || fail "labs need unshare: install util-linux"
     probe namespaces "$privileged" true
     hierarchy=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)
     [ -n "$hierarchy" ] || fail "labs need a cgroup2 hierarchy: mount one with \`mount --mkdir -t cgroup2 none /sys/fs/cgroup/unified\`"
-    probe 'to create cgroups' "$privileged" "rmdir \"\$(mktemp -d '$hierarchy/drover-check.XXXXXX')\""
+    probe 'to create cgroups' "$privileged" "cd '$hierarchy'; mkdir drover-check-$$; rmdir drover-check-$$"
     deploy/packages.sh demo
     probe 'the links veth, bridge and vxlan' "install the kernel's modules, and run \`modprobe -a veth bridge vxlan\`" \
         'ip link add type veth; ip link add type bridge; ip link add type vxlan id 1 dstport 4789'
+    probe 'WireGuard or /dev/net/tun' 'run `modprobe wireguard` or `modprobe tun`' \
+        'ip link add check type wireguard || ip tuntap add check mode tun'
     # shellcheck disable=SC2016 # For the inner shell.
     probe 'overlayfs in /var/lib/drover-lab' 'mount ext4, XFS or Btrfs there; in a container, a volume' '
         mkdir -p /var/lib/drover-lab

@@ -10,6 +10,7 @@ readonly SET=${1:?name a set of deploy/packages.txt}
 DIR=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}/programs/$SET")
 readonly DIR ROOT=$DIR/root ARCHIVES=$DIR/archives
 readonly SERVICE_FILES='^\./((usr/)?lib/systemd/system|etc/(systemd/system|init\.d|cron\.[a-z]+))/.*[^/]$'
+APT_INSTALL=(apt-get install --yes --no-install-recommends -o Dir::Cache::Archives="$ARCHIVES" -o APT::Sandbox::User="$(id -un)")
 export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C DEBIAN_FRONTEND=noninteractive
 
 fail() { echo "error: $*" >&2 && exit 1; }
@@ -41,18 +42,16 @@ available() {
     done
 }
 
-apt_install() {
-    apt-get install --yes --no-install-recommends -o Dir::Cache::Archives="$ARCHIVES" -o APT::Sandbox::User="$(id -un)" "$@"
-}
+as_root() { if ((EUID == 0)); then "$@"; else sudo env DEBIAN_FRONTEND=noninteractive "$@"; fi; }
 
 # download FLAG PACKAGE…: leaves the packages in ARCHIVES, with the dependencies that the machine lacks.
 download() {
     rm -rf "$ARCHIVES"
     mkdir -p "$ARCHIVES/partial"
     # shellcheck disable=SC2046 # One word per package.
-    attempt() { apt_install --download-only -o Debug::NoLocking=true "$1" $(available "${@:2}"); }
+    attempt() { "${APT_INSTALL[@]}" --download-only -o Debug::NoLocking=true "$1" $(available "${@:2}"); }
     attempt "$@" &>/dev/null && return
-    apt-get update -qq
+    as_root apt-get update -qq
     attempt "$@" >"$ARCHIVES/log" || fail "download ${*:2}:"$'\n'"$(tail -n 20 "$ARCHIVES/log")"
 }
 
@@ -68,13 +67,13 @@ refuse_services() {
 }
 
 install_packages() {
-    [ "$(id -u)" = 0 ] || fail "packages are missing: run \`sudo apt-get install --no-install-recommends $*\`"
     echo "installing $*"
+    as_root true || fail "these packages are missing: $*; install them, or run this as root"
     download --no-remove "$@"
     refuse_services
     # Packages enable their units for sessions of users with this program, such as the agent of openssh-client.
     ln -s /bin/true "$ARCHIVES/deb-systemd-helper"
-    apt_install --no-remove -o DPkg::Path="$ARCHIVES:/usr/sbin:/usr/bin:/sbin:/bin" "$@" >"$ARCHIVES/log" 2>&1 ||
+    as_root "${APT_INSTALL[@]}" --no-remove -o DPkg::Path="$ARCHIVES:/usr/sbin:/usr/bin:/sbin:/bin" "$@" >"$ARCHIVES/log" 2>&1 ||
         fail "install $*:"$'\n'"$(tail -n 20 "$ARCHIVES/log")"
     rm -rf "$ARCHIVES"
 }

@@ -102,9 +102,7 @@ impl Lab {
         let host_counts = ["--managers", &managers, "--workers", &workers];
         let mut up = lab.lab_command("up");
         up.args(host_counts).args(flags).envs(variables.iter().copied());
-        let digest_cache = profile_dir().join("digest-cache");
-        fs::create_dir_all(&digest_cache).unwrap();
-        up.env("DROVER_DIGEST_CACHE", digest_cache);
+        up.env("DROVER_DIGEST_CACHE", profile_dir());
         CommandOutput::run(&mut up).success();
         lab.addresses =
             CommandOutput::run(&mut lab.lab_command("ps")).success().lines().filter_map(address).collect();
@@ -270,19 +268,20 @@ impl Lab {
         }
     }
 
-    /// Copies the logs of all daemons out of the lab, and returns their directory.
+    /// Copies the logs of all daemons out of the lab, and returns the pattern of their paths.
     fn save_logs(&self) -> io::Result<PathBuf> {
-        let dir = logs_dir().join("labs").join(&self.name);
+        // Under sudo, a new directory would belong to root, and the user could not clean the target directory.
+        let dir = logs_dir();
         fs::create_dir_all(&dir)?;
         // If `lab up` has failed, only their directories name the hosts.
         for host in fs::read_dir(Path::new(LABS_DIR).join(&self.name).join("hosts"))? {
             let host = host?;
             let log = host.path().join("daemon.log");
             if log.exists() {
-                fs::copy(log, dir.join(host.file_name()).with_extension("log"))?;
+                fs::copy(log, dir.join(format!("{}-{}.log", self.name, host.file_name().display())))?;
             }
         }
-        Ok(dir)
+        Ok(dir.join(format!("{}-*.log", self.name)))
     }
 
     fn show_logs(&self) {
@@ -300,7 +299,7 @@ impl Drop for Lab {
         if std::thread::panicking() {
             self.show_logs();
             match self.save_logs() {
-                Ok(dir) => eprintln!("the complete logs of the daemons are in {}", dir.display()),
+                Ok(files) => eprintln!("the complete logs of the daemons are {}", files.display()),
                 Err(error) => eprintln!("the logs of {} were not saved: {error}", self.name),
             }
         }

@@ -116,8 +116,10 @@ pub fn run(arguments: Arguments) -> Result<()> {
 
 fn print_next_steps(cluster: &Cluster) {
     println!("\nThe lab keeps running: http://{}:{}/", cluster.hosts["m1"], steps::PORT);
+    let socket = format!("unix:///var/lib/drover-lab/{}/hosts/m1/drover.sock", cluster.name());
+    println!("To open its web interface, run as root: {} -H {socket} ui", cluster.drover().display());
     if !cluster.has_egress {
-        println!("It cannot pull public images; that of `make demo EGRESS=1` can.");
+        println!("The lab cannot pull public images; that of `make demo EGRESS=1` can.");
     }
     println!("  {}        # a shell on m1; try `drover service ls`", make_command(cluster, "shell"));
     println!("  {}    # removes the lab with its processes and files", make_command(cluster, "clean-lab"));

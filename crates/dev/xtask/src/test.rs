@@ -39,6 +39,9 @@ pub struct Arguments {
     /// Run only the end-to-end tests whose names contain one of these words
     #[arg(long, value_name = "WORD", num_args = 1..)]
     only: Vec<String>,
+    /// Fail if labs do not work here, instead of leaving out the end-to-end tests
+    #[arg(long)]
+    require_labs: bool,
     /// Number of parallel jobs; by default one to three per CPU, by their load
     #[arg(long, value_name = "COUNT")]
     jobs: Option<NonZeroUsize>,
@@ -52,7 +55,9 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let lab_error = check_labs().err();
     match &lab_error {
         None => sudo::keep_authenticated(),
-        Some(error) if is_whole_basic_suite => println!("The end-to-end tests will be left out: {error}"),
+        Some(error) if is_whole_basic_suite && !arguments.require_labs => {
+            println!("The end-to-end tests will be left out: {error}")
+        }
         Some(error) => bail!("{error}"),
     }
 
