@@ -200,6 +200,7 @@ fn merging_keeps_other_files_and_follows_no_link() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn users_merge_read_only_directories_repeatedly() {
     let (source, target) = (tree("a/x"), tree(""));
     for (path, mode) in

@@ -411,6 +411,7 @@ mod tests {
 
     /// Such as a floating address of keepalived.
     #[test]
+    #[ignore = "needs root"]
     fn secondary_addresses_belong_to_the_host() {
         on_host_with("192.0.2.1/24 192.0.2.2/24", || {
             let found =
@@ -421,6 +422,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn ipv6_is_chosen_if_the_user_the_manager_or_the_host_needs_it() {
         fn choose(advertise: &str, remote: Option<&str>) -> String {
             let chosen = Addresses::choose(AddressOptions { advertise, remote, ..AUTOMATIC }).unwrap();
@@ -511,6 +513,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn public_address_is_kept_beside_the_local_one() {
         on_host_with("192.0.2.1/24 192.0.2.2/24", || {
             let options =
@@ -535,6 +538,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn addresses_that_other_nodes_cannot_use_are_refused() {
         on_host_with("192.0.2.1/24 fe80::1/64", || {
             for (advertise, data_path, expected) in [

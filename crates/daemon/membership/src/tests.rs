@@ -376,6 +376,7 @@ impl Drop for Tmpfs {
 
 /// A directory that is a mount point cannot be renamed.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn log_of_a_former_cluster_is_kept_although_it_cannot_be_archived() {
     let (first, leader) = create_cluster().await;
     let second = first.joining_node();

@@ -115,20 +115,23 @@ fn program_jobs(suite: Suite) -> Result<Vec<Job>> {
         job
     };
     let mut jobs = Vec::new();
-    match suite {
-        Suite::Basic => {
-            for program in programs::build(&["--tests"])?.programs {
+    if matches!(suite, Suite::Basic | Suite::System) {
+        // The programs of `cargo test`, which ignores their few tests that need root.
+        for program in programs::build(&["--tests"])?.programs {
+            if suite == Suite::Basic {
+                jobs.push(job(&program, &[]));
+            } else if !program.tests(&["--ignored"])?.is_empty() {
+                jobs.push(job(&program, &["--ignored"]));
+            }
+        }
+    }
+    if matches!(suite, Suite::System | Suite::Clients) {
+        for program in programs::build(&["--test", "*"])?.programs {
+            let is_end_to_end = program.name == format!("tests/{END_TO_END}");
+            if !program.is_default && !is_end_to_end && Suite::of(&program.name) == suite {
                 jobs.push(job(&program, &[]));
             }
         }
-        Suite::System | Suite::Clients => {
-            for program in programs::build(&["--test", "*"])?.programs {
-                if !program.is_default && program.name != "tests/e2e" && Suite::of(&program.name) == suite {
-                    jobs.push(job(&program, &[]));
-                }
-            }
-        }
-        Suite::Release => {}
     }
     Ok(jobs)
 }

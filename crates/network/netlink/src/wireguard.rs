@@ -254,6 +254,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn kernel_resolves_families() {
         let socket = Socket::open(Protocol::Generic).unwrap();
 

@@ -424,6 +424,7 @@ mod tests {
     use crate::namespace::{run_command, run_in_new};
 
     #[test]
+    #[ignore = "needs root"]
     fn half_closed_connection_stays_translated_for_longer_than_a_minute() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a");
@@ -451,6 +452,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn datagrams_to_a_removed_virtual_ip_are_no_longer_translated() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a");

@@ -335,6 +335,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn ports_are_reported_only_if_they_are_certainly_blocked() {
         let usual = "iptables -P INPUT DROP; iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -m conntrack \
                      --ctstate RELATED,ESTABLISHED -j ACCEPT; iptables -A INPUT -p tcp --dport 22 -j ACCEPT;";
@@ -389,6 +390,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn ufw_command_is_suggested_on_hosts_with_ufw() {
         let found = run_in_new(|| {
             run_command(
@@ -403,6 +405,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs root"]
     fn bridge_gets_one_rule_however_often_the_ruleset_changes() {
         let rules = run_in_new(|| {
             run_command("iptables -P FORWARD DROP");

@@ -141,6 +141,7 @@ mod tests {
     use crate::namespace::{run_command, run_in_new};
 
     #[test]
+    #[ignore = "needs root"]
     fn addresses_gateways_and_routes_of_all_tables_count_except_default_routes() {
         let networks = run_in_new(|| {
             run_command(

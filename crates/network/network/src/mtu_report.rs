@@ -74,6 +74,7 @@ mod tests {
     use crate::namespace::{run_command, run_in_new};
 
     #[test]
+    #[ignore = "needs root"]
     fn both_address_families_are_measured() {
         for address in ["127.0.0.1", "::1"] {
             let address: IpAddr = address.parse().unwrap();

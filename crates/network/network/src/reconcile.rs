@@ -518,6 +518,7 @@ mod tests {
     use crate::{Attachment, Config, Network};
 
     #[test]
+    #[ignore = "needs root"]
     fn container_that_cannot_be_checked_does_not_count_as_correct() {
         let directory = tempfile::tempdir().unwrap();
         let differences = run_in_new(|| {

@@ -61,6 +61,7 @@ impl Drop for Host {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn files_keep_their_metadata_and_within_a_file_system_their_inodes() {
     for mount in [SAME_MOUNT, ONTO_ITSELF, OTHER_FILE_SYSTEM] {
         let host = Host::new(mount, "_data=rows");
@@ -91,6 +92,7 @@ fn files_keep_their_metadata_and_within_a_file_system_their_inodes() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn interrupted_move_is_completed_in_either_direction_with_the_current_files() {
     let states = [
         "_data.moving=new",
@@ -129,6 +131,7 @@ fn interrupted_move_is_completed_in_either_direction_with_the_current_files() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn two_copies_with_files_or_none_block_a_move() {
     for (state, expected) in [
         ("_data=a own=b", "each have a volume"),
@@ -148,6 +151,7 @@ fn two_copies_with_files_or_none_block_a_move() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn copy_needs_no_space_for_holes_links_and_the_original_that_it_replaces() {
     let host = Host::new(OTHER_FILE_SYSTEM, "_data=");
     host.sh("cd docker/db/_data; mkdir a; yes | head -c 1M >a/file; ln a/file link; ln -s .. up; truncate -s 9M sparse");
@@ -163,6 +167,7 @@ fn copy_needs_no_space_for_holes_links_and_the_original_that_it_replaces() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn full_disk_and_users_leave_the_files_where_they_are() {
     let host = Host::new(OTHER_FILE_SYSTEM, "_data.moving=rows");
     let volumes = host.open();
@@ -188,6 +193,7 @@ fn full_disk_and_users_leave_the_files_where_they_are() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn volume_that_was_recreated_with_mount_options_is_blocked() {
     let host = Host::new(SAME_MOUNT, "");
     let (volumes, mut request) = (host.open(), volume::CreateOptions::named("db"));

@@ -1,18 +1,18 @@
-//! Excludes unfinished code and ignored tests.
+//! Excludes unfinished code and tests that are ignored without a reason.
 
 use super::repository::Repository;
 use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "unfinished",
-    description: "committed code is finished: no comments about later work, no placeholders, no ignored tests",
+    description: "committed code is finished: no comments about later work, no placeholders, and `#[ignore = \"needs …\"]` only for tests that `make test-all` runs as root",
     check,
 };
 
 /// Notes, also in comments. Concatenated, so that the rule does not match this file.
 pub const NOTES: &[&str] = &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("XX", "X")];
 /// Placeholders in code.
-const PLACEHOLDERS: &[&str] = &["todo!", "unimplemented!", "#[ignore"];
+const PLACEHOLDERS: &[&str] = &["todo!", "unimplemented!", "#[ignore]"];
 
 fn check(repository: &Repository) -> Vec<Violation> {
     let mut violations = Vec::new();

@@ -29,6 +29,7 @@ impl Drop for Tmpfs {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn full_disk_refuses_writes_and_loses_none() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| {
@@ -68,6 +69,7 @@ async fn full_disk_refuses_writes_and_loses_none() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn leader_without_space_hands_over_and_takes_part_again_with_space() {
     let mut hosts = Hosts::new();
     hosts.configure = |config| config.segment_bytes = 256 << 10;
@@ -97,6 +99,7 @@ async fn leader_without_space_hands_over_and_takes_part_again_with_space() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn manager_stops_although_a_write_waits_for_space() {
     const SEGMENT_BYTES: usize = 256 << 10;
     let mut hosts = Hosts::new();

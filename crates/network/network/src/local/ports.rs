@@ -129,6 +129,7 @@ mod tests {
     };
 
     #[test]
+    #[ignore = "needs root"]
     fn ports_stay_reserved_if_their_change_cannot_be_stored() {
         let directory = tempfile::tempdir().unwrap();
         run_in_new(|| {

@@ -87,6 +87,7 @@ fn destinations_are_absolute() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn file_replaces_a_link_in_a_directory_and_keeps_its_target() {
     let trees = Trees::new(&["sh"], &["bin/busybox"]);
     symlink("busybox", trees.target.path().join("bin/sh")).unwrap();
@@ -101,6 +102,7 @@ fn file_replaces_a_link_in_a_directory_and_keeps_its_target() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn files_of_a_stage_keep_their_owner() {
     let trees = Trees::new(&["dir/a"], &[]);
     chown(trees.source.path().join("dir/a"), Some(7), Some(8)).unwrap();
@@ -123,6 +125,7 @@ fn files_of_a_stage_keep_their_owner() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn excluded_files_are_left_out() {
     let trees = Trees::new(&["home.txt", "home.rs", "dir/a", "dir/b"], &[]);
     fs::hard_link(trees.source.path().join("dir/a"), trees.source.path().join("dir/c")).unwrap();
@@ -138,6 +141,7 @@ fn excluded_files_are_left_out() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn several_files_need_a_directory() {
     let trees = Trees::new(&["a.txt", "b.txt", "dir/c"], &["old/x", "app/x"]);
 
@@ -153,6 +157,7 @@ fn several_files_need_a_directory() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn parents_are_kept_below_the_pivot() {
     let trees = Trees::new(&["x/y/a", "x/z/b"], &[]);
 
@@ -164,6 +169,7 @@ fn parents_are_kept_below_the_pivot() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn names_need_not_be_text() {
     use std::os::unix::ffi::OsStrExt;
     let trees = Trees::new(&[], &[]);
@@ -176,6 +182,7 @@ fn names_need_not_be_text() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn add_extracts_only_archives() {
     let trees = Trees::new(&["a", "text.tar.xz"], &[]);
     let tar = |arguments: &[&str]| {
@@ -214,6 +221,7 @@ fn addresses_are_no_files() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn permissions_are_kept_or_set() {
     let trees = Trees::new(&["run.sh"], &[]);
     fs::set_permissions(trees.source.path().join("run.sh"), fs::Permissions::from_mode(0o750)).unwrap();
@@ -226,6 +234,7 @@ fn permissions_are_kept_or_set() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn wildcards_need_no_match() {
     let trees = Trees::new(&["package.json"], &[]);
 
@@ -237,6 +246,7 @@ fn wildcards_need_no_match() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn two_stars_are_any_number_of_parents() {
     for (arguments, expected) in [
         ("--parents **/p", "a/b/p a/p p"),
@@ -255,6 +265,7 @@ fn two_stars_are_any_number_of_parents() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn parents_keep_their_metadata_and_links() {
     let trees = Trees::new(&["data/app/lib.1"], &["data/x"]);
     trees.sh("chown -R 7 data; chmod 700 data/app; ln -s lib.1 data/app/lib");
@@ -266,6 +277,7 @@ fn parents_keep_their_metadata_and_links() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn symbolic_modes_depend_on_each_file() {
     let trees = Trees::new(&["d/text", "d/tool"], &[]);
     trees.sh("chmod 700 d d/tool; chmod 600 d/text");
@@ -277,6 +289,7 @@ fn symbolic_modes_depend_on_each_file() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn flags_apply_to_the_content_of_archives() {
     let trees = Trees::new(&["d/a", "d/b"], &[]);
     trees.sh("chmod 644 d/a; tar --owner=5 --group=6 -cf files.tar d");
@@ -289,6 +302,7 @@ fn flags_apply_to_the_content_of_archives() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn link_replaces_symbolic_links_of_the_destination() {
     let trees = Trees::new(&["a", "b"], &["real/x"]);
     symlink("real", trees.target.path().join("link")).unwrap();
@@ -301,6 +315,7 @@ fn link_replaces_symbolic_links_of_the_destination() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn copies_keep_their_times() {
     let trees = Trees::new(&["d/e/a"], &[]);
     trees.sh("ln -s a d/e/l; touch -hd @1000.5 d/e/* d/e d");
@@ -315,6 +330,7 @@ fn copies_keep_their_times() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn inputs_change_with_everything_that_changes_the_result() {
     let trees = Trees::new(&["d/a", "f"], &[]);
     trees.sh(r"ln d/a d/b; ln -s d/a l; touch $(printf 'n\351')");

@@ -197,6 +197,7 @@ fn state(log_index: u64, services: Vec<NamedService>, members: Vec<ServiceEndpoi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn attaching_waits_until_a_removed_network_is_applied_again() {
     let host = Host::new();
     let (networks, _dns_server) = host.open();
@@ -216,6 +217,7 @@ async fn attaching_waits_until_a_removed_network_is_applied_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn task_waits_for_the_name_of_its_service_on_an_existing_network() {
     let host = Host::new();
     let (networks, _dns_server) = host.open();
@@ -256,6 +258,7 @@ fn query(namespace: &Path, name: &str) -> Result<Vec<u8>, u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn containers_are_served_also_after_a_restart_of_the_daemon() {
     const FAILURE: u8 = 2;
     let host = Host::new();
@@ -313,6 +316,7 @@ fn serve_names(namespace: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs root"]
 async fn configured_servers_are_queried_from_inside_the_container() {
     let host = Host::new();
     let (networks, _dns_server) = host.open();
