@@ -71,6 +71,8 @@ build: requirements-optimized ## Build the optimized static binary and print its
 	@$(CARGO) xtask dist
 
 install: requirements-optimized ## Build that binary, and install it as PREFIX/bin/drover; the default is /usr/local
+	@mkdir -p $(PREFIX)/bin 2>/dev/null && test -w $(PREFIX)/bin || $(SUDO) true || \
+	{ echo 'error: $(PREFIX)/bin needs root: run `make install PREFIX=~/.local`' >&2; exit 1; }
 	@binary=$$($(CARGO) xtask dist) && \
 	{ install -D "$$binary" $(PREFIX)/bin/drover 2>/dev/null || $(SUDO) install -D "$$binary" $(PREFIX)/bin/drover; }
 	@echo "Installed $(PREFIX)/bin/drover"

@@ -127,7 +127,9 @@ impl<'a> Host<'a> {
     /// Checks the daemon and the helpers that it has started.
     fn assert_no_library_is_mapped(&self) {
         let pid = fs::read_to_string(self.root.join("pid")).unwrap();
-        let processes = self.lab.sh("m1", &format!("pgrep --list-full --ns {} --nslist mnt", pid.trim()));
+        let processes = self
+            .lab
+            .sh("m1", &format!("pgrep --list-full --ns {} --nslist net --full '^[^ ]*drover '", pid.trim()));
         for process in processes.prints(&["daemon", "dataplane", "log-forwarder"]).lines() {
             let (pid, command) = process.split_once(' ').unwrap();
             let maps = fs::read_to_string(format!("/proc/{pid}/maps")).unwrap_or_default();

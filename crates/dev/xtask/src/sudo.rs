@@ -1,7 +1,7 @@
 //! Runs single commands as root, so that everything else is built and run as the user.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 use std::thread;
@@ -22,11 +22,15 @@ pub fn as_root(command: Command) -> Command {
     if is_root() {
         return command;
     }
-    // sudo replaces the PATH even if it preserves the environment.
-    let mut path = OsString::from("PATH=");
-    path.push(env::var_os("PATH").unwrap_or_default());
     let mut sudo = Command::new("sudo");
-    sudo.args(["--non-interactive", "--preserve-env", "env"]).arg(path);
+    sudo.args(["--non-interactive", "--preserve-env", "env"]);
+    // sudo replaces the PATH in any case, and its policy may drop other variables.
+    let path = env::var_os("PATH");
+    for (name, value) in command.get_envs().chain([(OsStr::new("PATH"), path.as_deref())]) {
+        if let Some(value) = value {
+            sudo.arg([name, value].join(OsStr::new("=")));
+        }
+    }
     program::wrap(sudo, &command)
 }
 

@@ -129,7 +129,7 @@ fn program_jobs(suite: Suite) -> Result<Vec<Job>> {
         for program in programs::build(&["--test", "*"])?.programs {
             let is_end_to_end = program.name == format!("tests/{END_TO_END}");
             if !program.is_default && !is_end_to_end && Suite::of(&program.name) == suite {
-                jobs.push(job(&program, &[]));
+                jobs.push(job(&program, &["--include-ignored"]));
             }
         }
     }
@@ -152,7 +152,10 @@ fn end_to_end_jobs(arguments: &Arguments, logs: &Path) -> Result<Vec<Job>> {
     let mut jobs = Vec::new();
     for test in tests {
         let mut job = Job::new(format!("{END_TO_END}/{test}"), program.command());
-        job.command.args(["--exact", &test]).env("DROVER_BIN", &drover).env("TEST_LOGS_DIR", logs);
+        job.command
+            .args(["--include-ignored", "--exact", &test])
+            .env("DROVER_BIN", &drover)
+            .env("TEST_LOGS_DIR", logs);
         let (module, _name) = test.rsplit_once("::").unwrap_or_default();
         let source = workspace::root().join("tests/e2e").join(module.replace("::", "/"));
         job.memory_limit_bytes = limit_tests.memory_limit_bytes(&source);

@@ -1,5 +1,5 @@
 # Cases for `promtool test rules`. Time begins at 0.
-rule_files: [../../../deploy/prometheus/alerts.yml]
+rule_files: [../../../../deploy/prometheus/alerts.yml]
 tests:
   - interval: 1m
     input_series:
