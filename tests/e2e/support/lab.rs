@@ -202,6 +202,14 @@ impl Lab {
         self.drover(host, &format!("service inspect {service}")).into_result().map(drop).map_err(|_| error)
     }
 
+    /// Kills the daemon of a host, and deletes the bridges that it may have created, so that dockerd gets its usual subnets.
+    pub fn prepare_for_dockerd(&self, host: &str) {
+        self.run_lab("kill", &["--daemon", host]).success();
+        for bridge in ["drover0", "drover1"] {
+            self.sh(host, &format!("if ip link show {bridge}; then ip link delete {bridge}; fi")).success();
+        }
+    }
+
     /// Returns the names of all hosts.
     pub fn hosts(&self) -> Vec<&str> {
         self.addresses.keys().map(String::as_str).collect()

@@ -12,7 +12,7 @@ pub fn compare_with_swarm(test: &str, flags: &[&str]) {
     let programs =
         std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/scripts/current-dockerd.sh runs this test");
     let lab = Lab::start_with(test, 1, 1, &["--no-init"]);
-    lab.run_lab("kill", &["--daemon", "w1"]).success();
+    lab.prepare_for_dockerd("w1");
     let script = tests_dir().join("e2e/swarm/swarm_import/dockerd.sh");
     lab.sh("w1", &format!("PATH={programs}:$PATH {}", script.display())).success();
     for (host, client) in [("m1", "drover"), ("w1", "docker -H unix:///run/docker.sock")] {

@@ -40,7 +40,9 @@ impl Swarm {
     ) -> Self {
         let swarm = Self { lab: Lab::start_with(test, managers, workers, &["--no-init"]) };
         let (lab, hosts) = (&swarm.lab, swarm.lab.hosts());
-        lab.run_lab("kill", &[&["--daemon"], &hosts[..]].concat()).success();
+        for host in &hosts {
+            lab.prepare_for_dockerd(host);
+        }
         swarm.on_all_hosts(|host| start_dockerd(&swarm, host));
         let first = lab.address("m1");
         swarm.docker("m1", &format!("swarm init --advertise-addr {first}")).success();
