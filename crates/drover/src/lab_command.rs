@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command as Process, Stdio};
 use std::time::{Duration, Instant};
@@ -383,10 +385,10 @@ fn run_client(host: &LabHost, args: &[&str]) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Waits until a host's daemon accepts connections.
+/// Waits until a host's daemon answers requests.
 fn wait_until_ready(host: &LabHost) -> anyhow::Result<()> {
     let deadline = Instant::now() + READY_DEADLINE;
-    while std::os::unix::net::UnixStream::connect(host.socket()).is_err() {
+    while ping(host).is_err() {
         if Instant::now() > deadline {
             bail!(
                 "the daemon of {} does not answer after {} s: see {}",
@@ -398,6 +400,14 @@ fn wait_until_ready(host: &LabHost) -> anyhow::Result<()> {
         std::thread::sleep(READY_PAUSE);
     }
     Ok(())
+}
+
+/// Waits for the first byte of a response. A connection alone also succeeds while the daemon starts or exits.
+fn ping(host: &LabHost) -> std::io::Result<()> {
+    let mut stream = UnixStream::connect(host.socket())?;
+    stream.set_read_timeout(Some(READY_DEADLINE))?;
+    stream.write_all(b"GET /_ping HTTP/1.0\r\n\r\n")?;
+    stream.read_exact(&mut [0])
 }
 
 /// Returns the canonical path of an existing directory.

@@ -436,6 +436,6 @@ fn command<S: AsRef<OsStr>>(host: &LabHost, argv: &[S]) -> Result<Command> {
     Ok(command)
 }
 
-fn check_root() -> Result<()> {
+pub(crate) fn check_root() -> Result<()> {
     if nix::unistd::geteuid().is_root() { Ok(()) } else { Err(Error::NotRoot) }
 }

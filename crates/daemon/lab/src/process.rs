@@ -41,13 +41,16 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Returns a running process, or `None` if it has exited or is a zombie.
+    /// Returns a running process, or `None` if all its threads have exited.
     fn of(pid: i32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
         // The name in brackets may contain spaces and brackets itself.
         let fields: Vec<&str> = stat.rsplit_once(") ")?.1.split(' ').collect();
-        let (state, start_time) = (*fields.first()?, fields.get(19)?.parse().ok()?);
-        (!matches!(state, "Z" | "X")).then_some(Self { pid, start_time })
+        let (state, threads, start_time) =
+            (*fields.first()?, *fields.get(17)?, fields.get(19)?.parse().ok()?);
+        // The state is that of the main thread. Sockets and locks stay open until the last thread has exited.
+        let has_exited = matches!(state, "Z" | "X") && matches!(threads, "0" | "1");
+        (!has_exited).then_some(Self { pid, start_time })
     }
 
     /// Returns the process in a host's pid file, or `None` if it has exited.

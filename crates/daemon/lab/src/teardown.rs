@@ -25,7 +25,7 @@ pub fn down(name: &str, dir: &Path, progress: &mut dyn FnMut(Progress)) -> Resul
     let _lock = match Lock::acquire(dir) {
         Ok(lock) => lock,
         Err(Error::NotFound(_)) => return Ok(()),
-        Err(error) => return Err(error),
+        Err(error) => return lab::check_root().and(Err(error)),
     };
     let mut errors = Vec::new();
     cgroup::check_hierarchy()?;
