@@ -86,12 +86,17 @@ fn wait_until_ready(lab: &Lab) {
     });
 }
 
-/// Waits until the private key on a host's disk is encrypted, or is not.
+/// Waits until the private key on a host's disk is encrypted, or until no secret is.
 fn wait_until_encrypted(lab: &Lab, host: &str, expected: bool) {
-    let file = lab.host_dir(host).join("data/swarm/identity.pem");
+    let dir = lab.host_dir(host).join("data/swarm");
     eventually("the key on disk is encrypted as configured", || {
-        let text = std::fs::read(&file).map_err(|error| error.to_string())?;
-        let is_unencrypted = text.starts_with(b"-----BEGIN");
-        if is_unencrypted != expected { Ok(()) } else { Err(format!("plain: {is_unencrypted}")) }
+        let text = std::fs::read(dir.join("identity.pem")).map_err(|error| error.to_string())?;
+        let is_encrypted = !text.starts_with(b"-----BEGIN");
+        // The keys of the log are decrypted after the private key, and this file is removed last.
+        let has_lock = dir.join("locked.key").exists();
+        if is_encrypted == expected && has_lock == expected {
+            return Ok(());
+        }
+        Err(format!("encrypted: {is_encrypted}, locked.key exists: {has_lock}"))
     });
 }

@@ -50,6 +50,12 @@ impl Swarm {
             let token = swarm.docker("m1", &format!("swarm join-token -q {}", role(host))).success();
             swarm.docker(host, &format!("swarm join --token {} {first}:2377", token.trim())).success();
         }
+        for host in &hosts {
+            // dockerd creates the ingress network after the command has ended.
+            eventually("the swarm uses its data path port", || {
+                lab.sh(host, "ss -lun | grep ':4789 '").into_result()
+            });
+        }
         lab.run_lab("start", &hosts).success();
         swarm
     }
