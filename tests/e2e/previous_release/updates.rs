@@ -4,34 +4,47 @@ use super::PreviousRelease;
 use crate::operate::upgrade::{start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, drover, eventually};
 
-/// In release 2, `web` waits for a job that needs a label, `api` for one that fails, and the new task of `worker` exits.
-const FILE: &str = "
+const HEADER: &str = "
 x-app: &app
   image: busybox
   command: httpd -f
   environment: [VERSION=RELEASE]
   stop_signal: SIGKILL
   deploy: {update_config: {monitor: 100ms}}
-services:
-  slow:
+services:";
+
+/// In release 2, the job needs a label.
+const WAITING: &str = "
+  job:
     image: busybox
     command: echo RELEASE
     deploy: {restart_policy: {condition: none}, placement: {constraints: [node.labels.blocks!=RELEASE]}}
-  failing:
+  app:
+    <<: *app
+    depends_on: {job: {condition: service_completed_successfully}}
+";
+
+/// In release 2, the job fails.
+const FAILED: &str = "
+  job:
     image: busybox
     command: test RELEASE != 2
     deploy: {restart_policy: {condition: none}}
-  web:
+  app:
     <<: *app
-    depends_on: {slow: {condition: service_completed_successfully}}
-  api:
-    <<: *app
-    depends_on: {failing: {condition: service_completed_successfully}}
-  worker:
+    depends_on: {job: {condition: service_completed_successfully}}
+";
+
+/// In release 2, the new task exits.
+const PAUSED: &str = "
+  app:
     <<: *app
     command: [sh, -c, 'test RELEASE != 2 && exec httpd -f']
     deploy: {update_config: {monitor: 5s}}
 ";
+
+/// Each case has a stack of its own, since a failure ends all updates of its release.
+const STACKS: [(&str, &str); 3] = [("waiting", WAITING), ("failed", FAILED), ("paused", PAUSED)];
 
 #[test]
 fn pending_and_paused_updates_continue_after_an_upgrade() {
@@ -41,23 +54,24 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
     let current = Client { program: "drover", ..previous };
     let file = tempfile::NamedTempFile::new().unwrap();
     let deploy = |client: Client, version: &str, flag: &str| {
-        std::fs::write(file.path(), FILE.replace("RELEASE", version)).unwrap();
-        client
-            .run(&format!("stack deploy {flag} --resolve-image never -c {} shop", file.path().display()))
-            .success();
+        for (stack, services) in STACKS {
+            std::fs::write(file.path(), [HEADER, services].concat().replace("RELEASE", version)).unwrap();
+            let path = file.path().display();
+            client.run(&format!("stack deploy {flag} --resolve-image never -c {path} {stack}")).success();
+        }
     };
     let runs = |name: &str, version: u32| {
-        current.wait_for_output(&format!("exec shop_{name}.1 env"), &format!("VERSION={version}"));
+        current.wait_for_output(&format!("exec {name}_app.1 env"), &format!("VERSION={version}"));
     };
     let unfinished_updates = || {
         [
-            ("web", "shop_slow to complete"),
-            ("api", "shop_failing, which has failed"),
-            ("worker", "update paused"),
+            ("waiting", "waiting_job to complete"),
+            ("failed", "failed_job, which has failed"),
+            ("paused", "update paused"),
         ]
         .map(|(name, status)| {
             let format = "{{json .UpdateStatus}} {{json .Spec}} {{json .PreviousSpec}}";
-            previous.wait_for_output(&format!("service inspect --format '{format}' shop_{name}"), status)
+            previous.wait_for_output(&format!("service inspect --format '{format}' {name}_app"), status)
         })
     };
     previous.load("busybox");
@@ -75,14 +89,14 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
     wait_until_ready(&lab, "m1");
 
     assert_eq!(unfinished_updates(), before);
-    runs("web", 1);
+    runs("waiting", 1);
     eventually("the label is removed", || current.run("node update --label-rm blocks m1").into_result());
-    runs("web", 2);
-    runs("api", 1);
-    previous.run("service rollback --detach shop_worker").success();
-    runs("worker", 1);
+    runs("waiting", 2);
+    runs("failed", 1);
+    previous.run("service rollback --detach paused_app").success();
+    runs("paused", 1);
     deploy(current, "3", "--detach=false");
-    for name in ["web", "api", "worker"] {
+    for (name, _) in STACKS {
         runs(name, 3);
     }
 }
