@@ -26,8 +26,8 @@ use crate::api_http::respond;
 const RAW_STREAM: &str = "application/vnd.docker.raw-stream";
 /// docker-py reads the head of a response into a buffer that it discards, with the output that arrived together.
 const READ_AHEAD_CLIENT: &str = "docker-sdk-python";
-/// The time for such a client to read the head alone: a hundred times what it takes on an idle machine.
-const OUTPUT_DELAY: Duration = Duration::from_millis(20);
+/// The time for such a client to read the head alone: on a busy machine, it may wait over 20 ms for a processor.
+const OUTPUT_DELAY: Duration = Duration::from_millis(100);
 /// The time that a client gets to close its side after the end of the output.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Size of the output buffer for a client that did not request an upgrade.
