@@ -13,6 +13,6 @@ mod restricted_listeners;
 mod roles;
 mod root_rotation;
 mod ssh;
-mod stored_data;
+pub mod stored_data;
 pub mod upgrade;
 mod users;

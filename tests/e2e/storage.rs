@@ -8,6 +8,7 @@ pub mod backup_schedule;
 mod backup_volumes;
 mod disk_space;
 mod postgres_faults;
+mod volume_access;
 mod volume_import;
 mod volume_listing;
 mod volume_placement;

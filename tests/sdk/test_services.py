@@ -140,7 +140,7 @@ class Services(TestCase):
 
         [finding] = send(manager, "GET", "/drover/services/pending/why").json()["Findings"]
         self.assertEqual(send(manager, "POST", "/drover/risks", json=request).json()["Risks"], [])
-        risk = {"Name": "outdated-image", "Text": "it is old", "Remedy": "log in"}
+        risk = {"Name": "abandoned-data", "Text": "it is left", "Remedy": "mount it"}
         for key, count in [("Found", 1), ("Ended", 0)]:
             send(manager, "POST", "/drover/services/pending/risks", json={key: [risk]})
             self.assertEqual(len(send(manager, "POST", "/drover/risks", json=request).json()["Risks"]), count)

@@ -48,6 +48,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".drover.v1.Service.fallback")
         .boxed(".drover.v1.Service.pending")
         .boxed(".drover.v1.TaskStatus.error_detail")
+        .boxed(".drover.v1.TaskStatus.mounts")
+        .boxed(".drover.v1.Task.inheritance")
         // These messages contain secrets; `redaction.rs` has their `Debug` implementations.
         .skip_debug([
             "drover.v1.RootCa",

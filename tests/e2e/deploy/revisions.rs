@@ -72,7 +72,9 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
         let advice = project.sh("drover service why s_migrate").stdout;
         if advice.contains("rolled back") && !advice.contains("--force") { Ok(()) } else { Err(advice) }
     });
-    project.sh("drover stack rollback --refuse-risks --to 1 s").fails_with(&["risk replaced-secret"]);
+    project
+        .sh("drover stack rollback --refuse-risks --dry-run --to 1 s 2>&1")
+        .prints(&["may have been revoked"]);
     project.sh("drover stack rollback --refuse-risks --images-only --dry-run --to 1 s").success();
     project.sh("drover stack rollback s").prints(&["skip   service s_migrate", "Nothing to restore"]);
     project.sh("drover stack rollback --dry-run --to 5 s").prints(&["s_migrate has not completed"]);

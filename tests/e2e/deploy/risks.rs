@@ -8,10 +8,10 @@ const STACK: &str = "
 services:
   db:
     image: drover/whoami
-    volumes: ['data:/data']
-    deploy: {replicas: 0, update_config: {order: start-first}}
+    volumes: ['data:/var/lib/mysql']
+    deploy: {replicas: 2, update_config: {monitor: 100ms}}
 volumes: {data: {}}";
-const SAFE: &str = "services: {db: {deploy: {update_config: {order: stop-first}}}}";
+const SAFE: &str = "services: {db: {volumes: ['data:/var/lib/mysql:ro']}}";
 const BUILD: &str = "services: {app: {build: ., image: localhost/app}}";
 
 #[test]
@@ -21,7 +21,7 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
         ("compose.yaml", STACK),
         ("safe.yaml", SAFE),
         ("build.yaml", BUILD),
-        ("Dockerfile", "FROM scratch\nCOPY build.yaml /\nVOLUME /files"),
+        ("Dockerfile", "FROM scratch\nCOPY build.yaml /"),
     ] {
         fs::write(dir.path().join(name), text).unwrap();
     }
@@ -33,7 +33,6 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     };
 
     deploy("--refuse-risks --build -c build.yaml").fails_with(&["nothing was changed", "risk two-writers"]);
-    deploy("--refuse-risks --build -c build.yaml -c safe.yaml").fails_with(&["risk anonymous-volume"]);
     assert_eq!(drover.run("service ls -q").success(), "");
     assert_eq!(drover.run("images -q localhost/app").success(), "");
     assert!(!drover.run("network ls").success().contains("shop_default"));
@@ -53,10 +52,10 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     drover.wait_for_output("why", "No problems.");
     deploy("--refuse-risks").prints(&["Keeping service shop_db"]);
 
-    let create = "service create -d --no-resolve-image --replicas 0 --update-order start-first --mount source=a,target=/a";
+    let create = "service create -d --no-resolve-image --replicas 2 --mount source={{.Service.Name}},target=/var/lib/mysql";
     drover.run(&format!("{create} --name reverted drover/whoami")).success();
-    drover.run("service update -d --update-order stop-first reverted").success();
-    let old = "drover stack deploy -d --resolve-image never -c compose.yaml old";
+    drover.run("service update -d --replicas 1 reverted").success();
+    let old = "drover stack deploy --detach=false --resolve-image never -c compose.yaml old";
     lab.workstation("m1", dir.path(), old).success();
     lab.workstation("m1", dir.path(), &format!("{old} -c safe.yaml")).success();
     drover.run("swarm update --refuse-risks").success();

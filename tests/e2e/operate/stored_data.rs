@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use crate::support::{Client, CommandOutput, Lab, Service, eventually, tests_dir};
 
-/// Starts a lab whose host has a stored data root, and the address of the host that wrote it. `change` runs before the
-/// daemon starts.
-fn open(test: &str, format: &Path, change: impl FnOnce(&Path)) -> Lab {
-    let lab = Lab::start_with(test, 1, 0, &["--no-init"]);
+/// Starts a lab whose manager has a stored data root, and the address of the host that wrote it. `change` runs before the
+/// daemon starts. The workers are in no cluster.
+pub fn open(test: &str, format: &Path, workers: u8, change: impl FnOnce(&Path)) -> Lab {
+    let lab = Lab::start_with(test, 1, workers, &["--no-init"]);
     lab.run_lab("kill", &["--daemon", "m1"]).success();
     let (root, archive) = (data_root(&lab), format.join("data-root.tar.gz"));
     fs::remove_dir_all(&root).unwrap();
@@ -30,7 +30,7 @@ fn data_root(lab: &Lab) -> PathBuf {
     lab.host_dir("m1").join("data")
 }
 
-fn stored(version: u32) -> PathBuf {
+pub fn stored(version: u32) -> PathBuf {
     tests_dir().join(format!("stored/format-{version}"))
 }
 
@@ -90,7 +90,7 @@ fn compare(path: &str, reported: &Value, current: &Value, differences: &mut Vec<
 }
 
 fn opens_with_all_objects(version: u32) -> Lab {
-    let lab = open(&format!("stored{version}"), &stored(version), |_| ());
+    let lab = open(&format!("stored{version}"), &stored(version), 0, |_| ());
     let task = ["drover", "ps", "--quiet", "--filter", "name=web.1"];
     let (container, _) = eventually("the task is replaced", || {
         Some(lab.run("m1", &task).into_result()?).filter(|id| !id.is_empty()).ok_or("no container".into())
@@ -166,7 +166,7 @@ fn data_of_format_4_opens_with_all_objects_and_is_converted() {
 
     client.wait_for_output("image ls --cluster", "stored/tiny");
     client.run(create).success();
-    client.run("info").prints(&["Active: 5", "Held: false"]);
+    client.wait_for_output("info", "Active: 6");
 }
 
 #[test]
@@ -174,10 +174,12 @@ fn data_of_format_5_opens_with_all_objects() {
     let lab = opens_with_all_objects(5);
 
     // Fails when format version 7 begins: version 6 is then released, and needs a data root and a test of its own.
-    lab.sh("m1", "drover --version | grep 'format [56])'").success();
+    lab.sh("m1", "drover --version | grep 'format 6)'").success();
     lab.drover("m1", "backup target show").prints(&["/run/backups"]);
     lab.drover("m1", "stack rollback shop").success();
     lab.drover("m1", "service inspect shop_api --format '{{json .Spec}}'").prints(&["VERSION=1"]);
+    lab.drover("m1", "node rm w1").success();
+    Client { lab: &lab, host: "m1", program: "drover" }.wait_for_output("info", "Active: 6");
 }
 
 #[test]
@@ -190,7 +192,7 @@ fn data_that_requires_a_later_release_is_refused_and_kept() {
         CommandOutput::run(shell.args(["-c", script]).current_dir(root)).success()
     };
     let (mut records, mut before) = (String::new(), String::new());
-    let lab = open("later", &stored(2), |root| {
+    let lab = open("later", &stored(2), 0, |root| {
         records = run_in(root, &format!("echo {RECORDS}"));
         run_in(root, &format!(r#"sed -i '1s/^{{/{{"format_version":99,/' {records}"#));
         before = run_in(root, &format!("sha256sum {records} swarm/raft/*"));

@@ -51,16 +51,17 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
 #[test]
 fn features_of_the_next_format_are_refused_until_its_hold_is_released() {
     let lab = Lab::start_with("hold-format", 1, 0, &["--no-init"]);
-    let create = "service create --detach --replicas 0 --label drover.drain.idle_timeout=5s drover/whoami";
+    let create = "service create --detach --replicas 0 \
+                  --mount source=data,target=/data,volume-label=drover.access=exclusive drover/whoami";
     lab.drover("m1", &format!("swarm init --hold-format --advertise-addr {}", lab.address("m1"))).success();
     lab.docker("m1", "swarm update --task-history-limit 3").success();
-    lab.drover("m1", "info").prints(&["Active: 4", "Held: true"]);
-    lab.drover("m1", create).fails_with(&["requires format 5"]);
+    lab.drover("m1", "info").prints(&["Active: 5", "Held: true"]);
+    lab.drover("m1", create).fails_with(&["requires format 6"]);
 
     lab.drover("m1", "swarm update --hold-format=false").success();
 
     eventually("the format has risen", || lab.drover("m1", create).into_result());
-    lab.drover("m1", "info").prints(&["Active: 5", "Held: false"]);
+    lab.drover("m1", "info").prints(&["Active: 6", "Held: false"]);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
-use crate::images::image_conversion::{assert_tags_are_converted, start_at_format_4};
+use crate::images::image_conversion::{assert_tags_are_converted, join_worker};
 use crate::operate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, Lab, Service, drover, eventually};
 
@@ -97,15 +97,21 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
 
 #[test]
 fn cluster_at_format_4_keeps_its_nodes_and_tags_when_only_its_manager_is_replaced() {
-    let lab = start_at_format_4("previous-tags", &PreviousRelease::from_environment().binary);
+    let release = PreviousRelease::from_environment();
+    let file = release.binary.to_str().unwrap();
+    let lab = Lab::start_with("previous-tags", 1, 1, &["--no-init", "--binary", file]);
+    let address = lab.address("m1").to_string();
+    lab.drover("m1", &format!("swarm init --hold-format --advertise-addr {address}")).success();
+    join_worker(&lab, &address);
 
     replace_by_hand(&lab, "m1", &drover());
 
     wait_until_ready(&lab, "m1");
-    lab.drover("m1", "info").prints(&["Active: 4"]);
     assert_tags_are_converted(&lab, || {
+        upgrade(&lab, "m1", &drover(), "--allow-quorum-loss")
+            .fails_with(&["let the active format rise to 5"]);
+        lab.drover("m1", "swarm update --hold-format=false").prints(&["is 5, and waits for w1"]);
         upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
-        lab.drover("m1", "swarm update --hold-format=false").success();
     });
 }
 

@@ -124,21 +124,6 @@ fn stack_deploy_keeps_the_count_and_scale_sets_it() {
 }
 
 #[test]
-fn anonymous_volumes_of_the_image_are_warned_about() {
-    let lab = Lab::start("autoscale-volume", 1, 0);
-    let drover = |args: &str| lab.drover("m1", args);
-    drover("create --name base --volume /data drover/whoami").success();
-    drover("commit base localhost/db").success();
-    let flags = "--detach --no-resolve-image --constraint node.role==worker";
-
-    let created = drover(&format!("service create --name db {flags} {HTTP} --autoscale 0..1 localhost/db"));
-    let updated = drover("service update --detach --mount-add source=data,target=/data db");
-
-    assert!(created.stderr.contains("anonymous volume at /data"), "{}", created.stderr);
-    assert!(updated.is_success() && !updated.stderr.contains("anonymous"), "{}", updated.stderr);
-}
-
-#[test]
 fn connections_include_the_queue_of_the_proxy_but_not_its_idle_pool() {
     let lab = Lab::start("autoscale-pool", 1, 0);
     let flags = "--autoscale 1..2 --autoscale-target connections=8 --max-concurrency 4";

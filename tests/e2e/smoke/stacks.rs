@@ -24,9 +24,10 @@ const WITH_TWO_WRITERS: &str = "
 services:
   db:
     image: drover/whoami
-    volumes: [data:/data]
+    volumes: [data:/var/lib/mysql]
     deploy:
-      update_config: {order: start-first, monitor: 100ms}
+      replicas: 2
+      update_config: {monitor: 100ms}
 volumes:
   data:
 ";

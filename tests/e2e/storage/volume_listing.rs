@@ -70,7 +70,7 @@ fn updates_warn_and_refuse(lab: &Lab) {
     };
     let options = "volume-opt=type=tmpfs,volume-opt=device=tmpfs";
 
-    update("--update-order start-first").prints(&["write to volume data at the same time"]);
+    update("--update-order start-first").prints(&["several tasks share volume data"]);
     let add_options =
         format!("service update --detach --mount-add source=data,target=/data,{options} shop_db");
     lab.drover("m1", &add_options).fails_with(&["would hide the files of", "use another volume name"]);

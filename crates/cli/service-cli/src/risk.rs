@@ -35,18 +35,21 @@ pub(crate) struct RiskReport {
     pub open: Vec<ServiceRisk>,
     /// Those that the flag accepts.
     accepted: Vec<ServiceRisk>,
-    stores_acceptance: bool,
-    /// What the client has found, with the names of the services.
-    found: Vec<(String, RiskFinding)>,
-    /// What the client has ruled out, although it may be recorded.
-    ended: Vec<(String, RiskFinding)>,
-    /// The locations that a deployment leaves behind, with the names of the services.
-    abandoned: Vec<(String, String)>,
-    /// The services whose images are yet to be built, so that the risks of these are unknown.
-    pub unbuilt: BTreeSet<String>,
+    /// Lines about effects that are never refused.
+    notes: Vec<String>,
+    /// The acceptances to store, with the names of the services.
+    acceptances: Vec<(String, Risk)>,
+    /// What is to be recorded once the services are written, by their names.
+    reports: BTreeMap<String, ReportedRisks>,
     /// Set if the command or the cluster refuses risks.
     pub are_refused: bool,
-    is_rollback: bool,
+}
+
+/// The origin of the specs whose risks are assessed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Update,
+    Rollback,
 }
 
 impl RiskOptions {
@@ -55,44 +58,40 @@ impl RiskOptions {
         self.accept_risk.iter().for_each(|risk| risk.accept_by_flag(&mut spec.labels));
     }
 
-    /// Checks services whose writes return the manager's risks as warnings. Returns the risks that only the client sees.
+    /// Applies `--refuse-risks` to services whose writes return their risks as warnings.
     pub(crate) async fn check(
         &self,
         context: &Context,
         specs: &[ServiceSpec],
-        own: RiskReport,
-    ) -> Result<RiskReport> {
-        if !self.refuse_risks && own.open.is_empty() {
-            return Ok(own);
+        direction: Direction,
+    ) -> Result<()> {
+        if self.refuse_risks {
+            let request = DryRunRequest { services: specs.to_vec(), ..DryRunRequest::default() };
+            self.assess(context, request, direction).await?;
         }
-        let request = DryRunRequest { services: specs.to_vec(), ..DryRunRequest::default() };
-        let all = self.assess(context, request, &own).await?;
-        Ok(RiskReport { open: own.open, ..all })
+        Ok(())
     }
 
-    /// Prints the risks of removing these services together, or fails if one is refused. Those of `own` can only
-    /// refuse the removal, since a warning would come too late for their remedy.
+    /// Prints the risks of removing these services together, or fails if one is refused.
     pub(crate) async fn check_removal(
         &self,
         context: &mut Context,
         removed: Vec<String>,
-        own: &RiskReport,
     ) -> Result<RiskReport> {
         let request = DryRunRequest { removed, ..DryRunRequest::default() };
-        let mut report = self.assess(context, request, own).await?;
-        report.open.retain(|risk| !own.covers(&risk.warning));
+        let report = self.assess(context, request, Direction::Update).await?;
         report.warn(context);
         Ok(report)
     }
 
-    /// Returns the manager's risks together with those of the client, or fails if one is refused.
+    /// Returns the risks that the manager finds, or fails if one is refused.
     pub(crate) async fn assess(
         &self,
         context: &Context,
         mut request: DryRunRequest,
-        own: &RiskReport,
+        direction: Direction,
     ) -> Result<RiskReport> {
-        let (mut risks, mut reports, mut last) = (Vec::new(), BTreeMap::new(), RiskAssessment::default());
+        let mut report = RiskReport { are_refused: self.refuse_risks, ..RiskReport::default() };
         let services = std::mem::take(&mut request.services);
         let mut batches: Vec<&[ServiceSpec]> = services.chunks(BATCH_SERVICES).collect();
         if batches.is_empty() && !request.removed.is_empty() {
@@ -102,10 +101,13 @@ impl RiskOptions {
             request.services = batch.to_vec();
             let response: Result<RiskAssessment, Error> = context
                 .engine
-                .post(Route::new("/drover/risks").with_flag("rollback", own.is_rollback), &request)
+                .post(
+                    Route::new("/drover/risks").with_flag("rollback", direction == Direction::Rollback),
+                    &request,
+                )
                 .await;
             match response {
-                Ok(assessment) => last = assessment,
+                Ok(assessment) => report.add(assessment, &self.accept_risk),
                 // An earlier daemon lacks the route. Any other cause also fails the write, with a better message.
                 // Mounts of the project, which only a later daemon gets, are never deployed unchecked.
                 Err(Error::ErrorResponse { message, .. }) => {
@@ -117,106 +119,65 @@ impl RiskOptions {
                 }
                 Err(error) => return Err(error.into()),
             }
-            reports.append(&mut last.reports);
-            risks.append(&mut last.risks);
         }
-        let mut merged = own.merge(risks);
-        for (service, report) in reports {
-            merged.add_report(&service, report)?;
-        }
-        merged.found.retain(|(_, it)| !(it.risk.is_of_change() && self.accept_risk.contains(&it.risk)));
-        let (accepted, open): (Vec<_>, Vec<_>) = merged
-            .open
-            .into_iter()
-            .partition(|risk| self.accept_risk.iter().any(|it| it.as_str() == risk.name));
-        let is_refused = |risk: &&ServiceRisk| self.refuse_risks || (last.refuses_risks && risk.is_new);
-        let refused: Vec<ServiceRisk> = open.iter().filter(is_refused).cloned().collect();
+        let is_refused = |risk: &&ServiceRisk| self.refuse_risks || (report.are_refused && risk.is_new);
+        let refused: Vec<ServiceRisk> = report.open.iter().filter(is_refused).cloned().collect();
         ensure!(
             refused.is_empty(),
             "risks are refused, so nothing was changed:\n{}",
             lines(&refused).join("\n")
         );
-        let are_refused = self.refuse_risks || last.refuses_risks;
-        Ok(RiskReport { open, accepted, are_refused, stores_acceptance: last.stores_acceptance, ..merged })
+        Ok(report)
     }
 }
 
 impl RiskReport {
-    /// Returns the empty report of a return to earlier specs.
-    pub(crate) fn of_rollback() -> Self {
-        Self { is_rollback: true, ..Self::default() }
-    }
-
-    /// Adds a risk that only the client can see, unless the spec accepts it.
-    pub(crate) fn add(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
-        if !Risk::accepted_in(&spec.labels).contains(&finding.risk) {
-            self.open.push(ServiceRisk::new(&spec.name, finding));
-            self.found.push((spec.name.clone(), finding.clone()));
-        }
-    }
-
-    /// Adds a risk of the files, unless the spec accepts it. No change causes it, so the cluster neither refuses nor
-    /// records it.
-    pub(crate) fn add_of_files(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
-        if !Risk::accepted_in(&spec.labels).contains(&finding.risk) {
-            self.open.push(ServiceRisk { is_new: false, ..ServiceRisk::new(&spec.name, finding) });
-        }
-    }
-
-    /// Adds what the manager has concluded from the facts of this client, and is to be recorded.
-    fn add_report(&mut self, service: &str, report: ReportedRisks) -> Result<()> {
-        for finding in report.found {
-            let finding = RiskFinding::try_from(finding)?;
-            if self.covers(&finding.warning(service)) {
-                self.found.push((service.to_owned(), finding));
+    /// Adds a response of the manager, given the risks that the flag accepts.
+    fn add(&mut self, assessment: RiskAssessment, flagged: &[Risk]) {
+        let RiskAssessment { risks, notes, second_writers, refuses_risks, stores_acceptance, reports } =
+            assessment;
+        self.are_refused |= refuses_risks;
+        self.notes.extend(notes);
+        let mut acceptances = Vec::new();
+        for risk in risks {
+            match flagged.iter().find(|it| it.as_str() == risk.name) {
+                Some(name) => {
+                    acceptances.push((risk.service.clone(), *name));
+                    self.accepted.push(risk);
+                }
+                None => self.open.push(risk),
             }
         }
-        for finding in report.ended {
-            self.ended.push((service.to_owned(), finding.try_into()?));
+        // The risk is found at the later write of a pair, which may be that of the database.
+        if let Some(services) = second_writers.filter(|_| flagged.contains(&Risk::TwoWriters)) {
+            acceptances.retain(|(_, risk)| *risk != Risk::TwoWriters);
+            acceptances.extend(services.into_iter().map(|service| (service, Risk::TwoWriters)));
         }
-        self.abandoned.extend(report.abandoned.into_iter().map(|location| (service.to_owned(), location)));
-        Ok(())
+        if !stores_acceptance {
+            return;
+        }
+        self.acceptances.extend(acceptances);
+        for (service, mut report) in reports {
+            report
+                .found
+                .retain(|found| self.open.iter().any(|it| it.service == service && it.name == found.name));
+            self.reports.insert(service, report);
+        }
     }
 
-    /// Notes that a service does not have a risk that an earlier command may have recorded.
-    pub(crate) fn rule_out(&mut self, spec: &ServiceSpec, finding: RiskFinding) {
-        self.ended.push((spec.name.clone(), finding));
+    /// Adds a note that only the client can know, unless the spec accepts its name.
+    pub(crate) fn add_note(&mut self, spec: &ServiceSpec, finding: &RiskFinding) {
+        if !Risk::accepted_in(&spec.labels).contains(&finding.risk) {
+            self.notes.push(finding.note(&spec.name));
+        }
     }
 
-    /// Adds the manager's risks. Of the client's results, only those that differ from them remain to be recorded.
-    fn merge(&self, mut open: Vec<ServiceRisk>) -> Self {
-        let warning = |(service, finding): &(String, RiskFinding)| finding.warning(service);
-        let known: BTreeSet<String> = open.iter().map(|risk| risk.warning.clone()).collect();
-        let (mut found, mut ended) = (self.found.clone(), self.ended.clone());
-        found.retain(|it| !known.contains(&warning(it)));
-        ended.retain(|it| known.contains(&warning(it)));
-        open.retain(|risk| {
-            let is_of_image =
-                matches!(risk.name.parse::<Risk>(), Ok(Risk::AnonymousVolume | Risk::OutdatedImage));
-            let is_unknown = is_of_image && self.unbuilt.contains(&risk.service);
-            !is_unknown && ended.iter().all(|it| warning(it) != risk.warning)
-        });
-        open.extend(self.open.iter().filter(|risk| !known.contains(&risk.warning)).cloned());
-        Self { open, found, ended, ..Self::default() }
-    }
-
-    /// Records the client's risks of services that have their new specs, so that they become problems.
+    /// Records the risks that follow from the client's facts, for services that have their new specs.
     pub(crate) async fn record(&self, context: &mut Context, services: &[&str]) {
-        let is_selected =
-            |it: &&(String, RiskFinding)| self.stores_acceptance && services.contains(&it.0.as_str());
-        let mut reports = BTreeMap::<&String, ReportedRisks>::new();
-        for (service, finding) in self.found.iter().filter(is_selected) {
-            reports.entry(service).or_default().found.push(finding.clone().into());
-        }
-        for (service, finding) in self.ended.iter().filter(is_selected) {
-            reports.entry(service).or_default().ended.push(finding.clone().into());
-        }
-        for (service, location) in self.abandoned.iter().filter(|it| services.contains(&it.0.as_str())) {
-            reports.entry(service).or_default().abandoned.push(location.clone());
-        }
-        for (service, report) in reports {
+        for service in services {
+            let Some(report) = self.reports.get(*service) else { continue };
             let route = Route::new(format!("/drover/services/{service}/risks"));
-            if let Err(error) = context.engine.post_raw(route, &report).await {
+            if let Err(error) = context.engine.post_raw(route, report).await {
                 context.console.write_error_line(&format!(
                     "warning: cannot record the risks of service {service}: {error}"
                 ));
@@ -232,17 +193,17 @@ impl RiskReport {
 
     /// Returns the acceptances to store in a service.
     pub(crate) fn acceptances(&self, service: &str) -> Vec<Risk> {
-        let own = self.accepted.iter().filter(|risk| self.stores_acceptance && risk.service == service);
-        own.filter_map(|risk| risk.name.parse().ok()).collect()
+        self.acceptances.iter().filter(|(name, _)| name == service).map(|(_, risk)| *risk).collect()
     }
 
-    /// Returns `true` if a warning of the daemon repeats one of these risks.
+    /// Returns `true` if a warning of the daemon repeats one of these risks or notes.
     pub(crate) fn covers(&self, warning: &str) -> bool {
         self.open.iter().chain(&self.accepted).any(|risk| risk.warning == warning)
+            || self.notes.iter().any(|note| note == warning)
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
-        lines(&self.open)
+        self.notes.iter().map(|note| escape::line(note).into_owned()).chain(lines(&self.open)).collect()
     }
 
     pub(crate) fn warn(&self, context: &mut Context) {

@@ -6,7 +6,7 @@ use client::{Context, Route};
 use engine_json::{DryRunRequest, Risk, RollbackPlan, RollbackStarted, RollbackStep, ServiceSpec};
 
 use crate::revision::{Subject, details, print_indented};
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions, RiskReport};
 
 /// Flags of the commands `rollback`.
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ impl Rollback<'_> {
             plan.is_images_only == self.is_images_only,
             "the daemon does not support --images-only, so nothing was changed: upgrade it, or use `service update --image`"
         );
-        let (risks, mut report) = (&self.options.risks, RiskReport::of_rollback());
+        let (risks, mut report) = (&self.options.risks, RiskReport::default());
         if risks.refuse_risks || plan.steps.iter().any(|step| !step.warnings.is_empty()) {
             let removed = plan.steps.iter().filter(|step| step.action == "remove");
             let request = DryRunRequest {
@@ -42,7 +42,7 @@ impl Rollback<'_> {
                 services: plan.steps.iter().filter_map(|step| step.spec.clone()).collect(),
                 ..DryRunRequest::default()
             };
-            report = risks.assess(context, request, &report).await?;
+            report = risks.assess(context, request, Direction::Rollback).await?;
         }
         plan.steps.iter_mut().for_each(|step| step.warnings.retain(|it| !report.covers(it)));
         self.print(context, &plan)?;

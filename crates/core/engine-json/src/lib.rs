@@ -153,7 +153,7 @@ pub use system::{
     AddressPool, Commit, Component, DiscoveredDevice, FirewallBackend, Info, Peer, PlatformName, Plugins,
     RegistryConfig, Runtime, SwarmInfo, Version, ping,
 };
-pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, container_id};
+pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, container_id, inherited_hostname};
 pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};
 pub use time::{InvalidTime, Time};
 pub use time_filter::InvalidTimeFilter;

@@ -10,6 +10,12 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "PascalCase", default)]
 pub struct RiskAssessment {
     pub risks: Vec<ServiceRisk>,
+    /// Lines about effects that are never refused, as in the `Warnings` of a write.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
+    /// The services in which an acceptance of `two-writers` belongs. Absent from earlier daemons.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub second_writers: Option<Vec<String>>,
     /// Set if the cluster refuses new risks.
     pub refuses_risks: bool,
     /// Set if the active format has the label of acceptances.

@@ -147,6 +147,7 @@ impl TaskStatus {
 
     fn from_task(task: &model::Task) -> Self {
         let model::TaskStatus {
+            mounts: _,
             state,
             at,
             message,
@@ -181,4 +182,10 @@ impl TaskStatus {
 /// Returns the id of a task's container, which is derived from the task, so that it need not be sent or stored.
 pub fn container_id(task: TaskId) -> String {
     hex::encode(Sha256::digest(task.to_string()))
+}
+
+/// Returns the host name that a bound replica keeps. It looks like the usual one, the short id of a container.
+pub fn inherited_hostname(task: &model::Task) -> Option<String> {
+    let id = container_id(task.inherited().hostname_id?);
+    Some(format::short_id(&id).to_owned())
 }

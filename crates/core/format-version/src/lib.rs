@@ -26,10 +26,12 @@ impl FormatVersion {
     pub const V4: Self = Self(4);
     /// Adds the active format of the cluster.
     pub const V5: Self = Self(5);
+    /// Adds exclusive volumes, and what a task inherits from the earlier tasks of its slot.
+    pub const V6: Self = Self(6);
     /// The newest version that this binary supports.
-    pub const CURRENT: Self = Self::V5;
-    /// The oldest version with which this binary works in one cluster.
-    pub const PREVIOUS: Self = Self::V4;
+    pub const CURRENT: Self = Self::V6;
+    /// The version from which a rolling upgrade leads to this binary.
+    pub const PREVIOUS: Self = Self::V5;
     /// The version of the previous release. It never changes, and equals [`Self::CURRENT`] until something is added.
     pub const RELEASED: Self = Self::V5;
 
@@ -41,6 +43,11 @@ impl FormatVersion {
     /// Returns the number of the version.
     pub const fn number(self) -> u32 {
         self.0
+    }
+
+    /// Returns the version after this one, if this binary supports it.
+    pub fn successor(self) -> Option<Self> {
+        (self < Self::CURRENT).then(|| Self(self.0 + 1))
     }
 
     /// Returns an error if this binary cannot read data of this version.

@@ -161,7 +161,7 @@ catalogue! {
         object: Object::Service,
         value: Type::Text("comma-separated names of risks, or none"),
         since: FormatVersion::V5,
-        change: Change::Immediate,
+        change: Change::UpdatesTasks,
         flag: Some("--accept-risk"),
         compose_key: Some("deploy.accept_risks"),
         example: "two-writers",
@@ -482,6 +482,17 @@ catalogue! {
         compose_key: None,
         example: "shop_key",
         summary: "on a secret or config of a stack: the name of its first version",
+    };
+    VOLUME_ACCESS = Label {
+        name: "drover.access",
+        object: Object::Volume,
+        value: Type::Choice(&["shared", "exclusive"]),
+        since: FormatVersion::V6,
+        change: Change::ReplacesTasks,
+        flag: None,
+        compose_key: None,
+        example: "exclusive",
+        summary: "declares the volume [shared or exclusive](../deploy/storage.md#shared-and-exclusive-volumes)",
     };
     PROJECT_SOURCE = Label {
         name: "drover.project.source",

@@ -58,6 +58,7 @@ fn heading(label: &Label) -> &'static str {
         Object::Container => "Containers of services",
         Object::Cluster => "Cluster",
         Object::Node => "Nodes",
+        Object::Volume => "Volumes",
         other => panic!("the page has no section for {other:?}"),
     }
 }

@@ -47,12 +47,6 @@ impl DaemonPorts {
         Self::from_plugins(plugins.unwrap_or_default())
     }
 
-    /// Returns the writable registry port of a node, without allocating the other ports.
-    pub fn writable_registry_of(node: &Node) -> Option<u16> {
-        let plugins = &node.description.as_ref()?.engine.plugins;
-        plugins.iter().find(|plugin| plugin.kind == WRITABLE_REGISTRY_PLUGIN)?.name.parse().ok()
-    }
-
     /// Returns the plugins that announce the ports.
     pub fn plugins(&self) -> Vec<Plugin> {
         let plugin = |kind: &str, port: &u16| Plugin { kind: kind.to_owned(), name: port.to_string() };

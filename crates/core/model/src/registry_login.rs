@@ -125,6 +125,7 @@ mod tests {
             registry_auth: Some(RegistryAuth("own".into())),
             one_off: None,
             node_networks: Vec::new(),
+            excludes_other_servers: false,
             registry_logins: vec![
                 login("a.test", None, "all"),
                 login("a.test", Some("*"), "all"),

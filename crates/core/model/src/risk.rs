@@ -1,4 +1,4 @@
-//! Named risks: effects that may lose data or run the wrong program, and that only the user can judge.
+//! Named risks. Flags, labels and files accept every released name, including those that nothing refuses.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -39,7 +39,7 @@ risks! {
     MountOptions = "mount-options",
     /// Import: a tag stands for several images.
     AmbiguousImage = "ambiguous-image",
-    /// The version of a paused update keeps its traffic. Import: tasks that still have the previous spec get the newest one.
+    /// Import: tasks that still have the previous spec get the newest one.
     UnfinishedUpdate = "unfinished-update",
     /// Import: a task that has exited starts again.
     Rerun = "rerun",
@@ -55,7 +55,7 @@ risks! {
     ChangedStorage = "changed-storage",
     /// No node or registry has the image of a rollback or switch. Revert of an import: a node of Swarm lacks the image.
     MissingImage = "missing-image",
-    /// Two tasks write to one volume at the same time.
+    /// Two servers write to an exclusive directory at the same time.
     TwoWriters = "two-writers",
     /// A task on a node that is cut off writes beside its replacement.
     UnfencedVolume = "unfenced-volume",
@@ -229,6 +229,11 @@ impl RiskFinding {
         let Self { risk, text, remedy } = self;
         format!("service {service}: risk {risk}: {text}: {remedy}")
     }
+
+    /// Returns the line for a finding that needs no acceptance.
+    pub fn note(&self, service: &str) -> String {
+        format!("service {service}: {}: {}", self.text, self.remedy)
+    }
 }
 
 /// A risk of a past change, which the present state does not show.
@@ -245,13 +250,6 @@ impl crate::ServiceSpec {
         let labels = self.route_labels().map(|routes| routes.labels.to_map()).unwrap_or_default();
         let parts: Vec<String> = labels.into_iter().flat_map(|(name, text)| [name, text]).collect();
         crate::id::bits_of_name(&parts.join("\0")).to_string()
-    }
-
-    /// Returns a short text that changes with the variables, but not with their order.
-    pub fn environment_hash(&self) -> String {
-        let mut variables = self.task.container.env.clone();
-        variables.sort();
-        crate::id::bits_of_name(&variables.join("\0")).to_string()
     }
 }
 

@@ -52,6 +52,11 @@ pub struct Task {
     pub is_job: bool,
     /// Absent unless managers have stopped the task before its end. Written as `desired_state`.
     pub stop_request: Option<StopRequest>,
+    /// Set if its node passes anonymous volumes on to it, and does not start it as a second server of an exclusive
+    /// directory. Written by: `orchestrator`.
+    pub protects_volumes: bool,
+    /// Read through [`Task::inherited`]. Written by: `orchestrator`.
+    pub inheritance: Option<Arc<crate::Inheritance>>,
 }
 
 impl Task {
@@ -135,6 +140,8 @@ pub struct TaskStatus {
     pub ports: Box<[PublishedPort]>,
     /// The listening ports; absent if they are not observed, or the task has neither known nor open ones.
     pub listeners: Option<Arc<Listeners>>,
+    /// Absent without exclusive and anonymous mounts, and before the container is created.
+    pub mounts: Option<Arc<crate::MountReport>>,
 }
 
 impl TaskStatus {
@@ -151,6 +158,7 @@ impl TaskStatus {
             container: None,
             ports: Box::default(),
             listeners: None,
+            mounts: None,
         }
     }
 }

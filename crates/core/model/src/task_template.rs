@@ -47,6 +47,9 @@ pub struct TaskTemplate {
     pub node_networks: Vec<crate::Network>,
     /// Set in the template of a one-off task. Written by: `control`, which also creates that task.
     pub one_off: Option<crate::OneOff>,
+    /// Set if the service got a writable mount while the cluster protected volumes. Two services without this may have
+    /// shared an exclusive directory before, and keep starting. Written by: `control`.
+    pub excludes_other_servers: bool,
 }
 
 impl TaskTemplate {

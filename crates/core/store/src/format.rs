@@ -7,7 +7,9 @@ use model::{Cluster, FormatVersion, Node, NodeId, NodeState, Timestamp};
 
 use crate::View;
 
-/// The active format, and what keeps it from rising to [`FormatVersion::CURRENT`].
+/// The active format, and what keeps it from rising to the next version.
+///
+/// It rises by one version at a time, since `drover upgrade` installs a binary only after the format before it is active.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FormatStatus<'a> {
     pub active: FormatVersion,
@@ -15,7 +17,7 @@ pub struct FormatStatus<'a> {
     pub is_held: bool,
     /// Set if an upgrade is in progress. It may be one that goes back, and has checked its file against this format.
     pub awaits_upgrade: bool,
-    /// The nodes that have not reported the current version, are down, or are unreachable as managers. These may have
+    /// The nodes that have not reported the next version, are down, or are unreachable as managers. These may have
     /// failed with the new binary, and could not return with the former one.
     pub awaited_nodes: Vec<&'a Node>,
 }
@@ -24,9 +26,7 @@ impl FormatStatus<'_> {
     /// Returns the format that is to become active.
     pub fn next(&self) -> Option<FormatVersion> {
         let Self { active, is_held, awaits_upgrade, awaited_nodes } = self;
-        let is_due =
-            *active < FormatVersion::CURRENT && !is_held && !awaits_upgrade && awaited_nodes.is_empty();
-        is_due.then_some(FormatVersion::CURRENT)
+        active.successor().filter(|_| !is_held && !awaits_upgrade && awaited_nodes.is_empty())
     }
 }
 
@@ -39,9 +39,10 @@ impl View {
     /// Returns the status of the active format, if the cluster exists.
     pub fn format_status(&self, now: Timestamp, unreachable_managers: &[NodeId]) -> Option<FormatStatus<'_>> {
         let cluster = self.cluster()?;
-        let can_rise = cluster.format < FormatVersion::CURRENT;
+        let next = cluster.format.successor();
+        let can_rise = next.is_some();
         let is_awaited = |node: &&Node| {
-            node.format_version() < Some(FormatVersion::CURRENT)
+            node.format_version() < next
                 || node.status.state == NodeState::Down
                 || unreachable_managers.contains(&node.id)
         };

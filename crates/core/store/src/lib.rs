@@ -41,6 +41,7 @@ mod tasks;
 mod tasks_by_node;
 mod touched;
 mod view;
+mod volume_protection;
 mod wakeups;
 
 #[cfg(test)]

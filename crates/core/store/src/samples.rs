@@ -121,6 +121,7 @@ pub(crate) fn spec(service: u128, version: u32) -> TaskTemplate {
         registry_auth: None,
         registry_logins: Vec::new(),
         node_networks: Vec::new(),
+        excludes_other_servers: false,
         one_off: None,
     }
 }
@@ -145,6 +146,8 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         node_failures: Box::default(),
         is_job: false,
         stop_request: None,
+        protects_volumes: false,
+        inheritance: None,
     }
 }
 

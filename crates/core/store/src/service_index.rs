@@ -27,7 +27,6 @@ enum Attribute {
     UnallocatedEndpoint,
     Autoscaled,
     FollowsNodes,
-    BindsVolumes,
     /// The registry of an image in a stored spec.
     Registry(Arc<str>),
 }
@@ -60,7 +59,6 @@ fn entries(service: &Service) -> BTreeSet<(Attribute, ServiceId)> {
     attributes.extend(service.spec.autoscale_bounds().map(|_| Attribute::Autoscaled));
     let follows_nodes = !service.spec.mode.has_slots() || service.spec.labels.extensions().has_auto_rebalance;
     attributes.extend(follows_nodes.then_some(Attribute::FollowsNodes));
-    attributes.extend(service.spec.binds_volumes().then_some(Attribute::BindsVolumes));
     let images = service.images().filter_map(|image| Reference::parse_normalized(image).ok());
     let images = images.filter(|image| !image.is_reserved());
     attributes.extend(images.map(|image| Attribute::Registry(image.registry().into())));
@@ -138,11 +136,6 @@ impl View {
     /// Returns the services that may get a task on a new node: global ones, and those that rebalance by themselves.
     pub fn services_following_nodes(&self) -> Vec<&Arc<Service>> {
         self.services_with_any([Attribute::FollowsNodes].into())
-    }
-
-    /// Returns the services whose replicas are bound to their volumes.
-    pub fn services_binding_volumes(&self) -> Vec<&Arc<Service>> {
-        self.services_with_any([Attribute::BindsVolumes].into())
     }
 
     /// Returns the registries of the images in the stored specs of all services, ordered.

@@ -241,7 +241,7 @@ impl View {
     pub fn is_directory_in_use(&self, name: &str, copy: &model::BoundCopy) -> bool {
         let mut services = copy.replicas.keys().filter_map(|service| self.service_by_name(service));
         copy.state != model::CopyState::Pending
-            && services.any(|service| service.spec.is_bound_to_directory(name))
+            && services.any(|service| self.is_bound_to_directory(&service.spec, name))
     }
 
     /// Returns `true` if no node differs between the views. Nodes that they share are not visited.

@@ -181,7 +181,7 @@ mod tests {
             let (bytes, _) = written(&[(AssignmentItems::unit(item.key(), item), Statuses::new())]);
 
             let header = pb::JournalEntryHeader::decode_length_delimited(&bytes[..]).unwrap();
-            prop_assert_eq!(header.format_version, FormatVersion::PREVIOUS.number());
+            prop_assert_eq!(header.format_version, FormatVersion::V4.number());
         }
 
         #[test]

@@ -177,6 +177,7 @@ fn spec() -> BoxedStrategy<TaskTemplate> {
                     registry_auth,
                     registry_logins,
                     node_networks,
+                    excludes_other_servers: id.version.0 % 2 == 0,
                     one_off,
                 }
             },
@@ -218,6 +219,10 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                 container,
                 ports: ports.into(),
                 listeners: listeners.map(Into::into),
+                mounts: cause.map(|_| {
+                    model::MountReport { exclusive: vec!["/db".into()], anonymous: vec!["/tmp".into()] }
+                        .into()
+                }),
             }
         })
 }
@@ -260,6 +265,11 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                     .into_iter()
                     .collect(),
                 is_job: run.is_some(),
+                protects_volumes: slot % 2 == 0,
+                inheritance: node.map(|node| {
+                    let location = model::AnonymousLocation { node, is_exclusive: slot % 3 == 0 };
+                    model::Inheritance { hostname_id: Some(id), anonymous_volumes: Some(location) }.into()
+                }),
                 stop_request: running_since.map(|time| model::StopRequest {
                     cause: model::StopCause::Cluster,
                     is_provisional: time.0 % 2 == 0,

@@ -154,7 +154,7 @@ mod tests {
     fn header_states_the_active_format() {
         let sample = samples::cluster().new_tree(&mut TestRunner::deterministic()).unwrap().current();
 
-        for format in [FormatVersion::PREVIOUS, FormatVersion::CURRENT] {
+        for format in [FormatVersion::V4, FormatVersion::PREVIOUS, FormatVersion::CURRENT] {
             let bytes =
                 encode(&View::restore(1, [model::Cluster { format, ..sample.clone() }.into()]).unwrap());
 
@@ -162,6 +162,33 @@ mod tests {
             assert_eq!([header.format, header.format_version], [format.number(); 2]);
             assert_eq!(decode(&bytes).unwrap().format(), format);
         }
+    }
+
+    #[test]
+    fn envelope_shows_version_5_only_a_snapshot_that_it_can_read() {
+        let sample = samples::cluster().new_tree(&mut TestRunner::deterministic()).unwrap().current();
+
+        for (format, is_hidden) in [(FormatVersion::V5, false), (FormatVersion::V6, true)] {
+            let view = View::restore(1, [model::Cluster { format, ..sample.clone() }.into()]).unwrap();
+
+            let bytes = envelope::encode(&view);
+
+            let fields = pb::SnapshotEnvelope::decode_length_delimited(bytes.as_slice()).unwrap();
+            assert_eq!(fields.snapshot.is_empty(), is_hidden, "{format}");
+            assert_eq!(envelope::decode(&bytes).unwrap(), view);
+        }
+    }
+
+    #[test]
+    fn envelope_of_a_later_release_shows_its_summary() {
+        let sample = samples::cluster().new_tree(&mut TestRunner::deterministic()).unwrap().current();
+        let later = model::Cluster { format: FormatVersion::new(99), ..sample };
+        let view = View::restore(1, [later.into()]).unwrap();
+
+        let summary = envelope::decode(&envelope::encode(&view)).unwrap();
+
+        assert!(summary.cluster().unwrap().root_ca.key_pem.is_empty());
+        assert!(matches!(envelope::decode(&encode(&view)), Err(Error::Format(_))));
     }
 
     #[test]

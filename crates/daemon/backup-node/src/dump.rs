@@ -55,7 +55,7 @@ impl NodeBackups {
     }
 
     fn container_of(&self, volume: &str, command: &TaskCommand) -> Result<String, Error> {
-        let mounts = self.engine.running_task_mounts(&[volume.to_owned()]);
+        let mounts = self.engine.running_task_mounts(volume);
         let mount = mounts.into_iter().find(|mount| mount.labels.get(TASK_LABEL) == Some(&command.task));
         let no_task = || Error::NoTask { task: command.task.clone(), volume: volume.to_owned() };
         mount.map(|mount| mount.container).ok_or_else(no_task)

@@ -329,6 +329,8 @@ components:
       description: The risks of planned changes.
       properties:
         Risks: {type: array, items: {$ref: '#/components/schemas/ServiceRisk'}}
+        Notes: {type: array, items: {type: string}, description: Lines about effects that are never refused.}
+        SecondWriters: {type: array, items: {type: string}, description: The services in which an acceptance of two-writers belongs.}
         Reports:
           type: object
           additionalProperties: {$ref: '#/components/schemas/ReportedRisks'}

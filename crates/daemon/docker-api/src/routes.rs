@@ -1,6 +1,5 @@
 //! The routes of the Engine API, one file per kind of object.
 
-mod anonymous_volume;
 mod archive;
 mod attach;
 mod backup;
@@ -29,7 +28,6 @@ mod explanation;
 mod host_paths;
 pub(crate) mod image;
 mod image_list;
-mod image_volume_cache;
 mod metrics;
 mod network;
 mod network_list;
@@ -91,7 +89,6 @@ use crate::ApiError;
 use crate::ignored_input;
 use crate::request::App;
 
-pub(crate) use image_volume_cache::ImageVolumeCache;
 use route_table::Routes;
 pub(crate) use route_table::{MatchedRoute, RouteTable};
 pub(crate) use service_logs::DeletedTasks;

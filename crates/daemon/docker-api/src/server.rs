@@ -88,7 +88,6 @@ pub async fn serve(
         backend: backend.clone(),
         nodes,
         deleted_tasks: Arc::default(),
-        image_volumes: Arc::default(),
         access,
         principal: None,
         stack_deploy: StackDeploy::default(),

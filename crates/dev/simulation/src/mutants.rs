@@ -24,9 +24,8 @@ const CLUSTER: [(&str, &str); 17] = [
 ];
 
 /// The mutants of the cluster model that need volumes.
-const VOLUMES: [(&str, &str); 6] = [
+const VOLUMES: [(&str, &str); 5] = [
     ("binding-ignored", "the scheduler places a replica without regard to its binding"),
-    ("writer-not-awaited", "a task starts while one that is to stop writes to its volume"),
     ("lease-ignored", "a node keeps a fenced task after its lease has expired"),
     ("truncated-import-accepted", "an archive that breaks off is imported"),
     ("move-ignores-placement", "a move is committed although a task has used the original"),

@@ -14,7 +14,8 @@ use consensus::{ClusterState, Config, Proposer, Raft, Start};
 use control::{Control, InitialCluster};
 use identity::{JoinToken, NodeIdentity, Role, RootCa, SigningRequest, Subject, Tls, VALIDITY_DEFAULT};
 use model::{
-    Availability, ClusterId, ClusterSpec, JoinTokens, Meta, NetworkId, NodeId, Service, Subnet, Timestamp,
+    Availability, ClusterId, ClusterSpec, FormatVersion, JoinTokens, Meta, NetworkId, NodeId, Service,
+    Subnet, Timestamp,
 };
 use store::{Change, Object, View};
 use tempfile::TempDir;
@@ -47,20 +48,35 @@ impl TestManager {
 
     /// Initializes a cluster with these settings, whose clock stands still.
     pub async fn with_spec(spec: ClusterSpec) -> Self {
-        Self::with_spec_and_clock(spec, || Timestamp(1_000)).await
+        let config = raft_config("127.0.0.1:1");
+        Self::initialize(
+            NodeId::from_bits(7 << 100),
+            || Timestamp(1_000),
+            config,
+            spec,
+            FormatVersion::CURRENT,
+        )
+        .await
     }
 
-    /// Initializes a cluster with these settings and this clock.
-    pub async fn with_spec_and_clock(spec: ClusterSpec, clock: fn() -> Timestamp) -> Self {
-        Self::initialize(NodeId::from_bits(7 << 100), clock, raft_config("127.0.0.1:1"), spec).await
+    /// Initializes a cluster with this active format, which does not rise, and this clock.
+    pub async fn with_format(format: FormatVersion, clock: fn() -> Timestamp) -> Self {
+        let config = raft_config("127.0.0.1:1");
+        Self::initialize(NodeId::from_bits(7 << 100), clock, config, ClusterSpec::default(), format).await
     }
 
     /// Initializes a cluster with the address and the timing in `config`.
     pub async fn start(node: NodeId, clock: fn() -> Timestamp, config: Config) -> Self {
-        Self::initialize(node, clock, config, ClusterSpec::default()).await
+        Self::initialize(node, clock, config, ClusterSpec::default(), FormatVersion::CURRENT).await
     }
 
-    async fn initialize(node: NodeId, clock: fn() -> Timestamp, config: Config, spec: ClusterSpec) -> Self {
+    async fn initialize(
+        node: NodeId,
+        clock: fn() -> Timestamp,
+        config: Config,
+        spec: ClusterSpec,
+        format: FormatVersion,
+    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let root = RootCa::generate(SystemTime::now()).unwrap();
         let config = Config { dir: dir.path().join("raft"), raft_id: 1, node_id: node.to_string(), ..config };
@@ -73,9 +89,8 @@ impl TestManager {
         drop(elected.expect("a single manager becomes the leader").unwrap());
         let control = Control::new(Proposer::new(raft, clock, entry_bytes_max), clock);
         let manager = Self { control, node, root, tls, _dir: dir };
-        manager
-            .put(control::initial_changes(InitialCluster { spec, ..initial_cluster(&manager.root, node) }))
-            .await;
+        let initial = InitialCluster { spec, format, ..initial_cluster(&manager.root, node) };
+        manager.put(control::initial_changes(initial)).await;
         manager
     }
 
@@ -131,5 +146,6 @@ fn initial_cluster(root: &RootCa, node: NodeId) -> InitialCluster {
         node,
         availability: Availability::Active,
         ingress: NetworkId::from_bits(9),
+        format: FormatVersion::CURRENT,
     }
 }

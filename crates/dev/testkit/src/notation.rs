@@ -2,7 +2,7 @@
 //!
 //! Clauses are separated by `|` or line breaks, words by spaces. The first word is the kind of the clause:
 //! ```text
-//! cluster history=2 pool=10.0.0.0/16 prefix=24 restored=60s
+//! cluster history=2 pool=10.0.0.0/16 prefix=24 restored=60s production
 //! node a cpu=4 mem=2gb gpu=2 drain graceful down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
 //! net back subnet=10.0.5.0/24 vni=4097 last=10.0.5.9 internal driver=bridge ask=10.9.0.0/24 range=10.9.0.8/29
 //! net open attachable guest=10.0.6.2→a         a standalone container, attached on node a
@@ -24,7 +24,9 @@
 //! A task is `SLOT[→NODE] STATE`, followed by optional words: `to-DESIRED` (default: running), `vN` (default: the
 //! service's version), the age of its state such as `3s` (1000s), its own age such as `made=20s` (3600s),
 //! `ip=NETWORK:ADDRESS`, `gpu=card1` for an assigned resource, `restarts=3`, `cause=unhealthy`, and `err=words_with_underscores`.
+//! `exclusive=TARGET` and `anonymous=TARGET` are mounts that its node has reported.
 
+mod task;
 pub(crate) mod value;
 pub(crate) mod volume;
 
@@ -34,6 +36,7 @@ use std::sync::Arc;
 use model::*;
 use store::{Change, Object, View};
 
+use task::task;
 use value::{bytes, gpu, nano_cpus, number, port, seconds, split_pair, state_of, subnet};
 
 /// The initial time of all test clusters.
@@ -94,6 +97,9 @@ impl Parser {
         let mut cluster = default_cluster();
         for word in words.split_whitespace() {
             match split_pair(word) {
+                ("production", _) => {
+                    _ = cluster.spec.labels.insert(label::REFUSE_RISKS.name.into(), "true".into())
+                }
                 ("history", limit) => cluster.spec.task_history_limit = number(limit),
                 ("pool", pools) => cluster.address_pools = pools.split('+').map(subnet).collect(),
                 ("prefix", length) => cluster.subnet_prefix = number(length),
@@ -485,59 +491,6 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
     }
 }
 
-fn task(text: &str, service: &Service, id: TaskId) -> Task {
-    let mut words = text.split_whitespace();
-    let slot_and_node = words.next().expect("a task has a slot");
-    let (slot, node) = match slot_and_node.split_once('→') {
-        Some((slot, node)) => (slot, Some(NodeId::from_bits(id_bits(node)))),
-        None => (slot_and_node, None),
-    };
-    let state = words.next().expect("a task has a state");
-    let meta = Meta { created_at: time_before_now("3600s"), ..old_meta() };
-    let mut task = Task {
-        id,
-        meta,
-        service: service.id,
-        spec_version: service.spec_version,
-        slot: number(slot),
-        desired_state: TaskState::Running,
-        node,
-        addresses: Box::default(),
-        generic: Box::default(),
-        status: TaskStatus::new(state_of(state), time_before_now("1000s"), ""),
-        volumes: Box::default(),
-        running_since: None,
-        run: None,
-        expected_ports: None,
-        restarts: Restarts::default(),
-        node_failures: Box::default(),
-        is_job: service.spec.mode.is_job(),
-        stop_request: None,
-    };
-    let (mut addresses, mut generic) = (Vec::new(), Vec::new());
-    for word in words {
-        match split_pair(word) {
-            ("made", age) => task.meta.created_at = time_before_now(age),
-            ("restarts", count) => {
-                task.restarts = Restarts { total: number(count), consecutive: number(count) }
-            }
-            ("cause", name) => task.status.cause = Some(value::end_cause(name)),
-            ("err", text) => task.status.err = text.replace('_', " ").into(),
-            ("gpu", name) => generic.push(gpu(name)),
-            ("ip", address) => {
-                let (network, address) = address.split_once(':').expect("ip=NETWORK:ADDRESS");
-                let network = NetworkId::from_bits(id_bits(network));
-                let address: Ipv4Addr = address.parse().expect(address);
-                addresses.push(TaskAddress { network, address });
-            }
-            (word, _) if word.starts_with("to-") => task.desired_state = state_of(&word[3..]),
-            (word, _) if word.starts_with('v') => task.spec_version = SpecVersion(number(&word[1..])),
-            (word, _) => task.status.at = time_before_now(word),
-        }
-    }
-    Task { addresses: addresses.into(), generic: generic.into(), ..task }
-}
-
 /// Returns the spec of a service's tasks in a version. Versions differ in one environment variable.
 pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
     let mut task = service.spec.task.clone();
@@ -552,6 +505,7 @@ pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
         registry_auth: None,
         registry_logins: Vec::new(),
         node_networks: Vec::new(),
+        excludes_other_servers: false,
         one_off: None,
     }
 }

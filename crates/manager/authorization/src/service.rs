@@ -92,6 +92,7 @@ pub(crate) fn check_template(scope: Scope<'_>, template: &TaskTemplate) -> Resul
         registry_auth: _,
         registry_logins: _,
         node_networks: _,
+        excludes_other_servers: _,
         one_off: _,
     } = template;
     if scope.view.template(template.id).is_none() {
@@ -123,7 +124,13 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
     let ServiceExtensions {
         // These concern only the service itself.
         task:
-            TaskExtensions { drain_timeout: _, drain_idle_timeout: _, fencing_timeout: _, anonymous_volumes: _ },
+            TaskExtensions {
+                drain_timeout: _,
+                drain_idle_timeout: _,
+                fencing_timeout: _,
+                anonymous_volumes: _,
+                accepts_two_writers: _,
+            },
         dependencies: _,
         project_paths: _,
         has_volumes_per_node: _,

@@ -33,6 +33,8 @@ pub struct InitialCluster {
     pub description: Option<model::NodeDescription>,
     /// The id of the ingress network.
     pub ingress: NetworkId,
+    /// The active format.
+    pub format: FormatVersion,
 }
 
 /// Returns the first entry of a cluster's log: the cluster object, its first manager and the ingress network.
@@ -50,15 +52,13 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         availability,
         description,
         ingress,
+        format,
     } = initial;
     traefik::default_to_strict(&mut spec.labels);
     // There is no traffic to keep, so that the earlier phases are not needed.
     let encryption = spec
         .requests_encryption()
         .then(|| Encryption::new(EncryptionPhase::Enforced, spec.tunnel_port(data_path_port), 1));
-    // With a hold, nodes of the previous release can join.
-    let format =
-        if spec.labels.extensions().holds_format { FormatVersion::PREVIOUS } else { FormatVersion::CURRENT };
     let meta = Meta::default();
     let cluster = Cluster {
         id,

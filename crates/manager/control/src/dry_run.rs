@@ -3,7 +3,7 @@
 use model::{Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, ServiceId, ServiceSpec};
 use store::{Change, Key, View};
 
-use crate::{Control, Error, find, network, node, volume_release};
+use crate::{Control, Error, find, network, node, node_drain, volume_release};
 
 /// A copy of the cluster state to which operations are applied with all their checks, without proposing them.
 pub struct DryRun {
@@ -49,9 +49,16 @@ impl DryRun {
         let mut node = Node::clone(find::node(&self.view, name)?);
         let id = node.id;
         node.spec.availability = availability;
-        // Both modes lead to the same placement.
-        node.drain_mode = DrainMode::Immediate;
+        if availability != Availability::Drain {
+            node.drain_mode = DrainMode::Immediate;
+        }
         self.apply([Change::Put(node.into())]).map(|()| id)
+    }
+
+    /// Drains a node, or changes the mode of its drain.
+    pub fn drain_node(&mut self, name: &str, mode: DrainMode) -> Result<(), Error> {
+        let changes = node_drain::drain_changes(&self.view, name, mode)?;
+        self.apply(changes)
     }
 
     /// Removes a node by force. Returns the names of the services that leave data behind, each with a warning.

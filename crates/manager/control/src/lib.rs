@@ -14,7 +14,7 @@
 //! * [`route_statuses`] lists the routes, with their certificates and problems.
 //! * [`CertificateSources`] says which certificate each host needs.
 //! * [`volume_copies`] lists the volumes of all nodes.
-//! * [`risks`] returns the named risks of a spec.
+//! * [`risks`] returns the named risks of a spec, and [`notes`] its effects that are never refused.
 //! * [`restored_view`] returns the state with which a cluster continues from a backup.
 //! * [`Error`] is an error for the user, with a kind.
 //!
@@ -109,7 +109,7 @@ pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
 pub use image_tag::ImageTags;
 pub use network::is_used;
-pub use node_drain::{Quorum, check_drain_mode};
+pub use node_drain::Quorum;
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
 pub use recovery::{
@@ -120,8 +120,8 @@ pub use registry_login::Grants;
 pub use release::{ReleaseRequest, check_release_format, find_release, release_wait_reason};
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
-    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, removal_risks, risk_warnings,
-    risks,
+    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, is_second_writer, notes,
+    removal_risks, risk_warnings, risks,
 };
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};

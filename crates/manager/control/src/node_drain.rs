@@ -19,13 +19,7 @@ pub enum Quorum {
 impl Control {
     /// Drains a node, or changes the mode of its drain.
     pub async fn drain_node(&self, name: &str, drain_mode: DrainMode) -> Result<(), Error> {
-        let decide = |view: &View| {
-            let node = find::node(view, name)?;
-            check_drain_mode(view, drain_mode)?;
-            let spec = NodeSpec { availability: Availability::Drain, ..node.spec.clone() };
-            let next = Node { spec, spec_based_on: node.meta.version, drain_mode, ..Node::clone(node) };
-            Ok::<_, Error>(vec![Change::Put(next.into())])
-        };
+        let decide = |view: &View| drain_changes(view, name, drain_mode);
         self.proposer.update(decide).await.map(|_| ())
     }
 
@@ -35,8 +29,16 @@ impl Control {
     }
 }
 
+pub(crate) fn drain_changes(view: &View, name: &str, drain_mode: DrainMode) -> Result<Vec<Change>, Error> {
+    let node = find::node(view, name)?;
+    check_drain_mode(view, drain_mode)?;
+    let spec = NodeSpec { availability: Availability::Drain, ..node.spec.clone() };
+    let next = Node { spec, spec_based_on: node.meta.version, drain_mode, ..Node::clone(node) };
+    Ok(vec![Change::Put(next.into())])
+}
+
 /// Refuses a mode that needs a higher format than the active one.
-pub fn check_drain_mode(view: &View, mode: DrainMode) -> Result<(), Error> {
+fn check_drain_mode(view: &View, mode: DrainMode) -> Result<(), Error> {
     let (active, required) = (view.format(), FormatVersion::V5);
     if mode == DrainMode::Immediate || active >= required {
         return Ok(());

@@ -1,18 +1,20 @@
-//! The named risks of a service; pure.
+//! The risks and notes of a service; pure.
+//!
+//! A *risk* has evidence that a change harms data or removes a protection, and can be refused. Anything else is a *note*:
+//! one line for the command that causes it.
 
+mod anonymous_volume;
 mod deployment;
 mod directory;
-mod docker_path;
 mod enforcement;
 mod exposure;
-mod paused_update;
-mod placement;
+mod note;
 mod project_mount;
-mod registry;
 mod report;
 mod rollback;
 mod schedule;
 mod volume;
+mod writers;
 mod written_path;
 
 use std::sync::Arc;
@@ -25,14 +27,16 @@ pub use deployment::deployment_report;
 pub(crate) use enforcement::with_acceptance;
 pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};
+pub use note::notes;
+pub use writers::is_second_writer;
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RiskFacts {
-    /// The paths of the anonymous volumes that may have data: all before a change, and afterwards those that tasks have written to.
+    /// Set if the spec is the stored one, and no change is planned.
+    pub is_diagnosis: bool,
+    /// The targets of the anonymous volumes that tasks have written to. Only a diagnosis knows them.
     pub anonymous_data: Vec<String>,
-    /// Those of them that only the new image has.
-    pub added_by_image: Vec<String>,
     pub unpushed_builds: Vec<UnpushedBuild>,
     /// Set if the spec is an earlier one of the service.
     pub is_rollback: bool,
@@ -55,7 +59,7 @@ pub struct UnpushedBuild {
     pub node: String,
 }
 
-/// A risk that is not accepted.
+/// A risk or note that is not accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OpenRisk {
     pub finding: RiskFinding,
@@ -66,112 +70,83 @@ pub struct OpenRisk {
 /// Returns the risks of a spec that creates a service, or replaces that of the service with its name. The view is the
 /// state before that change. For a stored spec, these are the present risks of its service.
 pub fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
-    let service = view.service_by_name(&spec.name);
-    let current = service.map(|service| service.requested_spec());
-    let accepted = [Some(spec), current]
-        .into_iter()
-        .flatten()
-        .find_map(|it| it.labels.extensions().accepted_risks.as_ref());
-    let mut open = of_write(view, spec, facts);
-    deployment::complete(view, spec, facts, &mut open);
-    open.retain(|it| accepted.is_none_or(|accepted| !accepted.contains(&it.finding.risk)));
-    open
+    let mut open = compare_with_stored(view, spec, |spec| findings(view, spec, facts));
+    open.extend(anonymous_volume::risks(view, spec, facts));
+    open.extend(writers::risks(view, spec, facts));
+    open.extend(deployment::risks_and_locations(view, spec, facts).0);
+    without_accepted(view, spec, open)
 }
 
-fn of_write(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
-    let service = view.service_by_name(&spec.name);
-    let found = findings(view, spec, facts);
-    if found.is_empty() {
-        return Vec::new();
-    }
+/// Returns the risks and the new notes as lines for `Warnings`.
+pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<String> {
+    let warnings = risks(view, spec, facts).into_iter().map(|open| open.finding.warning(&spec.name));
+    let new_notes = notes(view, spec, facts).into_iter().filter(|note| note.is_new);
+    warnings.chain(new_notes.map(|note| note.finding.note(&spec.name))).collect()
+}
+
+/// Returns the findings of a rule. Those that the stored specs of the service lack are new.
+fn compare_with_stored(
+    view: &View,
+    spec: &ServiceSpec,
+    rule: impl Fn(&ServiceSpec) -> Vec<RiskFinding>,
+) -> Vec<OpenRisk> {
+    let found = rule(spec);
     let mut known = Vec::new();
-    for stored in service.into_iter().flat_map(|service| [&service.spec, service.requested_spec()]) {
-        if stored == spec {
-            known.clone_from(&found);
-            break;
+    if let Some(service) = view.service_by_name(&spec.name).filter(|_| !found.is_empty()) {
+        for stored in [&service.spec, service.requested_spec()] {
+            known.extend(if stored == spec { found.clone() } else { rule(stored) });
         }
-        let keeps_images = stored.task.images().eq(spec.task.images());
-        known.extend(
-            findings(view, stored, facts)
-                .into_iter()
-                .filter(|it| keeps_images || it.risk != Risk::OutdatedImage),
-        );
     }
-    known.retain(|it| facts.added_by_image.iter().all(|path| anonymous_volume(path) != *it));
     found.into_iter().map(|finding| OpenRisk { is_new: !known.contains(&finding), finding }).collect()
 }
 
-/// Returns the risks as lines for `Warnings`.
-pub fn risk_warnings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<String> {
-    risks(view, spec, facts).iter().map(|open| open.finding.warning(&spec.name)).collect()
+/// Also sorts the findings by name, and removes duplicates.
+fn without_accepted(view: &View, spec: &ServiceSpec, mut open: Vec<OpenRisk>) -> Vec<OpenRisk> {
+    open.retain(|it| !accepts(view, spec, it.finding.risk));
+    open.sort_by_key(|it| (it.finding.risk, it.finding.text.clone(), it.is_new));
+    open.dedup_by(|a, b| a.finding == b.finding);
+    open
+}
+
+/// A spec without the label keeps the acceptances of its service.
+fn accepts(view: &View, spec: &ServiceSpec, risk: Risk) -> bool {
+    let inherited = current_spec(view, spec).filter(|_| spec.labels.extensions().accepted_risks.is_none());
+    inherited.unwrap_or(spec).labels.extensions().accepts(risk)
+}
+
+fn current_spec<'v>(view: &'v View, spec: &ServiceSpec) -> Option<&'v ServiceSpec> {
+    Some(view.service_by_name(&spec.name)?.requested_spec())
+}
+
+/// Returns `true` if a spec replaces the tasks of a service. A client names its networks, which are stored by id.
+fn replaces_tasks(view: &View, spec: &ServiceSpec) -> bool {
+    current_spec(view, spec).is_some_and(|current| {
+        let mut next = with_format(view, spec).into_owned();
+        crate::network_references::resolve(view, &mut next).is_err()
+            || !crate::service::has_same_tasks(current, &next)
+    })
 }
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
-    let RiskFacts {
-        anonymous_data,
-        added_by_image: _,
-        unpushed_builds,
-        is_rollback,
-        is_automatic: _,
-        is_docker_deployment: _,
-        deployment: _,
-        abandoned: _,
-        created: _,
-    } = facts;
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
-    found.extend(docker_path::risks(view, spec));
     found.extend(exposure::risks(view, spec, facts));
-    found.extend(paused_update::risk(view, spec));
-    found.extend(placement::risks(view, spec));
-    found.extend(registry::risk(view, spec));
-    found.extend(schedule::risk(view, spec, facts));
     found.extend(written_path::risks(view, spec));
-    if *is_rollback && let Some(service) = view.service_by_name(&spec.name) {
-        rollback::add(view, facts, &service.spec, spec, &mut found);
-        found.extend(rollback::unchanged_version(view, service, spec));
+    let Some(service) = view.service_by_name(&spec.name) else { return found };
+    if facts.is_rollback {
+        rollback::add(view, &service.spec, spec, &mut found);
     }
-    if spec.may_lose_anonymous_data() {
-        let targets = spec.anonymous_targets(anonymous_data);
-        found.extend(
-            anonymous_data
-                .iter()
-                .filter(|path| targets.contains(path))
-                .map(String::as_str)
-                .map(anonymous_volume),
-        );
+    for RecordedRisk { finding, settings: _ } in service.recorded_risks.iter().filter(|it| applies(it, spec))
+    {
+        let has_ended = written_path::has_ended(view, spec, finding)
+            || finding.risk == Risk::SeparateCopies && view.protects_volumes()
+            || finding.risk == Risk::SkippedMigration
+                && orchestrator::has_migration_with_image(view, service.id, spec);
+        if !has_ended {
+            found.push(finding.clone());
+        }
     }
-    found.extend(unpushed_builds.iter().map(outdated_image));
-    let recorded = view.service_by_name(&spec.name).into_iter().flat_map(|service| &service.recorded_risks);
-    found.extend(
-        recorded
-            .filter(|it| applies(it, spec) && !written_path::has_ended(view, spec, &it.finding))
-            .map(|recorded| recorded.finding.clone()),
-    );
-    if let Some(service) = view.service_by_name(&spec.name) {
-        found.retain(|it| {
-            it.risk != Risk::SkippedMigration
-                || !orchestrator::has_migration_with_image(view, service.id, spec)
-        });
-    }
-    found.sort_by(|a, b| (a.risk, &a.text).cmp(&(b.risk, &b.text)));
-    found.dedup();
     found
-}
-
-fn anonymous_volume(path: &str) -> RiskFinding {
-    let text = format!("the next task does not get the data in the anonymous volume at {path}");
-    let remedy = "set --anonymous-volumes (deploy.anonymous_volumes) to `slot`, which keeps the data, or to `disposable`";
-    RiskFinding::new(Risk::AnonymousVolume, text, remedy)
-}
-
-fn outdated_image(UnpushedBuild { tag, node }: &UnpushedBuild) -> RiskFinding {
-    let text = format!("{tag} was built on {node}, not pushed, and the service may get another image");
-    RiskFinding::new(
-        Risk::OutdatedImage,
-        text,
-        format!("run `drover push {tag}` on {node}, and deploy it again"),
-    )
 }
 
 fn applies(recorded: &RecordedRisk, spec: &ServiceSpec) -> bool {
@@ -183,14 +158,10 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
     let mounts = spec.mounts().filter(|mount| mount.named_volume().is_some());
     let mut parts: Vec<String> = mounts.map(|mount| format!("{}:{}", mount.source, mount.target)).collect();
     match risk {
-        Risk::MissingVolume | Risk::MountOptions => {}
-        // The spec of a global service shows it.
+        Risk::MissingVolume => {}
         Risk::SeparateCopies if !spec.mode.has_slots() => return None,
         Risk::SeparateCopies => {
             parts.push(matches!(spec.mode, Mode::Replicated { replicas: 2.. }).to_string())
-        }
-        Risk::ReplacedSecret => {
-            parts = spec.task.container.secrets.iter().map(|it| it.name.clone()).collect()
         }
         Risk::RemovedRestriction => {
             let ports = spec.ports_with_host_ips();
@@ -198,19 +169,19 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
             parts.push(spec.route_labels_hash());
         }
         Risk::SkippedMigration => parts = vec![spec.task.container.image.clone()],
-        Risk::ChangedEnvironment => parts = vec![spec.environment_hash()],
-        Risk::AbandonedData | Risk::MissingDirectory => {
-            let binds = directory::binds(spec).filter(|it| !it.read_only || risk == Risk::MissingDirectory);
+        Risk::AbandonedData => {
+            let binds = directory::binds(spec).filter(|it| !it.read_only);
             parts.extend(binds.map(|mount| format!("{}:{}", mount.source, mount.target)));
             parts.extend(spec.labels.extensions().host_directories.paths().iter().cloned());
             parts.extend(spec.task.placement.iter().flat_map(|placement| placement.constraints.clone()));
             parts.push(spec.labels.extensions().has_volumes_per_node.to_string());
         }
-        Risk::OutdatedImage => {
-            parts =
-                spec.task.images().map(str::to_owned).chain([spec.task.force_update.to_string()]).collect();
-        }
-        Risk::AnonymousVolume
+        Risk::OutdatedImage
+        | Risk::MountOptions
+        | Risk::ReplacedSecret
+        | Risk::ChangedEnvironment
+        | Risk::MissingDirectory
+        | Risk::AnonymousVolume
         | Risk::HostPath
         | Risk::DockerPaths
         | Risk::AmbiguousImage

@@ -248,6 +248,7 @@ impl Control {
             registry_auth: self.registry_auth.clone().or(previous_auth),
             registry_logins: Vec::new(),
             node_networks: Vec::new(),
+            excludes_other_servers: excludes_other_servers(view, service, spec),
             one_off: None,
         }
     }
@@ -261,6 +262,17 @@ impl Control {
         renewed.registry_auth = self.registry_auth.clone().or(renewed.registry_auth);
         (renewed != **current).then(|| Change::Put(renewed.into()))
     }
+}
+
+/// Returns `false` for a service whose writable mounts are all older than the protection of volumes.
+fn excludes_other_servers(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
+    let Some(previous) = view.template(service.requested_template_id()) else {
+        // An imported database and its sidecar have shared their directory in Swarm.
+        return view.protects_volumes() && !spec.labels.contains_key(label::IMPORT_ID.name);
+    };
+    let was_writable = |source: &str| previous.mounts().any(|old| old.source == source && !old.read_only);
+    let has_new_mount = spec.mounts().any(|mount| !mount.read_only && !was_writable(&mount.source));
+    previous.excludes_other_servers || view.protects_volumes() && has_new_mount
 }
 
 pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Service {

@@ -235,7 +235,7 @@ pub(crate) fn tasks_using<'a>(
             (view.volume_binding(name)?, view.service(task.service)?, view.node(node)?);
         let slot = if service.spec.mode.is_job() { 0 } else { task.slot };
         let is_bound = binding.node_of(&service.spec.name, slot) == Some(node.id);
-        let is_mounted = service.spec.bound_directories().iter().any(|path| path == name)
+        let is_mounted = view.is_bound_to_directory(&service.spec, name)
             || VolumeName::all(view, &service.spec).any(|volume| volume.matches(node, name));
         Some(is_bound && is_mounted)
     };

@@ -7,10 +7,9 @@ use problem::{Detected, Kind, ObjectKind, Problem};
 use store::View;
 
 /// The risks with which a new task may get other data, or admit other clients.
-const RISKS: [Risk; 9] = [
+const RISKS: [Risk; 8] = [
     Risk::AbandonedData,
     Risk::AnonymousVolume,
-    Risk::MissingDirectory,
     Risk::MissingVolume,
     Risk::OpenEntryPoint,
     Risk::RemovedRestriction,

@@ -175,7 +175,7 @@ fn explain(
     // The first node is the closest to accepting the task. A node that lacks a volume would advise giving up its data.
     let volumes = view
         .template(template)
-        .map(|spec| scheduler::binding_names(&replicas.service.spec, spec, slot))
+        .map(|spec| scheduler::binding_names(view, &replicas.service.spec, spec, slot))
         .unwrap_or_default();
     let has_data = |node: &Node, name: &str| match model::is_host_directory(name) {
         true => view.volume_binding(name).is_none_or(|binding| binding.copies.contains_key(&node.id)),

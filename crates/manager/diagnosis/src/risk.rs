@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use control::{OpenRisk, RiskFacts};
-use model::{Risk, Service, Timestamp, Version};
+use model::{Service, Timestamp, Version};
 use problem::node_report::Reports;
 use problem::{Detected, Kind, Object, Remedy, Severity};
 use store::View;
@@ -45,13 +45,15 @@ fn facts(view: &View, reports: &Reports, service: &Service) -> RiskFacts {
         if of_node.is_empty() { None } else { of_node.get(&task.id.to_string()) }
     });
     let paths: BTreeSet<&String> = written.flatten().collect();
-    RiskFacts { anonymous_data: paths.into_iter().take(PATHS_MAX).cloned().collect(), ..RiskFacts::default() }
+    RiskFacts {
+        is_diagnosis: true,
+        anonymous_data: paths.into_iter().take(PATHS_MAX).cloned().collect(),
+        ..RiskFacts::default()
+    }
 }
 
 fn of_service(view: &View, reports: &Reports, service: &Service) -> Vec<Detected> {
-    let mut risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
-    // A volume with several copies and a writable registry are problems of their own.
-    risks.retain(|open| !matches!(open.finding.risk, Risk::OlderCopy | Risk::RegistryWritable));
+    let risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
     risks
         .chunk_by(|a, b| a.finding.risk == b.finding.risk)
         .filter_map(|group| detected(service, group))

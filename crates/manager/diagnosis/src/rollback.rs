@@ -156,6 +156,10 @@ fn risk(replicas: &Replicas<'_>, previous: &ServiceSpec) -> Option<String> {
     if let Some(open) = control::risks(replicas.view, previous, &facts).first() {
         return Some(format!("the rollback has the risk {}", open.finding.risk));
     }
+    let mut notes = control::notes(replicas.view, previous, &facts).into_iter();
+    if let Some(note) = notes.find(|note| note.is_new) {
+        return Some(note.finding.text);
+    }
     (!has_same_settings(&replicas.service.spec, previous))
         .then(|| "a rollback also restores the previous labels, ports, networks and mounts".to_owned())
 }

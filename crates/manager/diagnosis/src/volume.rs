@@ -59,8 +59,8 @@ pub(crate) fn extract_unavailable(
 
 fn unavailable_copy<'a>(replicas: &Replicas<'a>, task: &Task) -> Option<UnavailableCopy<'a>> {
     let (view, spec) = (replicas.view, &replicas.service.spec);
-    let template = view.template(task.template_id()).filter(|_| spec.binds_volumes())?;
-    scheduler::binding_names(spec, template, task.slot).into_iter().find_map(|volume| {
+    let template = view.template(task.template_id()).filter(|_| view.binds_replicas(spec))?;
+    scheduler::binding_names(view, spec, template, task.slot).into_iter().find_map(|volume| {
         let binding = view.volume_binding(&volume)?;
         let node = view.node(binding.node_of(&spec.name, if spec.mode.is_job() { 0 } else { task.slot })?)?;
         let is_lost = binding.copies.get(&node.id)?.is_lost(&volume, node);

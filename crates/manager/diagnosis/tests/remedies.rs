@@ -455,7 +455,7 @@ fn rollback_to_a_replaced_secret_is_no_command() {
         let remedy = find(&view, Kind::RequestsFailing).unwrap().remedy;
 
         assert_eq!(remedy.command.is_some(), has_command, "{earlier}");
-        assert_eq!(remedy.risk.is_some_and(|it| it.contains("replaced-secret")), !has_command, "{earlier}");
+        assert_eq!(remedy.risk.is_some_and(|it| it.contains("been revoked")), !has_command, "{earlier}");
     }
 }
 

@@ -1,19 +1,24 @@
 //! Simulation of a cluster without failures, for `stack plan` and drains.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Availability, KeeperState, KeptImage, Mode, Node, NodeState, Service, Task, TaskState, Timestamp,
-    UpdateConfig,
+    Availability, KeeperState, KeptImage, Mode, Node, NodeState, Service, Task, TaskId, TaskState, Timestamp,
+    UpdateConfig, Verdict, VerdictState,
 };
-use store::{Change, Env, Touched, View, Wakeups};
+use store::{Change, Env, Key, Touched, View, Wakeups};
 
 use crate::stages;
 
-/// The maximum number of passes. A cluster needs a handful until nothing changes; the limit ends the simulation of
-/// one that never gets there.
-const PASSES_MAX: u32 = 100;
+/// The maximum number of passes. It ends the simulation of a cluster that never settles.
+const PASSES_MAX: u32 = 200;
+/// Updates keep their parallelism, which affects the placement, until the passes have visited this number of tasks or half
+/// of the passes are used. The remaining replicas are replaced at once: a rolling update takes quadratic time.
+const ROLLING_TASK_VISITS_MAX: u64 = 500_000;
+/// The shortest wait for a wakeup, so that services which poll share their passes.
+const WAIT_MIN: Duration = Duration::from_secs(1);
 /// The maximum number of tasks that a forecast creates. They take about 100 MB.
 const NEW_TASKS_MAX: u64 = 100_000;
 
@@ -26,18 +31,32 @@ pub enum ForecastError {
     Interrupted,
 }
 
-/// Returns the state of the cluster once every task that can run or complete has done so. The planning stages decide
-/// as on the leader, and available nodes immediately reach the desired state of their tasks. Updates replace all
-/// tasks at the same time. `should_stop` is called before each pass.
+/// The result of a simulation.
+pub struct Forecast {
+    /// The state of the cluster once every task that can run or complete has done so.
+    pub view: View,
+    /// The tasks that planning has stopped before their end, and without a ready replacement.
+    pub interrupted: BTreeSet<TaskId>,
+}
+
+/// Simulates a cluster until it has settled. The planning stages decide as on the leader, available nodes immediately
+/// reach the desired state of their tasks, and request checks pass. `should_stop` is called before each pass.
 pub fn forecast(
     mut view: View,
     mut now: Timestamp,
     should_stop: &dyn Fn() -> bool,
-) -> Result<View, ForecastError> {
-    if view.services().map(|service| new_task_count(&view, service)).sum::<u64>() > NEW_TASKS_MAX {
+) -> Result<Forecast, ForecastError> {
+    let new_tasks: u64 = view.services().map(|service| new_task_count(&view, service)).sum();
+    if new_tasks > NEW_TASKS_MAX {
         return Err(ForecastError::TooManyTasks);
     }
-    remove_update_delays(&mut view);
+    let task_count = (view.task_count() as u64 + new_tasks).max(1);
+    let rolling_passes = (ROLLING_TASK_VISITS_MAX / task_count).min(u64::from(PASSES_MAX / 2));
+    // No task fails, so waiting for failures would only use up passes.
+    edit_update_configs(&mut view, |config| {
+        config.delay = Duration::ZERO;
+        config.monitor = Some(Duration::ZERO);
+    });
     pause_schedules(&mut view);
     let mut last_id = 0;
     let mut next_id = || {
@@ -45,28 +64,48 @@ pub fn forecast(
         last_id
     };
     let (mut touched, mut wakeups) = (Touched::Everything, Wakeups::default());
-    for _ in 0..PASSES_MAX {
+    let mut interrupted = BTreeSet::new();
+    for pass in 0..PASSES_MAX {
         if should_stop() {
             return Err(ForecastError::Interrupted);
+        }
+        if u64::from(pass) == rolling_passes {
+            edit_update_configs(&mut view, |config| config.parallelism = 0);
+            touched = Touched::Everything;
         }
         let initial_view = view.clone();
         let plan = stages::plan(&view, &touched, &mut Env::new(now, &mut next_id));
         plan.changes.iter().for_each(|change| view.apply_unchecked(change));
+        interrupted
+            .extend(plan.changes.iter().filter_map(|change| interrupted_task(&initial_view, &view, change)));
         wakeups.advance(now, plan.wakeups);
         let steps: Vec<Task> = view.tasks().filter_map(|task| simulate_node(&view, task, now)).collect();
         let has_fetched = fetch_images(&mut view);
-        if !plan.changes.is_empty() || !steps.is_empty() || has_fetched {
+        let has_checked = pass_request_checks(&mut view);
+        if !plan.changes.is_empty() || !steps.is_empty() || has_fetched || has_checked {
             steps.into_iter().for_each(|task| view.apply_unchecked(&Change::Put(task.into())));
             now = now.plus(Duration::from_millis(1));
         } else if let Some(time) = wakeups.next_at() {
-            now = time.max(now);
+            now = time.max(now.plus(WAIT_MIN));
         } else {
             break;
         }
         touched = Touched::between(&initial_view, &view);
         touched.merge(wakeups.due(now));
     }
-    Ok(view)
+    Ok(Forecast { view, interrupted })
+}
+
+/// Returns the task that a change has stopped, unless another one serves in its slot.
+fn interrupted_task(before: &View, after: &View, change: &Change) -> Option<TaskId> {
+    let Key::Task(id) = change.key() else { return None };
+    let task = before.task(id).filter(|task| task.is_live())?;
+    let is_stopped = after.task(id).is_none_or(|task| !task.is_live());
+    // All tasks of a global service have the number 0.
+    let is_replacement = |other: &Arc<Task>| {
+        other.is_live() && other.is_ready() && (task.slot != 0 || other.node == task.node)
+    };
+    (is_stopped && !after.tasks_of_slot(task.service, task.slot).any(is_replacement)).then_some(id)
 }
 
 /// Estimates the tasks that a service gets in a forecast. A single pass may create all of them.
@@ -94,9 +133,10 @@ fn new_task_count(view: &View, service: &Service) -> u64 {
 pub fn volume_wait_reason(view: &View, task: &Task) -> Option<String> {
     let is_waiting = task.status.state == TaskState::Pending;
     let service =
-        &view.service(task.service).filter(|service| is_waiting && service.spec.binds_volumes())?.spec;
+        &view.service(task.service).filter(|service| is_waiting && view.binds_replicas(&service.spec))?.spec;
     let slot = if service.mode.is_job() { 0 } else { task.slot };
-    scheduler::binding_names(service, view.template(task.template_id())?, task.slot).iter().find_map(|name| {
+    let names = scheduler::binding_names(view, service, view.template(task.template_id())?, task.slot);
+    names.iter().find_map(|name| {
         let binding = view.volume_binding(name)?;
         let only_copy = || binding.copies.keys().next().copied().filter(|_| binding.copies.len() == 1);
         let node = view.node(binding.node_of(&service.name, slot).or_else(only_copy)?)?;
@@ -128,15 +168,41 @@ fn fetch_images(view: &mut View) -> bool {
     has_fetched
 }
 
-/// Removes delays from updates, since their duration is irrelevant here.
-fn remove_update_delays(view: &mut View) {
-    let services: Vec<Arc<Service>> =
-        view.services().filter(|service| !service.spec.mode.is_job()).cloned().collect();
+/// Lets all updates pass their request checks. Returns `true` if any had no result.
+fn pass_request_checks(view: &mut View) -> bool {
+    let is_waiting = |service: &&Arc<Service>| {
+        orchestrator::needs_verdict(view, service)
+            && service.current_verdict().is_none_or(|verdict| verdict.state.is_pending())
+    };
+    let services: Vec<Service> =
+        view.services().filter(is_waiting).map(|service| Service::clone(service)).collect();
+    let has_checked = !services.is_empty();
     for mut service in services {
-        let spec = &mut Arc::make_mut(&mut service).spec;
-        for config in [&mut spec.update, &mut spec.rollback] {
-            let written = config.take().unwrap_or_default();
-            *config = Some(UpdateConfig { parallelism: 0, delay: Duration::ZERO, ..written });
+        let verdict = Verdict {
+            started_at: service
+                .update_status
+                .as_ref()
+                .and_then(|status| status.started_at)
+                .unwrap_or_default(),
+            version: service.spec_version,
+            state: VerdictState::Passed,
+            ..Verdict::default()
+        };
+        service.request_check.record(verdict);
+        view.apply_unchecked(&Change::Put(service.into()));
+    }
+    has_checked
+}
+
+/// Changes the settings of all updates and rollbacks, including those that wait for dependencies.
+fn edit_update_configs(view: &mut View, edit: fn(&mut UpdateConfig)) {
+    let services = view.services().filter(|service| !service.spec.mode.is_job());
+    for mut service in services.map(|service| Service::clone(service)).collect::<Vec<_>>() {
+        for spec in service.pending.iter_mut().map(|pending| &mut pending.spec).chain([&mut service.spec]) {
+            let update = spec.update.get_or_insert_default();
+            let default_rollback = UpdateConfig { order: update.order, ..UpdateConfig::default() };
+            edit(update);
+            edit(spec.rollback.get_or_insert(default_rollback));
         }
         view.apply_unchecked(&Change::Put(service.into()));
     }
@@ -166,6 +232,7 @@ fn simulate_node(view: &View, task: &Task, now: Timestamp) -> Option<Task> {
     let mut task = task.clone();
     task.status.state.advance_to(target_state);
     task.status.at = now;
+    task.meta.updated_at = now;
     Some(task)
 }
 
@@ -177,7 +244,7 @@ mod tests {
 
     /// Checks the final placement and state of current tasks, with the reasons why others wait.
     fn check(cluster: &str, expected: &[&str]) {
-        let view = forecast(notation::parse(cluster), notation::NOW, &|| false).unwrap();
+        let view = forecast(notation::parse(cluster), notation::NOW, &|| false).unwrap().view;
 
         let mut task_states: Vec<String> = Vec::new();
         for service in view.services() {
@@ -248,6 +315,44 @@ mod tests {
             "node a | node b drain | web x3 v2 pause=1000s monitor=1000s : 1→a running v1, 2→a running v1, 3→b running v1",
             &["web.1 running a", "web.2 running a", "web.3 running a"],
         );
+    }
+
+    #[test]
+    fn rolling_update_gathers_the_replicas_at_a_new_volume() {
+        let mut view =
+            notation::parse("node a | node b | web x2 v2 volume=data : 1→a running v1, 2→b running v1");
+        let old_id = view.tasks().next().unwrap().template_id();
+        let mut old = model::TaskTemplate::clone(view.template(old_id).unwrap());
+        old.task.container.mounts.clear();
+        view.apply_unchecked(&Change::Put(old.into()));
+
+        let view = forecast(view, notation::NOW, &|| false).unwrap().view;
+
+        let nodes: Vec<_> =
+            view.tasks().filter(|task| task.is_live()).map(|task| task.node.unwrap()).collect();
+        assert_eq!(nodes, [nodes[0]; 2]);
+    }
+
+    #[test]
+    fn update_passes_its_request_check() {
+        let service =
+            "web x2 v2 order=start-first drover.balance_requests=80 drover.update.check_requests=true";
+
+        check(
+            &format!("node a | {service} : 1→a running v1, 2→a running v1"),
+            &["web.1 running a", "web.2 running a"],
+        );
+    }
+
+    #[test]
+    fn update_with_more_replicas_than_passes_completes() {
+        let tasks: Vec<String> = (1..=PASSES_MAX).map(|slot| format!("{slot}→a running v1")).collect();
+        let view = notation::parse(&format!("node a | web x{PASSES_MAX} v2 : {}", tasks.join(", ")));
+
+        let view = forecast(view, notation::NOW, &|| false).unwrap().view;
+
+        let updated = view.tasks().filter(|task| task.is_ready() && task.spec_version.0 == 2);
+        assert_eq!(updated.count(), tasks.len());
     }
 
     #[test]

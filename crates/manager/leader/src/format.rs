@@ -62,16 +62,16 @@ mod tests {
     #[test]
     fn format_rises_once_every_node_has_reported_it() {
         for (other, is_due) in [
-            ("format=5", true),
-            ("format=5 down", false),
             ("format=6", true),
-            ("format=4", false),
-            ("format=4 manager", false),
-            ("format=4 down drain", false),
+            ("format=6 down", false),
+            ("format=7", true),
+            ("format=5", false),
+            ("format=5 manager", false),
+            ("format=5 down drain", false),
             ("format=1 down", false),
             ("blank", false),
         ] {
-            let view = view(&format!("node a manager format=5 | node b {other}"), |_| {});
+            let view = view(&format!("node a manager format=6 | node b {other}"), |_| {});
 
             assert_eq!(next(&view, NOW), is_due.then_some(FormatVersion::CURRENT), "{other}");
             assert_eq!(view.format_status(NOW, &[]).unwrap().awaited_nodes.is_empty(), is_due, "{other}");
@@ -79,8 +79,19 @@ mod tests {
     }
 
     #[test]
+    fn format_rises_by_one_version_at_a_time() {
+        for (other, expected) in [(4, None), (5, Some(FormatVersion::V5)), (6, Some(FormatVersion::V5))] {
+            let nodes = format!("node a manager format=6 | node b format={other}");
+
+            let view = view(&nodes, |cluster| cluster.format = FormatVersion::V4);
+
+            assert_eq!(next(&view, NOW), expected, "{other}");
+        }
+    }
+
+    #[test]
     fn format_waits_for_a_manager_of_which_only_the_worker_has_started() {
-        let view = view("node a manager format=5 | node b manager format=5", |_| {});
+        let view = view("node a manager format=6 | node b manager format=6", |_| {});
 
         let status = view.format_status(NOW, &[testkit::notation::node("b").id]).unwrap();
 
@@ -94,7 +105,7 @@ mod tests {
                 drop(cluster.spec.labels.insert(label::HOLD_FORMAT.into(), text.into()))
             };
 
-            assert_eq!(next(&view("node a format=5", hold), NOW).is_some(), is_due, "{text}");
+            assert_eq!(next(&view("node a format=6", hold), NOW).is_some(), is_due, "{text}");
         }
     }
 
@@ -103,14 +114,14 @@ mod tests {
         let expires_at = NOW.plus(Duration::from_secs(30));
         let lock = UpgradeLock { holder: UpgradeHolder::Client("1".into()), expires_at };
 
-        let view = view("node a format=5", |cluster| cluster.upgrade_lock = Some(lock));
+        let view = view("node a format=6", |cluster| cluster.upgrade_lock = Some(lock));
 
         assert_eq!([NOW, expires_at].map(|now| next(&view, now)), [None, Some(FormatVersion::CURRENT)]);
     }
 
     #[test]
     fn format_stays_when_an_older_manager_writes_the_cluster_without_it() {
-        let mut view = view("node a format=5", |cluster| cluster.format = FormatVersion::CURRENT);
+        let mut view = view("node a format=6", |cluster| cluster.format = FormatVersion::CURRENT);
         let dropped = Cluster { format: Cluster::FORMAT_MIN, ..(**view.cluster().unwrap()).clone() };
 
         view.apply(view.index() + 1, NOW, [Change::Put(dropped.into())]).unwrap();

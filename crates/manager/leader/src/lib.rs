@@ -23,7 +23,7 @@ mod rotation;
 mod stages;
 
 pub use data_path::reconcile_data_path;
-pub use forecast::{ForecastError, forecast, volume_wait_reason};
+pub use forecast::{Forecast, ForecastError, forecast, volume_wait_reason};
 pub use format::raise_format;
 pub use planner::{PLANNING_DURATION, run};
 pub use roles::reconcile_roles;

@@ -30,6 +30,7 @@ pub(crate) fn is_draining(view: &View, task: &Task) -> bool {
 pub(crate) fn starts_first(view: &View, task: &Task) -> bool {
     is_draining(view, task)
         && task.status.state == TaskState::Running
+        && !view.is_exclusive_server(task)
         && view.template(task.template_id()).is_some_and(|spec| spec.is_stateless())
 }
 

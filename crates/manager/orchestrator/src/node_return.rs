@@ -80,7 +80,7 @@ fn can_stay(view: &View, service: &Service, task: &Task) -> bool {
             == task.node
     };
     // A task that started before it was bound does not list its host directories.
-    let directories = service.spec.bound_directories();
+    let directories = view.bound_directories(&service.spec, &service.spec.task.container.mounts);
     let mut nodes =
         directories.iter().filter_map(|path| view.volume_binding(path)?.node_of(&service.spec.name, slot));
     (node_loss::loss_of(view, task).is_none() || graceful_drain::is_draining(view, task))

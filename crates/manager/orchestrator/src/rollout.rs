@@ -324,8 +324,10 @@ fn stop_for_replacement(
     let primary = service_plan.slots.get(key).and_then(|slot| most_advanced(slot.primary_tasks(protected)));
     let old: Vec<_> =
         service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks).cloned().collect();
+    let is_exclusive = primary.is_some_and(|task| service_plan.view().is_exclusive_server(task));
     let (kept_task, desired) = match order {
         UpdateOrder::StopFirst => (None, TaskState::Ready),
+        UpdateOrder::StartFirst if is_exclusive => (None, TaskState::Ready),
         // One old task continues to run. Others are left from an update that was replaced by this one.
         UpdateOrder::StartFirst => (primary.map(|task| task.id), TaskState::Running),
     };

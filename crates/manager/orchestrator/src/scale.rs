@@ -23,7 +23,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>, replicas: u64) {
     let mut filled = Vec::new();
     if occupied.len() > desired_count {
         // Data belongs to slot numbers. The lowest ones stay, as they are those of a service that is created again.
-        let victims = match service_plan.service.spec.binds_volumes() {
+        let victims = match service_plan.view().binds_replicas(&service_plan.service.spec) {
             true => occupied[desired_count..].to_vec(),
             false => surplus_slots(service_plan, &occupied, desired_count),
         };

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    ExpectedPorts, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause, Task, TaskId,
-    TaskState, TaskStatus, Timestamp, Version,
+    ExpectedPorts, FormatVersion, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause,
+    Task, TaskId, TaskState, TaskStatus, Timestamp, Version,
 };
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
@@ -145,7 +145,8 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let earlier = self.slots.get(key).map_or(&[][..], Slot::tasks);
         let is_replacement = !earlier.is_empty();
         let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);
-        let task = Task {
+        let mut task = Task {
+            protects_volumes: self.view().protects_volumes(),
             spec_version,
             restarts: predecessor.map(|task| Restarts::after(task)).unwrap_or_default(),
             node_failures: predecessor
@@ -159,6 +160,9 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
                 .clone(),
             ..new_task(&self.service, key, self.env)
         };
+        if self.view().format() >= FormatVersion::V6 {
+            task.inherit(&self.service.spec, earlier);
+        }
         self.slots.add(self.draft, task);
     }
 
@@ -178,8 +182,13 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         self.create(key, desired);
         let Some(first_task) = self.slots.get(key).and_then(Slot::newest) else { return };
         let next_id = &mut self.env.next_id;
-        let copy_for_slot =
-            |slot: &u32| Task { id: TaskId::from_bits(next_id()), slot: *slot, ..(**first_task).clone() };
+        let copy_for_slot = |slot: &u32| {
+            let mut task = Task { id: TaskId::from_bits(next_id()), slot: *slot, ..(**first_task).clone() };
+            if task.inheritance.is_some() {
+                task.inherit(&self.service.spec, &[]);
+            }
+            task
+        };
         self.draft.add_tasks(remaining.iter().map(copy_for_slot));
     }
 }
@@ -210,5 +219,7 @@ fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Task {
         node_failures: Box::default(),
         is_job: service.spec.mode.is_job(),
         stop_request: None,
+        protects_volumes: false,
+        inheritance: None,
     }
 }

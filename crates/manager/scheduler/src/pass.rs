@@ -1,5 +1,7 @@
 //! One pass over the pending tasks.
 
+mod anonymous_volumes;
+
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,7 +16,9 @@ use crate::group::{TaskGroup, group_by_volumes};
 use crate::named_resources::NamedResources;
 use crate::node_set::{Claim, NodeSet};
 use crate::request::{competes_for_room, parse_constraints};
-use crate::volume::{Bindings, Location, Replica, awaited_cutover, bound_volume_names, is_single_replica};
+use crate::volume::{
+    Bindings, Location, Replica, awaited_cutover, bound_volume_names, is_single_replica, requirements,
+};
 use crate::{fencing, provisional_stop, rehearsal_wait};
 
 /// The message of a task to which a node was assigned, as in Swarm.
@@ -212,7 +216,13 @@ impl<'a> Pass<'a> {
             && bound_volume_names(spec, tasks[0].slot).iter().any(|name| self.bindings.get(name).is_some());
         let is_sequential = service
             .is_some_and(|service| service.spec.binds_volumes() && (is_single_replica(service) || has_limit));
-        for batch in tasks.chunks(if is_sequential { 1 } else { tasks.len() }) {
+        // One name is one copy: the first task creates it, and the others follow.
+        let creates_only_copy = service.is_some_and(|service| self.view.keeps_one_copy(&service.spec))
+            && requirements(&self.bindings, spec, tasks[0].slot)
+                .iter()
+                .any(|it| self.bindings.is_unused(&it.name));
+        let (first, others) = tasks.split_at(usize::from(creates_only_copy));
+        for batch in first.chunks(1).chain(others.chunks(if is_sequential { 1 } else { tasks.len() })) {
             for (volumes, tasks) in group_by_volumes(&self.bindings, spec, batch) {
                 self.schedule_group(TaskGroup::new(self.view, spec, volumes, self.now), spec, &tasks);
             }
@@ -220,7 +230,9 @@ impl<'a> Pass<'a> {
     }
 
     fn schedule_group(&mut self, group: TaskGroup, spec: &Arc<TaskTemplate>, tasks: &[&'a Arc<Task>]) {
-        let (mut preassigned, tasks): (Vec<_>, Vec<_>) = tasks.iter().partition(|task| task.node.is_some());
+        let tasks = self.follow_anonymous_volumes(&group, spec, tasks);
+        let (mut preassigned, tasks): (Vec<_>, Vec<_>) =
+            tasks.into_iter().partition(|task| task.node.is_some());
         if let Some((tolerant, replacements)) = self.take_replacements(&group, spec, &mut preassigned) {
             self.confirm(&tolerant, spec, &replacements);
         }
@@ -264,15 +276,19 @@ impl<'a> Pass<'a> {
     ) -> Vec<&'a Arc<Task>> {
         let nodes = group.assign_nodes(&mut self.node_set, tasks.len());
         let unassigned = tasks[nodes.len()..].to_vec();
-        let has_volumes = spec.mounts().any(Mount::can_bind_replica);
         for (task, node) in tasks.into_iter().zip(nodes) {
-            let volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
-            let generic = self.named_resources.assign(self.view, node, spec);
-            self.node_set.add_names(node, &generic);
-            let message = self.assigned_message.clone();
-            self.decisions.push((TaskKey::of(task), Decision::Assign { node, generic, volumes, message }));
+            self.assign_to(group, spec, task, node);
         }
         unassigned
+    }
+
+    fn assign_to(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Task, node: NodeId) {
+        let has_volumes = spec.mounts().any(Mount::can_bind_replica);
+        let volumes = if has_volumes { self.bind(group, spec, task, node) } else { Vec::new() };
+        let generic = self.named_resources.assign(self.view, node, spec);
+        self.node_set.add_names(node, &generic);
+        let message = self.assigned_message.clone();
+        self.decisions.push((TaskKey::of(task), Decision::Assign { node, generic, volumes, message }));
     }
 
     /// Checks whether the preassigned nodes of global services and of moves accept their tasks.

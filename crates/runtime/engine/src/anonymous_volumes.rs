@@ -1,4 +1,4 @@
-//! The anonymous volumes of tasks: their retention, and slot volumes.
+//! The anonymous volumes of tasks: their passing to the next task, their retention, and slot volumes.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -7,7 +7,7 @@ use container::Phase;
 use container_config::mounts::{Mount, MountSource};
 use engine_json::Labels;
 use engine_json::container::{SERVICE_LABEL, Volume as Json};
-use model::AnonymousVolumes;
+use model::{AnonymousVolumes, VolumeAccess};
 use volume::{CreateOptions, Owner, TaskRecord};
 
 use crate::engine::{json_time, run_blocking};
@@ -23,6 +23,8 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 pub struct AnonymousPolicy {
     pub volumes: AnonymousVolumes,
     pub is_job: bool,
+    /// Set if a replica takes over the volumes of the previous task of its slot.
+    pub is_inherited: bool,
     /// The stack of the service, to which a slot volume belongs.
     pub stack: Option<String>,
 }
@@ -47,6 +49,45 @@ impl AnonymousPolicy {
 }
 
 impl Engine {
+    /// Gives a new task the anonymous volumes of the previous task of its slot, as Compose does for a new container.
+    pub(crate) async fn inherit_volumes(&self, record: Record, policy: &AnonymousPolicy) -> Record {
+        let inherits = policy.is_inherited && !policy.is_job && policy.volumes == AnonymousVolumes::Task;
+        if !inherits || !record.mounts.iter().any(may_hold_data) {
+            return record;
+        }
+        let engine = self.clone();
+        run_blocking(move || {
+            let inherit =
+                |mount: &Mount| engine.inherited_mount(&record, mount).unwrap_or_else(|| mount.clone());
+            let mounts = record.mounts.iter().map(inherit).collect();
+            Record { mounts, ..record }
+        })
+        .await
+    }
+
+    /// Returns the mount with the newest earlier volume that hides no changed files of the image.
+    fn inherited_mount(&self, record: &Record, mount: &Mount) -> Option<Mount> {
+        let owner = owner(record, mount).filter(|_| may_hold_data(mount))?;
+        let is_running = |name: &str| !self.running_task_mounts(name).is_empty();
+        self.volumes().predecessors(&owner, is_running).into_iter().find_map(|(volume, previous)| {
+            let mut inherited = mount.clone();
+            if let MountSource::Volume { name, .. } = &mut inherited.source {
+                *name = volume;
+            }
+            let is_kept = previous.began_empty()
+                || self.examine_mount(record, &inherited)?.access == VolumeAccess::Exclusive
+                || self.has_same_image_files(&previous.owner, &owner);
+            (is_kept && previous.owner.service_id == owner.service_id).then_some(inherited)
+        })
+    }
+
+    fn has_same_image_files(&self, previous: &Owner, next: &Owner) -> bool {
+        let images = self.images().find(&previous.image_id).zip(self.images().find(&next.image_id));
+        images.is_some_and(|(old, new)| {
+            volume::has_same_files(&old.layers, &new.layers, &next.target).unwrap_or(false)
+        })
+    }
+
     /// Creates the slot volume of a task. The replica is bound to it even if its image has no volumes.
     pub(crate) async fn create_slot_volume(&self, task: &crate::TaskContainer) -> Result<(), Error> {
         let name = task.anonymous.slot_volume(&task.config.labels);
@@ -66,7 +107,7 @@ impl Engine {
         let (engine, own) = (self.clone(), record.clone());
         let prepare = move |root: &std::fs::File| -> Result<(), Error> {
             let root = archive::Root::from_directory(root).map_err(|error| Error::internal(&error))?;
-            let is_running = |name: &str| !engine.running_task_mounts(&[name.to_owned()]).is_empty();
+            let is_running = |name: &str| !engine.running_task_mounts(name).is_empty();
             for mount in own.mounts.iter().filter(|mount| is_slot_directory(&own, mount)) {
                 if let MountSource::Volume { name, is_populated, .. } = &mount.source
                     && let Some(owner) = owner(&own, mount)
@@ -202,7 +243,7 @@ fn is_slot_volume(record: &Record, name: &str) -> bool {
 }
 
 /// Returns `true` for a writable anonymous volume whose files are on this node.
-fn may_hold_data(mount: &Mount) -> bool {
+pub(crate) fn may_hold_data(mount: &Mount) -> bool {
     let MountSource::Volume { is_anonymous, create_options, .. } = &mount.source else { return false };
     *is_anonymous && create_options.options.is_empty() && !mount.read_only
 }
@@ -219,6 +260,7 @@ fn owner(record: &Record, mount: &Mount) -> Option<Owner> {
         service: service.to_owned(),
         slot: slot.to_owned(),
         target: mount.target.clone(),
+        image_id: record.image_id.clone(),
         created: record.created.into(),
         is_job: false,
         is_disposable: false,

@@ -137,7 +137,7 @@ impl Engine {
 
     /// Returns a container by ID, by name or by an unambiguous prefix of its ID.
     pub(crate) fn entry(&self, name_or_id: &str) -> Result<Arc<ContainerEntry>, Error> {
-        self.table().find(name_or_id)
+        self.inner.table.find(name_or_id)
     }
 
     /// Returns the runtime that executes the containers.

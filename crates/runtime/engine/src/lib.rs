@@ -16,6 +16,7 @@ mod attach;
 mod commit;
 mod container_id;
 mod create;
+mod data_mounts;
 mod decompressor;
 mod devices;
 mod docker_directory;
@@ -79,6 +80,7 @@ pub use container::{
 pub use container_config::health::{Health, ProbeResult, Status as HealthStatus};
 pub use container_config::spec::DnsDefaults;
 pub use container_id::ContainerId;
+pub use data_mounts::DataMount;
 pub use engine::{Config, Dependencies, Engine};
 pub use error::{Error, ErrorKind};
 pub use events::{Action, EventReceiver, EventSubject, Events, PrunedObjects};

@@ -12,7 +12,7 @@ use container_config::restart::UserAction;
 use tokio::sync::{Notify, watch};
 
 use crate::lifecycle::{Lifecycle, LifecycleState};
-use crate::record::Record;
+use crate::record::{Origin, Record};
 use crate::task_restart::PendingRestart;
 use crate::{ContainerId, Error};
 
@@ -113,6 +113,8 @@ impl ContainerEntry {
     }
 }
 
+const SHORT_ID_CHARS: usize = 12;
+
 /// All containers by ID, and the owner of each name.
 #[derive(Default)]
 pub(crate) struct ContainerTable {
@@ -194,9 +196,25 @@ impl SharedTable {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns a container as [`ContainerTable::find`] does, and unlocks the table again.
+    /// Returns a container as [`ContainerTable::find`] does, or by the host name of a replica.
     pub(crate) fn find(&self, name_or_id: &str) -> Result<Arc<ContainerEntry>, Error> {
-        self.lock().find(name_or_id)
+        let found = self.lock().find(name_or_id);
+        found.or_else(|error| self.find_task_by_hostname(name_or_id).ok_or(error))
+    }
+
+    /// Programs take their host name for the short ID of their container, but a bound replica keeps it from task to task.
+    fn find_task_by_hostname(&self, hostname: &str) -> Option<Arc<ContainerEntry>> {
+        if hostname.len() != SHORT_ID_CHARS || !hostname.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return None;
+        }
+        let mut entries = self.lock().all();
+        entries.retain(|entry| {
+            let record = entry.record();
+            record.origin == Origin::Task && record.config.hostname == hostname
+        });
+        entries
+            .into_iter()
+            .max_by_key(|entry| (entry.lifecycle().state == LifecycleState::Running, entry.record().created))
     }
 
     /// Returns the IDs of the containers that use a volume.

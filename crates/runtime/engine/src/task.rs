@@ -115,6 +115,7 @@ impl Engine {
             started_at: Time::default(),
             failure: None,
         };
+        let record = self.inherit_volumes(record, &anonymous).await;
         let entry = Arc::new(ContainerEntry::new(record, Lifecycle::default()));
         let network_namespace = match attached {
             Some(AttachmentStatus { namespace, interface, resolver, .. }) => {

@@ -1,50 +1,58 @@
-//! The volumes that running containers of tasks have mounted.
+//! The volumes and host directories that the containers of tasks have mounted.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
 use container::Phase;
 use container_config::mounts::{Mount, MountSource};
 
 use crate::anonymous_volumes::may_have_moved_to;
-use crate::record::Origin;
+use crate::data_mounts::source_and_subpath;
+use crate::record::{Origin, Record};
 use crate::stop::stop_timeout;
 use crate::table::ContainerEntry;
 use crate::{ContainerId, Engine};
 
-/// A volume in the running container of a task.
+/// A volume or host directory in the container of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TaskMount {
     /// The name of the container.
     pub container: String,
     /// The labels of the container.
     pub labels: BTreeMap<String, String>,
-    pub volume: String,
+    /// The name of the volume, or the path on the host.
+    pub source: String,
+    pub subpath: PathBuf,
+    /// The mount options of a volume.
+    pub options: BTreeMap<String, String>,
     pub read_only: bool,
+    /// Set if the container runs or is paused.
+    pub is_running: bool,
 }
 
 impl Engine {
-    /// Returns the mounts of these volumes in the containers of tasks that run or are paused.
-    pub fn running_task_mounts(&self, volumes: &[String]) -> Vec<TaskMount> {
+    /// Returns the mounts of a volume in the containers of tasks that run or are paused.
+    pub fn running_task_mounts(&self, volume: &str) -> Vec<TaskMount> {
+        let mut mounts = self.started_task_mounts(&[volume.to_owned()]);
+        mounts.retain(|mount| mount.is_running);
+        mounts
+    }
+
+    /// Returns the mounts of these volumes and host paths in the containers of tasks that run, or are known to have run.
+    pub fn started_task_mounts(&self, sources: &[String]) -> Vec<TaskMount> {
         let mut mounts = Vec::new();
-        for entry in self.table().all() {
+        let entries = self.table().all();
+        for entry in entries {
             let record = entry.record();
             let of_task = record.mounts.iter().filter(|_| record.origin == Origin::Task);
-            let found = of_task.filter_map(|mount| {
-                let volume = volumes.iter().find(|name| {
-                    mount.volume_name() == Some(name) || may_have_moved_to(&record, mount, name)
-                })?;
-                Some(TaskMount {
-                    container: record.name.clone(),
-                    labels: record.config.labels.clone(),
-                    volume: volume.clone(),
-                    read_only: mount.read_only,
-                })
-            });
-            let found: Vec<TaskMount> = found.collect();
+            let found: Vec<TaskMount> =
+                of_task.filter_map(|mount| task_mount(&record, mount, sources)).collect();
+            let has_started = record.started_at != engine_json::Time::default();
             drop(record);
-            if !found.is_empty() && self.has_process(&entry.id) {
-                mounts.extend(found);
+            let is_running = !found.is_empty() && self.has_process(&entry.id);
+            if is_running || has_started {
+                mounts.extend(found.into_iter().map(|mount| TaskMount { is_running, ..mount }));
             }
         }
         mounts
@@ -106,4 +114,22 @@ impl Engine {
             Phase::Created | Phase::Exited(_) => false,
         })
     }
+}
+
+fn task_mount(record: &Record, mount: &Mount, sources: &[String]) -> Option<TaskMount> {
+    let (own, subpath) = source_and_subpath(mount)?;
+    let source = sources.iter().find(|source| *source == own || may_have_moved_to(record, mount, source))?;
+    let options = match &mount.source {
+        MountSource::Volume { create_options, .. } => create_options.options.clone(),
+        MountSource::Bind { .. } | MountSource::Image { .. } | MountSource::Tmpfs { .. } => BTreeMap::new(),
+    };
+    Some(TaskMount {
+        container: record.name.clone(),
+        labels: record.config.labels.clone(),
+        source: source.clone(),
+        subpath: subpath.to_owned(),
+        options,
+        read_only: mount.read_only,
+        is_running: false,
+    })
 }

@@ -11,7 +11,7 @@ use crate::{Error, Volume, Volumes, retention};
 
 const FILE: &str = "task.json";
 
-/// The task for which an anonymous volume was created.
+/// The last task that got an anonymous volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Owner {
     pub service_id: String,
@@ -20,6 +20,9 @@ pub struct Owner {
     pub slot: String,
     /// The path in the container.
     pub target: String,
+    /// Empty in the records of format 5.
+    #[serde(default)]
+    pub image_id: String,
     /// The creation time of the container.
     pub created: SystemTime,
     pub is_job: bool,
@@ -45,6 +48,11 @@ pub struct TaskRecord {
 }
 
 impl TaskRecord {
+    /// Returns `true` if the image has put nothing into the volume.
+    pub fn began_empty(&self) -> bool {
+        self.initial == Fingerprint::default()
+    }
+
     /// Returns a record for which every file counts as written.
     pub(crate) fn new(owner: Owner) -> Self {
         Self { owner, retention: None, initial: Fingerprint::default() }
@@ -52,9 +60,15 @@ impl TaskRecord {
 }
 
 impl Volumes {
-    /// Records the owner and the initial content of a volume whose container has not started yet.
+    /// Records the owner and the initial content of a volume whose container has not started yet. An inherited
+    /// volume keeps its initial content, and is no longer retained.
     pub fn register_new(&self, name: &str, owner: Owner) -> Result<(), Error> {
-        let initial = Fingerprint::of(&self.mount_point(name)?).unwrap_or_default();
+        let dir = self.mount_point(name)?;
+        if let Some(TaskRecord { initial, .. }) = self.task_record(name) {
+            let record = TaskRecord { owner, retention: None, initial };
+            return self.write_task_record(name, &record, SyncMode::FileAndDirectory);
+        }
+        let initial = Fingerprint::of(&dir).unwrap_or_default();
         // Not synced: without the record, every file counts as written.
         self.write_task_record(name, &TaskRecord { owner, retention: None, initial }, SyncMode::None)
     }
@@ -62,9 +76,34 @@ impl Volumes {
     /// Records the owner of a volume that has no record, such as one of an earlier release.
     pub fn register_existing(&self, name: &str, owner: Owner) -> Result<(), Error> {
         match self.task_record(&self.get(name)?.name) {
+            Some(mut record) if record.owner.image_id.is_empty() => {
+                record.owner.image_id = owner.image_id;
+                self.write_task_record(name, &record, SyncMode::None)
+            }
             Some(_) => Ok(()),
             None => self.write_task_record(name, &TaskRecord::new(owner), SyncMode::None),
         }
+    }
+
+    /// Returns the anonymous volumes of a slot and target that have data, or whose containers still run and may write some
+    /// as they stop. The newest comes first.
+    pub fn predecessors(
+        &self,
+        owner: &Owner,
+        is_running: impl Fn(&str) -> bool,
+    ) -> Vec<(String, TaskRecord)> {
+        let mut candidates = self.task_records();
+        candidates.retain(|(volume, record)| {
+            let Owner { service_id, service, slot, target, is_job, .. } = &record.owner;
+            // A one-off task has a service id of its own, and may be the first user of the slot volume.
+            let is_current = *service_id == owner.service_id || record.retention.is_none();
+            (service, slot, target) == (&owner.service, &owner.slot, &owner.target)
+                && is_current
+                && !is_job
+                && (is_running(volume) || self.has_task_data(volume, record))
+        });
+        candidates.sort_by_key(|(_, record)| std::cmp::Reverse(record.owner.created));
+        candidates
     }
 
     /// Returns the record of a volume that a task has written to, unless the volume is disposable.
@@ -132,6 +171,7 @@ pub(crate) mod tests {
             service: "db".to_owned(),
             slot: slot.to_string(),
             target: "/data".to_owned(),
+            image_id: String::new(),
             created: SystemTime::UNIX_EPOCH + Duration::from_secs(created_s),
             is_job: false,
             is_disposable: false,

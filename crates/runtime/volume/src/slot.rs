@@ -16,7 +16,7 @@ pub fn slot_directory(target: &str) -> String {
 impl Volumes {
     /// Atomically creates the directory of a slot volume for a target, unless it exists.
     ///
-    /// It takes over the newest anonymous volume of that slot and target that has data or is in a running container, which
+    /// It takes over the [previous anonymous volume](Self::predecessors). A running container
     /// keeps its mount of the renamed directory. Without such a volume, it gets the files of `image`.
     pub fn prepare_slot_directory(
         &self,
@@ -32,16 +32,7 @@ impl Volumes {
         if dir.try_exists().map_err(Error::file("read", &dir))? {
             return Ok(());
         }
-        let predecessors = self.task_records().into_iter().filter(|(volume, record)| {
-            let Owner { service_id, service, slot, target, is_job, .. } = &record.owner;
-            // A one-off task has a service id of its own, and may be the first user of the slot volume.
-            let is_current = *service_id == owner.service_id || record.retention.is_none();
-            (service, slot, target) == (&owner.service, &owner.slot, &owner.target)
-                && is_current
-                && !is_job
-                && (is_running(volume) || self.has_task_data(volume, record))
-        });
-        if let Some((previous, _)) = predecessors.max_by_key(|(_, record)| record.owner.created) {
+        if let Some((previous, _)) = self.predecessors(owner, is_running).into_iter().next() {
             // Excludes the removal of the previous volume.
             let mut state = self.lock();
             state.confirm(name);

@@ -374,7 +374,7 @@ impl Agent {
     /// Returns the tasks that are assigned, or were so at the last reconciliation.
     fn known_tasks(&self) -> BTreeSet<TaskId> {
         let former = self.assignments.keys().chain(self.state.statuses.keys()).copied();
-        assigned_tasks(&self.state.items).chain(former).chain(self.volume_gate.desired()).collect()
+        assigned_tasks(&self.state.items).chain(former).chain(self.volume_gate.tasks()).collect()
     }
 
     /// Starts a runner for each new task, sends the latest assignment to existing runners, and drops the assignments
@@ -383,7 +383,7 @@ impl Agent {
         let items = self.state.items.clone();
         let is_desired =
             |id: &TaskId| assigned_task(&items, *id).is_some_and(|it| !it.desired_state.is_stop());
-        self.volume_gate.update_desired(&tasks, is_desired);
+        self.volume_gate.update(&tasks, &items);
         for id in &tasks {
             self.restarted.update(*id, &self.state);
             let Some(task) = assigned_task(&items, *id) else {

@@ -266,6 +266,10 @@ impl Runtime for FakeRuntime {
             container: "old".into(),
             volume: mount.source.clone(),
             is_writer: !mount.read_only,
+            is_exclusive: true,
+            is_same_service: false,
+            is_first_use: true,
+            has_other_options: true,
         };
         Ok(mounts.map(user).collect())
     }

@@ -163,6 +163,7 @@ impl Runner {
             }
             Ok(()) => {
                 self.status.container = Some(ContainerStatus { pid: 0, exit_code: 0 });
+                self.status.mounts = runtime.mount_report(assignment.task.id).await.map(Arc::new);
                 self.report(TaskState::Ready, "prepared", "");
             }
             Err(error) => {
@@ -227,7 +228,7 @@ impl Runner {
         match step {
             AdmissionStep::Prepare => self.volume_gate.admit_preparation(&*self.runtime, &assignment).await,
             AdmissionStep::Start => {
-                Ok(match self.volume_gate.admit_start(&*self.runtime, &assignment).await? {
+                Ok(match self.volume_gate.admit_start(&*self.runtime, &assignment, &self.status).await? {
                     Admission::Granted(_) if self.lease.as_ref().is_some_and(|lease| !lease.is_valid()) => {
                         Admission::Blocked("waits until a manager has granted its lease".to_owned())
                     }
@@ -294,6 +295,10 @@ impl Runner {
             request = restart::next_request(&*runtime, task) => return self.handle_restart(request).await,
             failure = runtime.wait_for_check(task, self.status.check_failure) => {
                 return self.report_check(failure);
+            }
+            mounts = runtime.wait_for_mount_report(task, self.status.mounts.clone()) => {
+                self.status.mounts = mounts.map(Arc::new);
+                return self.send_status();
             }
             listeners = wait_for_listener(&*runtime, &assignment, self.status.listeners.clone()) => {
                 self.status.listeners = listeners.map(Arc::new);

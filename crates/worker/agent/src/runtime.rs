@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::Stream;
 use model::{
-    CheckFailure, EndCause, ErrorDetail, Listeners, NodeDescription, PortFailure, PublishedPort, Secret,
-    Task, TaskId, TaskTemplate, Timestamp,
+    CheckFailure, EndCause, ErrorDetail, Listeners, MountReport, NodeDescription, PortFailure, PublishedPort,
+    Secret, Task, TaskId, TaskTemplate, Timestamp,
 };
 use tokio::sync::watch;
 use wire::assignment::AssignedImage;
@@ -85,7 +85,21 @@ pub trait Runtime: Send + Sync + 'static {
         false
     }
 
-    /// Returns the running containers of tasks that mount one of the named volumes of this task.
+    /// Returns the exclusive and the anonymous mounts of a task's container, if it has any.
+    async fn mount_report(&self, _task: TaskId) -> Option<MountReport> {
+        None
+    }
+
+    /// Waits until that report differs from the last one.
+    async fn wait_for_mount_report(
+        &self,
+        _task: TaskId,
+        _last: Option<Arc<MountReport>>,
+    ) -> Option<MountReport> {
+        std::future::pending().await
+    }
+
+    /// Returns the running containers of tasks that share a volume or a writable host directory with this task.
     async fn volume_users(&self, assignment: &TaskAssignment) -> Result<Vec<VolumeUser>, Error>;
 
     /// Fetches an image unless this host has it. A runtime without an image store has every image.
@@ -215,14 +229,22 @@ pub struct TaskContainer {
     pub phase: ContainerPhase,
 }
 
-/// A running container of a task that mounts a volume.
+/// A running container of a task that shares a volume or host directory with a new task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeUser {
     pub task: TaskId,
     /// The name of the container.
     pub container: String,
+    /// The name of the volume, or the path on the host.
     pub volume: String,
     pub is_writer: bool,
+    /// Set if the new task can write to the very same directory, and that is exclusive.
+    pub is_exclusive: bool,
+    pub is_same_service: bool,
+    /// Set if no container of the new task's service is known to have run on the volume.
+    pub is_first_use: bool,
+    /// Set if the new task has other mount options than the volume.
+    pub has_other_options: bool,
 }
 
 /// The lifecycle phase of a container.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Task, TaskId, TaskState};
+use model::{Task, TaskId, TaskState, TaskTemplate};
 use tokio::sync::watch;
 use wire::assignment::{Assignment, AssignmentItem, AssignmentItems, ItemKey};
 
@@ -16,6 +16,14 @@ pub(crate) fn assigned_tasks(items: &AssignmentItems) -> impl Iterator<Item = Ta
 
 pub(crate) fn assigned_task(items: &AssignmentItems, id: TaskId) -> Option<&Arc<Task>> {
     if let AssignmentItem::Task(task) = items.get(&ItemKey::Task(id))? { Some(task) } else { None }
+}
+
+pub(crate) fn assigned_template<'a>(
+    items: &'a AssignmentItems,
+    task: &Task,
+) -> Option<&'a Arc<TaskTemplate>> {
+    let item = items.get(&ItemKey::TaskTemplate(task.template_id()))?;
+    if let AssignmentItem::TaskTemplate(template) = item { Some(template) } else { None }
 }
 
 /// Returns the tasks whose assignments a message changes when it is applied to `items`, or `None` if it may change any.
@@ -70,10 +78,7 @@ pub(crate) fn task_assignment(
     log_index: u64,
     items: &AssignmentItems,
 ) -> Option<TaskAssignment> {
-    let Some(AssignmentItem::TaskTemplate(spec)) = items.get(&ItemKey::TaskTemplate(task.template_id()))
-    else {
-        return None;
-    };
+    let spec = assigned_template(items, task)?;
     let networks = task
         .addresses
         .iter()

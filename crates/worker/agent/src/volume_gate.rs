@@ -1,20 +1,24 @@
-//! Keeps a task from starting while a task that has to stop can still write to one of its volumes.
+//! Keeps a task from starting beside a writer that it replaces, or as the second server of an exclusive directory.
 //!
 //! The decision rests on the containers that run on this node, not on what managers assume about them.
+
+mod decision;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Mount, TaskId};
+use model::{MountKind, TaskId, TaskStatus, describe_binding};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use wire::assignment::AssignmentItems;
 
-use crate::runtime::{Error, Runtime, TaskAssignment, VolumeUser};
+use self::decision::{AssignedTask, AssignedTasks, Wait};
+use crate::runtime::{Error, Runtime, TaskAssignment};
+use crate::task_assignment::{assigned_task, assigned_template};
 
-/// The gate through which all tasks of a node with named volumes start. Clones share their state.
+/// The gate through which all tasks of a node with volumes or host directories start. Clones share their state.
 #[derive(Debug, Clone)]
 pub(crate) struct VolumeGate {
-    /// The tasks that are assigned to this node and should not stop.
-    desired: watch::Sender<BTreeSet<TaskId>>,
+    tasks: watch::Sender<AssignedTasks>,
     /// Held from a check until the container runs, since the next check would not see a container that is starting.
     start: Arc<Semaphore>,
 }
@@ -30,27 +34,28 @@ pub(crate) enum Admission {
 
 impl Default for VolumeGate {
     fn default() -> Self {
-        Self { desired: watch::Sender::default(), start: Arc::new(Semaphore::new(1)) }
+        Self { tasks: watch::Sender::default(), start: Arc::new(Semaphore::new(1)) }
     }
 }
 
 impl VolumeGate {
-    /// Records which of these tasks should run, for all at once. This must precede the start of their runners.
-    pub fn update_desired(&self, tasks: &BTreeSet<TaskId>, is_desired: impl Fn(&TaskId) -> bool) {
-        self.desired.send_modify(|desired| {
-            for task in tasks {
-                if is_desired(task) {
-                    desired.insert(*task);
-                } else {
-                    desired.remove(task);
-                }
+    /// Records the assignments of these tasks, for all at once. This must precede the start of their runners.
+    pub fn update(&self, changed: &BTreeSet<TaskId>, items: &AssignmentItems) {
+        self.tasks.send_modify(|tasks| {
+            for id in changed {
+                let task = assigned_task(items, *id);
+                let template = task.and_then(|task| assigned_template(items, task)).map(Arc::as_ref);
+                match task.and_then(|task| AssignedTask::new(task, template)) {
+                    Some(assigned) => tasks.insert(*id, assigned),
+                    None => tasks.remove(id),
+                };
             }
         });
     }
 
-    /// Returns the tasks that should run.
-    pub fn desired(&self) -> BTreeSet<TaskId> {
-        self.desired.borrow().clone()
+    /// Returns the tasks whose assignments are recorded.
+    pub fn tasks(&self) -> BTreeSet<TaskId> {
+        self.tasks.borrow().keys().copied().collect()
     }
 
     /// Decides whether the container of a task may start.
@@ -58,16 +63,19 @@ impl VolumeGate {
         &self,
         runtime: &dyn Runtime,
         assignment: &TaskAssignment,
+        status: &TaskStatus,
     ) -> Result<Admission, Error> {
-        if !mounts(assignment).any(|mount| mount.named_volume().is_some())
-            || mutant::is_active("writer-not-awaited")
-        {
+        let has_data = assignment.spec.mounts().any(|mount| {
+            mount.named_volume().is_some() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
+        });
+        let has_anonymous_data = assignment.task.protects_volumes && status.mounts.is_some();
+        if !has_data && !has_anonymous_data {
             return Ok(Admission::Granted(None));
         }
         let permit = self.start.clone().acquire_owned().await.ok();
-        let mut users = runtime.volume_users(assignment).await?;
-        users.retain(|user| user.is_writer);
-        Ok(self.blocker(assignment.task.id, &users).map_or(Admission::Granted(permit), Admission::Blocked))
+        let users = runtime.volume_users(assignment).await?;
+        let reason = self.wait_reason(assignment, |own, tasks| decision::before_start(own, tasks, &users));
+        Ok(reason.map_or(Admission::Granted(permit), Admission::Blocked))
     }
 
     /// Decides whether the container of a task may be created. Changed mount options of a volume can only be applied
@@ -77,25 +85,43 @@ impl VolumeGate {
         runtime: &dyn Runtime,
         assignment: &TaskAssignment,
     ) -> Result<Admission, Error> {
-        if !mounts(assignment).any(|mount| mount.named_volume().is_some() && !mount.is_local_volume()) {
+        if !assignment.spec.mounts().any(|mount| mount.named_volume().is_some() && !mount.is_local_volume()) {
             return Ok(Admission::Granted(None));
         }
         let users = runtime.volume_users(assignment).await?;
-        Ok(self.blocker(assignment.task.id, &users).map_or(Admission::Granted(None), Admission::Blocked))
+        let reason = self.wait_reason(assignment, |_, tasks| {
+            users
+                .iter()
+                .find(|user| user.has_other_options && !decision::is_desired(tasks, user))
+                .map(Wait::Stopping)
+        });
+        Ok(reason.map_or(Admission::Granted(None), Admission::Blocked))
     }
 
-    fn blocker(&self, task: TaskId, users: &[VolumeUser]) -> Option<String> {
-        let desired = self.desired.borrow();
+    fn wait_reason<'a>(
+        &self,
+        assignment: &TaskAssignment,
+        decide: impl FnOnce(AssignedTask, &AssignedTasks) -> Option<Wait<'a>>,
+    ) -> Option<String> {
+        let tasks = self.tasks.borrow();
         // Its replacement may have passed already.
-        if !desired.contains(&task) {
+        let Some(own) = tasks.get(&assignment.task.id).filter(|own| own.is_desired) else {
             return Some("is about to stop".to_owned());
-        }
-        let VolumeUser { task: _, container, volume, is_writer: _ } =
-            users.iter().find(|user| !desired.contains(&user.task))?;
-        Some(format!("waits until {container} has stopped, which still uses volume {volume}"))
+        };
+        Some(match decide(*own, &tasks)? {
+            Wait::Stopping(user) => {
+                format!(
+                    "waits until {} has stopped, which still uses {}",
+                    user.container,
+                    describe_binding(&user.volume)
+                )
+            }
+            Wait::Server(user) => format!(
+                "waits while {} runs the database in {}: keep one server, or declare a sidecar with --accept-risk \
+                 two-writers",
+                user.container,
+                describe_binding(&user.volume)
+            ),
+        })
     }
-}
-
-fn mounts(assignment: &TaskAssignment) -> impl Iterator<Item = &Mount> {
-    assignment.spec.mounts()
 }

@@ -52,6 +52,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
         anonymous: engine::AnonymousPolicy {
             volumes: assignment.spec.service_labels.extensions().anonymous_volumes,
             is_job: assignment.task.is_job,
+            is_inherited: assignment.task.protects_volumes,
             stack: assignment.spec.service_labels.get(model::STACK_LABEL).cloned(),
         },
         volume_ids: volume_ids(assignment),

@@ -1,10 +1,11 @@
 //! Expansion of placeholders in the spec, the secrets and the configs of a task.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use agent::{RuntimeError, TaskAssignment};
 use container::InMemoryFile;
-use model::{NodeDescription, NodeId, ProjectArchive, Secret, SecretMount};
+use model::{Labels, NodeDescription, NodeId, ProjectArchive, Secret, SecretMount};
 use placeholder::{Placeholders, TaskContext};
 
 /// Returns the assignment with all placeholders expanded, and the files of its secrets and configs.
@@ -17,7 +18,11 @@ pub fn expand(
     let placeholders =
         Placeholders::new(TaskContext::new(&assignment.task, &name, &assignment.spec, (node, description)));
     let explain = |error: placeholder::Error| RuntimeError::new(error.to_string());
-    let container = placeholders.expand_container(&assignment.spec.task.container).map_err(explain)?;
+    let mut container = placeholders.expand_container(&assignment.spec.task.container).map_err(explain)?;
+    // On the network of the host, a container has the name of the host.
+    if container.hostname.is_empty() && !crate::container_spec::uses_host_network(assignment) {
+        container.hostname = engine_json::inherited_hostname(&assignment.task).unwrap_or_default();
+    }
     let secrets = referenced_secrets(assignment)?;
     let file = |(reference, secret): &(&SecretMount, &Secret)| {
         let SecretMount { uid, gid, mode, .. } = **reference;
@@ -40,18 +45,22 @@ fn check_archive(expanded: &str, stored: &[&str]) -> Result<(), RuntimeError> {
     Ok(())
 }
 
-/// Returns the expanded names of the task's named volumes.
-pub fn volume_names(
+/// Returns the expanded names of the task's named volumes, with their mount options.
+pub fn named_volumes(
     assignment: &TaskAssignment,
     node: NodeId,
     description: &NodeDescription,
-) -> Result<Vec<String>, RuntimeError> {
+) -> Result<BTreeMap<String, Labels>, RuntimeError> {
     let name = assignment.container_name();
     let placeholders =
         Placeholders::new(TaskContext::new(&assignment.task, &name, &assignment.spec, (node, description)));
-    let mounts = assignment.spec.mounts().filter(|mount| mount.named_volume().is_some());
-    let names: Result<_, _> = mounts.map(|mount| placeholders.expand_source(mount)).collect();
-    names.map_err(|error| RuntimeError::new(error.to_string()))
+    let mut volumes = BTreeMap::new();
+    for mount in assignment.spec.mounts() {
+        let Some(volume) = mount.named_volume() else { continue };
+        let name = placeholders.expand_source(mount).map_err(|error| RuntimeError::new(error.to_string()))?;
+        volumes.insert(name, volume.driver.as_ref().map(|(_, options)| options.clone()).unwrap_or_default());
+    }
+    Ok(volumes)
 }
 
 /// Returns the secrets and configs that the task references. They are part of its assignment.

@@ -26,6 +26,7 @@ mod kept_images;
 mod listeners;
 pub mod log_archive;
 mod lost_endpoints;
+mod mounts;
 mod network_error;
 mod network_monitor;
 pub mod network_report;
@@ -56,7 +57,8 @@ use async_trait::async_trait;
 use engine::{ContainerId, Engine, Health, HealthStatus};
 use image::{ImageStore, ProgressReporter, Reference};
 use model::{
-    CheckFailure, EndCause, MountKind, NodeDescription, PortFailure, PublishMode, PublishedPort, TaskId,
+    CheckFailure, EndCause, MountKind, MountReport, NodeDescription, PortFailure, PublishMode, PublishedPort,
+    TaskId,
 };
 use network::{Attachment, HostPort, OverlayAddress, mac_of};
 use tokio::sync::watch;
@@ -268,13 +270,16 @@ impl agent::Runtime for Runtime {
         &self,
         assignment: &TaskAssignment,
     ) -> Result<Vec<agent::VolumeUser>, RuntimeError> {
-        let names = expansion::volume_names(assignment, self.node, &self.host.description())?;
-        let mounts = self.engine.running_task_mounts(&names).into_iter();
-        let users = mounts.filter_map(|engine::TaskMount { labels, container, volume, read_only }| {
-            let task = labels.get(TASK_LABEL)?.parse().ok()?;
-            Some(agent::VolumeUser { task, container, volume, is_writer: !read_only })
-        });
-        Ok(users.collect())
+        let volumes = expansion::named_volumes(assignment, self.node, &self.host.description())?;
+        Ok(mounts::users(&self.engine, &assignment.task, &volumes).await)
+    }
+
+    async fn mount_report(&self, task: TaskId) -> Option<MountReport> {
+        mounts::report(&self.engine.data_mounts(&container_id(task)).await)
+    }
+
+    async fn wait_for_mount_report(&self, id: TaskId, last: Option<Arc<MountReport>>) -> Option<MountReport> {
+        mounts::wait_for_change(&self.engine, id, last.as_deref()).await
     }
 
     async fn keep_image(&self, image: &agent::AssignedImage) -> Result<agent::HeldImage, RuntimeError> {

@@ -44,7 +44,7 @@ pub(super) fn named_addresses(node: &NodeOptions) -> Vec<(IpAddr, u8)> {
 /// Names the part of the preset that no command of the cluster can set.
 pub(super) fn print_host_step(console: &mut Console) {
     console.write_error_line(&format!(
-        "To deploy images of the registry localhost:5000, each host also needs \"{}\": true in its daemon.json.",
+        "To keep local users from replacing images in localhost:5000, each host needs \"{}\": true in its daemon.json.",
         preset::DAEMON_FLAG
     ));
 }

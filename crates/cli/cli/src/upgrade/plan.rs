@@ -250,14 +250,14 @@ mod tests {
     #[test]
     fn live_node_of_a_skipped_version_is_named() {
         let mut nodes = nodes("m1 leader | w1 excluded | w2 down | w3");
-        for (state, version) in nodes.iter_mut().zip(["4", "3", "3"]) {
+        for (state, version) in nodes.iter_mut().zip(["5", "4", "4"]) {
             let plugin = engine_json::Plugin { kind: Plugin::FORMAT.into(), name: version.into() };
             state.node.description.engine.plugins = vec![plugin];
         }
 
         let refusal = check_skipped_version(&nodes).unwrap_err();
 
-        assert!(refusal.starts_with("w1, w3: its format version is below 4"), "{refusal}");
+        assert!(refusal.starts_with("w1, w3: its format version is below 5"), "{refusal}");
         assert_eq!(check_skipped_version(&nodes[..1]), Ok(()));
     }
 

@@ -74,7 +74,7 @@ const VOLUME_KEYS: &[Key] = &[
         ValueSyntax::Mapping(&EXTERNAL_OBJECT),
         "true",
         "uses the volume of this name, which does not belong to the stack. If no node has it, \
-         [an empty one is created](../deploy/risks.md#names)",
+         [an empty one is created](../deploy/risks.md)",
     ),
     supported("driver", ValueSyntax::Scalar, "local", "the driver"),
     supported("driver_opts", ValueSyntax::KeyValues, "{type: nfs}", "options of the driver"),

@@ -9,7 +9,7 @@ use flags::service::CreateFlags;
 use super::{
     ConvergeOptions, RegistryOptions, converge, environment_variable, image, mounted_image, schedule, secret,
 };
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions};
 
 /// Arguments of `service create`.
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         mounted_image::pin(context, &mut spec, None).await?;
     }
     arguments.risks.accept(&mut spec);
-    arguments.risks.check(context, std::slice::from_ref(&spec), RiskReport::default()).await?;
+    arguments.risks.check(context, std::slice::from_ref(&spec), Direction::Update).await?;
     let mut route = Route::new("/services/create");
     if arguments.registry.with_registry_auth {
         route = route.with_registry_auth(credentials::auth_header(image::image_of(&spec)));

@@ -1,7 +1,7 @@
 //! Pins images to the digest that their registry reports.
 
 use client::{Context, Error, Route, credentials, percent_encode_path};
-use engine_json::{Distribution, Platform, Risk, RiskFinding, ServiceSpec};
+use engine_json::{Distribution, Platform, ServiceSpec};
 use image_reference::Reference;
 
 /// An image pinned to its digest.
@@ -20,21 +20,6 @@ pub(crate) struct UnresolvedImage {
 }
 
 impl UnresolvedImage {
-    /// Returns the risk for a service that already has this name. A name with a digest has none.
-    pub(crate) fn risk(&self) -> Option<RiskFinding> {
-        Self::risk_of(&self.image)
-    }
-
-    /// Returns that risk for any name of an image.
-    pub(crate) fn risk_of(image: &str) -> Option<RiskFinding> {
-        let text = format!(
-            "{} cannot be resolved, so the service continues on an image that may be outdated",
-            familiar(image)
-        );
-        let remedy = "restore the access to its registry and deploy it again, or name a digest";
-        (!image.contains('@')).then(|| RiskFinding::new(Risk::OutdatedImage, text, remedy))
-    }
-
     /// Returns `true` if a spec has this tag with a digest.
     pub(crate) fn is_pinned_in(&self, spec: &ServiceSpec) -> bool {
         image_of(spec).starts_with(&format!("{}@", self.image))

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, for_each_name, percent_encode_path};
 
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::RiskOptions;
 
 /// Arguments of `service rm`.
 #[derive(Debug, Args)]
@@ -17,8 +17,7 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let risks =
-        arguments.risks.check_removal(context, arguments.services.clone(), &RiskReport::default()).await?;
+    let risks = arguments.risks.check_removal(context, arguments.services.clone()).await?;
     for_each_name(context, &arguments.services, async |context, service| {
         let route = Route::new(format!("/services/{}", percent_encode_path(service)));
         context.engine.delete(risks.removal_route(route)).await?;

@@ -7,7 +7,7 @@ use engine_json::Risk;
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
 use crate::revision::Subject;
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions};
 use crate::rollback::{Rollback, RollbackOptions};
 
 /// Arguments of `service rollback`.
@@ -66,7 +66,7 @@ pub(super) async fn roll_back(
     let service = fetch_existing(context, name).await?;
     let mut previous = service.previous_spec.clone();
     previous.iter_mut().for_each(|spec| Risk::copy_acceptances(&service.spec.labels, &mut spec.labels));
-    risks.check(context, previous.as_slice(), RiskReport::of_rollback()).await?;
+    risks.check(context, previous.as_slice(), Direction::Rollback).await?;
     submit_update(
         context,
         &service,

@@ -6,7 +6,7 @@ use client::{Context, ExitError, combine_failures, retry_on_conflict};
 use engine_json::{Service, ServiceSpec};
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions};
 
 /// Arguments of `service scale`.
 #[derive(Debug, Args)]
@@ -28,7 +28,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             let service = fetch_existing(context, name).await?;
             specs.push(scaled_spec(&service, parse_replicas(replicas)?, &arguments.risks)?);
         }
-        arguments.risks.check(context, &specs, RiskReport::default()).await?;
+        arguments.risks.check(context, &specs, Direction::Update).await?;
     }
     let mut failures: Vec<String> = Vec::new();
     let mut scaled: Vec<(&str, Service)> = Vec::new();

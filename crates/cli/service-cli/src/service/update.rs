@@ -13,7 +13,7 @@ use super::{
     ConvergeOptions, RegistryOptions, TagResolution, UpdateKind, converge, environment_variable,
     fetch_existing, image, mounted_image, post_update, rollback, schedule, secret, update_route,
 };
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions};
 
 /// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
 const CANCEL_PERIOD: Duration = Duration::from_secs(10);
@@ -90,12 +90,6 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
         mounted_image::pin(context, &mut spec, Some(&service.spec)).await?;
     }
     arguments.risks.accept(&mut spec);
-    let mut risks = RiskReport::default();
-    if let Some(finding) = unresolved_image.as_ref().and_then(image::UnresolvedImage::risk)
-        && image::has_name(image::image_of(&service.spec), image::image_of(&spec))
-    {
-        risks.add(&spec, &finding);
-    }
     // Otherwise the update would stop tasks whose replacements cannot pull the tag.
     if unresolved_image.as_ref().is_some_and(|unresolved| unresolved.is_pinned_in(&service.spec)) {
         spec.task_template.container_spec.get_or_insert_default().image =
@@ -106,14 +100,12 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let keeps_digest = is_literal || unresolved_image.is_some();
     let resolution =
         if is_forced && keeps_digest { TagResolution::Suppressed } else { TagResolution::Allowed };
-    let risks = arguments.risks.check(context, std::slice::from_ref(&spec), risks).await?;
+    arguments.risks.check(context, std::slice::from_ref(&spec), Direction::Update).await?;
     let route = update_route(service, &spec, kind, resolution);
     let route = if arguments.skip_request_check { route.with("skipRequestCheck", "true") } else { route };
     post_update(context, route, &spec).await?;
     schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
-    risks.record(context, &[spec.name.as_str()]).await;
-    risks.warn(context);
     Ok(())
 }
 

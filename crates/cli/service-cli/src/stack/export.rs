@@ -47,9 +47,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.output == Output::File {
         let mut risks = RiskReport::default();
         add_deleted_secrets(&state, &mut risks);
-        for risk in &risks.open {
-            context.console.write_error_line(&format::escape::line(&risk.warning));
-        }
+        risks.warn(context);
     }
     Ok(())
 }

@@ -6,10 +6,9 @@ use build_cli::BuiltImage;
 use clap::ValueEnum;
 use client::{Context, Error};
 use compose::IMAGE_LABEL;
-use engine_json::{RiskFinding, ServiceSpec};
+use engine_json::ServiceSpec;
 use image_reference::Reference;
 
-use crate::risk::RiskReport;
 use crate::service::image::{PinnedImage, UnresolvedImage, familiar, has_name, image_of, query_registry};
 use crate::service::mounted_image;
 
@@ -31,26 +30,13 @@ pub(super) struct ImageResolver {
     mode: ResolveImage,
     built: BTreeMap<String, BuiltImage>,
     queried: BTreeMap<String, Result<PinnedImage, UnresolvedImage>>,
-    /// The risks of the service that is being pinned.
-    outdated: Vec<RiskFinding>,
-    /// The risks that its resolved tags rule out.
-    resolved: Vec<RiskFinding>,
     /// The names of the images that are yet to be built.
     unbuilt: BTreeSet<String>,
-    pub risks: RiskReport,
 }
 
 impl ImageResolver {
     pub(super) fn new(mode: ResolveImage, built: BTreeMap<String, BuiltImage>) -> Self {
-        Self {
-            mode,
-            built,
-            queried: BTreeMap::new(),
-            outdated: Vec::new(),
-            resolved: Vec::new(),
-            unbuilt: BTreeSet::new(),
-            risks: RiskReport::default(),
-        }
+        Self { mode, built, queried: BTreeMap::new(), unbuilt: BTreeSet::new() }
     }
 
     /// Returns a resolver that leaves the images of these builds as they are.
@@ -86,9 +72,6 @@ impl ImageResolver {
         spec: &mut ServiceSpec,
         current: Option<&ServiceSpec>,
     ) -> Result<(), Error> {
-        if self.unbuilt.contains(&familiar(image_of(spec))) {
-            self.risks.unbuilt.insert(spec.name.clone());
-        }
         let kept = current.and_then(|current| kept_image(current, image_of(spec)));
         // An exported file names the pinned image, which is no change of the image.
         let unchanged = current.filter(|it| image_of(it) == image_of(spec) && image_of(spec).contains('@'));
@@ -110,9 +93,6 @@ impl ImageResolver {
         }
         for mount in mounted_image::unpinned(&mut spec.task_template) {
             let (label, name) = (format!("{IMAGE_LABEL}{}", mount.target), mount.source.clone());
-            if self.unbuilt.contains(&familiar(&name)) {
-                self.risks.unbuilt.insert(spec.name.clone());
-            }
             let has_same_label = current.is_some_and(|current| current.labels.get(&label) == Some(&name));
             let kept = current.and_then(|current| mounted_image::kept_in(current, mount));
             let pinned =
@@ -123,12 +103,6 @@ impl ImageResolver {
             mount.source = pinned.map_or(name.clone(), |pinned| pinned.image);
             // The next deployment could not tell otherwise whether the digest came from the file.
             spec.labels.insert(label, self.untagged_label(&name).unwrap_or(name));
-        }
-        for finding in self.outdated.drain(..) {
-            self.risks.add(spec, &finding);
-        }
-        for finding in self.resolved.drain(..) {
-            self.risks.rule_out(spec, finding);
         }
         Ok(())
     }
@@ -157,14 +131,8 @@ impl ImageResolver {
         if !self.queried.contains_key(name) {
             self.queried.insert(name.to_owned(), query_registry(context, name).await?);
         }
-        if let (Err(unresolved), Some(_)) = (&self.queried[name], &kept) {
-            self.outdated.extend(unresolved.risk());
-        }
         match (&self.queried[name], kept.as_ref().filter(|kept| kept.image.contains('@'))) {
-            (Ok(pinned), _) => {
-                self.resolved.extend(UnresolvedImage::risk_of(name));
-                return Ok(Some(pinned.clone()));
-            }
+            (Ok(pinned), _) => return Ok(Some(pinned.clone())),
             (Err(unresolved), Some(kept)) => unresolved.warn_of_kept_image(context, &kept.image),
             (Err(unresolved), None) => unresolved.warn(context),
         }

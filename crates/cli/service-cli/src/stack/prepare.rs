@@ -239,6 +239,25 @@ impl DeployOptions {
         Ok(plan)
     }
 
+    /// Returns the services that the files no longer have. Without `--prune`, it only names them.
+    fn services_to_remove(&self, context: &mut Context, stack: &Stack, state: &StackState) -> Vec<Service> {
+        let is_missing =
+            |service: &&Service| stack.services.iter().all(|desired| desired.spec.name != service.spec.name);
+        let missing = state.services.iter().filter(is_missing);
+        if self.prune {
+            return missing.cloned().collect();
+        }
+        let mut names: Vec<&str> = missing.map(|service| service.spec.name.as_str()).collect();
+        names.sort_unstable();
+        if !names.is_empty() {
+            let names = names.join(", ");
+            let line =
+                format!("Services that are not in the files stay until you deploy with --prune: {names}");
+            context.console.write_error_line(&line);
+        }
+        Vec::new()
+    }
+
     async fn compare(
         &self,
         context: &mut Context,
@@ -247,14 +266,8 @@ impl DeployOptions {
         current_state: StackState,
         mut images: ImageResolver,
     ) -> Result<DeploymentPlan> {
-        let is_wanted =
-            |service: &&Service| stack.services.iter().any(|desired| desired.spec.name == service.spec.name);
-        let removed: Vec<Service> = current_state
-            .services
-            .iter()
-            .filter(|service| self.prune && !is_wanted(service))
-            .cloned()
-            .collect();
+        let removed = self.services_to_remove(context, &stack, &current_state);
+        risks::accept_copies(context, &self.risks, &mut stack, &current_state, info).await?;
         let files = ProjectFiles::plan(context, &mut stack, &current_state, &removed, info).await?;
         let networks = networks(context, &stack, &current_state).await?;
         let versions = SecretVersions::resolve(context, &stack, &current_state).await?;
@@ -295,7 +308,7 @@ impl DeployOptions {
             removed,
             orphans,
             fingerprint,
-            risks: images.risks,
+            risks: RiskReport::default(),
         };
         Box::pin(self.validate(context, &mut plan)).await?;
         Ok(plan)

@@ -22,7 +22,9 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use client::{Context, Route, percent_encode};
 use compose::{Problems, Stack};
-use engine_json::{ClusterInfo, DeploymentFacts, Info, ProjectArchives, ProjectFile, Service, ServiceSpec};
+use engine_json::{
+    ClusterInfo, ClusterLabels, DeploymentFacts, Info, ProjectArchives, ProjectFile, Service, ServiceSpec,
+};
 use image_reference::ProjectArchive;
 use model::FormatVersion;
 use serde_json::{Value, json};
@@ -202,10 +204,11 @@ async fn gather_if_supported(
     removed: &[Service],
     info: &Info,
 ) -> Result<Option<facts::Facts>> {
-    if !is_supported(context, info).await? {
+    let cluster = cluster_of(context, info).await?;
+    if !has_project_files(&cluster) {
         return Ok(None);
     }
-    match facts::gather(context, stack, current, removed).await {
+    match facts::gather(context, stack, current, removed, &cluster).await {
         Err(error) if error.downcast_ref::<client::Error>().is_some_and(client::Error::is_not_found) => {
             Ok(None)
         }
@@ -213,12 +216,26 @@ async fn gather_if_supported(
     }
 }
 
-async fn is_supported(context: &Context, info: &Info) -> Result<bool> {
-    let cluster: ClusterInfo = match &info.swarm.cluster {
-        Some(cluster) => cluster.clone(),
-        None => context.engine.get(Route::new("/swarm")).await?,
-    };
-    Ok(has_project_files(&cluster))
+pub(super) async fn cluster_of(context: &Context, info: &Info) -> Result<ClusterInfo> {
+    match &info.swarm.cluster {
+        Some(cluster) => Ok(cluster.clone()),
+        None => Ok(context.engine.get(Route::new("/swarm")).await?),
+    }
+}
+
+/// Returns `true` if the replicas of a service share one copy of its files by default.
+pub(super) fn protects_volumes(cluster: &ClusterInfo) -> bool {
+    cluster.format.as_ref().is_some_and(|status| status.active >= FormatVersion::V6.number())
+        && ClusterLabels::from(cluster.spec.labels.clone()).extensions().refuses_risks
+}
+
+/// Returns `true` for a replicated service that can have several replicas, and does not ask for volumes per node.
+pub(super) fn has_several_replicas(service: &compose::Service, current: &StackState) -> bool {
+    let spec = &service.spec;
+    spec.mode.global.is_none()
+        && spec.mode.global_job.is_none()
+        && !spec.labels.contains_key(label::VOLUMES.name)
+        && !facts::is_single(service, current)
 }
 
 fn has_project_files(cluster: &ClusterInfo) -> bool {

@@ -3,13 +3,14 @@
 use anyhow::Result;
 use client::Context;
 use compose::Stack;
-use engine_json::{Risk, RiskFinding, Secret, SecretKind, SecretSpec, ServiceSpec};
+use engine_json::{Info, Risk, RiskFinding, Secret, SecretKind, SecretSpec, ServiceSpec};
 
 use super::dry_run;
 use super::prepare::{DeploymentPlan, diff_service};
+use super::project_files::{cluster_of, has_several_replicas, protects_volumes};
 use super::state::StackState;
 use super::versions::first_name;
-use crate::risk::{RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions, RiskReport};
 
 /// Completes the risks of a plan, and adds each acceptance to the services with that risk. Fails if one is refused.
 pub(super) async fn assess(
@@ -17,30 +18,59 @@ pub(super) async fn assess(
     options: &RiskOptions,
     plan: &mut DeploymentPlan,
 ) -> Result<()> {
-    for change in &plan.services {
+    let mut request = dry_run::request(plan);
+    let kept = plan.services.iter().filter(|change| !change.is_written());
+    request.services.extend(kept.map(|change| change.spec.clone()));
+    request.deployment = Some(plan.files.deployment(&request.services));
+    plan.risks = options.assess(context, request, Direction::Update).await?;
+    for change in plan.services.iter().filter(|change| change.is_written()) {
         for (kind, declared) in
             [(SecretKind::Secret, &plan.stack.secrets), (SecretKind::Config, &plan.stack.configs)]
         {
             let owned = plan.current.secrets_of_kind(kind).iter().filter(|it| uses(&change.spec, it));
             for finding in owned.filter_map(|secret| owned_secret(kind, declared, &secret.spec)) {
-                plan.risks.add_of_files(&change.spec, &finding);
+                plan.risks.add_note(&change.spec, &finding);
             }
         }
         let Some(current) = &change.current else { continue };
         for finding in changed_variables(&plan.stack, &current.spec, &change.spec) {
-            plan.risks.add(&change.spec, &finding);
+            plan.risks.add_note(&change.spec, &finding);
         }
     }
-    let mut request = dry_run::request(plan);
-    let kept = plan.services.iter().filter(|change| !change.is_written());
-    request.services.extend(kept.map(|change| change.spec.clone()));
-    request.deployment = Some(plan.files.deployment(&request.services));
-    plan.risks = options.assess(context, request, &plan.risks).await?;
     for change in &mut plan.services {
         for risk in plan.risks.acceptances(&change.spec.name) {
             risk.accept_by_flag(&mut change.spec.labels);
             change.differences = diff_service(change.current.as_ref(), change.spec.clone())?.differences;
         }
+    }
+    Ok(())
+}
+
+/// Stores the flags with which several replicas get files on each node. A cluster that protects volumes reports no such
+/// risk, and the acceptance changes what is planned.
+pub(super) async fn accept_copies(
+    context: &Context,
+    options: &RiskOptions,
+    stack: &mut Stack,
+    state: &StackState,
+    info: &Info,
+) -> Result<()> {
+    let mut flagged = options.accept_risk.clone();
+    flagged.retain(|risk| matches!(risk, Risk::SeparateCopies | Risk::SplitDirectory));
+    if flagged.is_empty() || !protects_volumes(&cluster_of(context, info).await?) {
+        return Ok(());
+    }
+    for service in stack.services.iter_mut().filter(|service| has_several_replicas(service, state)) {
+        let spec = &mut service.spec;
+        if spec.task_template.container_spec.iter().all(|container| container.mounts.is_empty()) {
+            continue;
+        }
+        if let Some(current) = state.service(&spec.name)
+            && !spec.labels.contains_key(label::ACCEPT_RISKS.name)
+        {
+            Risk::copy_acceptances(&current.spec.labels, &mut spec.labels);
+        }
+        flagged.iter().for_each(|risk| risk.accept_in(&mut spec.labels));
     }
     Ok(())
 }
@@ -88,9 +118,13 @@ pub(super) fn add_deleted_secrets(state: &StackState, report: &mut RiskReport) {
     {
         let text =
             format!("`stack rm` deletes {kind} {}, which an exported file cannot restore", secret.spec.name);
-        let finding = RiskFinding::new(Risk::OwnedSecret, text, "save its content from a task first");
+        let finding = RiskFinding::new(
+            Risk::OwnedSecret,
+            text,
+            "unless you have its file, save its content from a task first",
+        );
         for service in state.services.iter().filter(|it| uses(&it.spec, secret)) {
-            report.add(&service.spec, &finding);
+            report.add_note(&service.spec, &finding);
         }
     }
 }
@@ -118,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn config_that_an_export_lacks_is_a_risk() {
+    fn config_that_an_export_lacks_is_named() {
         for (data, used, expected) in [("YQ==", "c1", 0), ("/w==", "c1", 1), ("/w==", "c2", 0)] {
             let config = json!({"ID": "c1", "Spec": {"Name": "s_store", "Data": data}});
             let task = json!({"ContainerSpec": {"Configs": [{"ConfigID": used}]}});
@@ -131,12 +165,12 @@ mod tests {
 
             add_deleted_secrets(&state, &mut report);
 
-            assert_eq!(report.open.len(), expected, "{data} {used}");
+            assert_eq!(report.lines().len(), expected, "{data} {used}");
         }
     }
 
     #[test]
-    fn external_secret_that_is_deleted_with_its_stack_is_a_risk() {
+    fn external_secret_that_is_deleted_with_its_stack_is_named() {
         let declared = [compose::Secret { name: "s_key".to_owned(), content: None }];
         for (name, key, is_risk) in
             [("s_key", "team", true), ("s_key", label::IMPORT_ID.name, false), ("s_other", "team", false)]

@@ -8,7 +8,6 @@ use clap::Args;
 use client::{Context, Route, combine_failures};
 use engine_json::{Node, SecretKind, Service, Task};
 
-use super::risks::add_deleted_secrets;
 use super::state::StackState;
 use super::{release, stack_filter};
 use crate::risk::{RiskOptions, RiskReport};
@@ -30,17 +29,16 @@ pub struct Arguments {
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     #[command(flatten)]
-    pub(super) risks: RiskOptions,
+    risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let (mut removed, mut own) = (Vec::new(), RiskReport::default());
+    let mut removed = Vec::new();
     for stack in &arguments.stacks {
         let state = StackState::fetch(context, stack).await?;
         removed.extend(state.services.iter().map(|service| service.id.clone()));
-        add_deleted_secrets(&state, &mut own);
     }
-    let risks = arguments.risks.check_removal(context, removed, &own).await?;
+    let risks = arguments.risks.check_removal(context, removed).await?;
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;

@@ -125,22 +125,31 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
 }
 
 #[tokio::test]
-async fn secret_of_a_stack_is_a_risk_of_its_export_and_removal() {
-    for (line, cluster_refuses, is_named) in [
-        ("stack export shop", false, true),
-        ("stack rm --refuse-risks shop", false, true),
-        ("stack rm --refuse-risks --accept-risk owned-secret shop", false, false),
-        ("stack rm shop", false, false),
-        ("stack rm shop", true, true),
-        ("stack rm --accept-risk owned-secret shop", true, false),
-    ] {
+async fn secret_of_a_stack_is_named_by_its_export_and_does_not_refuse_its_removal() {
+    for (line, is_export) in [("stack export shop", true), ("stack rm --refuse-risks shop", false)] {
         let mut fake_responses = deployed().await;
-        fake_responses.insert(RISKS.into(), (200, json!({"RefusesRisks": cluster_refuses})));
+        fake_responses.insert(RISKS.into(), (200, json!({"RefusesRisks": true})));
 
         let outcome = run(line, "", fake_responses).await;
 
-        assert_eq!(outcome.err.contains("risk owned-secret"), is_named, "{line}: {}", outcome.err);
-        assert_eq!(write_requests(&outcome).is_empty(), is_named, "{line}");
+        assert_eq!(outcome.err.contains("deletes secret shop_key"), is_export, "{line}: {}", outcome.err);
+        assert_eq!(write_requests(&outcome).is_empty(), is_export, "{line}");
+    }
+}
+
+#[tokio::test]
+async fn note_refuses_nothing_and_only_a_second_writer_stores_its_acceptance() {
+    for (writer, is_stored) in [("shop_web", true), ("shop_sidecar", false)] {
+        let assessment = json!({"Notes": ["a note"], "SecondWriters": [writer], "StoresAcceptance": true});
+        let mut fake_responses = manager();
+        fake_responses.insert(RISKS.into(), (200, assessment));
+
+        let outcome =
+            run(&format!("{DEPLOY} --refuse-risks --accept-risk two-writers"), SHOP, fake_responses).await;
+
+        assert_eq!(outcome.err, "a note\n");
+        let labels = &write_requests(&outcome)[2].1["Labels"];
+        assert_eq!(labels[label::ACCEPT_RISKS.name] == "two-writers", is_stored);
     }
 }
 
@@ -216,7 +225,7 @@ async fn network_of_a_simultaneous_deployment_is_no_error() {
 }
 
 #[tokio::test]
-async fn env_file_that_changes_a_running_value_is_a_risk() {
+async fn env_file_that_changes_a_running_value_is_named() {
     let variables = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&variables, "CUT=x #y\nEDITED='new'\n").unwrap();
     let path = variables.path().display();
@@ -227,7 +236,7 @@ async fn env_file_that_changes_a_running_value_is_a_risk() {
 
     let outcome = run(&format!("{DEPLOY} --allow-path {path}"), &file, fake_responses).await;
 
-    assert!(outcome.err.contains("risk changed-environment: the running value of CUT"), "{}", outcome.err);
+    assert!(outcome.err.contains("the running value of CUT"), "{}", outcome.err);
     assert!(!outcome.err.contains("EDITED") && !outcome.err.contains("x #y"), "{}", outcome.err);
 }
 
@@ -317,8 +326,11 @@ async fn prune_removes_services_missing_from_the_files() {
     let file = "services: {api: {image: x}}";
 
     let kept = run(DEPLOY, file, deployed().await).await;
+    let planned = run(&DEPLOY.replace("deploy", "plan"), file, deployed().await).await;
     let pruned = run(&format!("{DEPLOY} --prune"), file, deployed().await).await;
 
+    let notice = "Services that are not in the files stay until you deploy with --prune: shop_web\n";
+    assert_eq!([&kept, &planned, &pruned].map(|outcome| outcome.err.matches(notice).count()), [1, 1, 0]);
     assert_eq!(kept.out, "Creating service shop_api\n");
     assert!(pruned.out.starts_with("Removing service shop_web\n"), "{}", pruned.out);
 }

@@ -59,11 +59,6 @@ impl ServiceSpec {
         self.bound_directories_of(&self.task.container.mounts)
     }
 
-    /// Returns `true` if this host directory binds the replica to its node.
-    pub fn is_bound_to_directory(&self, path: &str) -> bool {
-        self.binds_volumes() && self.bound_directories().iter().any(|bound| bound == path)
-    }
-
     /// Returns these directories for a task with other mounts, as of an earlier version of the spec.
     pub fn bound_directories_of(&self, mounts: &[Mount]) -> Vec<String> {
         let extensions = self.labels.extensions();

@@ -5,8 +5,8 @@ use std::sync::OnceLock;
 
 use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, job_schedule, port, traffic};
 use crate::{
-    AutoscaleSettings, Definitions, Dependency, HostDirectories, HostIps, LabelError, PortOptions, Risk,
-    RouteCache, ScheduleSettings, TaskExtensions, TrafficPolicy,
+    AutoscaleSettings, Definitions, Dependency, HostDirectories, HostIps, PortOptions, Risk, RouteCache,
+    ScheduleSettings, TaskExtensions, TrafficPolicy,
 };
 
 /// The labels of a service.
@@ -73,9 +73,7 @@ impl Extensions for ServiceExtensions {
             update_probes: reader
                 .value(&label::UPDATE_PROBES, crate::request_check::parse_probes)
                 .unwrap_or_default(),
-            accepted_risks: reader.parse(&label::ACCEPT_RISKS, |text| {
-                Risk::parse_list(text).map_err(|reason| LabelError::Risks { reason })
-            }),
+            accepted_risks: super::task::accepted_risks(reader),
             silenced: reader.value(&label::SILENCE, super::silence::parse_patterns).unwrap_or_default(),
             schedule: job_schedule::read(reader),
             routes: RouteCache::default(),
@@ -85,6 +83,11 @@ impl Extensions for ServiceExtensions {
 }
 
 impl ServiceExtensions {
+    /// Returns `true` if the user has accepted a risk for this service.
+    pub fn accepts(&self, risk: Risk) -> bool {
+        self.accepted_risks.as_ref().is_some_and(|accepted| accepted.contains(&risk))
+    }
+
     /// Returns the options of a port of the containers.
     pub fn port(&self, target: u16) -> PortOptions {
         self.ports.get(&target).copied().unwrap_or_default()

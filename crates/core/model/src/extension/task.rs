@@ -1,9 +1,10 @@
 //! The extensions of a service that nodes read from the templates of its tasks.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Extensions, ParsedLabels, Reader, fencing};
-use crate::{AnonymousVolumes, ServiceLabels};
+use crate::{AnonymousVolumes, LabelError, Risk, ServiceLabels};
 
 /// Long enough for most requests, and short enough to wait for.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -26,6 +27,8 @@ pub struct TaskExtensions {
     /// The time without a manager after which a node stops the task, if it does.
     pub fencing_timeout: Option<Duration>,
     pub anonymous_volumes: AnonymousVolumes,
+    /// Set for a sidecar that may write beside the server of an exclusive directory.
+    pub accepts_two_writers: bool,
 }
 
 impl Extensions for TaskExtensions {
@@ -43,8 +46,16 @@ impl Extensions for TaskExtensions {
             anonymous_volumes: reader
                 .value(&label::ANONYMOUS_VOLUMES, AnonymousVolumes::parse)
                 .unwrap_or_default(),
+            accepts_two_writers: accepted_risks(reader)
+                .is_some_and(|risks| risks.contains(&Risk::TwoWriters)),
         }
     }
+}
+
+pub(super) fn accepted_risks(reader: &mut Reader<'_>) -> Option<BTreeSet<Risk>> {
+    reader.parse(&label::ACCEPT_RISKS, |text| {
+        Risk::parse_list(text).map_err(|reason| LabelError::Risks { reason })
+    })
 }
 
 impl TemplateLabels {

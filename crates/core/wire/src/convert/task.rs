@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
-    CheckFailure, EndCause, ExpectedPorts, Listeners, NodeFailures, PortSet, RunNumber, SpecVersion,
-    StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
+    AnonymousLocation, CheckFailure, EndCause, ExpectedPorts, Inheritance, Listeners, NodeFailures, PortSet,
+    RunNumber, SpecVersion, StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
 };
 
 use super::error_detail;
@@ -33,6 +33,8 @@ impl From<&Task> for pb::Task {
             node_failures,
             is_job,
             stop_request,
+            protects_volumes,
+            inheritance,
         } = task;
         Self {
             id: Some((*id).into()),
@@ -55,6 +57,8 @@ impl From<&Task> for pb::Task {
             is_job: *is_job,
             stop_cause: stop_request.map_or(0, |request| pb::StopCause::from(request.cause).into()),
             is_stop_provisional: stop_request.is_some_and(|request| request.is_provisional),
+            protects_volumes: *protects_volumes,
+            inheritance: inheritance.as_deref().map(Into::into).map(Box::new),
         }
     }
 }
@@ -84,6 +88,8 @@ impl TryFrom<pb::Task> for Task {
             is_job,
             stop_cause,
             is_stop_provisional,
+            protects_volumes,
+            inheritance,
         } = task;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -105,6 +111,32 @@ impl TryFrom<pb::Task> for Task {
             is_job,
             stop_request: StopCause::from_number(stop_cause)
                 .map(|cause| StopRequest { cause, is_provisional: is_stop_provisional }),
+            protects_volumes,
+            inheritance: convert_optional(inheritance.map(|boxed| *boxed), "inheritance")?.map(Arc::new),
+        })
+    }
+}
+
+impl From<&Inheritance> for pb::Inheritance {
+    fn from(inheritance: &Inheritance) -> Self {
+        let Inheritance { hostname_id, anonymous_volumes } = inheritance;
+        Self {
+            hostname_id: hostname_id.map(Into::into),
+            anonymous_node: anonymous_volumes.map(|location| location.node.into()),
+            is_exclusive: anonymous_volumes.is_some_and(|location| location.is_exclusive),
+        }
+    }
+}
+
+impl TryFrom<pb::Inheritance> for Inheritance {
+    type Error = Error;
+
+    fn try_from(inheritance: pb::Inheritance) -> Result<Self, Error> {
+        let pb::Inheritance { hostname_id, anonymous_node, is_exclusive } = inheritance;
+        let node = convert_optional(anonymous_node, "anonymous_node")?;
+        Ok(Self {
+            hostname_id: convert_optional(hostname_id, "hostname_id")?,
+            anonymous_volumes: node.map(|node| AnonymousLocation { node, is_exclusive }),
         })
     }
 }
@@ -143,7 +175,7 @@ impl TryFrom<pb::TaskAddress> for TaskAddress {
 
 impl From<&TaskStatus> for pb::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
-        let TaskStatus { state, at, message, err, cause, check_failure, container, ports, listeners } =
+        let TaskStatus { state, at, message, err, cause, check_failure, container, ports, listeners, mounts } =
             status;
         Self {
             state: pb::TaskState::from(*state).into(),
@@ -156,6 +188,7 @@ impl From<&TaskStatus> for pb::TaskStatus {
             container: container.as_ref().map(Into::into),
             ports: to_messages(ports),
             listeners: listeners.as_deref().map(Into::into),
+            mounts: mounts.as_deref().map(Into::into).map(Box::new),
         }
     }
 }
@@ -175,6 +208,7 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
             container,
             ports,
             listeners,
+            mounts,
         } = status;
         Ok(Self {
             state: convert_enum(state, "state")?,
@@ -186,10 +220,12 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
             container: convert_optional(container, "container")?,
             ports: convert_list(ports, "ports")?.into(),
             listeners: listeners.map(|listeners| Arc::new(listeners.into())),
+            mounts: mounts.map(|mounts| Arc::new((*mounts).into())),
         })
     }
 }
 
+same!(MountReport { exclusive, anonymous });
 same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {

@@ -17,6 +17,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             registry_auth,
             registry_logins,
             node_networks,
+            excludes_other_servers,
             one_off,
         } = spec;
         Self {
@@ -29,6 +30,7 @@ impl From<&TaskTemplate> for pb::TaskTemplate {
             registry_auth: to_optional_message(registry_auth),
             registry_logins: to_messages(registry_logins),
             node_networks: to_messages(node_networks),
+            excludes_other_servers: *excludes_other_servers,
             one_off: to_optional_message(one_off),
         }
     }
@@ -48,6 +50,7 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             registry_auth,
             registry_logins,
             node_networks,
+            excludes_other_servers,
             one_off,
         } = spec;
         Ok(Self {
@@ -60,6 +63,7 @@ impl TryFrom<pb::TaskTemplate> for TaskTemplate {
             registry_auth: convert_optional(registry_auth, "registry_auth")?,
             registry_logins: convert_list(registry_logins, "registry_logins")?,
             node_networks: convert_list(node_networks, "node_networks")?,
+            excludes_other_servers,
             one_off: convert_optional(one_off, "one_off")?,
         })
     }

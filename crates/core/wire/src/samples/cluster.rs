@@ -52,7 +52,7 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
 }
 
 pub(super) fn active_format() -> impl Strategy<Value = model::FormatVersion> {
-    select(vec![model::FormatVersion::PREVIOUS, model::FormatVersion::CURRENT])
+    select(vec![model::FormatVersion::V4, model::FormatVersion::PREVIOUS, model::FormatVersion::CURRENT])
 }
 
 fn upgrade_lock() -> impl Strategy<Value = model::UpgradeLock> {

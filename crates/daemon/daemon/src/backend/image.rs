@@ -137,15 +137,6 @@ impl Images for Daemon {
         })
     }
 
-    async fn remote_image_volumes(
-        &self,
-        reference: &str,
-        auth: json::RegistryAuth,
-    ) -> Result<Vec<String>, ApiError> {
-        let (name, auth) = (parse(reference)?, credentials(&auth));
-        self.images.remote_volumes(&name, auth.as_ref()).await.map_err(|error| image_error(&error))
-    }
-
     async fn distribution(
         &self,
         reference: &str,

@@ -131,7 +131,7 @@ mod tests {
     fn upgrade_that_skips_a_version_is_refused() {
         let refusal = check_replaced(named_format("drover 0.1.0\n")).unwrap_err().to_string();
 
-        assert!(refusal.contains("first upgrade all nodes to format version 4"), "{refusal}");
+        assert!(refusal.contains("first upgrade all nodes to format version 5"), "{refusal}");
         assert!(check_replaced(FormatVersion::PREVIOUS).is_ok());
     }
 }

@@ -37,7 +37,6 @@ pub struct App {
     /// The Engine APIs of other nodes.
     pub nodes: NodeClient,
     pub deleted_tasks: Arc<crate::routes::DeletedTasks>,
-    pub image_volumes: Arc<crate::routes::ImageVolumeCache>,
     /// The access of the listener.
     pub access: Access,
     /// Absent for a client with full access.
@@ -46,16 +45,7 @@ pub struct App {
     pub(crate) stack_deploy: crate::stack_deploy::StackDeploy,
 }
 
-thread_safe::declare!(App {
-    engine,
-    backend,
-    nodes,
-    deleted_tasks,
-    image_volumes,
-    access,
-    principal,
-    stack_deploy
-});
+thread_safe::declare!(App { engine, backend, nodes, deleted_tasks, access, principal, stack_deploy });
 
 /// The result of a route.
 pub type RouteResult = Result<Response, ApiError>;

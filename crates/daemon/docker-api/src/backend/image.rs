@@ -85,13 +85,6 @@ pub trait Images: Send + Sync + 'static {
     /// Removes images that no container uses. Supports the filters `dangling`, `until`, `label` and `label!`.
     async fn prune_images(&self, filters: json::Filters) -> Result<json::ImagesPruned, ApiError>;
 
-    /// Returns each `VOLUME` of an image on another node or in a registry, without pulling it.
-    async fn remote_image_volumes(
-        &self,
-        reference: &str,
-        auth: json::RegistryAuth,
-    ) -> Result<Vec<String>, ApiError>;
-
     /// Returns the digest and the platforms of an image in a registry, without pulling it.
     async fn distribution(
         &self,

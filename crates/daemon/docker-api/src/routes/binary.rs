@@ -16,7 +16,7 @@ use http::request::Parts;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use image_reference::Digest;
-use model::{Cluster, FormatVersion, Node, NodeId, Role, UpgradeHolder};
+use model::{FormatVersion, Node, NodeId, Role, UpgradeHolder};
 
 use super::route_table::Routes;
 use crate::permission::Permission;
@@ -97,14 +97,17 @@ async fn stage(app: App, Target { node, digest }: Target, query: Query, body: Bo
 }
 
 /// Returns the active format of the cluster. A worker knows it only from the manager that forwards the request.
+/// If it is unknown, the result admits files of this version and of the previous one.
 fn active_format(app: &App, query: &Query) -> Result<FormatVersion, ApiError> {
     let forwarded = match query.text("format") {
-        "" => Cluster::FORMAT_MIN,
-        text => FormatVersion::new(
+        "" => None,
+        text => Some(FormatVersion::new(
             text.parse().map_err(|_| ApiError::bad_request(format!("invalid format {text:?}")))?,
-        ),
+        )),
     };
-    Ok(app.backend.control().map_or(forwarded, |control| control.view().format().max(forwarded)))
+    let known =
+        app.backend.control().map_or(forwarded, |control| forwarded.max(Some(control.view().format())));
+    Ok(known.unwrap_or(FormatVersion::PREVIOUS))
 }
 
 async fn discard(app: App, Target { node, digest }: Target, query: Query) -> RouteResult {

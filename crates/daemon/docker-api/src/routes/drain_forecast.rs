@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{DrainForecast, DryRunResult};
-use model::{Availability, DrainMode, Mode, NodeId, Service, ServiceId, Task, TaskState, Timestamp};
+use leader::Forecast;
+use model::{Availability, Mode, NodeId, Service, ServiceId, Task, TaskState, Timestamp};
 use store::View;
 
 use super::dry_run::dry_run_result;
@@ -15,51 +16,37 @@ const REASONS_MAX: usize = 3;
 pub(super) fn of_node(
     view: &View,
     node: NodeId,
-    mode: DrainMode,
     now: Timestamp,
     should_stop: &dyn Fn() -> bool,
 ) -> DrainForecast {
-    let mut affected = affected_services(view, &[node]);
-    let jobs = jobs_on_drained(view, &[node]);
-    if mode == DrainMode::Graceful {
-        affected.retain(|id, _| {
-            view.service(*id).is_some_and(|service| jobs.iter().all(|(name, _)| *name != service.spec.name))
-        });
+    let forecast = match leader::forecast(view.clone(), now, should_stop) {
+        Ok(forecast) => forecast,
+        Err(error) => return DrainForecast { warnings: vec![error.to_string()], changes: Vec::new() },
+    };
+    let wait_reasons = diagnosis::waiting_services(&forecast.view, now);
+    let result_of = |service: &Service| dry_run_result(&forecast.view, service, &wait_reasons);
+    let mut effects = DrainForecast::default();
+    for result in results(&forecast.view, &affected_services(view, &[node]), result_of) {
+        let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
+        effects.changes.extend(available.and_then(|service| describe_move(view, node, service, &forecast)));
+        effects.warnings.extend(result.warnings);
     }
-    let mut forecast = DrainForecast::default();
-    match leader::forecast(view.clone(), now, should_stop) {
-        Ok(settled) => {
-            let wait_reasons = diagnosis::waiting_services(&settled, now);
-            for result in
-                results(&settled, &affected, |service| dry_run_result(&settled, service, &wait_reasons))
-            {
-                let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
-                forecast.changes.extend(available.and_then(|service| change(view, service, mode)));
-                forecast.warnings.extend(result.warnings);
-            }
-        }
-        Err(error) => forecast.warnings.push(error.to_string()),
+    for job in job_outcomes(view, &[node], &forecast) {
+        let lines = if job.is_interrupted { &mut effects.warnings } else { &mut effects.changes };
+        lines.push(job.text);
     }
-    for (_, job) in jobs {
-        match mode {
-            DrainMode::Graceful => forecast.changes.push(format!("{job} runs to its end")),
-            DrainMode::Immediate => forecast.warnings.push(interruption(&job)),
-        }
-    }
-    forecast
+    effects
 }
 
-/// Describes what happens to a service that keeps its replicas.
-fn change(view: &View, service: &Service, mode: DrainMode) -> Option<String> {
+/// Describes how a service that keeps its replicas has left the node in a forecast.
+fn describe_move(view: &View, node: NodeId, service: &Service, forecast: &Forecast) -> Option<String> {
     let spec = &service.spec;
-    let starts_first =
-        spec.update.as_ref().is_some_and(|update| update.order == model::UpdateOrder::StartFirst)
-            || mode == DrainMode::Graceful
-                && view.template(service.template_id()).is_some_and(|template| template.is_stateless());
+    let mut tasks = view.tasks_on_node(node).filter(|task| task.service == service.id);
+    let is_interrupted = tasks.any(|task| forecast.interrupted.contains(&task.id));
     let is_writable_bind =
         |mount: &model::Mount| matches!(mount.kind, model::MountKind::Bind(_)) && !mount.read_only;
     let effect = match spec.mode {
-        Mode::Replicated { .. } if starts_first => "moves; its replacements start first",
+        Mode::Replicated { .. } if !is_interrupted => "moves; its replacements start first",
         Mode::Replicated { .. } if spec.task.container.mounts.iter().any(is_writable_bind) => {
             "moves without the files of its bind mounts, and is unavailable until its replacement is ready"
         }
@@ -70,16 +57,24 @@ fn change(view: &View, service: &Service, mode: DrainMode) -> Option<String> {
     Some(format!("service {} {effect}", spec.name))
 }
 
-/// Returns the jobs with started tasks on the drained ones of these nodes: their names, and descriptions with the run.
-pub(super) fn jobs_on_drained(view: &View, nodes: &[NodeId]) -> BTreeSet<(String, String)> {
-    let drained = nodes
-        .iter()
-        .filter(|id| view.node(**id).is_some_and(|node| node.spec.availability == Availability::Drain));
+/// What a drain does to a job that has started.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct JobOutcome {
+    pub name: String,
+    pub text: String,
+    pub is_interrupted: bool,
+}
+
+/// Returns the outcomes of the jobs with started tasks on the drained ones of these nodes.
+pub(super) fn job_outcomes(view: &View, nodes: &[NodeId], forecast: &Forecast) -> BTreeSet<JobOutcome> {
+    let drained = nodes.iter().filter(|node| is_drained(view, **node));
     let tasks = drained.flat_map(|node| view.tasks_on_node(*node));
     let describe = |task: &Task| {
         let name = &view.service(task.service).filter(|service| service.spec.mode.is_job())?.spec.name;
         let run = task.run.map(|run| format!("run {run} of ")).unwrap_or_default();
-        Some((name.clone(), format!("{run}job {name}")))
+        let is_interrupted = forecast.interrupted.contains(&task.id);
+        let effect = if is_interrupted { "would be stopped before its end" } else { "runs to its end" };
+        Some(JobOutcome { name: name.clone(), text: format!("{run}job {name} {effect}"), is_interrupted })
     };
     tasks
         .filter(|task| task.is_live() && task.status.state >= TaskState::Starting)
@@ -87,8 +82,8 @@ pub(super) fn jobs_on_drained(view: &View, nodes: &[NodeId]) -> BTreeSet<(String
         .collect()
 }
 
-pub(super) fn interruption(job: &str) -> String {
-    format!("{job} would be stopped before its end")
+fn is_drained(view: &View, node: NodeId) -> bool {
+    view.node(node).is_some_and(|node| node.spec.availability == Availability::Drain)
 }
 
 /// Returns the services with tasks on these nodes, with the number of their replicas that have a node.
@@ -118,7 +113,7 @@ pub(super) fn results(
     for (service, before) in affected.iter().filter_map(|(id, count)| Some((forecast.service(*id)?, *count)))
     {
         let mut result = result_of(service);
-        let warning = warning(service, before, &result);
+        let warning = warning(service, before, &result).or_else(|| blocked_drain(forecast, service, &result));
         let rank = (warning.is_none(), !result.nodes.is_empty(), result.warnings.is_empty());
         result.warnings.extend(warning);
         results.push((rank, result));
@@ -140,16 +135,30 @@ fn warning(service: &Service, before: u64, result: &DryRunResult) -> Option<Stri
     if running >= before.min(desired) {
         return None;
     }
-    let mut reasons: Vec<&str> = result.waiting.keys().map(String::as_str).collect();
-    if reasons.len() > REASONS_MAX {
-        reasons.splice(REASONS_MAX.., ["and others"]);
-    }
-    let reason = if reasons.is_empty() { other_reason.to_owned() } else { reasons.join("; ") };
+    let reason = wait_reason(result).unwrap_or_else(|| other_reason.to_owned());
     let name = &service.spec.name;
     Some(match running {
         0 => format!("service {name} would have no running replica: {reason}"),
         _ => format!("service {name} would run {running} of {desired} replicas: {reason}"),
     })
+}
+
+/// Warns of a task that is still on a drained node at the end of a forecast.
+fn blocked_drain(forecast: &View, service: &Service, result: &DryRunResult) -> Option<String> {
+    let running =
+        forecast.tasks_of_service(service.id).filter(|task| task.is_live() && task.may_be_running());
+    let node = running.filter_map(|task| task.node).find(|node| is_drained(forecast, *node))?;
+    let (name, node) = (&service.spec.name, forecast.node(node)?.name());
+    let reason = wait_reason(result).map(|reason| format!(": {reason}")).unwrap_or_default();
+    Some(format!("service {name} would keep running on node {node}, and hold up its drain{reason}"))
+}
+
+fn wait_reason(result: &DryRunResult) -> Option<String> {
+    let mut reasons: Vec<&str> = result.waiting.keys().map(String::as_str).collect();
+    if reasons.len() > REASONS_MAX {
+        reasons.splice(REASONS_MAX.., ["and others"]);
+    }
+    (!reasons.is_empty()).then(|| reasons.join("; "))
 }
 
 #[cfg(test)]
@@ -162,7 +171,7 @@ mod tests {
     fn drain(cluster: &str) -> Vec<String> {
         let view = notation::parse(cluster);
         let affected = affected_services(&view, &[NodeId::from_bits(notation::id_bits("a"))]);
-        let forecast = leader::forecast(view, notation::NOW, &|| false).unwrap();
+        let forecast = leader::forecast(view, notation::NOW, &|| false).unwrap().view;
         let result_of = |service: &Service| dry_run_result(&forecast, service, &BTreeMap::new());
         let results = results(&forecast, &affected, result_of).into_iter();
         let summary = |result: DryRunResult| match result.warnings.first() {
@@ -170,6 +179,43 @@ mod tests {
             None => result.name,
         };
         results.map(summary).collect()
+    }
+
+    /// Returns the effects of a graceful and of an immediate drain of the node `a`, which has the volume `data`.
+    fn drain_in_both_modes(services: &str) -> [DrainForecast; 2] {
+        ["drain graceful", "drain"].map(|drain| {
+            let view = notation::parse(&format!("node a {drain} volume=data:x | node b | {services}"));
+            of_node(&view, NodeId::from_bits(notation::id_bits("a")), notation::NOW, &|| false)
+        })
+    }
+
+    #[test]
+    fn start_first_replica_does_not_move_without_its_volume() {
+        let reason = "volume data stays on node a, which is drained";
+
+        let [graceful, immediate] =
+            drain_in_both_modes("bound data a:x=web.1 | web volume=data order=start-first : 1→a running");
+
+        assert_eq!(graceful.warnings, [format!("service web would have no running replica: {reason}")]);
+        assert_eq!(
+            immediate.warnings,
+            [format!("service web would keep running on node a, and hold up its drain: {reason}")]
+        );
+        assert_eq!([graceful.changes, immediate.changes].concat(), [""; 0]);
+    }
+
+    #[test]
+    fn global_service_leaves_after_a_long_monitoring_period() {
+        let [graceful, _] =
+            drain_in_both_modes("logs global : 0→a running, 0→b running | web monitor=1000s : 1→a running");
+
+        assert_eq!(
+            graceful.changes,
+            [
+                "service logs keeps running on the other nodes",
+                "service web moves; its replacements start first"
+            ]
+        );
     }
 
     #[test]
@@ -190,17 +236,14 @@ mod tests {
 
     #[test]
     fn only_an_immediate_drain_interrupts_jobs_and_stateless_replicas() {
-        let view = notation::parse(
-            "node a drain | node b | web : 1→a running | files fencing=30s : 1→a running
-             sums job=1/1 : 0→a running to-complete | done job=1/1 : 0→a complete to-complete",
-        );
         let stops_first = |name| {
             format!("service {name} moves; each replica is unavailable until its replacement is ready")
         };
 
-        let [graceful, immediate] = [DrainMode::Graceful, DrainMode::Immediate].map(|mode| {
-            of_node(&view, NodeId::from_bits(notation::id_bits("a")), mode, notation::NOW, &|| false)
-        });
+        let [graceful, immediate] = drain_in_both_modes(
+            "web : 1→a running | files fencing=30s : 1→a running
+             sums job=1/1 : 0→a running to-complete | done job=1/1 : 0→a complete to-complete",
+        );
 
         assert_eq!(graceful.warnings, [""; 0]);
         assert_eq!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engine_json as json;
-use model::{Service, ServiceId, TaskState};
+use model::{NodeId, Service, ServiceId, TaskState};
 use store::View;
 use tokio_util::sync::CancellationToken;
 
@@ -36,6 +36,8 @@ async fn dry_run(app: App, version: Version, Json(request): Json<json::DryRunReq
 struct AppliedRequest {
     view: View,
     names: Vec<String>,
+    /// The changed nodes.
+    nodes: Vec<NodeId>,
     /// The services on changed nodes, with the number of their replicas.
     affected: BTreeMap<ServiceId, u64>,
     warnings: BTreeMap<String, Vec<String>>,
@@ -91,9 +93,6 @@ fn apply(
         nodes.push(control::find::node(trial.view(), node)?.id);
     }
     let mut affected = drain_forecast::affected_services(trial.view(), &nodes);
-    for (name, job) in drain_forecast::jobs_on_drained(trial.view(), &nodes) {
-        warnings.entry(name).or_default().push(drain_forecast::interruption(&job));
-    }
     for node in &removed_nodes {
         for (name, warning) in trial.remove_node(node)? {
             let Some(service) = trial.view().service_by_name(&name) else { continue };
@@ -102,16 +101,21 @@ fn apply(
             warnings.entry(name).or_default().push(warning);
         }
     }
-    Ok(AppliedRequest { view: trial.into_view(), names, affected, warnings })
+    Ok(AppliedRequest { view: trial.into_view(), names, nodes, affected, warnings })
 }
 
 fn forecast(applied: AppliedRequest, should_stop: &dyn Fn() -> bool) -> Vec<json::DryRunResult> {
     let now = json::Time::now().into();
-    let view = match leader::forecast(applied.view.clone(), now, should_stop) {
-        Ok(view) => view,
+    let forecast = match leader::forecast(applied.view.clone(), now, should_stop) {
+        Ok(forecast) => forecast,
         Err(error) => return without_placement(applied, error),
     };
-    let AppliedRequest { view: _, names, affected, mut warnings } = applied;
+    let AppliedRequest { view: before, names, nodes, affected, mut warnings } = applied;
+    let jobs = drain_forecast::job_outcomes(&before, &nodes, &forecast);
+    for job in jobs.into_iter().filter(|job| job.is_interrupted) {
+        warnings.entry(job.name).or_default().push(job.text);
+    }
+    let view = forecast.view;
     let wait_reasons = diagnosis::waiting_services(&view, now);
     let mut result = |service: &Service| json::DryRunResult {
         warnings: warnings.remove(&service.spec.name).unwrap_or_default(),
@@ -126,7 +130,7 @@ fn forecast(applied: AppliedRequest, should_stop: &dyn Fn() -> bool) -> Vec<json
 }
 
 fn without_placement(applied: AppliedRequest, error: leader::ForecastError) -> Vec<json::DryRunResult> {
-    let AppliedRequest { view, names, affected, mut warnings } = applied;
+    let AppliedRequest { view, names, nodes: _, affected, mut warnings } = applied;
     let requested = names.iter().filter_map(|name| view.service_by_name(name));
     let others = requested.filter(|service| !affected.contains_key(&service.id));
     let services = affected.keys().filter_map(|id| view.service(*id)).chain(others);
@@ -150,11 +154,12 @@ pub(super) fn dry_run_result(
     let mut result = json::DryRunResult { name: service.spec.name.clone(), ..json::DryRunResult::default() };
     let wait_reason = wait_reasons.get(&service.id).cloned().unwrap_or_default();
     let tasks = view.tasks_of_service(service.id).filter(|task| !task.desired_state.is_stop());
-    // The replicas of a paused update keep their versions, and a slot may have a task of each.
-    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+    // The replicas that an update has not reached keep running, whereas earlier runs of a job are over.
+    let is_job = service.spec.mode.is_job();
     let mut tasks: Vec<_> =
-        tasks.filter(|task| is_paused || task.spec_version == service.spec_version).collect();
-    if is_paused {
+        tasks.filter(|task| !is_job || task.spec_version == service.spec_version).collect();
+    // A slot of a paused update may have a task of each version.
+    if service.update_status.as_ref().is_some_and(|status| status.state.is_paused()) {
         let slot = |task: &model::Task| (task.slot, task.node.filter(|_| !service.spec.mode.has_slots()));
         tasks.sort_by_key(|task| (slot(task), task.spec_version, std::cmp::Reverse(task.meta.created_at)));
         tasks.dedup_by_key(|task| slot(task));
@@ -174,4 +179,23 @@ pub(super) fn dry_run_result(
         *count.or_default() += 1;
     }
     result
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::notation;
+
+    use super::*;
+
+    #[test]
+    fn update_that_finds_no_node_stops_after_its_first_replica() {
+        let view = notation::parse(
+            "node a | web x3 v2 where=node.hostname==b : 1→a running v1, 2→a running v1, 3→a running v1",
+        );
+
+        let view = leader::forecast(view, notation::NOW, &|| false).unwrap().view;
+        let result = dry_run_result(&view, view.service_by_name("web").unwrap(), &BTreeMap::new());
+
+        assert_eq!((result.nodes.values().sum::<u64>(), result.waiting.values().sum::<u64>()), (2, 1));
+    }
 }

@@ -62,15 +62,14 @@ fn health_check(app: &App, view: &View, node: &Node) -> &'static str {
 }
 
 async fn forecast(app: App, Name(id): Name, query: Query) -> RouteResult {
-    let (control, mode) = (app.control()?, mode(&query));
+    let control = app.control()?;
     let mut trial = control.dry_run().await?;
-    trial.set_availability(&id, Availability::Drain)?;
+    trial.drain_node(&id, mode(&query))?;
     let view = trial.into_view();
-    control::check_drain_mode(&view, mode)?;
     let node = find::node(&view, &id)?;
     let (drained, node_id) = (view.clone(), node.id);
     let mut forecast = dry_run_pool::forecast(move |should_stop| {
-        drain_forecast::of_node(&drained, node_id, mode, json::Time::now().into(), should_stop)
+        drain_forecast::of_node(&drained, node_id, json::Time::now().into(), should_stop)
     })
     .await?;
     forecast.warnings.extend(container_warnings(&app, node).await);

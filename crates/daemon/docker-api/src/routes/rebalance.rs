@@ -3,7 +3,6 @@
 use control::find;
 use engine_json as json;
 
-use super::anonymous_volume;
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, RouteResult};
@@ -30,8 +29,13 @@ async fn inspect(app: App, Name(id): Name) -> RouteResult {
         return Err(ApiError::new(Status::NotFound, format!("service {name} has not been rebalanced")));
     };
     let mut message = rebalance.message.clone();
-    let paths = anonymous_volume::targets(&app, &view, service.requested_spec(), None).await;
-    if (rebalance.moved_count > 0 || !rebalance.moving.is_empty()) && !paths.is_empty() {
+    let spec = service.requested_spec();
+    let report = view.tasks_of_service(service.id).find_map(|task| task.status.mounts.as_deref());
+    let paths = spec.anonymous_targets(report.map(|it| it.anonymous.as_slice()).unwrap_or_default());
+    if (rebalance.moved_count > 0 || !rebalance.moving.is_empty())
+        && spec.may_lose_anonymous_data()
+        && !paths.is_empty()
+    {
         let warning = format!("moved tasks start without the data of their anonymous volumes {paths:?}");
         message = if message.is_empty() { warning } else { format!("{message}; {warning}") };
     }

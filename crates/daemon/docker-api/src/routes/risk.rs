@@ -6,10 +6,10 @@ use std::sync::Arc;
 use control::{OpenRisk, RiskFacts};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
-use model::{Risk, RiskFinding, Service, ServiceSpec};
-use store::{Change, Key, View};
+use model::{RiskFinding, ServiceSpec};
+use store::View;
 
-use super::{anonymous_volume, network, service, service_image};
+use super::{network, service, service_image};
 use crate::request::{App, Json, Name, Query, RouteResult, Version};
 use crate::{ApiError, respond};
 
@@ -25,16 +25,9 @@ pub(super) async fn facts(
     spec: &ServiceSpec,
     auth: Option<&json::RegistryAuth>,
 ) -> RiskFacts {
-    let anonymous_data = anonymous_volume::targets(app, view, spec, auth).await;
     RiskFacts {
         unpushed_builds: service_image::unpushed_builds(app, view, spec, auth).await,
         is_docker_deployment: app.stack_deploy.is_active(),
-        added_by_image: anonymous_volume::added_by_image(app, view, spec, &anonymous_data)
-            .await
-            .unwrap_or_default(),
-        anonymous_data,
-        is_rollback: false,
-        is_automatic: false,
         ..RiskFacts::default()
     }
 }
@@ -74,7 +67,8 @@ pub(super) async fn assess(
             "risks are checked for at most {PROJECT_MOUNTS_MAX} mounts of a project"
         )));
     }
-    let mut trial = app.control()?.with_accepted_risks(Risk::ALL.into()).dry_run().await?;
+    let never_refused = RiskFacts { is_automatic: true, ..RiskFacts::default() };
+    let mut trial = app.control()?.with_risk_facts(never_refused).dry_run().await?;
     let initial = trial.view().clone();
     for name in &request.removed {
         let _ = trial.remove_service(name);
@@ -93,29 +87,22 @@ pub(super) async fn assess(
     }
     let lookups: Vec<_> = steps.iter().map(|step| step.facts(&app)).collect();
     let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
-    let mut view = trial.into_view();
-    for step in &steps {
-        step.apply_pending(&mut view);
-    }
+    let view = trial.into_view();
     let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
     let specs: Vec<&ServiceSpec> = steps.iter().map(|step| &step.spec).collect();
     let created = created(&initial, specs.iter().copied());
     let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
+    let mut notes = Vec::new();
     for (step, facts) in steps.iter().zip(found) {
         tokio::task::yield_now().await;
         let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
         let facts =
             RiskFacts { deployment: deployment.clone(), abandoned, is_rollback: step.is_rollback, ..facts };
         let facts = RiskFacts { created: created.clone(), ..facts };
-        let mut open = control::risks(&step.before, &step.spec, &facts);
+        let open = control::risks(&step.before, &step.spec, &facts);
         reports.insert(step.spec.name.clone(), control::deployment_report(&step.before, &step.spec, &facts));
-        if let Some(mut writers) = step.two_writers(&view) {
-            // A cluster that refuses risks checks each write, even if a later one ends the risk.
-            open.retain(|it| it.finding.risk != Risk::TwoWriters || (refuses_risks && it.is_new));
-            writers.retain(|writer| open.iter().all(|it| it.finding != writer.finding));
-            open.extend(writers);
-            open.sort_by_key(|it| it.finding.risk);
-        }
+        let all_notes = control::notes(&step.before, &step.spec, &facts);
+        notes.extend(all_notes.iter().filter(|it| it.is_new).map(|it| it.finding.note(&step.spec.name)));
         for OpenRisk { finding, is_new } in open {
             risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&step.spec.name, &finding) });
         }
@@ -124,8 +111,17 @@ pub(super) async fn assess(
         risks.push(json::ServiceRisk { is_new: true, ..json::ServiceRisk::new(&name, &finding) });
     }
     reports.retain(|_, report| *report != json::ReportedRisks::default());
+    let writers = specs.iter().filter(|spec| control::is_second_writer(&view, spec));
+    let second_writers = Some(writers.map(|spec| spec.name.clone()).collect());
     let stores_acceptance = view.format() >= model::FormatVersion::V5;
-    Ok(respond::ok(&json::RiskAssessment { risks, refuses_risks, stores_acceptance, reports }))
+    Ok(respond::ok(&json::RiskAssessment {
+        risks,
+        notes,
+        second_writers,
+        refuses_risks,
+        stores_acceptance,
+        reports,
+    }))
 }
 
 /// Returns the names of the specs that have no service yet.
@@ -146,36 +142,6 @@ impl Step {
         let Self { before, spec, is_allowed, is_rollback: _ } = self;
         if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() }
     }
-
-    /// Makes a pending spec of the service its current one.
-    fn apply_pending(&self, view: &mut View) {
-        let Some(service) = view.service_by_name(&self.spec.name).filter(|it| it.pending.is_some()) else {
-            return;
-        };
-        let next =
-            Service { spec: service.requested_spec().clone(), pending: None, ..Service::clone(service) };
-        apply(view, Change::Put(next.into()));
-    }
-
-    /// Returns the risks `two-writers` as if this were the last write, or `None` if it cannot be or has no mounts.
-    fn two_writers(&self, result: &View) -> Option<Vec<OpenRisk>> {
-        self.spec.mounts().next()?;
-        let new = Service::clone(result.service_by_name(&self.spec.name)?);
-        let undo = match self.before.service_by_name(&self.spec.name) {
-            Some(old) => {
-                Change::Put(Service { spec: old.spec.clone(), pending: old.pending.clone(), ..new }.into())
-            }
-            None => Change::Delete(Key::Service(new.id), new.meta.version),
-        };
-        let mut view = result.clone();
-        apply(&mut view, undo)?;
-        let all = control::risks(&view, &self.spec, &RiskFacts::default());
-        Some(all.into_iter().filter(|it| it.finding.risk == Risk::TwoWriters).collect())
-    }
-}
-
-fn apply(view: &mut View, change: Change) -> Option<()> {
-    view.apply(view.index() + 1, json::Time::now().into(), [change]).ok()
 }
 
 pub(super) async fn report(

@@ -5,25 +5,27 @@ use serde_json::{Value, json};
 use crate::services::spec;
 use crate::support::Host;
 
-fn writer(name: &str, command: &str) -> Value {
+fn writer(name: &str, target: &str) -> Value {
     let mut spec = spec(name);
     spec["Mode"]["Replicated"]["Replicas"] = json!(1);
     let container = &mut spec["TaskTemplate"]["ContainerSpec"];
-    container["Command"] = json!([command]);
-    container["Mounts"] = json!([{"Type": "volume", "Source": "data", "Target": "/data"}]);
+    container["Mounts"] = json!([{"Type": "volume", "Source": "data", "Target": target}]);
     spec
 }
 
 #[tokio::test]
-async fn writers_are_compared_by_their_new_specs() {
+async fn second_writer_is_a_risk_only_for_a_database() {
     let host = Host::manager().await;
-    host.create(&writer("a", "serve")).await;
-    host.create(&writer("b", "serve")).await;
 
-    for (command, count) in [("serve", 2), ("backup", 0)] {
-        let request = json!({"Services": [writer("a", "serve"), writer("b", command)]});
+    for (target, count, writers) in [("/var/lib/mysql", 1, json!(["a"])), ("/uploads", 0, json!(["a", "b"]))]
+    {
+        let request = json!({"Services": [writer("a", "/data"), writer("b", target)]});
+
         let response = host.post("/drover/risks", &request).await.json();
+
         assert_eq!(response["Risks"].as_array().unwrap().len(), count, "{response}");
+        assert_eq!(response["Notes"].is_array(), count == 0, "{response}");
+        assert_eq!(response["SecondWriters"], writers);
     }
 }
 

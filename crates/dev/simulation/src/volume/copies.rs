@@ -69,6 +69,11 @@ impl Copies {
             container: user.container.clone(),
             volume: volume.clone(),
             is_writer: true,
+            // Each simulated volume stands for a database.
+            is_exclusive: true,
+            is_same_service: false,
+            is_first_use: true,
+            has_other_options: true,
         };
         running.map(to_user).collect()
     }

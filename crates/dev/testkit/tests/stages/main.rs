@@ -9,6 +9,7 @@ mod one_off;
 mod protected_version;
 mod rebalance;
 mod scheduled_jobs;
+mod volumes;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -40,6 +40,8 @@ fn new_task(number: u64) -> Task {
         node_failures: Box::default(),
         is_job: false,
         stop_request: None,
+        protects_volumes: false,
+        inheritance: None,
     }
 }
 

@@ -36,7 +36,7 @@ impl Group {
         for (service, slots) in replicas {
             let Some((service, spec)) = find_service(view, service) else { continue };
             for &slot in slots {
-                let names = scheduler::binding_names(&service.spec, spec, slot);
+                let names = scheduler::binding_names(view, &service.spec, spec, slot);
                 if names.iter().any(|other| other == name) {
                     self.replicas.insert((service.spec.name.clone(), slot));
                     found.extend(names);

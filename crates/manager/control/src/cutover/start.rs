@@ -101,7 +101,7 @@ fn is_missing(view: &View, service: &str, slot: u32) -> bool {
 fn is_blocked(view: &View, name: &str, slot: u32) -> bool {
     let Some((service, spec)) = find_service(view, name) else { return false };
     let mut nodes = BTreeSet::new();
-    for volume in scheduler::binding_names(&service.spec, spec, slot) {
+    for volume in scheduler::binding_names(view, &service.spec, spec, slot) {
         let Some(binding) = view.volume_binding(&volume) else { continue };
         let Some(id) = binding.node_of(name, slot) else { continue };
         if binding.copies.get(&id).zip(view.node(id)).is_some_and(|(copy, node)| copy.is_lost(&volume, node))

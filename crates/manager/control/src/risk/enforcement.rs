@@ -30,8 +30,11 @@ impl Control {
             spec.labels.edit(Risk::remove_accepted_once);
         }
         let service = view.service_by_name(&spec.name);
-        // An import has checked its own risks, and has already stopped the service in Swarm.
-        let is_import = service.is_none() && spec.labels.contains_key(label::IMPORT_ID.name);
+        // An import has checked its own risks, and has already stopped the service in Swarm. It labels the nodes first,
+        // which only administrators can do.
+        let is_import = service.is_none()
+            && spec.labels.contains_key(label::IMPORT_ID.name)
+            && view.nodes().any(|node| node.spec.labels.contains_key(label::IMPORT_ID.name));
         if is_import || view.format() < label::ACCEPT_RISKS.since {
             return Ok(Vec::new());
         }

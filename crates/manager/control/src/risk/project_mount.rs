@@ -1,4 +1,4 @@
-//! The check that each mount of a project gets the data of its path. Every exception is a risk.
+//! The check that each mount of a project gets the data of its path.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -20,8 +20,14 @@ struct Check<'a> {
     eligible: BTreeSet<usize>,
 }
 
-pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) -> Vec<OpenRisk> {
-    let mut found = Vec::new();
+pub(super) struct Findings {
+    /// Those for which a node has reported the data that is missed.
+    pub risks: Vec<OpenRisk>,
+    pub notes: Vec<OpenRisk>,
+}
+
+pub(super) fn check(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) -> Findings {
+    let (mut risks, mut notes) = (Vec::new(), Vec::new());
     for mount in facts.mounts.iter().filter(|mount| mount.service == spec.name) {
         let eligible =
             (0..facts.nodes.len()).filter(|it| mount.eligible.is_empty() || mount.eligible.contains(it));
@@ -29,7 +35,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) ->
         for other in &facts.mounts {
             let rules = [Check::inner_path, Check::uploaded_data, Check::disjoint_nodes];
             let findings = rules.iter().filter_map(|rule| rule(&check, other));
-            found.extend(
+            notes.extend(
                 findings.map(|finding| OpenRisk { finding, is_new: !mount.is_running || !other.is_running }),
             );
         }
@@ -37,19 +43,21 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) ->
             check.second_location(),
             check.newer_files(),
             check.outside(),
-            check.unnamed_writer(),
             check.foreign_writer(),
             check.unbound_file(),
             check.missing_directory(),
-            check.unused_content(),
         ];
-        let directories = facts.directories.iter().filter(|it| uses(mount, it));
-        let findings = own.into_iter().flatten().chain(directories.filter_map(|it| check.other_node(it)));
-        found.extend(findings.map(|finding| OpenRisk { finding, is_new: !mount.is_running }));
+        let open = |finding: RiskFinding| OpenRisk { finding, is_new: !mount.is_running };
+        notes.extend(own.into_iter().flatten().map(open));
+        risks.extend(check.unnamed_writer().map(open));
+        let list = if mount.different.is_empty() { &mut notes } else { &mut risks };
+        list.extend(check.unused_content().map(open));
+        for directory in facts.directories.iter().filter(|it| uses(mount, it)) {
+            let list = if mount.is_single && !directory.holders.is_empty() { &mut risks } else { &mut notes };
+            list.extend(check.other_node(directory).map(open));
+        }
     }
-    found.sort_by(|a, b| (&a.finding.text, a.is_new).cmp(&(&b.finding.text, b.is_new)));
-    found.dedup_by(|a, b| a.finding == b.finding);
-    found
+    Findings { risks, notes }
 }
 
 impl Check<'_> {
@@ -130,9 +138,10 @@ impl Check<'_> {
         let name = &self.mount.source;
         self.mount.has_newer_files.then(|| {
             missing(
-                format!("{name} is in a volume that is filled already, and may lack the files of this computer"),
-                "accept this if it reads what another service writes; to get only the files of this computer, set \
-                 `bind: {x-ship: true}` on this mount",
+                format!(
+                    "{name} is in a volume that is filled already, and may lack the files of this computer"
+                ),
+                "to get only those, set `bind: {x-ship: true}` on this mount",
             )
         })
     }

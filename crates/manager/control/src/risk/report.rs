@@ -52,14 +52,12 @@ fn changes(
     let mut service = Service::clone(find::service(view, name)?);
     service.recorded_risks.retain(|it| !ended.contains(&it.finding));
     for finding in found {
-        let is_short = finding.text.len() + finding.remedy.len() <= FINDING_BYTES_MAX;
-        let Some(settings) = settings(finding.risk, service.requested_spec()).filter(|_| is_short) else {
-            let text = format!(
-                "risk {} is not one that clients report, or has more than {FINDING_BYTES_MAX} bytes",
-                finding.risk
-            );
+        if finding.text.len() + finding.remedy.len() > FINDING_BYTES_MAX {
+            let text = format!("risk {} has more than {FINDING_BYTES_MAX} bytes", finding.risk);
             return Err(Error::new(ErrorKind::Invalid, text));
-        };
+        }
+        // Earlier clients report further names.
+        let Some(settings) = settings(finding.risk, service.requested_spec()) else { continue };
         let record = RecordedRisk { finding: finding.clone(), settings };
         if service.recorded_risks.len() < RECORDS_MAX && !service.recorded_risks.contains(&record) {
             service.recorded_risks.push(record);

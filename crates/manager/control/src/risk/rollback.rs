@@ -1,10 +1,11 @@
-//! The risks of going back to an earlier spec.
+//! The risks and notes of going back to an earlier spec.
 
-use model::{RevisionOutcome, Risk, RiskFinding, SecretId, Service, ServiceSpec, Tuning};
+use model::{Risk, RiskFinding, Service, ServiceSpec, Tuning};
 use orchestrator::revision::{replaced_mounts, replaced_secrets, target_after_scaling};
 use store::View;
 
-use super::RiskFacts;
+use super::volume::is_empty;
+use super::writers::leaves_to_others;
 use crate::volume_name::short_list;
 
 /// It is also shown after the rollback.
@@ -12,29 +13,23 @@ pub(super) const REMEDY: &str =
     "deploy the newer settings again if they are needed; a rollback of a stack with --images-only keeps them";
 
 /// Adds the risks of a rollback to those that an update to the same spec has.
-pub(super) fn add(
-    view: &View,
-    facts: &RiskFacts,
-    present: &ServiceSpec,
-    restored: &ServiceSpec,
-    found: &mut Vec<RiskFinding>,
-) {
+pub(super) fn add(view: &View, present: &ServiceSpec, restored: &ServiceSpec, found: &mut Vec<RiskFinding>) {
     let mut mounts = replaced_mounts(present, restored);
+    mounts.retain(|mount| !is_empty(view, &mount.source) && !leaves_to_others(view, restored, mount));
     for finding in found.iter_mut().filter(|it| it.risk == Risk::AbandonedData) {
         REMEDY.clone_into(&mut finding.remedy);
         mounts.clear();
     }
     let mounts = mounts.iter().map(|mount| format!("the data of {} is left behind", mount.source));
-    let mut secrets = replaced_secrets(present, restored);
-    secrets.retain(|(new, _)| !facts.is_automatic || has_succeeded_with(view, new.id));
-    let secrets = secrets.into_iter().map(|(new, old)| {
+    found
+        .extend(short_list(mounts.collect()).map(|text| RiskFinding::new(Risk::AbandonedData, text, REMEDY)));
+}
+
+pub(super) fn earlier_secrets(present: &ServiceSpec, restored: &ServiceSpec) -> Option<RiskFinding> {
+    let secrets = replaced_secrets(present, restored).into_iter().map(|(new, old)| {
         format!("secret {} is replaced by {}, which may have been revoked", new.name, old.name)
     });
-    for (risk, causes) in
-        [(Risk::AbandonedData, mounts.collect::<Vec<_>>()), (Risk::ReplacedSecret, secrets.collect())]
-    {
-        found.extend(short_list(causes).map(|text| RiskFinding::new(risk, text, REMEDY)));
-    }
+    Some(RiskFinding::new(Risk::ReplacedSecret, short_list(secrets.collect())?, REMEDY))
 }
 
 /// Reports a return to the spec before a scaling, if there is an earlier version that the user may have meant.
@@ -57,10 +52,4 @@ pub(super) fn unchanged_version(
         );
         RiskFinding::new(Risk::UnchangedVersion, "this rollback undoes only the scaling", remedy)
     })
-}
-
-fn has_succeeded_with(view: &View, secret: SecretId) -> bool {
-    let successes =
-        view.revisions().filter(|it| it.outcome() == RevisionOutcome::Succeeded && !it.action.is_removal());
-    successes.flat_map(|it| &it.spec.task.container.secrets).any(|it| it.id == secret)
 }

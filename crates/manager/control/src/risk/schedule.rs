@@ -1,11 +1,11 @@
-//! The risk of a change that lets a scheduled job run as a side effect.
+//! The note about a change that lets a scheduled job run as a side effect.
 
 use model::{Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 use super::RiskFacts;
 
-pub(super) fn risk(view: &View, sent: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
+pub(super) fn note(view: &View, sent: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
     let service = view.service_by_name(&sent.name)?;
     let current = service.requested_spec();
     let is_paused_by_command =

@@ -8,6 +8,8 @@ use model::{FormatVersion, PathMount, Risk, RiskFinding, ServiceSpec, WrittenPat
 use store::View;
 
 use super::project_mount::is_covered;
+use super::volume::is_empty;
+use super::writers::leaves_to_others;
 use crate::stack_record::{specs, stack_record};
 use crate::volume_binding::nodes_with_files;
 
@@ -25,7 +27,8 @@ struct MountChange<'a> {
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let Some(change) = MountChange::new(view, spec) else { return Vec::new() };
-    let mut left: Vec<&WrittenPath> = change.paths.iter().filter(|path| change.unmounts(path)).collect();
+    let mut left: Vec<&WrittenPath> =
+        change.paths.iter().filter(|path| change.unmounts(path) && !change.stays_in_use(path)).collect();
     left.extend(change.added.iter().flat_map(|mount| change.other_locations(mount)));
     if change.is_rollback() {
         left.extend(change.paths.iter().filter(|path| change.hides(path)));
@@ -48,7 +51,7 @@ pub(super) fn abandoned_by_deployment(
 pub(super) fn has_ended(view: &View, spec: &ServiceSpec, recorded: &RiskFinding) -> bool {
     let mut paths =
         spec.stack().and_then(|stack| view.stack_record(stack)).into_iter().flat_map(|it| &it.paths);
-    paths.any(|path| path.volume().is_some() && finding(path) == *recorded && !has_data(view, path))
+    paths.any(|path| path.volume().is_some() && finding(path).text == recorded.text && !has_data(view, path))
 }
 
 impl<'a> MountChange<'a> {
@@ -82,6 +85,12 @@ impl<'a> MountChange<'a> {
         path.service == self.spec.name && !self.spec.shows(path)
     }
 
+    /// Returns `true` if the service only stops using a path that others keep writing.
+    fn stays_in_use(&self, path: &WrittenPath) -> bool {
+        let former = self.current.and_then(|it| it.mounts().find(|mount| mount.target == path.target));
+        self.added.is_empty() && former.is_some_and(|mount| leaves_to_others(self.view, self.spec, mount))
+    }
+
     /// Returns `true` if the service has had these mounts before, when its paths may have had other locations.
     fn is_rollback(&self) -> bool {
         let is_same = |spec: &ServiceSpec| spec.task.container.mounts == self.spec.task.container.mounts;
@@ -108,9 +117,9 @@ impl<'a> MountChange<'a> {
     fn ends_binding(&self, path: &WrittenPath) -> bool {
         let binding = self.view.volume_binding(path.volume().unwrap_or(&path.location));
         let is_bound = |spec: &ServiceSpec| {
-            spec.binds_volumes()
+            self.view.binds_replicas(spec)
                 && spec.shows(path)
-                && (path.volume().is_some() || spec.is_bound_to_directory(&path.location))
+                && (path.volume().is_some() || self.view.is_bound_to_directory(spec, &path.location))
         };
         self.current.is_some_and(is_bound)
             && self.spec.mounts().all(|mount| !Path::new(&mount.source).starts_with(&path.location))
@@ -144,8 +153,9 @@ impl<'a> MountChange<'a> {
             };
             // The write of a service of the files reports what it unmounts.
             let is_removed = !facts.services.contains(&path.service);
-            let is_cause = |mount: &PathMount<'_>| match mount.location {
-                Some(_) => is_removed,
+            let is_cause = |mount: &PathMount<'_>| match &mount.location {
+                // A mount of data that is bound already, as after a rename, replaces nothing.
+                Some(location) => is_removed && self.view.volume_binding(location).is_none(),
                 None => mount.source.is_some_and(|source| is_removed || overlaps(source)),
             };
             self.added.iter().any(is_cause) && !self.unmounts(path) && has_data(self.view, path)
@@ -167,6 +177,7 @@ fn location_of(path: &WrittenPath, source: &str) -> Option<PathBuf> {
 /// A host path without a source may be a socket, or exist on no node.
 fn has_data(view: &View, path: &WrittenPath) -> bool {
     match path.volume() {
+        Some(name) if is_empty(view, name) => false,
         Some(name) => view.volume_binding(name).is_some() || nodes_with_files(view, name).next().is_some(),
         None => !path.source.is_empty(),
     }
@@ -178,13 +189,7 @@ fn finding(path: &WrittenPath) -> RiskFinding {
     let mount = format!("mount {source} without `:ro`, with `drover stack deploy`");
     let (kind, remedy) = match path.volume() {
         None => ("host path", "if that data is needed, mount the absolute path without `:ro`".to_owned()),
-        Some(name) if name == location => (
-            "volume",
-            format!(
-                "{mount}; or, to delete all of it, run `drover rm $(drover ps -aq --filter volume={name}); drover \
-                 volume rm {name}` on its node"
-            ),
-        ),
+        Some(name) if name == location => ("volume", mount),
         Some(_) => ("volume path", format!("{mount}, or move its files first")),
     };
     let text = format!("it does not get all that the stack has written to the {kind} {location}");

@@ -11,12 +11,8 @@ fn labels(name: &str, text: &str) -> Labels {
     [(name.to_owned(), text.to_owned())].into()
 }
 
-pub async fn held_cluster() -> Cluster {
-    Cluster::with_spec(ClusterSpec {
-        labels: labels(label::HOLD_FORMAT, "true").into(),
-        ..ClusterSpec::default()
-    })
-    .await
+pub async fn cluster_at_format_4() -> Cluster {
+    Cluster::with_format(FormatVersion::V4, || model::Timestamp(1_000)).await
 }
 
 async fn admit_version_4(cluster: &Cluster, id: u128, role: identity::Role) -> Result<(), tonic::Status> {
@@ -33,14 +29,14 @@ async fn promote(cluster: &Cluster, name: &str) -> Result<(), Error> {
 #[tokio::test]
 async fn node_below_the_active_format_neither_joins_nor_is_promoted() {
     let cluster = Cluster::new().await;
-    cluster.propose_notation("node old format=4 | node new format=5").await;
+    cluster.propose_notation("node old format=4 | node new format=6").await;
 
     let worker = admit_version_4(&cluster, 100, identity::Role::Worker).await.unwrap_err();
     let manager = admit_version_4(&cluster, 101, identity::Role::Manager).await.unwrap_err();
     let promotion = promote(&cluster, "old").await.unwrap_err();
 
     let message = |node| {
-        format!("the active format of the cluster is 5, and {node} supports up to 4: upgrade Drover on it")
+        format!("the active format of the cluster is 6, and {node} supports up to 4: upgrade Drover on it")
     };
     assert_eq!([worker.message(), manager.message()], [message("this node"), message("this node")]);
     assert_eq!(promotion.message, message("node old"));
@@ -49,8 +45,8 @@ async fn node_below_the_active_format_neither_joins_nor_is_promoted() {
 }
 
 #[tokio::test]
-async fn cluster_that_starts_with_a_hold_accepts_the_previous_release() {
-    let cluster = held_cluster().await;
+async fn cluster_accepts_older_nodes_that_support_its_active_format() {
+    let cluster = cluster_at_format_4().await;
     cluster.propose_notation("node old format=4").await;
 
     admit_version_4(&cluster, 100, identity::Role::Manager).await.unwrap();
@@ -60,8 +56,8 @@ async fn cluster_that_starts_with_a_hold_accepts_the_previous_release() {
 }
 
 #[tokio::test]
-async fn many_nodes_of_the_previous_release_join_at_once() {
-    let cluster = held_cluster().await;
+async fn many_older_nodes_join_at_once() {
+    let cluster = cluster_at_format_4().await;
     let admission = Admission::new(cluster.control.proposer().clone());
     let join = |id| {
         let (admission, node) =
@@ -77,7 +73,7 @@ async fn many_nodes_of_the_previous_release_join_at_once() {
 
 #[tokio::test]
 async fn rise_that_was_decided_before_the_join_of_an_older_node_conflicts() {
-    let cluster = held_cluster().await;
+    let cluster = cluster_at_format_4().await;
     let raised =
         model::Cluster { format: FormatVersion::V5, ..(**cluster.view().cluster().unwrap()).clone() };
 
@@ -90,7 +86,8 @@ async fn rise_that_was_decided_before_the_join_of_an_older_node_conflicts() {
 
 #[tokio::test]
 async fn hold_ends_only_by_a_request_that_names_it() {
-    let cluster = held_cluster().await;
+    let held = ClusterSpec { labels: labels(label::HOLD_FORMAT, "true").into(), ..ClusterSpec::default() };
+    let cluster = Cluster::with_spec(held).await;
     let replace_labels = async |labels: Labels| {
         let current = cluster.view().cluster().unwrap().clone();
         let labels = model::LabelUpdate::Partial(labels).apply(&current.spec.labels);

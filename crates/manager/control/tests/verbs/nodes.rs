@@ -3,7 +3,7 @@ use model::{Availability, DrainMode, NodeId, Role, TaskState, Version};
 use store::Change;
 use testkit::notation::id_bits;
 
-use crate::format_versions::held_cluster;
+use crate::format_versions::cluster_at_format_4;
 use crate::support::Cluster;
 
 fn id(name: &str) -> NodeId {
@@ -52,7 +52,7 @@ async fn drain_stays_graceful_until_the_availability_changes() {
 
 #[tokio::test]
 async fn only_an_immediate_drain_works_at_format_4() {
-    let cluster = held_cluster().await;
+    let cluster = cluster_at_format_4().await;
     cluster.propose_notation("node w1").await;
 
     let refused = cluster.control.drain_node("w1", DrainMode::Graceful).await.unwrap_err();
@@ -64,7 +64,7 @@ async fn only_an_immediate_drain_works_at_format_4() {
 #[tokio::test]
 async fn worker_is_promoted_and_the_last_manager_cannot_be_demoted() {
     let cluster = Cluster::new().await;
-    cluster.propose_notation("node w1 format=5").await;
+    cluster.propose_notation("node w1 format=6").await;
     let update = async |id, role| {
         let node = (**cluster.view().node(id).unwrap()).clone();
         let spec = model::NodeSpec { role, ..node.spec.clone() };

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use control::Control;
-use model::{ClusterSpec, FormatVersion, Labels, Node, NodeState, Task, TaskState, TaskStatus, Timestamp};
+use model::{FormatVersion, Node, NodeState, Task, TaskState, TaskStatus, Timestamp};
 use store::{Change, Draft, Env, Touched, View};
 use testkit::notation;
 
@@ -29,13 +29,9 @@ impl PlannedCluster {
         Self::with_format(FormatVersion::CURRENT, services).await
     }
 
-    /// Like [`Self::with`], at the current or the previous format.
+    /// Like [`Self::with`], at this active format.
     pub async fn with_format(format: FormatVersion, services: &[&str]) -> Self {
-        let hold =
-            (format < FormatVersion::CURRENT).then(|| (label::HOLD_FORMAT.to_owned(), "true".to_owned()));
-        let spec = ClusterSpec { labels: Labels::from_iter(hold).into(), ..ClusterSpec::default() };
-        let manager = Cluster::with_spec_and_clock(spec, || NOW.get()).await;
-        assert_eq!(manager.view().format(), format);
+        let manager = Cluster::with_format(format, || NOW.get()).await;
         let mut node = notation::node("m manager format=4");
         (node.id, node.meta) = (manager.node, manager.view().node(manager.node).unwrap().meta);
         node.description.as_mut().unwrap().engine.plugins.push(model::Plugin::host_ip());

@@ -47,32 +47,34 @@ async fn acceptance_runs_no_task_and_survives_an_update_without_it() {
 #[tokio::test]
 async fn cluster_refuses_only_new_risks_that_are_not_accepted() {
     let cluster = Cluster::new().await;
-    cluster.control.create_service(spec("db volume=data order=start-first")).await.unwrap();
+    cluster.control.create_service(spec("db x2 volume=data image=redis")).await.unwrap();
     let mut settings = model::Cluster::clone(cluster.view().cluster().unwrap());
     settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), "true".into());
     cluster.put(vec![Change::Put(settings.into())]).await;
-    let new = spec("cache volume=cache order=start-first");
+    let new = spec("cache x2 volume=prometheus image=prometheus");
 
     let refused = cluster.control.create_service(new.clone()).await.unwrap_err();
 
     assert!(refused.message.contains("risk two-writers"), "{refused}");
+    let mut labeled = new.clone();
+    labeled.labels.insert(label::IMPORT_ID.name.into(), "a".into());
+    cluster.control.create_service(labeled).await.unwrap_err();
     cluster.control.create_service(accepting(new, Risk::TwoWriters)).await.unwrap();
-    update(&cluster, spec("db volume=data order=start-first image=fixed")).await.unwrap();
+    update(&cluster, spec("db x2 volume=data image=redis:8")).await.unwrap();
 }
 
 #[tokio::test]
 async fn risk_of_a_client_stays_until_its_settings_change() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(spec("db")).await.unwrap();
-    let found = [model::RiskFinding::new(Risk::ChangedEnvironment, "A changes", "restore it")];
-    let mut next = spec("db image=other");
+    let found = [Risk::AbandonedData, Risk::OutdatedImage]
+        .map(|risk| model::RiskFinding::new(risk, "text", "remedy"));
 
     cluster.control.report_risks("db", &found, &[]).await.unwrap();
-    update(&cluster, next.clone()).await.unwrap();
-    assert_eq!(open(&cluster), [Risk::ChangedEnvironment]);
+    update(&cluster, spec("db image=other")).await.unwrap();
+    assert_eq!(open(&cluster), [Risk::AbandonedData]);
 
-    next.task.container.env.push("A=1".into());
-    update(&cluster, next).await.unwrap();
+    update(&cluster, spec("db volume=data")).await.unwrap();
     assert!(open(&cluster).is_empty());
 }
 
@@ -81,21 +83,10 @@ fn data_that_replicas_may_not_get_is_a_risk() {
     let slot = "bound db.1.anonymous a:x=db.1 | db drover.anonymous_volumes=slot";
     for (state, words, expected) in [
         ("bound /d a:?=db.1 | db DIR", "db DIR", ""),
-        ("db DIR", "db x2 DIR", "two-writers,split-directory"),
-        ("bound /d a:?=db.1 b:?=app.1 | db DIR | app DIR", "db DIR", "split-directory"),
+        ("db DIR", "db x2 DIR", "split-directory"),
         ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
         ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
-        (
-            "node c volume=data | bound data a:x=db.1 | db volume=data | g global volume=data",
-            "db volume=data",
-            "two-writers",
-        ),
-        ("bound /d a:?=app.1 | app DIR", "db DIR where=node.hostname==b", "split-directory"),
-        ("bound data a:x=app.1", "db volume=data where=node.hostname==b", "split-directory"),
-        ("bound data a:x=app.1 | bound log b:y=web.1", "db volume=data volume=log", "split-directory"),
-        ("bound data a:x=app.1 | bound log a:y=web.1", "db volume=data volume=log", ""),
         (slot, "db", "abandoned-data"),
-        ("node c volume=data | bound data a:x=db.1 | db volume=data", "db volume=data", "older-copy"),
     ] {
         let expand = |text: &str| text.replace("DIR", "bind=/d drover.host_directories=/d");
         let view = testkit::notation::parse(&format!("node a | node b | {}", expand(state)));
@@ -106,17 +97,117 @@ fn data_that_replicas_may_not_get_is_a_risk() {
     }
 }
 
+/// Returns a cluster with the production preset and two nodes.
+fn production(state: &str) -> store::View {
+    testkit::notation::parse(&format!("cluster production | node a | node b | {state}"))
+}
+
+fn new_risks(view: &store::View, words: &str) -> String {
+    let found = control::risks(view, &spec(words), &RiskFacts::default());
+    Risk::join(found.iter().filter(|it| it.is_new).map(|it| &it.finding.risk))
+}
+
 #[test]
-fn anonymous_volume_is_new_only_if_the_former_image_lacks_it() {
-    let facts = RiskFacts {
-        anonymous_data: vec!["/a".into(), "/b".into()],
-        added_by_image: vec!["/b".into()],
-        ..RiskFacts::default()
-    };
+fn second_server_is_refused_only_on_a_database() {
+    let reported = "db volume=data : 1→a running exclusive=/data";
+    for (state, words, is_refused) in [
+        (reported, "renamed volume=data", true),
+        (reported, "db x2 volume=data", true),
+        (reported, "db volume=data drover.autoscale=1..2", true),
+        (reported, "db volume=data order=start-first", false),
+        (reported, "dump job volume=data", false),
+        (reported, "reader volume-ro=data", false),
+        (reported, "sidecar volume=data drover.accept_risks=two-writers", false),
+        ("db bind=/d : 1→a running exclusive=/d", "renamed bind=/d", true),
+        ("db bind=/p/d : 1→a running exclusive=/p/d", "web bind=/p", false),
+        ("db volume=data image=redis", "renamed volume=data", true),
+        ("db x0 volume=data image=redis", "renamed volume=data", false),
+        ("db volume=data image=redis | old volume=data", "old volume=data image=next", false),
+        ("sidecar volume=data drover.accept_risks=two-writers", "db volume=data image=redis", false),
+        (
+            "db volume=data image=redis where=node.hostname==a",
+            "other volume=data where=node.hostname==b",
+            false,
+        ),
+        ("", "db x2 volume=data image=redis drover.accept_risks=separate-copies", false),
+        ("worker volume=data", "web x3 volume=data order=start-first", false),
+        ("", "web x3 bind=/d drover.host_directories=/d", false),
+    ] {
+        let expected = if is_refused { "two-writers" } else { "" };
+        assert_eq!(new_risks(&production(state), words), expected, "{state}: {words}");
+    }
+}
 
-    let found = control::risks(&testkit::notation::parse("db"), &spec("db image=other"), &facts);
+#[test]
+fn acceptance_for_a_stack_leaves_its_database_protected() {
+    let view = production(
+        "db volume=data image=redis order=start-first | agent volume=data | web x2 volume=files | other volume=own",
+    );
 
-    assert_eq!(found.iter().map(|open| open.is_new).collect::<Vec<_>>(), [false, true]);
+    let writers = view.services().filter(|it| control::is_second_writer(&view, &it.spec));
+
+    assert_eq!(Vec::from_iter(writers.map(|it| it.spec.name.as_str())), ["agent", "web"]);
+}
+
+#[test]
+fn note_is_one_line_of_the_command_that_causes_it() {
+    for (state, words, expected) in [
+        ("web volume=data", "web x2 volume=data", "share volume data; its replicas run on node a"),
+        ("web volume=data", "worker volume=data", "drover.access=exclusive"),
+        ("web x2 volume=data", "web x3 volume=data", "its replicas run on node a"),
+        ("web x2 volume=data", "web x2 volume=data image=next", ""),
+        ("", "db volume=data image=redis order=start-first", "stop the old task first"),
+        ("", "db publish=5432:5432", "port 5432 is published"),
+        ("db publish=5432:5432", "db publish=5432:5432 image=next", ""),
+        ("", "exporter bind=/", "lacks the logs and volumes"),
+        ("", "agent bind=/var/lib/docker", "lacks the logs and volumes"),
+        ("proxy bind=/run/docker.sock", "agent bind=/run/docker.sock", ""),
+    ] {
+        let view = production(&format!("bound data a:x=web.1 | {state}"));
+
+        let lines = control::risk_warnings(&view, &spec(words), &RiskFacts::default());
+
+        assert_eq!(lines.len(), usize::from(!expected.is_empty()), "{words}: {lines:?}");
+        assert!(lines.concat().contains(expected), "{words}: {lines:?}");
+        assert_eq!(new_risks(&view, words), "", "{words}");
+    }
+}
+
+#[test]
+fn unmounted_volume_is_abandoned_unless_it_is_empty_or_stays_in_use() {
+    for (state, expected) in [
+        ("app volume=data", "abandoned-data"),
+        ("app volume=data | web volume=data", ""),
+        ("app volume=data | web volume-ro=data", "abandoned-data"),
+        ("app volume=data image=redis | web volume=data", "abandoned-data"),
+        ("app volume=data | db volume=data image=redis", ""),
+        ("app x0 volume=data | node a empty=data", ""),
+    ] {
+        assert_eq!(
+            new_risks(&production(&format!("bound data a:x=app.1 | {state}")), "app"),
+            expected,
+            "{state}"
+        );
+    }
+}
+
+#[test]
+fn anonymous_database_is_a_risk_of_the_step_that_loses_it() {
+    let database = "db : 1→a running anonymous=/data exclusive=/data";
+    // The results are those with the preset, and with Swarm's defaults.
+    for (state, words, expected) in [
+        (database, "db", [false, false]),
+        (database, "db image=next", [false, true]),
+        ("node z | db : 1→a running anonymous=/data exclusive=/data", "db x0", [true, true]),
+        (database, "db volume=data", [true, true]),
+        (database, "db drover.anonymous_volumes=disposable", [true, true]),
+        (database, "db drover.anonymous_volumes=slot", [false, false]),
+        ("db : 1→a running anonymous=/data", "db volume=data", [false, false]),
+    ] {
+        let views = [production(state), testkit::notation::parse(&format!("node a | {state}"))];
+
+        assert_eq!(views.map(|view| new_risks(&view, words) == "anonymous-volume"), expected, "{words}");
+    }
 }
 
 #[tokio::test]
@@ -151,26 +242,6 @@ fn with_project_volumes(words: &str) -> ServiceSpec {
 }
 
 #[test]
-fn risks_of_project_volumes_have_remedies_that_apply() {
-    for (state, words, expected, remedy) in [
-        ("node a", "db global volume=data", "", ""),
-        ("node a | node b", "db global volume=data", "separate-copies", "network file system"),
-        ("node a | node b", "db global volume-ro=data", "separate-copies", "network file system"),
-        ("node a | node b", "db x2 volume=data", "separate-copies", "relative path"),
-        ("node a | node b | db x2", "db x2 volume-ro=data", "split-directory", "network file system"),
-        ("node a", "db x2 volume=data", "two-writers", "relative path"),
-        ("node a | bound data a:x=db.1 | db volume=data", "db", "abandoned-data", "mounts and constraints"),
-    ] {
-        let view = testkit::notation::parse(state);
-
-        let found = control::risks(&view, &with_project_volumes(words), &RiskFacts::default());
-
-        assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{state}: {words}");
-        assert!(found.iter().all(|open| open.finding.remedy.ends_with(remedy)), "{found:?}");
-    }
-}
-
-#[test]
 fn archive_is_needed_until_all_its_volumes_exist() {
     let view = testkit::notation::parse("node a volume=data");
     for (words, expected) in [
@@ -191,7 +262,7 @@ fn archive_is_needed_until_all_its_volumes_exist() {
 async fn reported_risks_are_bounded() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(spec("db")).await.unwrap();
-    let finding = |bytes: usize| model::RiskFinding::new(Risk::ChangedEnvironment, "a".repeat(bytes), "");
+    let finding = |bytes: usize| model::RiskFinding::new(Risk::AbandonedData, "a".repeat(bytes), "");
     let many: Vec<_> = (2000..=2048).map(finding).collect();
 
     cluster.control.report_risks("db", &[finding(2049)], &[]).await.unwrap_err();
@@ -242,7 +313,7 @@ async fn data_is_abandoned_unless_its_subpath_stays_at_its_path() {
 
 #[test]
 fn limit_per_node_does_not_separate_bound_replicas() {
-    let limited = spec("db x2 volume=data max=1");
+    let limited = spec("db x2 volume=data image=redis max=1");
     for (copies, expected) in [("a:x=db.1+db.2", "two-writers"), ("a:x=db.1 b:y=db.2", ""), ("a:x=db.1", "")]
     {
         let view =
@@ -255,7 +326,7 @@ fn limit_per_node_does_not_separate_bound_replicas() {
 }
 
 #[tokio::test]
-async fn host_path_instead_of_uploaded_files_is_a_risk_until_they_return() {
+async fn host_path_instead_of_uploaded_files_gets_a_note() {
     let mut bound = spec("db bind=/c stack=shop");
     bound.task.container.mounts[0].target = "/c".into();
     bound.task.container.mounts[0].read_only = true;
@@ -267,59 +338,8 @@ async fn host_path_instead_of_uploaded_files_is_a_risk_until_they_return() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(uploaded.clone()).await.unwrap();
 
-    update(&cluster, bound.clone()).await.unwrap();
-
     for (next, expected) in [(bound, "missing-directory"), (uploaded, "")] {
-        let found = control::risks(&cluster.view(), &next, &RiskFacts::default());
+        let found = control::notes(&cluster.view(), &next, &RiskFacts::default());
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected);
-    }
-}
-
-#[test]
-fn mount_that_lacks_the_files_of_drover_is_a_risk() {
-    for (mounts, with_host, with_drover) in [
-        ("bind=/var/lib/docker", true, false),
-        ("bind=/var/lib/docker/volumes/db/_data", true, false),
-        ("bind=/var/lib/docker/containers where=node.hostname==b", false, false),
-        ("bind=/var/lib/docker/app", false, false),
-        ("bind=/var/lib", true, true),
-        ("bind=/", true, true),
-        ("bind=/ bind=/var/lib/docker/containers", true, true),
-        ("bind=/ bind=/var/lib/docker/volumes/db", true, true),
-        ("bind=/ bind=/var/lib/docker/volumes/", true, false),
-        ("bind=/ bind=/var/lib/docker", true, false),
-    ] {
-        let found = ["node a", "node a plugin=DockerPaths:drover"].map(|node| {
-            let (view, spec) = (testkit::notation::parse(node), spec(&format!("agent {mounts}")));
-            control::risks(&view, &spec, &RiskFacts::default())
-                .iter()
-                .any(|it| it.finding.risk == Risk::DockerPaths)
-        });
-
-        assert_eq!(found, [with_host, with_drover], "{mounts}");
-    }
-}
-
-#[tokio::test]
-async fn docker_paths_is_advised_only_if_no_service_loses_files() {
-    let (logs, data) = ("bind=/var/lib/docker/containers", "bind=/var/lib/docker/volumes/old/_data");
-    let (both, elsewhere) = (format!("{logs} {data}"), format!("{data} where=node.hostname==elsewhere"));
-    for (own, other, expected) in [
-        (logs, logs, "daemon.json"),
-        (logs, elsewhere.as_str(), "daemon.json"),
-        (logs, data, "the files of db"),
-        (both.as_str(), logs, "the files of agent"),
-        (data, logs, "after copying"),
-        ("bind=/var", logs, "at //var/lib/docker"),
-    ] {
-        let cluster = Cluster::new().await;
-        cluster.propose_notation("node a").await;
-        cluster.control.create_service(spec(&format!("db {other}"))).await.unwrap();
-
-        let found = control::risks(&cluster.view(), &spec(&format!("agent {own}")), &RiskFacts::default());
-
-        let remedies: String = found.iter().map(|it| it.finding.remedy.as_str()).collect();
-        assert!(remedies.contains(expected), "{remedies}");
-        assert_eq!(remedies.contains("daemon.json"), expected == "daemon.json", "{remedies}");
     }
 }

@@ -155,7 +155,7 @@ async fn pause_applies_during_a_pending_update_and_other_edits_are_warned_about(
 }
 
 #[tokio::test]
-async fn run_as_a_side_effect_is_a_risk() {
+async fn run_as_a_side_effect_gets_a_note() {
     let cluster = Cluster::new().await;
     let mut paused = spec("a job=1/1 drover.schedule=@daily drover.schedule.paused=true");
     paused.labels.insert(label::PAUSE_ORIGIN.into(), "schedule-paused".into());
@@ -165,7 +165,7 @@ async fn run_as_a_side_effect_is_a_risk() {
     let rollback = RiskFacts { is_rollback: true, ..RiskFacts::default() };
     let docker = RiskFacts { is_docker_deployment: true, ..RiskFacts::default() };
 
-    for (words, facts, is_risk) in [
+    for (words, facts, has_note) in [
         ("a job=1/1", &update, true),
         ("a job=1/1 drover.schedule=@daily", &update, false),
         ("a job=1/1 drover.schedule=@daily", &rollback, true),
@@ -174,9 +174,9 @@ async fn run_as_a_side_effect_is_a_risk() {
         ("a job=1/1 drover.schedule=@hourly drover.schedule.paused=true", &rollback, false),
         ("b job=1/1 drover.schedule=@daily", &docker, false),
     ] {
-        let found = control::risks(&cluster.view(), &spec(words), facts);
+        let found = control::notes(&cluster.view(), &spec(words), facts);
 
         let is_found = found.iter().any(|it| it.is_new && it.finding.risk == model::Risk::UnplannedRun);
-        assert_eq!(is_found, is_risk, "{words}: {facts:?}");
+        assert_eq!(is_found, has_note, "{words}: {facts:?}");
     }
 }

@@ -127,26 +127,3 @@ async fn secret_of_a_queued_release_cannot_be_removed() {
     control.cancel_release("shop", queued.id).await.unwrap();
     control.remove_secret(SECRET, "key").await.unwrap();
 }
-
-#[tokio::test]
-async fn automatic_rollback_risks_only_a_secret_with_which_a_revision_has_succeeded() {
-    for (image, has_risk) in [("bad", false), ("v2", true)] {
-        let mut cluster = crate::planned_cluster::PlannedCluster::with(&["web image=v1"]).await;
-        let (control, web) = (cluster.manager.control.clone(), cluster.manager.service("web"));
-        let old = control.create_secret(SECRET, named("old")).await.unwrap();
-        let new = control.create_secret(SECRET, named("new")).await.unwrap();
-        let mut updated = with(web.spec.clone(), SECRET, new, "new");
-        updated.task.container.image = image.into();
-        control.update_service(web.id, web.meta.version, updated).await.unwrap();
-        cluster.run(20).await;
-
-        let facts = control::RiskFacts { is_rollback: true, is_automatic: true, ..Default::default() };
-        let risks = control::risks(&control.view(), &with(web.spec.clone(), SECRET, old, "old"), &facts);
-
-        assert_eq!(
-            risks.iter().any(|it| it.finding.risk == model::Risk::ReplacedSecret),
-            has_risk,
-            "{image}"
-        );
-    }
-}

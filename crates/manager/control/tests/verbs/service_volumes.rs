@@ -132,9 +132,9 @@ fn check_warning(view: &View, spec: &ServiceSpec, expected: Option<&str>) {
 }
 
 #[test]
-fn start_first_with_a_writable_volume_gets_a_warning() {
-    let warning = Some("the old and the new container write to volume data at the same time");
-    let words = "db volume=data order=start-first";
+fn start_first_with_a_database_gets_a_warning() {
+    let warning = Some("the old and the new task write to the database in volume data");
+    let words = "db image=redis volume=data order=start-first";
     let (new, existing) = (notation::parse("node a"), notation::parse(words));
     let (mut read_only, mut rollback) = (spec(words), spec(words));
     read_only.task.container.mounts[0].read_only = true;
@@ -158,7 +158,7 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
         ("node a | node b | web x0 volume=data", "web x2 volume=data", warning),
         ("node a | node b | node c | web x2 volume=data", "web x3 volume=data", None),
         ("node a volume=data | node b", "web x2 volume=data", None),
-        ("node a", "web x2 volume=data", Some("one copy")),
+        ("node a", "web x2 volume=data", Some("several tasks share")),
         ("node a | node b", "web x1 volume=data", None),
         ("node a | node b", "web x2 volume=data per-node", None),
         ("node a | node b", "web x2 volume=data-{{.Task.Slot}}", None),
@@ -169,13 +169,12 @@ fn replicas_that_get_separate_copies_get_a_warning_once() {
 }
 
 #[test]
-fn replicas_that_will_share_a_copy_get_a_warning() {
-    let warning = Some("several replicas write to one copy of volume data");
+fn replicas_that_will_share_a_database_get_a_warning() {
+    let warning = Some("several replicas write to the database in volume data");
     let (one, two) = ("bound data a:x=db.1", "bound data a:x=db.1 b:y=db.2");
     for (cluster, words, expected) in [
         (format!("{one} | db x1 volume=data"), "db x2 volume=data", warning),
         (format!("{one} | db x1 volume=data max=1"), "db x2 volume=data max=1", None),
-        (format!("{one} | db x2 volume=data"), "db x2 volume=data image=other", None),
         (format!("{one} | db x0 volume=data"), "db x1 volume=data", None),
         (format!("{two} | db x1 volume=data"), "db x2 volume=data", None),
         (format!("{two} | db x2 volume=data"), "db x3 volume=data", None),
@@ -184,7 +183,7 @@ fn replicas_that_will_share_a_copy_get_a_warning() {
     ] {
         check_warning(
             &notation::parse(&format!("node a | node b | node c | {cluster}")),
-            &spec(words),
+            &spec(&format!("{words} image=redis")),
             expected,
         );
     }
@@ -228,7 +227,7 @@ fn directory_of_the_host_gets_a_warning_unless_a_constraint_chooses_the_node() {
 }
 
 #[test]
-fn single_replica_on_a_network_file_system_needs_fencing() {
+fn database_on_a_network_file_system_needs_fencing() {
     let on_nfs = |words: &str| {
         let mut spec = spec(words);
         let driver = Some(("local".to_owned(), [("type".to_owned(), "nfs".to_owned())].into()));
@@ -236,25 +235,12 @@ fn single_replica_on_a_network_file_system_needs_fencing() {
             MountKind::Volume(VolumeOptions { driver, ..Default::default() });
         spec
     };
-    let (view, mut fenced) = (notation::parse("node a | node b"), on_nfs("db x1 volume=data"));
+    let (view, mut fenced) = (notation::parse("node a | node b"), on_nfs("db image=redis volume=data"));
     fenced.labels.insert(label::FENCING_TIMEOUT.name.into(), "30s".into());
 
-    check_warning(&view, &on_nfs("db x1 volume=data"), Some("risk unfenced-volume"));
-    check_warning(&view, &on_nfs("db x2 volume=data"), None);
+    check_warning(&view, &on_nfs("db image=redis volume=data"), Some("if its node is cut off"));
+    check_warning(&view, &on_nfs("web volume=data"), None);
     check_warning(&view, &fenced, None);
-}
-
-#[test]
-fn renamed_service_gets_a_warning_while_the_former_one_runs() {
-    let warning = Some("the same program writes to volume data in service db");
-    for (cluster, expected) in [
-        ("db volume=data image=postgres:15", warning),
-        ("db x0 volume=data image=postgres:15", None),
-        ("db volume=data image=backup", None),
-        ("db volume=other image=postgres:15", None),
-    ] {
-        check_warning(&notation::parse(cluster), &spec("pg volume=data image=postgres:16"), expected);
-    }
 }
 
 #[test]
@@ -280,16 +266,10 @@ fn per_node_names_the_data_that_replicas_may_leave_behind() {
 
 #[test]
 fn options_that_would_not_take_effect_get_a_warning() {
-    let view = notation::parse("node a volume=files mounted=share | app volume=new");
-    let automatic = with_device("app volume=new on-failure=rollback", "/new");
+    let view = notation::parse("node a volume=files mounted=share");
 
-    check_warning(&view, &spec("db volume=share"), Some("options of volume share on node a stay in effect"));
-    check_warning(
-        &view,
-        &with_device("db volume=files", "/new"),
-        Some("cannot be applied to volume files on node a"),
-    );
-    check_warning(&view, &automatic, Some("an automatic rollback does not remove"));
+    check_warning(&view, &spec("db volume=share"), Some("volume share on node a keeps other"));
+    check_warning(&view, &with_device("db volume=files", "/new"), Some("volume files on node a keeps other"));
     check_warning(&view, &with_device("db volume=share", "/new"), None);
 }
 

@@ -213,7 +213,7 @@ async fn scaled_service_returns_to_its_previous_release() {
 }
 
 #[tokio::test]
-async fn rollback_that_undoes_only_a_scaling_is_a_risk() {
+async fn rollback_that_undoes_only_a_scaling_gets_a_note() {
     let mut cluster = PlannedCluster::with(&["web image=v1"]).await;
     for words in ["web image=v2", "web image=v2 x2"] {
         cluster.update(words).await;
@@ -224,13 +224,14 @@ async fn rollback_that_undoes_only_a_scaling_is_a_risk() {
     cluster.manager.put(vec![store::Change::Put(settings.into())]).await;
     let (control, service) = (&cluster.manager.control, cluster.manager.service("web"));
 
-    let refused = control.rollback_service(service.id, service.meta.version).await.unwrap_err();
+    let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
+    let warnings =
+        control::risk_warnings(&control.view(), service.previous_spec().unwrap().0, &facts).concat();
 
-    assert!(refused.message.contains("risk unchanged-version"), "{refused}");
+    assert!(warnings.contains("undoes only the scaling"), "{warnings}");
     let advised = RollbackTarget::Service { name: "web".into(), number: 1 };
     control.plan_rollback(&cluster.manager.view(), &advised).unwrap();
-    let accepting = control.clone().with_accepted_risks([Risk::UnchangedVersion].into());
-    accepting.rollback_service(service.id, service.meta.version).await.unwrap();
+    control.rollback_service(service.id, service.meta.version).await.unwrap();
     assert_eq!(cluster.manager.service("web").spec.replicas(), Some(1));
 }
 

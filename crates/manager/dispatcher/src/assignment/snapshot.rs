@@ -218,6 +218,9 @@ impl Snapshot {
     /// expanded.
     fn hostname(&self, task: &Task, spec: &TaskTemplate, host: NodeId) -> String {
         let hostname = &spec.task.container.hostname;
+        if hostname.is_empty() {
+            return engine_json::inherited_hostname(task).unwrap_or_default();
+        }
         let description = self.view.node(host).and_then(|node| node.description.as_deref());
         let Some(description) = description.filter(|_| hostname.contains("{{")) else {
             return hostname.clone();

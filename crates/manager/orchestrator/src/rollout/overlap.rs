@@ -74,7 +74,10 @@ pub(super) fn remaining(
         // Only a running rollout stops it for another version. An eviction moves it.
         return Overlap::Open;
     }
-    if config.order == UpdateOrder::StopFirst {
+    // The node has found a database after the update began, and does not start the new task beside the old one.
+    let is_exclusive =
+        old.node == new.node && [old, new].iter().any(|it| service_plan.view().is_exclusive_server(it));
+    if config.order == UpdateOrder::StopFirst || is_exclusive {
         return Overlap::Over;
     }
     if !new.is_in_service() {

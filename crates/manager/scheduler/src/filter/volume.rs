@@ -36,7 +36,12 @@ impl Filter for Volumes {
             .map(|volume| explain(view, volume, &node.node))
             .map(|found| (found.reason, found.help))
             .unzip();
-        Reason::new(reasons.join(", and "), helps.join("; "))
+        let mut help = helps.join("; ");
+        let spec = view.service(request.service).map(|service| &service.spec);
+        if spec.is_some_and(|spec| view.keeps_one_copy(spec) && spec.replicas() > Some(1)) {
+            help += "; to share files between nodes, keep them on NFS or in object storage";
+        }
+        Reason::new(reasons.join(", and "), help)
     }
 }
 

@@ -13,7 +13,7 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
     let view = draft.view();
     let mut bindings = Bindings::new(view);
     for service in affected_services(view, touched).into_iter().filter_map(|id| view.service(id)) {
-        if !service.spec.binds_volumes() {
+        if !view.binds_replicas(&service.spec) {
             continue;
         }
         let tasks: Vec<&Arc<Task>> = match touched.only_slots(service.id) {
@@ -46,7 +46,7 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
     // A job that has ended follows the services that share its directory, and a removed slot needs none.
     let has_left = task.desired_state == TaskState::Remove || task.is_job && task.status.state.is_terminal();
     if let Some(template) = view.template(task.template_id()).filter(|_| !has_left) {
-        for path in service.spec.bound_directories_of(&template.task.container.mounts) {
+        for path in view.bound_directories(&service.spec, &template.task.container.mounts) {
             if bindings
                 .get(&path)
                 .is_none_or(|binding| binding.node_of(replica.name(), replica.slot).is_none())
@@ -70,8 +70,8 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
 }
 
 fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {
-    let all = || view.services_binding_volumes().iter().map(|service| service.id).collect();
-    let Touched::Only { services, nodes, networks: _, cluster: _ } = touched else { return all() };
+    let all = || view.services().map(|service| service.id).collect();
+    let Touched::Only { services, nodes, networks: _, cluster: false } = touched else { return all() };
     let on_nodes = nodes.iter().flat_map(|node| view.tasks_on_node(*node)).map(|task| task.service);
     services.keys().copied().chain(on_nodes).collect()
 }

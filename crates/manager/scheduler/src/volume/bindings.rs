@@ -34,6 +34,12 @@ impl<'a> Bindings<'a> {
         self.changed.get(name).or_else(stored).filter(|binding| !binding.copies.is_empty())
     }
 
+    /// Returns `true` if a volume is not bound, and no node has files under its name.
+    pub(crate) fn is_unused(&self, name: &str) -> bool {
+        let mut copies = self.view.nodes().filter_map(|node| node.volume(name));
+        self.get(name).is_none() && copies.all(|copy| copy.content == model::VolumeContent::Empty)
+    }
+
     /// Records the placement of a task, and returns the copy that it must find on its node.
     pub(crate) fn place(
         &mut self,

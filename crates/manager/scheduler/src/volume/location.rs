@@ -52,7 +52,8 @@ pub(crate) fn requirements(
     slot: u32,
 ) -> Vec<VolumeRequirement> {
     let view = bindings.view();
-    let Some(service) = view.service(spec.source_service()).filter(|service| service.spec.binds_volumes())
+    let Some(service) =
+        view.service(spec.source_service()).filter(|service| view.binds_replicas(&service.spec))
     else {
         return Vec::new();
     };
@@ -66,7 +67,7 @@ pub(crate) fn requirements(
         };
         VolumeRequirement { name, location }
     };
-    binding_names(&service.spec, spec, slot).into_iter().map(requirement).collect()
+    binding_names(view, &service.spec, spec, slot).into_iter().map(requirement).collect()
 }
 
 /// The search for the data of one replica in one volume.

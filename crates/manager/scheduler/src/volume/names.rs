@@ -45,8 +45,8 @@ pub(crate) fn is_single_replica(service: &Service) -> bool {
 }
 
 /// Returns the names of all bindings of a slot: its host directories, and its volumes.
-pub fn binding_names(service: &ServiceSpec, spec: &TaskTemplate, slot: u32) -> Vec<String> {
-    let mut names = service.bound_directories_of(&spec.task.container.mounts);
+pub fn binding_names(view: &View, service: &ServiceSpec, spec: &TaskTemplate, slot: u32) -> Vec<String> {
+    let mut names = view.bound_directories(service, &spec.task.container.mounts);
     names.extend(bound_volume_names(spec, slot));
     names
 }

@@ -8,8 +8,8 @@ use client::{Context, Error, Route};
 use compose::{ProjectMount, Stack};
 use engine_json::container::{VolumeCopy, VolumeCopyList};
 use engine_json::{
-    HostPathQuery, HostPaths, HostPathsRequest, Mount, NodePaths, PathKind, PathStatus, Service, ServiceSpec,
-    StackProject,
+    ClusterInfo, HostPathQuery, HostPaths, HostPathsRequest, Mount, NodePaths, PathKind, PathStatus, Risk,
+    Service, ServiceSpec, StackProject,
 };
 use http::StatusCode;
 use image_reference::{Digest, ProjectArchive};
@@ -143,6 +143,7 @@ pub(super) async fn gather(
     stack: &Stack,
     current: &StackState,
     removed: &[Service],
+    cluster: &ClusterInfo,
 ) -> Result<Facts> {
     let names = Names::new(&stack.name, &stack.project_mounts.dir, &stack.project_mounts.mounts);
     let copies: VolumeCopyList = context.engine.get(Route::new("/drover/volumes")).await?;
@@ -151,11 +152,15 @@ pub(super) async fn gather(
         let service = stack.services.iter().find(|service| service.spec.name == mount.service);
         let placement = service.and_then(|service| service.spec.task_template.placement.clone());
         queries.push(HostPathQuery { placement, paths: Vec::new() });
+        let kind = tree::kind(&mount.source);
+        // A file that several replicas mount is configuration.
+        let binds_several = kind != PathKind::File && super::protects_volumes(cluster);
         sources.push(Source {
             mount: mount.clone(),
-            kind: tree::kind(&mount.source),
+            kind,
             digest: file_digest(mount),
-            is_single: service.is_some_and(|service| is_single(service, current)),
+            is_single: service
+                .is_some_and(|it| is_single(it, current) || binds_several && keeps_one_copy(it, current)),
             eligible: BTreeSet::new(),
         });
     }
@@ -224,7 +229,19 @@ fn file_digest(mount: &ProjectMount) -> Option<String> {
     Some(Digest::of(&std::fs::read(&mount.source).ok()?).to_string())
 }
 
-fn is_single(service: &compose::Service, current: &StackState) -> bool {
+/// Returns `true` if a cluster that protects volumes binds the several replicas of a service to one node.
+fn keeps_one_copy(service: &compose::Service, current: &StackState) -> bool {
+    let spec = &service.spec;
+    let inherited =
+        current.service(&spec.name).filter(|_| !spec.labels.contains_key(label::ACCEPT_RISKS.name));
+    let accepted = Risk::accepted_in(&inherited.map_or(spec, |it| &it.spec).labels);
+    super::has_several_replicas(service, current)
+        && !accepted.contains(&Risk::SeparateCopies)
+        && !accepted.contains(&Risk::SplitDirectory)
+        && spec.task_template.placement.as_ref().is_none_or(|placement| placement.max_replicas == 0)
+}
+
+pub(super) fn is_single(service: &compose::Service, current: &StackState) -> bool {
     let spec = &service.spec;
     let scaled = current.service(&spec.name).filter(|_| !service.has_replicas()).map_or(spec, |it| &it.spec);
     is_single_spec(spec, scaled)

@@ -5,8 +5,8 @@ use compose::{Problem, ProjectMount, Stack};
 use engine_json::{HostPathQuery, Info, NodePaths};
 
 use super::facts::{BATCH_SIZE, has, lacks, query};
-use super::is_supported;
 use super::report::node_names;
+use super::{cluster_of, has_project_files};
 
 /// Returns a warning for each such mount, or a general one if the nodes cannot be asked.
 pub(in crate::stack) async fn warnings(context: &Context, stack: &Stack, info: &Info) -> Vec<Problem> {
@@ -16,7 +16,7 @@ pub(in crate::stack) async fn warnings(context: &Context, stack: &Stack, info: &
 
 async fn ask_nodes(context: &Context, stack: &Stack, info: &Info) -> Option<Vec<Problem>> {
     let mounts = &stack.project_mounts.host_paths;
-    if mounts.is_empty() || !is_supported(context, info).await.ok()? {
+    if mounts.is_empty() || !has_project_files(&cluster_of(context, info).await.ok()?) {
         return None;
     }
     let mut warnings = Vec::new();

@@ -140,10 +140,6 @@ impl Images for FakeEngine {
         Ok(json::ImagesPruned { images_deleted, space_reclaimed: 2_000_000, warnings: Vec::new() })
     }
 
-    async fn remote_image_volumes(&self, _: &str, _: json::RegistryAuth) -> Result<Vec<String>, ApiError> {
-        Ok(Vec::new())
-    }
-
     async fn distribution(
         &self,
         reference: &str,

@@ -89,7 +89,7 @@ impl Manager {
         control::stack_record(&self.view(), "s").paths.into_iter().map(Into::into).collect()
     }
 
-    /// Writes the services of a deployment, and returns the risks for their data.
+    /// Writes the services of a deployment, and returns the risks and notes for their data.
     pub(super) fn deploy(&mut self, specs: &[ServiceSpec], files: &ProjectFiles) -> Vec<OpenRisk> {
         let mut facts =
             RiskFacts { deployment: Some(Arc::new(files.deployment(specs))), ..RiskFacts::default() };
@@ -106,6 +106,7 @@ impl Manager {
     pub(super) fn write(&mut self, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
         let view = self.view();
         let mut risks = control::risks(&view, &parsed(spec), facts);
+        risks.extend(control::notes(&view, &parsed(spec), facts));
         risks.retain(|it| matches!(it.finding.risk, Risk::AbandonedData | Risk::MissingDirectory));
         self.store(control::record_paths(&view, &[Change::Put(self.service(spec).into())]));
         let old = self.services.insert(spec.name.clone(), spec.clone());

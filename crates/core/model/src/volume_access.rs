@@ -1,0 +1,226 @@
+//! Decides whether a mounted directory is shared or exclusive.
+//!
+//! The decision is the same for named, anonymous and project volumes, and for host directories. Nodes make it with the
+//! files, and report it. Managers make it without the files, so that they know a usual database before its first start.
+
+use std::path::Path;
+
+use crate::{ContainerSpec, Labels, Mount, MountKind};
+
+/// Files at the top of a directory that only one server may use. Users can create the first one themselves.
+///
+/// SQLite is left out, since its locks let the processes of one host share a file. So is `dump.rdb`, which Redis also
+/// writes when it is only a cache.
+pub const DATABASE_FILES: &[&str] = &[
+    ".drover-exclusive",
+    "PG_VERSION",
+    "ibdata1",
+    "aria_log_control",
+    "WiredTiger",
+    "appendonlydir",
+    "appendonly.aof",
+    "mnesia",
+    "node.lock",
+    "meta.properties",
+    "member/wal",
+    "chunks_head",
+    "influxd.bolt",
+    "COCKROACHDB_VERSION",
+    "databases/store_lock",
+    ".minio.sys",
+];
+
+/// The targets at which the usual images keep a database, some in a subdirectory. They also apply to derived images,
+/// whose names say nothing.
+const DATABASE_TARGETS: &[&str] = &[
+    "/var/lib/postgresql",
+    "/var/lib/postgresql/data",
+    "/var/lib/mysql",
+    "/var/lib/rabbitmq/mnesia",
+    "/var/lib/cassandra",
+    "/var/lib/clickhouse",
+    "/var/lib/influxdb",
+    "/var/lib/kafka/data",
+    "/var/opt/mssql",
+    "/opt/couchdb/data",
+    "/usr/share/elasticsearch/data",
+    "/usr/share/opensearch/data",
+    "/bitnami/postgresql",
+    "/bitnami/mariadb",
+    "/bitnami/mysql",
+    "/bitnami/mongodb",
+];
+
+/// Images with a database at a target that other programs use too.
+const DATABASE_IMAGES: &[(&str, &str)] = &[
+    ("mongo", "/data/db"),
+    ("rabbitmq", "/var/lib/rabbitmq"),
+    ("redis", "/data"),
+    ("valkey", "/data"),
+    ("minio", "/data"),
+    ("neo4j", "/data"),
+    ("prometheus", "/prometheus"),
+];
+
+/// The number of servers that may write to a directory. A *server* is a task that is not part of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum VolumeAccess {
+    /// Any number, as for uploads, static files and sockets.
+    Shared,
+    /// One at a time, as for a database.
+    Exclusive,
+}
+
+impl VolumeAccess {
+    /// Returns the access that the labels of a volume declare.
+    pub fn declared_in(labels: &Labels) -> Option<Self> {
+        match label::VOLUME_ACCESS.text_in(labels)? {
+            "shared" => Some(Self::Shared),
+            "exclusive" => Some(Self::Exclusive),
+            _ => None,
+        }
+    }
+}
+
+/// What a directory is known to contain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DirectoryContent {
+    /// Nothing, or the files have not been seen.
+    Empty,
+    /// One of [`DATABASE_FILES`].
+    Database,
+    OtherFiles,
+}
+
+/// A directory as one container mounts it.
+#[derive(Debug, Clone, Copy)]
+pub struct MountedDirectory<'a> {
+    pub declared: Option<VolumeAccess>,
+    pub content: DirectoryContent,
+    pub is_anonymous: bool,
+    pub target: &'a str,
+    pub image: &'a str,
+    pub env: &'a [String],
+}
+
+impl MountedDirectory<'_> {
+    /// Returns the access by the user's declaration, by the files, or by the image and the target.
+    pub fn access(&self) -> VolumeAccess {
+        if let Some(declared) = self.declared {
+            return declared;
+        }
+        let is_database = match self.content {
+            DirectoryContent::Database => true,
+            // Caches and the clients of a database have its image too, and leave its `VOLUME` anonymous.
+            DirectoryContent::Empty if self.is_anonymous => false,
+            DirectoryContent::OtherFiles if self.is_anonymous => self.has_database_target(),
+            DirectoryContent::Empty | DirectoryContent::OtherFiles => {
+                self.has_database_target() || self.has_database_image()
+            }
+        };
+        if is_database { VolumeAccess::Exclusive } else { VolumeAccess::Shared }
+    }
+
+    fn has_database_target(&self) -> bool {
+        DATABASE_TARGETS.contains(&self.target.trim_end_matches('/'))
+    }
+
+    fn has_database_image(&self) -> bool {
+        let name_and_tag = self.image.rsplit('/').next().unwrap_or_default();
+        let name = name_and_tag.split([':', '@']).next().unwrap_or_default();
+        if name == "postgres" {
+            let data_dir = self.env.iter().find_map(|variable| variable.strip_prefix("PGDATA="));
+            return data_dir.is_some_and(|path| Path::new(path).starts_with(self.target));
+        }
+        DATABASE_IMAGES.contains(&(name, self.target.trim_end_matches('/')))
+    }
+}
+
+impl ContainerSpec {
+    /// Returns the access of a mount as far as the spec shows it, without the files.
+    pub fn access_of(&self, mount: &Mount) -> VolumeAccess {
+        let declared = match &mount.kind {
+            MountKind::Volume(options) => VolumeAccess::declared_in(&options.labels),
+            MountKind::Bind(_) => None,
+            MountKind::Tmpfs(_) | MountKind::Image { .. } => return VolumeAccess::Shared,
+        };
+        let directory = MountedDirectory {
+            declared,
+            content: DirectoryContent::Empty,
+            is_anonymous: mount.source.is_empty(),
+            target: &mount.target,
+            image: &self.image,
+            env: &self.env,
+        };
+        directory.access()
+    }
+}
+
+/// What a node has found in the writable mounts of a task, by their targets.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MountReport {
+    pub exclusive: Vec<String>,
+    pub anonymous: Vec<String>,
+}
+
+impl MountReport {
+    /// Returns `true` if the directory at a target is exclusive.
+    pub fn is_exclusive(&self, target: &str) -> bool {
+        self.exclusive.iter().any(|exclusive| Path::new(exclusive) == Path::new(target))
+    }
+
+    /// Returns the targets of the anonymous volumes that hold a database.
+    pub fn exclusive_anonymous(&self) -> impl Iterator<Item = &String> {
+        self.anonymous.iter().filter(|target| self.is_exclusive(target))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::DirectoryContent::{Database, Empty, OtherFiles};
+    use super::VolumeAccess::{Exclusive, Shared};
+    use super::*;
+
+    const UPLOADS: MountedDirectory<'static> = MountedDirectory {
+        declared: None,
+        content: OtherFiles,
+        is_anonymous: false,
+        target: "/uploads",
+        image: "shop",
+        env: &[],
+    };
+
+    #[test]
+    fn only_evidence_of_a_database_makes_a_directory_exclusive() {
+        let env = ["PGDATA=/pg/data".to_owned()];
+        // The last two columns are the results for a named and for an anonymous volume.
+        for (image, target, content, expected) in [
+            ("shop", "/data", Empty, [Shared, Shared]),
+            ("shop", "/data", OtherFiles, [Shared, Shared]),
+            ("shop", "/data", Database, [Exclusive, Exclusive]),
+            ("shop_db", "/var/lib/mysql/", Empty, [Exclusive, Shared]),
+            ("postgres:18", "/var/lib/postgresql", OtherFiles, [Exclusive, Exclusive]),
+            ("postgres", "/var/run/postgresql", OtherFiles, [Shared, Shared]),
+            ("postgres", "/pg", Empty, [Exclusive, Shared]),
+            ("shop", "/pg", OtherFiles, [Shared, Shared]),
+            ("localhost:5000/mongo:7@sha256:0", "/data/db", Empty, [Exclusive, Shared]),
+            ("mongo", "/data/configdb", Empty, [Shared, Shared]),
+            ("mongo-express", "/data/db", Empty, [Shared, Shared]),
+            ("redis", "/data", OtherFiles, [Exclusive, Shared]),
+        ] {
+            let named = MountedDirectory { content, target, image, env: &env, ..UPLOADS };
+            let anonymous = MountedDirectory { is_anonymous: true, ..named };
+
+            assert_eq!([named.access(), anonymous.access()], expected, "{named:?}");
+        }
+    }
+
+    #[test]
+    fn declaration_takes_precedence_over_the_files() {
+        assert_eq!(MountedDirectory { declared: Some(Exclusive), ..UPLOADS }.access(), Exclusive);
+        assert_eq!(
+            MountedDirectory { declared: Some(Shared), content: Database, ..UPLOADS }.access(),
+            Shared
+        );
+    }
+}

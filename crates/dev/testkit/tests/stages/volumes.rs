@@ -1,0 +1,117 @@
+//! Where replicas run with their volumes, and what they inherit.
+
+use model::Task;
+use store::Touched;
+use testkit::{Stage, TestCluster, apply_event, notation};
+
+const STAGES: &[Stage] =
+    &[scheduler::reconcile_bindings, orchestrator::plan, allocator::plan, scheduler::plan];
+/// The node `a` is the busier one, so that a task without a reason to stay goes to `b`.
+const NODES: &str = "node a | node b | other : 1→a running";
+
+/// Plans before the first event, and after each.
+fn run(cluster: &str, events: &[&str]) -> TestCluster {
+    let mut cluster = TestCluster::parse(&format!("{NODES} | {cluster}"));
+    for event in ["pass 0s"].iter().chain(events) {
+        apply_event(&mut cluster, "pass 0.1s");
+        apply_event(&mut cluster, event);
+        cluster.apply(&cluster.plan_stages(STAGES, &Touched::Everything));
+    }
+    cluster
+}
+
+fn live_tasks(cluster: &TestCluster) -> Vec<&Task> {
+    let service = cluster.view.service_by_name("app").expect("each case has this service");
+    cluster.view.tasks_of_service(service.id).map(|task| &**task).filter(|task| task.is_live()).collect()
+}
+
+/// Returns the sorted nodes of the live tasks, with `-` for one that waits.
+fn nodes(cluster: &str, events: &[&str]) -> String {
+    let name =
+        |task: &Task| task.node.map_or("-".to_owned(), |node| notation::name_from_id_bits(node.bits()));
+    let mut names: Vec<String> = live_tasks(&run(cluster, events)).into_iter().map(name).collect();
+    names.sort();
+    names.concat()
+}
+
+#[test]
+fn one_name_is_one_copy_unless_the_service_asks_for_several() {
+    for (settings, expected) in [
+        ("volume=data", "bb"),
+        ("bind=/data drover.host_directories=/data", "bb"),
+        ("bind=/data drover.host_directories=/data drover.accept_risks=split-directory", "ab"),
+        ("volume=data drover.accept_risks=separate-copies", "ab"),
+        ("volume=data drover.volumes=per-node", "ab"),
+        ("volume=data-{{.Task.Slot}}", "ab"),
+    ] {
+        assert_eq!(nodes(&format!("cluster production | app x2 {settings}"), &[]), expected, "{settings}");
+        assert_eq!(nodes(&format!("cluster | app x2 {settings}"), &[]), "ab", "{settings}");
+    }
+}
+
+#[test]
+fn empty_volumes_of_several_nodes_become_one_copy() {
+    assert_eq!(
+        nodes("cluster production | node c empty=data | node d empty=data | app x2 volume=data", &[]),
+        "cc"
+    );
+}
+
+#[test]
+fn scaling_stays_with_a_host_directory_and_moves_no_replica() {
+    let settings = "bind=/data drover.host_directories=/data";
+    let spread = format!("cluster production | app x2 {settings} : 1→a running, 2→b running");
+
+    assert_eq!(nodes(&format!("cluster production | app x3 {settings} : 1→a running"), &[]), "aaa");
+    assert_eq!(nodes(&spread, &["app.1 failed", "app.2 failed"]), "ab");
+}
+
+#[test]
+fn replica_prefers_the_node_of_its_anonymous_volume_and_waits_for_that_of_a_database() {
+    let (update, database) = ("service app v2", "anonymous=/data exclusive=/data");
+    for (settings, mounts, events, expected) in [
+        ("", database, &[update][..], "b"),
+        ("production", "", &[update], "b"),
+        ("production", "anonymous=/tmp", &[update], "a"),
+        ("production", "anonymous=/tmp", &[update, "app.1 rejected", "service app v3"], "a"),
+        ("production", "anonymous=/tmp", &["node a down"], "b"),
+        ("production", database, &["node a down"], "-"),
+        ("production", database, &["node a drain", "node a"], "a"),
+        ("production", database, &["node a down", "remove node a"], "b"),
+        ("production", database, &["service app v2 drover.anonymous_volumes=disposable"], "b"),
+    ] {
+        let cluster = format!("cluster {settings} | app : 1→a running {mounts}");
+
+        assert_eq!(nodes(&cluster, events), expected, "{cluster} {events:?}");
+    }
+}
+
+#[test]
+fn database_stops_first_whatever_its_order_is() {
+    for (settings, labels, mounts, expected) in [
+        ("production", "", "exclusive=/data", 1),
+        ("production", "", "", 2),
+        ("production", "drover.accept_risks=two-writers", "exclusive=/data", 2),
+        ("", "", "exclusive=/data", 2),
+    ] {
+        let cluster =
+            format!("cluster {settings} | app v2 order=start-first {labels} : 1→a running v1 {mounts}");
+
+        assert_eq!(live_tasks(&run(&cluster, &[])).len(), expected, "{cluster}");
+    }
+}
+
+#[test]
+fn bound_replica_keeps_its_host_name() {
+    let hostnames = |cluster: &str, events: &[&str]| {
+        Vec::from_iter(live_tasks(&run(cluster, events)).iter().map(|task| task.inherited().hostname_id))
+    };
+    let (new, existing) =
+        ("cluster | app x2 volume=data", "cluster | app volume=data : 1→a running exclusive=/data");
+    let first = hostnames(new, &[]);
+
+    assert_ne!(first[0], first[1]);
+    assert_eq!(hostnames(new, &["app.1 running", "app.1 failed"]), first);
+    assert_eq!(hostnames(existing, &["app.1 failed"]), [Some(live_tasks(&run(existing, &[]))[0].id)]);
+    assert_eq!(hostnames("cluster | app", &[]), [None]);
+}

@@ -1,0 +1,298 @@
+//! The writers of a volume or host directory: one server if it is exclusive, and otherwise any number.
+
+use std::path::Path;
+
+use model::{
+    Mode, Mount, MountKind, Node, Risk, RiskFinding, Service, ServiceSpec, Task, UpdateOrder, VolumeAccess,
+    VolumeBinding, describe_binding,
+};
+use store::View;
+
+use super::volume::matches_constraints;
+use super::{OpenRisk, RiskFacts, accepts, current_spec, replaces_tasks};
+use crate::volume_binding::node_name;
+use crate::volume_name::short_list;
+
+/// A directory that a spec mounts.
+struct Directory<'a> {
+    view: &'a View,
+    spec: &'a ServiceSpec,
+    mount: &'a Mount,
+    /// The stored services that mount it, which may include that of the spec.
+    users: Vec<&'a Service>,
+}
+
+pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
+    let mut found = Vec::new();
+    let mut add = |text: String, remedy: &str, is_new: bool| {
+        found.push(OpenRisk { finding: RiskFinding::new(Risk::TwoWriters, text, remedy), is_new });
+    };
+    for directory in Directory::written_by(view, spec).into_iter().filter(Directory::is_exclusive) {
+        let (name, former) = (directory.name(), directory.former_spec());
+        if directory.has_several_replicas(spec) {
+            let is_new = former.is_none_or(|it| {
+                replicas_max(it) < replicas_max(spec) || !directory.has_several_replicas(it)
+            });
+            add(format!("several replicas write to the database in {name}"), "keep one replica", is_new);
+        }
+        if has_start_first(spec) && !view.protects_volumes() {
+            let text = format!("with start-first, the old and the new task write to the database in {name}");
+            let is_new = !former.is_some_and(has_start_first) || replaces_tasks(view, spec);
+            add(text, "use stop-first for updates and rollbacks", is_new);
+        }
+        for other in directory.other_servers() {
+            // A sidecar and its database may be stopped and started again.
+            let are_databases = directory.is_database_of(spec) && directory.is_database_of(other);
+            let is_new = former.is_none_or(|it| replicas_max(it) == 0 && are_databases);
+            let sidecar = if directory.is_sidecar_of(other) { &spec.name } else { &other.name };
+            if is_new || facts.is_diagnosis && *sidecar == spec.name {
+                let remedy = format!(
+                    "after a rename, remove the former service, as with `stack deploy --prune`; if {sidecar} is a \
+                     sidecar, make its mount read-only, or accept the risk for {sidecar}"
+                );
+                add(format!("service {} also writes to the database in {name}", other.name), &remedy, is_new);
+            }
+        }
+    }
+    found
+}
+
+/// Returns `true` if an acceptance of `two-writers` for a whole stack is meant for this service. The view has all
+/// services of the stack. A database keeps its protection unless its own tasks are the writers.
+pub fn is_second_writer(view: &View, spec: &ServiceSpec) -> bool {
+    let (exclusive, shared): (Vec<_>, Vec<_>) =
+        Directory::written_by(view, spec).into_iter().partition(Directory::is_exclusive);
+    if exclusive.is_empty() {
+        // Nodes may yet find a database in one of them.
+        return !shared.is_empty() && shared.iter().all(|it| it.writer_count(Some(spec)) > 1);
+    }
+    has_start_first(spec) && !view.protects_volumes()
+        || exclusive.iter().any(|it| {
+            it.has_several_replicas(spec)
+                || it.other_servers().into_iter().any(|other| it.is_sidecar_of(other))
+        })
+}
+
+/// Returns the names of the exclusive directories of a server, among the selected mounts.
+pub(super) fn databases(view: &View, spec: &ServiceSpec, is_selected: fn(&Mount) -> bool) -> Option<String> {
+    let all = Directory::written_by(view, spec);
+    short_list(
+        all.iter().filter(|it| is_selected(it.mount) && it.is_exclusive()).map(Directory::name).collect(),
+    )
+}
+
+/// Names the shared directories that get their second writer, or else the node of further replicas.
+pub(super) fn note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
+    let mut shared = Directory::written_by(view, spec);
+    // Other host paths are mostly sockets and devices.
+    shared.retain(|it| {
+        (it.mount.named_volume().is_some() || it.binding_name().is_some()) && !it.is_exclusive()
+    });
+    let place = shared.iter().find_map(Directory::describe_place);
+    shared.retain(|it| {
+        it.declared().is_none() && it.writer_count(it.former_spec()) <= 1 && it.writer_count(Some(spec)) > 1
+    });
+    let names = short_list(shared.iter().map(Directory::name).collect());
+    if let Some(names) = names.filter(|_| !accepts(view, spec, Risk::TwoWriters)) {
+        let place = place.map(|place| format!("; {place}")).unwrap_or_default();
+        let remedy = format!(
+            "if only one may write there, declare that with the volume label {}=exclusive or a file .drover-exclusive",
+            label::VOLUME_ACCESS.name
+        );
+        return Some(RiskFinding::new(
+            Risk::TwoWriters,
+            format!("several tasks share {names}{place}"),
+            remedy,
+        ));
+    }
+    let has_grown = replicas_max(spec) > current_spec(view, spec).map_or(1, replicas_max).max(1);
+    let remedy = "to use other nodes, keep the files on NFS or in object storage";
+    place.filter(|_| has_grown).map(|text| RiskFinding::new(Risk::SeparateCopies, text, remedy))
+}
+
+/// Returns `true` if a spec drops a mount without a replacement, and has only read it or shares it with another writer.
+pub(super) fn leaves_to_others(view: &View, spec: &ServiceSpec, mount: &Mount) -> bool {
+    if spec.mounts().any(|it| it.target == mount.target) {
+        return false;
+    }
+    let directory = Directory::new(view, spec, mount);
+    let others = directory.other_writers();
+    // The server of a database would continue on empty files.
+    let keeps_server = || others.iter().any(|other| !other.mode.is_job() && directory.is_sidecar_of(other));
+    mount.read_only
+        || !others.is_empty() && (spec.mode.is_job() || !directory.is_exclusive() || keeps_server())
+}
+
+impl<'a> Directory<'a> {
+    fn new(view: &'a View, spec: &'a ServiceSpec, mount: &'a Mount) -> Self {
+        let is_private = mount.source.contains(".Service.Name") || mount.source.contains(".Service.ID");
+        let users = view.services().map(|service| &**service).filter(|service| {
+            (!is_private || service.spec.name == spec.name)
+                && service.requested_spec().mounts().any(|it| is_same_directory(it, mount))
+        });
+        Self { view, spec, mount, users: users.collect() }
+    }
+
+    /// Returns the directories of which a spec is a server.
+    fn written_by(view: &'a View, spec: &'a ServiceSpec) -> Vec<Self> {
+        let mounts = spec.mounts().filter(|mount| !spec.mode.is_job() && is_written(mount));
+        mounts.map(|mount| Self::new(view, spec, mount)).collect()
+    }
+
+    fn name(&self) -> String {
+        describe_binding(&self.mount.location().unwrap_or_default())
+    }
+
+    fn declared(&self) -> Option<VolumeAccess> {
+        VolumeAccess::declared_in(&self.mount.named_volume()?.labels)
+    }
+
+    fn is_exclusive(&self) -> bool {
+        let is_known_to = |user: &&Service| {
+            self.is_database_of(user.requested_spec())
+                || self.view.tasks_of_service(user.id).any(|task| self.is_reported_by(task))
+        };
+        self.declared() != Some(VolumeAccess::Shared)
+            && (self.is_database_of(self.spec) || self.users.iter().any(is_known_to))
+    }
+
+    fn is_database_of(&self, spec: &ServiceSpec) -> bool {
+        let mut mounts = spec.mounts().filter(|mount| is_same_directory(mount, self.mount));
+        mounts.any(|mount| spec.task.container.access_of(mount) == VolumeAccess::Exclusive)
+    }
+
+    fn is_reported_by(&self, task: &Task) -> bool {
+        task.status.mounts.iter().flat_map(|report| &report.exclusive).any(|target| {
+            let mut mounts = self.view.template(task.template_id()).into_iter().flat_map(|it| it.mounts());
+            // The slot volume comes last, and stands for all other targets.
+            let mount = mounts.find(|it| it.target.is_empty() || Path::new(&it.target) == Path::new(target));
+            mount.is_some_and(|mount| is_same_directory(mount, self.mount))
+        })
+    }
+
+    fn is_written_by(&self, spec: &ServiceSpec) -> bool {
+        spec.mounts().any(|mount| is_written(mount) && is_same_directory(mount, self.mount))
+    }
+
+    /// Returns the stored spec of the service, if that writes here too.
+    fn former_spec(&self) -> Option<&'a ServiceSpec> {
+        current_spec(self.view, self.spec).filter(|it| self.is_written_by(it))
+    }
+
+    fn other_writers(&self) -> Vec<&'a ServiceSpec> {
+        let specs = self.users.iter().copied().map(Service::requested_spec);
+        specs.filter(|it| it.name != self.spec.name && self.is_written_by(it)).collect()
+    }
+
+    /// Returns the services that can run on the same files at the same time, and are no declared sidecars.
+    fn other_servers(&self) -> Vec<&'a ServiceSpec> {
+        let can_meet = |other: &ServiceSpec| {
+            self.mount.is_network_volume()
+                || self.view.nodes().any(|node| self.allows(self.spec, node) && self.allows(other, node))
+        };
+        let mut others = self.other_writers();
+        others.retain(|other| {
+            replicas_max(self.spec) > 0
+                && replicas_max(other) > 0
+                && !other.labels.extensions().accepts(Risk::TwoWriters)
+                && can_meet(other)
+        });
+        others
+    }
+
+    /// The server of two writers is the one whose spec shows the database, or else the older one.
+    fn is_sidecar_of(&self, other: &ServiceSpec) -> bool {
+        let rank = |spec: &ServiceSpec| {
+            let stored = self.users.iter().find(|user| user.spec.name == spec.name);
+            let is_database =
+                self.is_database_of(spec) || stored.is_some_and(|it| self.is_database_of(&it.spec));
+            (!is_database, stored.is_none(), stored.map(|it| it.meta.created_at), spec.name.clone())
+        };
+        rank(self.spec) > rank(other)
+    }
+
+    /// Counts the other servers and the tasks of a spec of the service, of which several count as two.
+    fn writer_count(&self, own: Option<&ServiceSpec>) -> usize {
+        let count =
+            |spec: &ServiceSpec| if has_start_first(spec) || self.has_several_replicas(spec) { 2 } else { 1 };
+        self.other_servers().into_iter().map(count).sum::<usize>() + own.map_or(0, count)
+    }
+
+    /// Returns `true` if several replicas of a spec use one copy, or are going to.
+    fn has_several_replicas(&self, spec: &ServiceSpec) -> bool {
+        let replicas = replicas_max(spec);
+        if replicas < 2 || self.mount.source.contains(".Task") {
+            return false;
+        }
+        let copies = Vec::from_iter(self.binding().into_iter().flat_map(|binding| binding.copies.values()));
+        let mut bound = copies.iter().filter_map(|copy| copy.replicas.get(&spec.name));
+        let is_bound_together =
+            bound.any(|slots| slots.iter().filter(|slot| u64::from(**slot) <= replicas).count() > 1);
+        // An update replaces the replicas one by one, so that they join the copy of the first.
+        let is_update = current_spec(self.view, spec).is_some_and(|it| replicas_max(it) > 0);
+        let gets_one_copy = match copies.len() {
+            0 => self.binding_name().is_some() && (self.view.keeps_one_copy(spec) || is_update),
+            count => count == 1,
+        };
+        let lacks_nodes =
+            || replicas > self.view.nodes().filter(|node| matches_constraints(spec, node)).count() as u64;
+        self.mount.is_network_volume()
+            || is_bound_together
+            || limit_per_node(spec) != 1 && (gets_one_copy || lacks_nodes())
+    }
+
+    /// Returns the name under which the directory binds the replicas of the spec.
+    fn binding_name(&self) -> Option<String> {
+        let name = match self.mount.is_local_volume() {
+            true => Some(self.mount.source.clone()).filter(|name| !name.contains(".Node")),
+            false => self.view.bound_directories(self.spec, std::slice::from_ref(self.mount)).pop(),
+        };
+        name.filter(|_| self.view.binds_replicas(self.spec))
+    }
+
+    fn binding(&self) -> Option<&'a VolumeBinding> {
+        self.view.volume_binding(&self.binding_name()?).map(|binding| &**binding)
+    }
+
+    /// Returns `true` unless its constraints or its binding keep a service from a node.
+    fn allows(&self, spec: &ServiceSpec, node: &Node) -> bool {
+        let copies = self.binding().into_iter().flat_map(|binding| &binding.copies);
+        let mut own = copies.filter(|(_, copy)| copy.replicas.contains_key(&spec.name)).peekable();
+        (own.peek().is_none() || own.any(|(id, _)| *id == node.id)) && matches_constraints(spec, node)
+    }
+
+    fn describe_place(&self) -> Option<String> {
+        let binding = self.binding().filter(|it| it.copies.len() == 1 && limit_per_node(self.spec) == 0)?;
+        let node = node_name(self.view, *binding.copies.keys().next()?);
+        Some(format!("its replicas run on node {node}, which has {}", self.name()))
+    }
+}
+
+fn is_written(mount: &Mount) -> bool {
+    mount.is_persistent_writable_volume() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
+}
+
+fn is_same_directory(a: &Mount, b: &Mount) -> bool {
+    match (a.named_volume(), b.named_volume()) {
+        (Some(one), Some(other)) => a.source == b.source && one.subpath == other.subpath,
+        _ => Path::new(&a.source) == Path::new(&b.source),
+    }
+}
+
+/// Returns the number of long-running tasks that a node can get.
+pub(super) fn replicas_max(spec: &ServiceSpec) -> u64 {
+    match spec.mode {
+        Mode::Replicated { replicas } => spec.autoscale_bounds().map_or(replicas, |bounds| bounds.max),
+        Mode::Global => 1,
+        Mode::ReplicatedJob { .. } | Mode::GlobalJob => 0,
+    }
+}
+
+/// Returns 0 without a limit.
+pub(super) fn limit_per_node(spec: &ServiceSpec) -> u64 {
+    spec.task.placement.as_ref().map_or(0, |placement| placement.max_replicas)
+}
+
+pub(super) fn has_start_first(spec: &ServiceSpec) -> bool {
+    [&spec.update, &spec.rollback].into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
+}

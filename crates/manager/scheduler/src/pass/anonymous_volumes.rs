@@ -1,0 +1,75 @@
+//! Places a replica on the node that has its anonymous volumes.
+
+use std::sync::Arc;
+
+use model::{AnonymousLocation, Availability, Node, NodeState, Task, TaskState, TaskTemplate};
+
+use super::Pass;
+use crate::group::TaskGroup;
+use crate::request::competes_for_room;
+
+/// The number of rejected tasks after which a replica leaves its shared volumes behind.
+const REJECTIONS_MAX: u32 = 3;
+
+impl<'a> Pass<'a> {
+    /// Assigns these tasks to the nodes of their anonymous volumes or lets them wait, and returns those that go elsewhere.
+    pub(super) fn follow_anonymous_volumes(
+        &mut self,
+        group: &TaskGroup,
+        spec: &Arc<TaskTemplate>,
+        tasks: &[&'a Arc<Task>],
+    ) -> Vec<&'a Arc<Task>> {
+        let mut tasks = tasks.to_vec();
+        if tasks.iter().any(|task| task.inherited().anonymous_volumes.is_some()) {
+            let group = TaskGroup::new(self.view, spec, group.volumes().to_vec(), self.now)
+                .tolerating_disk_pressure();
+            tasks.retain(|task| !self.assign_or_wait(&group, spec, task));
+        }
+        tasks
+    }
+
+    /// Returns `false` if the task has no anonymous volumes, or goes on without them.
+    fn assign_or_wait(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Arc<Task>) -> bool {
+        let Some(AnonymousLocation { node, is_exclusive }) = task.inherited().anonymous_volumes else {
+            return false;
+        };
+        // The task of a global service has that node already.
+        let Some(node) = self.view.node(node).filter(|node| task.node != Some(node.id)) else { return false };
+        if !is_exclusive && self.was_rejected(task, node) {
+            return false;
+        }
+        let is_moved = task.node.is_some();
+        if !is_moved && group.confirm(&mut self.node_set, &[node.id]).iter().all(Result::is_ok) {
+            self.assign_to(group, spec, task, node.id);
+            return true;
+        }
+        let name = node.name();
+        let reason = if is_exclusive {
+            format!(
+                "no suitable node (its database is in an anonymous volume on {name}, which does not take the task)"
+            )
+        } else if competes_for_room(spec) && self.is_predecessor_stopping(task, node) {
+            format!("waits for room on {name}, which has its anonymous volumes")
+        } else {
+            return false;
+        };
+        self.wait(&[task], &reason.into());
+        true
+    }
+
+    /// Returns `true` if the node keeps failing to create the container. A crash of the program is no reason to leave.
+    fn was_rejected(&self, task: &Task, node: &Node) -> bool {
+        let of_slot = self.view.tasks_of_slot(task.service, task.slot);
+        let mut attempts =
+            of_slot.filter(|old| old.node == Some(node.id) && old.spec_version == task.spec_version);
+        task.node_failures.iter().any(|failures| failures.node == node.id && failures.count >= REJECTIONS_MAX)
+            && attempts.all(|old| old.status.state == TaskState::Rejected)
+    }
+
+    fn is_predecessor_stopping(&self, task: &Task, node: &Node) -> bool {
+        let mut of_slot = self.view.tasks_of_slot(task.service, task.slot);
+        node.status.state == NodeState::Ready
+            && node.spec.availability == Availability::Active
+            && of_slot.any(|old| old.node == Some(node.id) && old.is_stopping() && old.may_be_running())
+    }
+}

@@ -1,0 +1,84 @@
+//! What the mounts of a task contain, and which other tasks use them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use agent::VolumeUser;
+use engine::{DataMount, Engine, TaskMount};
+use engine_json::container::SERVICE_LABEL;
+use model::{Labels, MountReport, Task, TaskId, VolumeAccess};
+
+use crate::{TASK_LABEL, container_id};
+
+/// The first pause between two looks at the files, which doubles: a database creates its files soon after its start.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// Bounds each list of a report, which managers store in the task. An image may have any number of volumes.
+const TARGETS_MAX: usize = 16;
+
+/// Returns the report on these mounts, or `None` if it would be empty.
+pub fn report(mounts: &[DataMount]) -> Option<MountReport> {
+    let targets = |is_listed: fn(&&DataMount) -> bool| {
+        mounts.iter().filter(is_listed).take(TARGETS_MAX).map(|mount| mount.target.clone()).collect()
+    };
+    let report = MountReport {
+        exclusive: targets(|mount| mount.access == VolumeAccess::Exclusive),
+        anonymous: targets(|mount| mount.is_anonymous),
+    };
+    (report != MountReport::default()).then_some(report)
+}
+
+/// Waits until the report on a task differs from the last one; forever if the task has no writable mounts.
+pub async fn wait_for_change(
+    engine: &Engine,
+    task: TaskId,
+    last: Option<&MountReport>,
+) -> Option<MountReport> {
+    let (id, mut interval) = (container_id(task), POLL_INTERVAL_MIN);
+    loop {
+        let mounts = engine.data_mounts(&id).await;
+        if mounts.is_empty() {
+            return std::future::pending().await;
+        }
+        let report = report(&mounts);
+        if report.as_ref() != last {
+            return report;
+        }
+        tokio::time::sleep(interval).await;
+        interval = (interval * 2).min(POLL_INTERVAL_MAX);
+    }
+}
+
+/// Returns the running tasks that mount one of these named volumes, or anything to which the task's container can write.
+pub async fn users(engine: &Engine, task: &Task, volumes: &BTreeMap<String, Labels>) -> Vec<VolumeUser> {
+    let own = engine.data_mounts(&container_id(task.id)).await;
+    let sources: Vec<String> = volumes.keys().chain(own.iter().map(|mount| &mount.source)).cloned().collect();
+    let (all, service) = (engine.started_task_mounts(&sources), task.service.to_string());
+    let is_of_service = |mount: &TaskMount| mount.labels.get(SERVICE_LABEL) == Some(&service);
+    // Only the image, target or declaration of another service may show the database. One of its tasks is examined.
+    let mut examined = BTreeMap::from([(Some(&service), Vec::new())]);
+    let mut users = Vec::new();
+    for other in all.iter().filter(|mount| mount.is_running) {
+        let Some(id) = other.labels.get(TASK_LABEL).and_then(|id| id.parse().ok()) else { continue };
+        let other_service = other.labels.get(SERVICE_LABEL);
+        let of_other = match examined.remove(&other_service) {
+            Some(mounts) => mounts,
+            None => engine.data_mounts(&container_id(id)).await,
+        };
+        let is_same = |mount: &DataMount| mount.source == other.source && mount.subpath == other.subpath;
+        let has_database =
+            own.iter().chain(&of_other).any(|it| is_same(it) && it.access == VolumeAccess::Exclusive);
+        examined.insert(other_service, of_other);
+        users.push(VolumeUser {
+            task: id,
+            container: other.container.clone(),
+            volume: other.source.clone(),
+            is_writer: !other.read_only,
+            is_exclusive: has_database && own.iter().any(is_same),
+            is_same_service: is_of_service(other),
+            has_other_options: volumes.get(&other.source).is_some_and(|options| *options != other.options),
+            is_first_use: !all.iter().any(|mount| is_of_service(mount) && mount.source == other.source),
+        });
+    }
+    users
+}

@@ -1,0 +1,106 @@
+//! What nodes do with shared, exclusive and anonymous volumes on the production preset.
+
+use std::fs;
+
+use crate::support::{Client, Lab, Service, eventually};
+
+const FAST: &str = "--stop-signal SIGKILL --update-monitor 100ms --restart-delay 100ms";
+
+fn start(name: &str, workers: u8) -> Lab {
+    let lab = Lab::start_with(name, 1, workers, &["--production"]);
+    client(&lab).load("busybox");
+    lab
+}
+
+fn client(lab: &Lab) -> Client<'_> {
+    Client { lab, host: "m1", program: "drover" }
+}
+
+#[test]
+fn node_runs_one_server_on_a_database_that_only_its_files_show() {
+    let lab = start("exclusive", 0);
+    let data = lab.host_dir("m1").join("database");
+    fs::create_dir(&data).unwrap();
+    fs::write(data.join("PG_VERSION"), "17").unwrap();
+    let flags = format!("{FAST} --mount type=bind,source={},target=/data busybox sleep 999", data.display());
+    // No task reports the files before both services are stored.
+    lab.drover("m1", "node update --availability pause m1").success();
+    let db = Service::create(&lab, "m1", "db", &format!("--update-order start-first {flags}"));
+    let second =
+        Service::create(&lab, "m1", "second", &format!("--constraint node.labels.second==yes {flags}"));
+    let update_node = |flag| {
+        eventually("the node is updated", || {
+            lab.drover("m1", &format!("node update {flag} m1")).into_result()
+        })
+    };
+    update_node("--availability active");
+    db.wait_until_running(1);
+    lab.drover("m1", "service update --force db").success();
+
+    update_node("--label-add second=yes");
+
+    second.wait_for_error("runs the database in directory");
+    lab.drover("m1", "service run db -- cat /data/PG_VERSION").prints(&["17"]);
+    lab.drover("m1", "service update --detach --accept-risk two-writers second").success();
+    second.wait_until_running(1);
+}
+
+#[test]
+fn update_on_a_shared_volume_waits_for_no_other_service() {
+    let lab = start("shared", 0);
+    let flags = "--mount source=uploads,target=/uploads busybox sleep 999";
+    Service::create(&lab, "m1", "web", &format!("{FAST} {flags}")).wait_until_running(1);
+    Service::create(&lab, "m1", "worker", &format!("--stop-grace-period 1h {flags}")).wait_until_running(1);
+
+    for stop in ["service update --detach --force worker", "service rm worker"] {
+        lab.drover("m1", stop).success();
+
+        lab.drover("m1", "service update --force web").success();
+        lab.drover("m1", "ps --format {{.Names}}").prints(&["worker.1."]);
+    }
+}
+
+#[test]
+fn anonymous_volume_passes_to_the_next_task_unless_its_files_in_the_image_change() {
+    let lab = start("inherited", 1);
+    for (tag, modules) in [(1, "old"), (2, "old"), (3, "new")] {
+        let file = format!(
+            "FROM busybox\nRUN echo {tag} >/code; mkdir /modules; echo {modules} >/modules/version\nVOLUME /data /modules"
+        );
+        lab.sh("m1", &format!("echo '{file}' | drover build -t localhost:5000/app:{tag} -")).success();
+    }
+    Service::create(&lab, "m1", "app", &format!("{FAST} localhost:5000/app:1 sleep 999"))
+        .wait_until_running(1);
+    lab.drover("m1", "exec app.1 sh -c 'echo row >/data/rows; echo cached >/modules/cache'").success();
+
+    for (tag, expected) in [(2, "row\ncached\nold"), (3, "row\nnew"), (1, "row\ncached\nold")] {
+        lab.drover("m1", &format!("service update --image localhost:5000/app:{tag} app")).success();
+
+        assert_eq!(lab.drover("m1", "exec app.1 sh -c 'cat /data/* /modules/*'").success(), expected);
+    }
+}
+
+#[test]
+fn bound_replica_keeps_its_host_name_over_an_update_and_a_reboot() {
+    let lab = start("host-name", 0);
+    lab.drover("m1", "network create -d overlay back").success();
+    let program = "sh -c 'echo start >>/data/$HOSTNAME; sleep 999'";
+    let flags = format!("{FAST} --network back --mount source=queues,target=/data busybox {program}");
+    Service::create(&lab, "m1", "broker", &flags).wait_until_running(1);
+    let hostname = lab.drover("m1", "exec broker.1 hostname").success();
+    let wait_for_starts = |count: u8| {
+        client(&lab)
+            .wait_for_output(&format!("exec broker.1 wc -l /data/{hostname}"), &format!("{count} /data"))
+    };
+    wait_for_starts(1);
+
+    lab.drover("m1", "service update --force broker").success();
+    wait_for_starts(2);
+    lab.run_lab("kill", &["m1"]).success();
+    lab.run_lab("start", &["m1"]).success();
+
+    wait_for_starts(3);
+    lab.docker("m1", &format!("inspect --format {{{{.State.Status}}}} {hostname}")).prints(&["running"]);
+    client(&lab)
+        .wait_for_output(&format!("service run broker -- ping -c 1 {hostname}"), "1 packets received");
+}
