@@ -204,7 +204,7 @@ impl ImageStore {
         if candidates.len() > 1 {
             for auth in candidates {
                 let registry = PullSource::new(name, Some(auth), self.registry_config());
-                let answer = tokio::time::timeout(REGISTRY_TIMEOUT, self.manifest_of_tag(&registry)).await;
+                let answer = tokio::time::timeout(REGISTRY_TIMEOUT, self.current_manifest(&registry)).await;
                 match answer {
                     Ok(Err(error)) if error.is_refusal() => {}
                     Ok(Err(error)) if error.may_depend_on_credentials() => accepted = accepted.or(Some(auth)),
@@ -240,7 +240,7 @@ impl ImageStore {
 
     async fn resolve_in_registry(&self, name: &Reference, auth: Option<&Auth>) -> Result<ImageSource, Error> {
         let registry = PullSource::new(name, auth, self.registry_config());
-        let (document, digest) = self.manifest_of_tag(&registry).await?;
+        let (document, digest) = self.current_manifest(&registry).await?;
         self.resolve_document(registry, document, digest, None).await
     }
 

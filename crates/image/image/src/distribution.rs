@@ -75,33 +75,6 @@ impl ImageStore {
         self.describe_on_nodes(id).await?.ok_or_else(|| known.lost(error))
     }
 
-    /// Returns each `VOLUME` of an image on other nodes or in its registry. The first image of an index stands for all.
-    pub async fn remote_volumes(&self, name: &Reference, auth: Option<&Auth>) -> Result<Vec<String>, Error> {
-        let volumes = |config: &[u8]| -> Result<Vec<String>, Error> {
-            Ok(parse_json::<ConfigFile>("image configuration", config)?.config.volumes)
-        };
-        let mut digest = match name.digest() {
-            Some(digest) => digest,
-            None => self.inspect_distribution(name, auth).await?.digest,
-        };
-        if let Some(config) = self.read_stored(digest).await.filter(|bytes| is_image_config(bytes)) {
-            return volumes(&config);
-        }
-        let registry = PullSource::new(name, auth, self.registry_config());
-        for _ in 0..READS_MAX {
-            let (bytes, _) = registry.get_manifest(Some(digest)).await?;
-            let entries = match Document::parse(&digest.to_string(), &bytes)? {
-                Document::Manifest(manifest) => {
-                    return volumes(&registry.get_small_blob(&manifest.config).await?);
-                }
-                Document::Index(entries) => entries,
-            };
-            let Some(entry) = entries.into_iter().find(Descriptor::may_be_image) else { break };
-            digest = entry.digest;
-        }
-        Ok(Vec::new())
-    }
-
     async fn describe_on_nodes(&self, id: Digest) -> Result<Option<DistributionInfo>, Error> {
         let Some(config) = self.read_stored(id).await.filter(|bytes| is_image_config(bytes)) else {
             return Ok(None);
@@ -116,10 +89,7 @@ impl ImageStore {
     }
 
     async fn describe_in_registry(&self, registry: &PullSource) -> Result<DistributionInfo, Error> {
-        let (bytes, digest) = match registry.name().digest() {
-            Some(_) => registry.get_manifest(None).await?,
-            None => self.manifest_of_tag(registry).await?,
-        };
+        let (bytes, digest) = self.current_manifest(registry).await?;
         let platforms = platforms_of(registry, Document::parse(&registry.name().familiar(), &bytes)?).await?;
         let size_bytes = bytes.len() as u64;
         Ok(DistributionInfo { media_type: media_type_of(&bytes), digest, size_bytes, platforms })

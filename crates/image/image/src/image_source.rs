@@ -1,6 +1,6 @@
 //! Where an image is pulled from: its manifest and configuration, from other nodes or from its registry.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt;
@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use model::{ProjectArchive, TagSource, TagUse};
 use registry_client::image_config::ConfigFile;
 use registry_client::manifest::{DOCUMENT_BYTES_MAX, Descriptor, Document, Manifest, parse_json};
-use registry_client::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference};
+use registry_client::{Auth, Digest, ManifestSearch, Platform, PullSource, Reference, Repository};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -16,6 +16,9 @@ use crate::error::Error;
 use crate::inventory::TaggedImage;
 use crate::peers::{self, ContentSource, Fallback};
 use crate::store::{ImageStore, UnpackTasks, no_such_image};
+
+/// The wait for the manifest of another node, which may hang while the registry answers.
+const STORED_MANIFEST_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An image that is being pulled.
 pub(crate) struct ImageSource {
@@ -84,7 +87,7 @@ impl ImageStore {
                 let document = self.read_manifest(&registry, digest).await?;
                 return self.resolve_document(registry, document, digest, platform).await;
             }
-            match self.manifest_of_tag(&registry).await {
+            match self.current_manifest(&registry).await {
                 Ok((document, digest)) => self.resolve_document(registry, document, digest, platform).await,
                 Err(error) => {
                     let known = self.known_tag(name, TagUse::Pull).await.unwrap_or_default();
@@ -102,24 +105,28 @@ impl ImageStore {
         })
     }
 
-    /// Asks the registry for the manifest or index of a tag. That of an image which the tag means on this node is not
-    /// downloaded again.
-    pub(crate) async fn manifest_of_tag(&self, registry: &PullSource) -> Result<(Bytes, Digest), Error> {
-        let name = registry.name();
-        let references = {
-            let state = self.inner.lock_state();
-            let tables = state.index.tables();
-            let announced = state.tag_times.announced_tag(tables, &name.to_string()).map(|image| image.id);
-            let ids = announced.into_iter().chain(tables.references.get(&name.to_string()).copied());
-            ids.flat_map(|id| tables.references_of(id)).collect::<Vec<_>>()
-        };
-        let mut known = BTreeMap::new();
-        for digest in
-            references.iter().filter(|other| other.is_same_repository(name)).filter_map(Reference::digest)
-        {
-            known.extend(self.read_document(digest).await.map(|document| (digest, document)));
-        }
-        Ok(registry.revalidate_manifest(&known).await?)
+    /// Asks the registry for the manifest or index of a name. One that any node has is not downloaded again: Docker Hub
+    /// counts `GET` against its quota, but not `HEAD`.
+    pub(crate) async fn current_manifest(&self, registry: &PullSource) -> Result<(Bytes, Digest), Error> {
+        registry.try_each(|repository| self.current_manifest_on(registry, repository), |_| false).await
+    }
+
+    fn current_manifest_on<'a>(
+        &'a self,
+        registry: &'a PullSource,
+        repository: &'a Repository,
+    ) -> BoxFuture<'a, Result<(Bytes, Digest), Error>> {
+        // Boxed, so that the crates of callers get no copies of its code.
+        Box::pin(async move {
+            if let Some(digest) = repository.head_manifest().await
+                && let Ok(Some(stored)) =
+                    tokio::time::timeout(STORED_MANIFEST_TIMEOUT, self.read_stored(digest)).await
+                && !is_image_config(&stored)
+            {
+                return Ok((stored, digest));
+            }
+            Ok(registry.get_manifest_from(repository, None).await?)
+        })
     }
 
     /// Reads a manifest or configuration from this node or another, and verifies it. Finds none of a project archive.

@@ -1,6 +1,5 @@
 //! The servers from which an image is pulled: mirrors, its registry, and the URLs of its layers.
 
-use std::collections::BTreeMap;
 use std::fmt::Display;
 
 use bytes::Bytes;
@@ -60,31 +59,10 @@ impl PullSource {
         self.try_each(|repository| self.get_manifest_from(repository, digest), |_| false).await
     }
 
-    /// Returns the manifest of the tag. If it is among the `known` ones, it is not downloaded again, which Docker Hub
-    /// would count against the quota.
-    pub async fn revalidate_manifest(
-        &self,
-        known: &BTreeMap<Digest, Bytes>,
-    ) -> Result<(Bytes, Digest), Error> {
-        self.try_each(|repository| self.revalidate_on(repository, known), |_| false).await
-    }
-
-    async fn revalidate_on(
-        &self,
-        repository: &Repository,
-        known: &BTreeMap<Digest, Bytes>,
-    ) -> Result<(Bytes, Digest), Error> {
-        if !known.is_empty()
-            && let Some(digest) = repository.head_manifest().await
-            && let Some(manifest) = known.get(&digest)
-        {
-            return Ok((manifest.clone(), digest));
-        }
-        self.get_manifest_from(repository, None).await
-    }
-
+    /// Calls [`Repository::get_manifest`] on one server.
+    ///
     /// No digest verifies the manifest of a tag, and mirrors that were shut down often serve a web page at all paths.
-    async fn get_manifest_from(
+    pub async fn get_manifest_from(
         &self,
         repository: &Repository,
         digest: Option<Digest>,

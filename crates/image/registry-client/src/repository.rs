@@ -135,9 +135,7 @@ impl Repository {
     pub async fn get_manifest(&self, digest: Option<Digest>) -> Result<(Bytes, Digest), Error> {
         let accepted = MANIFEST_TYPES.join(", ");
         let requested = digest.or(self.name.digest());
-        let reference =
-            requested.map_or_else(|| self.name.tag().unwrap_or("latest").to_owned(), |it| it.to_string());
-        let url = self.url(&format!("manifests/{reference}"));
+        let url = self.manifest_url(requested);
         let mut attempts = self.connection.retry_state();
         let bytes = loop {
             let response = self.send(|http| http.get(&url).header(ACCEPT, &accepted)).await;
@@ -155,13 +153,21 @@ impl Repository {
         }
     }
 
-    /// Returns the digest of the repository's tag, as a `HEAD` request states it. It is tried once: the caller
+    /// Returns the digest of the repository's reference, as a `HEAD` request states it. It is tried once: the caller
     /// continues with [`Repository::get_manifest`], whose errors have a body with the cause.
-    pub(crate) async fn head_manifest(&self) -> Option<Digest> {
-        let url = self.url(&format!("manifests/{}", self.name.tag().unwrap_or("latest")));
+    pub async fn head_manifest(&self) -> Option<Digest> {
+        let url = self.manifest_url(self.name.digest());
         let response =
             self.send(|http| http.head(&url).header(ACCEPT, MANIFEST_TYPES.join(", "))).await.ok()?;
-        response.headers().get("docker-content-digest")?.to_str().ok()?.parse().ok()
+        let stated: Digest = response.headers().get("docker-content-digest")?.to_str().ok()?.parse().ok()?;
+        Some(self.name.digest().unwrap_or(stated))
+    }
+
+    /// Returns the URL of a digest, or else of the repository's tag.
+    fn manifest_url(&self, digest: Option<Digest>) -> String {
+        let reference =
+            digest.map_or_else(|| self.name.tag().unwrap_or("latest").to_owned(), |it| it.to_string());
+        self.url(&format!("manifests/{reference}"))
     }
 
     async fn read_manifest(&self, response: Result<Response, Error>) -> Result<Vec<u8>, Error> {
@@ -184,7 +190,7 @@ impl Repository {
     /// Uploads a manifest under the tag of the repository's reference, and returns its digest.
     pub async fn put_manifest(&self, media_type: &str, bytes: &[u8]) -> Result<Digest, Error> {
         let digest = Digest::of(bytes);
-        let url = self.url(&format!("manifests/{}", self.name.tag().unwrap_or("latest")));
+        let url = self.manifest_url(None);
         let body = Bytes::copy_from_slice(bytes);
         let mut attempts = self.connection.retry_state();
         loop {

@@ -182,6 +182,27 @@ async fn pull_that_changes_nothing_sends_only_head() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn image_that_any_node_has_is_pinned_without_downloading_its_manifest() {
+    let (registry, worker) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
+    let manager = store_beside(&worker, Corruption::None).await;
+    registry.push(&archive("shop:1", "old"), "shop:1", &[]);
+    let proxy = Proxy::start(&registry.address, Interruptions::NEVER);
+    let name = format!("{}/shop:1", proxy.address);
+    let digest = pinned(&manager, &name).await.unwrap();
+    let with_digest = format!("{name}@{digest}");
+    pull(&worker, &with_digest).await.unwrap();
+    let before = proxy.requests().len();
+
+    for (store, name) in [(&worker, &name), (&manager, &name), (&manager, &with_digest)] {
+        assert_eq!(pinned(store, name).await.unwrap(), digest);
+    }
+
+    let requests = proxy.requests().split_off(before);
+    assert_eq!(requests.matches("HEAD /v2/shop/manifests/").count(), 3, "{requests}");
+    assert!(!requests.contains("GET /v2/shop/manifests/"), "{requests}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tasks_of_others_do_not_replace_a_build_by_the_image_of_its_registry() {
     let (registry, worker) = (Registry::start(RegistryMode::Plain), TestStore::open().await);
     let manager = store_beside(&worker, Corruption::None).await;
