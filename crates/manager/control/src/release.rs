@@ -120,14 +120,22 @@ impl Control {
     /// Continues releases while this manager is the leader.
     pub async fn run_releases(self) {
         let mut views = self.proposer.views();
+        let mut last_error: Option<Error> = None;
         loop {
             let status = self.proposer.status();
             if status.stopped.is_some() {
                 return;
             }
             views.mark_unchanged();
-            // After an error, the next round tries again.
-            if !status.is_leader() || self.advance_releases().await.is_err() {
+            let error = if status.is_leader() { self.advance_releases().await.err() } else { None };
+            // Each round tries again, so a lasting error is logged once.
+            if error != last_error
+                && let Some(error) = &error
+            {
+                tracing::warn!(%error, "could not continue a release, retrying");
+            }
+            last_error = error;
+            if !status.is_leader() || last_error.is_some() {
                 tokio::time::sleep(INTERVAL_MAX).await;
                 continue;
             }
@@ -156,7 +164,9 @@ impl Control {
                 continue;
             }
             let _routes = self.route_lock.lock().await;
-            result = result.and(self.commit_transaction(&mut decide).await.map(drop));
+            if let Err(error) = self.commit_transaction(&mut decide).await {
+                result = result.and(Err(Error::new(error.kind, format!("stack {stack}: {error}"))));
+            }
         }
         result
     }
