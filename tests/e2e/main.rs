@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod api;
+mod application;
 mod clients;
 mod containers;
 mod deploy;

@@ -1,7 +1,9 @@
 //! The tests of `make test`: services, stacks, scaling under load, and failover, with the production preset.
 //!
-//! They need only what the demo needs: the set `demo` of `deploy/packages.txt`, and the built-in image `drover/whoami`.
+//! They need only what the demo needs: the set `demo` of `deploy/packages.txt`, the built-in image `drover/whoami`,
+//! and the program `stand-in`.
 
+mod application;
 mod first_steps;
 mod leader_failure;
 mod preset;

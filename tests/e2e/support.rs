@@ -28,7 +28,7 @@ pub use background_process::BackgroundProcess;
 pub use browser::Browser;
 pub use client::{Client, PYTHON, image_archive, stack_dir, tests_dir};
 pub use command_output::CommandOutput;
-pub use directories::target_dir;
+pub use directories::{profile_dir, target_dir};
 pub use docker_registry::DockerRegistry;
 pub use lab::{Lab, drover};
 pub use load::{Load, fetch, fetch_from_replicas, fetch_path};

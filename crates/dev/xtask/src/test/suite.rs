@@ -79,6 +79,8 @@ mod tests {
 
         for (test, filter, expected) in [
             ("smoke::scale", None, &[Basic][..]),
+            ("smoke::application::contract", None, &[Basic]),
+            ("application::contract", None, &[System]),
             ("networks::dns::names", None, &[System]),
             ("networks::dns::names", Some("dns"), &[Basic, System]),
             ("networks::dns::names", Some("secrets"), &[]),

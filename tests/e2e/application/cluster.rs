@@ -1,0 +1,103 @@
+//! The lab that scenarios share: the production preset, stand-in images, and a target for backups.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use tempfile::TempDir;
+
+use super::project::Stack;
+use crate::support::{CommandOutput, Lab, drover, eventually, profile_dir};
+
+pub const MANAGER: &str = "m1";
+pub const REGISTRY: &str = "localhost:5000";
+
+/// The images, with the last lines of their Dockerfiles.
+const IMAGES: [(&str, &str); 4] = [
+    ("base", ""),
+    ("postgres", "VOLUME /var/lib/postgresql/data\nCMD [\"database\"]"),
+    ("redis", "VOLUME /data\nCMD [\"cache\"]"),
+    ("nginx", "CMD [\"proxy\"]"),
+];
+
+/// Numbers labs and stacks, since tests may share a process.
+static NEXT_NUMBER: AtomicU16 = AtomicU16::new(0);
+
+pub struct Cluster {
+    pub lab: Lab,
+    /// The directory of the checkouts. Each host has its own at that path.
+    pub projects: TempDir,
+    /// A directory that all hosts see.
+    shared: TempDir,
+}
+
+impl Cluster {
+    pub fn start(hosts: u8) -> Self {
+        let (projects, shared) = (TempDir::new().unwrap(), TempDir::new().unwrap());
+        let cluster = Self { lab: start_lab(hosts, projects.path()), projects, shared };
+        cluster.push_images();
+        cluster.set_backup_target();
+        cluster
+    }
+
+    pub fn new_stack() -> Stack {
+        let number = NEXT_NUMBER.fetch_add(1, Ordering::Relaxed);
+        Stack { name: format!("shop{number}"), port: 10_000 + number }
+    }
+
+    /// Runs `drover` as an administrator.
+    pub fn administer(&self, args: &str) -> CommandOutput {
+        run_on_manager(&self.lab, args)
+    }
+
+    fn push_images(&self) {
+        let dir = self.shared.path().join("image");
+        fs::create_dir(&dir).unwrap();
+        fs::copy(profile_dir().join("stand-in"), dir.join("stand-in")).expect("cargo builds `stand-in`");
+        for (name, lines) in IMAGES {
+            let dockerfile = format!("FROM scratch\nCOPY stand-in /\nENTRYPOINT [\"/stand-in\"]\n{lines}\n");
+            fs::write(dir.join("Dockerfile"), dockerfile).unwrap();
+            self.administer(&format!("build --push -t {REGISTRY}/{name} '{}'", dir.display())).success();
+        }
+    }
+
+    fn set_backup_target(&self) {
+        let (target, passphrase) =
+            (self.shared.path().join("backups"), self.shared.path().join("passphrase"));
+        fs::create_dir(&target).unwrap();
+        fs::write(&passphrase, "the passphrase of the application test").unwrap();
+        let flags = format!("--keep 100 --passphrase-file '{}'", passphrase.display());
+        self.administer(&format!("backup target set {flags} '{}'", target.display())).success();
+    }
+}
+
+fn start_lab(hosts: u8, projects: &Path) -> Lab {
+    let help = CommandOutput::run(Command::new(drover()).args(["lab", "up", "--help"])).success();
+    let has_preset = help.contains("--production");
+    let mut flags = vec!["--private-dir", projects.to_str().unwrap()];
+    flags.extend(has_preset.then_some("--production"));
+    let name = format!("app{}", NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
+    let lab = Lab::start_with(&name, 1, hosts - 1, &flags);
+    if !has_preset {
+        apply_preset(&lab);
+    }
+    lab
+}
+
+/// Makes the settings of `cluster create` with a binary that has no `--production`.
+fn apply_preset(lab: &Lab) {
+    for host in lab.hosts() {
+        lab.run_lab("kill", &["--daemon", host]).success();
+        fs::write(lab.host_dir(host).join("daemon.json"), r#"{"registry-port-read-only": true}"#).unwrap();
+        lab.run_lab("start", &[host]).success();
+    }
+    let update =
+        "swarm update --refuse-risks --check-requests --data-path-encryption --proxy-subnet 10.254.0.0/16";
+    eventually("the cluster has the preset", || run_on_manager(lab, update).into_result());
+}
+
+/// Runs the binary by its path, since its name need not be `drover`.
+fn run_on_manager(lab: &Lab, args: &str) -> CommandOutput {
+    lab.run_program(MANAGER, drover().to_str().unwrap(), args)
+}

@@ -1,0 +1,54 @@
+//! The violations that Drover is known to have. Delete an entry together with its defect.
+//!
+//! An entry tolerates one violation. The scenario continues, and all else is judged.
+
+use super::model::{Model, Violation};
+use super::project::Storage;
+use super::step::{Edit, Step};
+use super::visitors::Store;
+
+pub struct KnownDefect {
+    pub description: &'static str,
+    matches: fn(&Model, Step, &Violation) -> bool,
+}
+
+const KNOWN_DEFECTS: &[KnownDefect] = &[
+    KnownDefect {
+        description: "an edit does not reach a writable mount of the project",
+        matches: |model, _, violation| {
+            let Violation::WrongVersion { file, expected, served: Some(served) } = *violation else {
+                return false;
+            };
+            // `.:/app` includes the configuration, even if that has a read-only mount too.
+            let is_writable = (file != "secret" && model.project.mounts_code)
+                || (file == "configuration" && model.project.has_writable_configuration);
+            let is_outdated =
+                if mounts_checkout(model) { model.checkout > 0 && served < expected } else { served == 0 };
+            is_writable && is_outdated
+        },
+    },
+    KnownDefect {
+        description: "a renamed web service is removed before its successor serves",
+        matches: |_, step, violation| {
+            step.edits().contains(&Edit::RenameWeb) && matches!(violation, Violation::LostRequests { .. })
+        },
+    },
+    KnownDefect {
+        description: "backups leave out the directories of a checkout on the server",
+        matches: |model, _, violation| {
+            let Violation::NotRestored(store) = *violation else { return false };
+            let storage = if store == Store::Rows { model.project.database } else { model.project.uploads };
+            mounts_checkout(model) && storage == Some(Storage::Directory)
+        },
+    },
+];
+
+/// Returns the defect that explains a violation. The model is that after the step.
+pub fn find(model: &Model, step: Step, violation: &Violation) -> Option<&'static KnownDefect> {
+    KNOWN_DEFECTS.iter().find(|defect| (defect.matches)(model, step, violation))
+}
+
+/// Returns `true` if writable mounts are directories of the first checkout, and not volumes.
+fn mounts_checkout(model: &Model) -> bool {
+    model.project.is_on_server && !model.project.has_deploy_role
+}

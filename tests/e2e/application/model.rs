@@ -1,0 +1,222 @@
+//! What a user believes: the good version, the number of replicas, and the written data.
+//!
+//! If a prediction needs a special rule of Drover, that rule is the defect. Keep this file under 300 lines.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::project::{Project, Version};
+use super::step::{Edit, Step};
+use super::visitors::{Item, ReplicaState, Store, Visit};
+
+/// The longest gap that counts as the stop and start of one replica, on a busy machine.
+const GAP_MAX: Duration = Duration::from_secs(20);
+/// The time after a command for which a replaced replica may still answer. No orchestrator informs all hosts at once.
+pub const WITHDRAWAL_MAX: Duration = Duration::from_secs(5);
+
+/// A breach of the contract.
+#[derive(Debug)]
+pub enum Violation {
+    NotServed(String),
+    WrongVersion { file: &'static str, expected: u32, served: Option<u32> },
+    LostData { view: String, ids: Vec<u32> },
+    NotRestored(Store),
+    SecondDatabase,
+    CommandFailed { stderr: String },
+    LostRequests { count: usize, first: String },
+    LongGap(Duration),
+}
+
+#[derive(Debug, Clone)]
+pub struct Model {
+    pub project: Project,
+    pub version: Version,
+    pub replicas: usize,
+    /// The number of checkouts before the present one.
+    pub checkout: u32,
+    /// The version before the latest release, if that has changed the code.
+    previous: Option<Version>,
+    edit_count: u32,
+    acknowledged: BTreeSet<Item>,
+    /// The items that a restore has deleted.
+    deleted: BTreeSet<Item>,
+    backup: Option<Backup>,
+}
+
+/// The items from before and after a backup. It may or may not have those that were written meanwhile.
+#[derive(Debug, Clone)]
+struct Backup {
+    earlier: BTreeSet<Item>,
+    later: BTreeSet<Item>,
+}
+
+impl Model {
+    pub fn new(project: Project) -> Self {
+        Self {
+            project,
+            version: project.first_version(),
+            replicas: 1,
+            checkout: 0,
+            previous: None,
+            edit_count: 0,
+            acknowledged: BTreeSet::new(),
+            deleted: BTreeSet::new(),
+            backup: None,
+        }
+    }
+
+    /// Returns the state after a step, or `None` if it has nothing to act on.
+    pub fn after(&self, step: Step) -> Option<Self> {
+        let mut next = self.clone();
+        for edit in step.edits() {
+            next.edit(*edit)?;
+        }
+        match step {
+            Step::FirstDeployment | Step::Deploy(_) | Step::RenameDatabaseWithoutPrune => next.deploy(self),
+            Step::UseAnotherCheckout => {
+                next.checkout += 1;
+                next.deploy(self);
+            }
+            Step::Scale(count) | Step::ScaleWithDocker(count) => next.replicas = count,
+            Step::RollBack => next.version = next.previous.take()?,
+            Step::RemoveAndDeploy => {
+                // As after `docker compose down`, new containers get new anonymous volumes.
+                next.acknowledged.retain(|item| item.store != Store::Keys);
+                next.replicas = 1;
+                next.deploy(self);
+            }
+            Step::BackUp => {
+                self.project.database.or(self.project.uploads)?;
+                next.backup = Some(Backup { earlier: self.acknowledged.clone(), later: BTreeSet::new() });
+            }
+            Step::Restore => {
+                let backup = self.backup.as_ref()?;
+                // Nobody relies on whether a backup includes the cache.
+                next.acknowledged.retain(|item| backup.earlier.contains(item));
+                next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
+            }
+        }
+        Some(next)
+    }
+
+    fn edit(&mut self, edit: Edit) -> Option<()> {
+        self.edit_count += 1;
+        let (project, version, content) = (&self.project, &mut self.version, self.edit_count);
+        match edit {
+            Edit::Code => version.code = content,
+            Edit::Configuration => version.configuration = content,
+            Edit::Secret => version.secret = content,
+            Edit::DatabaseSetting => version.database_setting = project.database.map(|_| content)?,
+            Edit::CacheSetting => version.cache_setting = project.has_cache.then_some(content)?,
+            Edit::AddOrRemoveWorker => version.has_worker = !version.has_worker,
+            Edit::RenameWeb => {
+                version.web_name = if version.web_name == "web" { "app" } else { "web" };
+                self.replicas = 1;
+            }
+            Edit::RenameDatabase => {
+                project.database?;
+                version.database_name = if version.database_name == "db" { "postgres" } else { "db" };
+            }
+        }
+        Some(())
+    }
+
+    fn deploy(&mut self, before: &Self) {
+        self.previous = (self.version.code != before.version.code).then_some(before.version);
+        self.replicas = self.project.replicas.unwrap_or(self.replicas);
+    }
+
+    pub fn acknowledge(&mut self, item: Item) {
+        self.acknowledged.insert(item);
+        if let Some(backup) = &mut self.backup {
+            backup.later.insert(item);
+        }
+    }
+
+    /// Records the writes that were acknowledged during a step, unless the step may have deleted them.
+    pub fn record(&mut self, step: Step, visits: &[Visit]) {
+        for item in visits.iter().filter(|visit| visit.error.is_none()).filter_map(|visit| visit.item) {
+            let is_deleted =
+                step == Step::Restore || (step == Step::RemoveAndDeploy && item.store == Store::Keys);
+            if step == Step::BackUp {
+                self.acknowledged.insert(item);
+            } else if !is_deleted {
+                self.acknowledge(item);
+            }
+        }
+    }
+
+    /// Judges what a replica serves after a step: clauses 1 and 3.
+    pub fn judge_replica(&self, state: &ReplicaState) -> Vec<Violation> {
+        let mut violations = Vec::new();
+        let Version { code, configuration, secret, .. } = self.version;
+        for (file, expected) in [("code", code), ("configuration", configuration), ("secret", secret)] {
+            let served = state.field(file).parse().ok();
+            if served != Some(expected) {
+                violations.push(Violation::WrongVersion { file, expected, served });
+            }
+        }
+        if state.field("corrupt") == "true" {
+            violations.push(Violation::SecondDatabase);
+        }
+        for store in Store::all_of(&self.project) {
+            let proxy_view =
+                (store == Store::Uploads && self.project.has_proxy).then_some("uploads of the proxy");
+            for view in [store.name()].into_iter().chain(proxy_view) {
+                let items = state.items(view, store);
+                let missing = self.acknowledged.difference(&items).filter(|item| item.store == store);
+                let ids = Vec::from_iter(missing.map(|item| item.id));
+                if !ids.is_empty() {
+                    violations.push(Violation::LostData { view: view.to_owned(), ids });
+                }
+                if !items.is_disjoint(&self.deleted) {
+                    violations.push(Violation::NotRestored(store));
+                }
+            }
+        }
+        violations
+    }
+
+    /// Judges the requests during a step: clause 5.
+    pub fn judge_visits(&self, before: &Self, step: Step, visits: &[Visit]) -> Vec<Violation> {
+        // No orchestrator serves an application that does not exist, or whose files are being replaced.
+        if matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy | Step::Restore) {
+            return Vec::new();
+        }
+        let is_excused = |visit: &&Visit| visit.item.is_some_and(|item| self.restarts(before, item.store));
+        let visits = Vec::from_iter(visits.iter().filter(|visit| !is_excused(visit)));
+        let mut violations = Vec::new();
+        let gaps = visits.split(|visit| visit.error.is_none());
+        let longest = gaps.filter_map(|gap| Some(gap.last()?.time - gap.first()?.time)).max();
+        violations.extend(longest.filter(|gap| *gap > GAP_MAX).map(Violation::LongGap));
+        let errors = Vec::from_iter(visits.iter().filter_map(|visit| visit.error.as_ref()));
+        if !errors.is_empty() && !self.may_stop_only_replica(before) {
+            violations.push(Violation::LostRequests { count: errors.len(), first: errors[0].clone() });
+        }
+        violations
+    }
+
+    /// Returns `true` if the single server of a store is replaced.
+    fn restarts(&self, before: &Self, store: Store) -> bool {
+        let (old, new) = (before.version, self.version);
+        match store {
+            Store::Rows => {
+                old.database_setting != new.database_setting || old.database_name != new.database_name
+            }
+            Store::Keys => old.cache_setting != new.cache_setting,
+            Store::Uploads => false,
+        }
+    }
+
+    fn may_stop_only_replica(&self, before: &Self) -> bool {
+        // Another checkout has other paths, for which Compose replaces containers too.
+        let inputs_of_web = |model: &Self| {
+            let Version { code, configuration, secret, web_name, database_name, .. } = model.version;
+            (code, configuration, secret, web_name, database_name, model.checkout)
+        };
+        let replaces_web = inputs_of_web(self) != inputs_of_web(before);
+        let replaces_proxy = self.project.has_proxy && self.version.web_name != before.version.web_name;
+        let is_single = self.replicas.min(before.replicas) == 1;
+        !self.project.starts_first && (replaces_proxy || (replaces_web && is_single))
+    }
+}

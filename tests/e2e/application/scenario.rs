@@ -1,0 +1,120 @@
+//! A project with its steps, and how they are run and judged.
+
+use std::thread;
+use std::time::Instant;
+
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+use super::cluster::Cluster;
+use super::known_defects;
+use super::model::{Model, Violation, WITHDRAWAL_MAX};
+use super::project::Project;
+use super::report::Failure;
+use super::step::Step;
+use super::team::Team;
+use super::visitors::{INTERVAL, Visitors};
+
+const STEPS: usize = 15;
+
+#[derive(Clone)]
+pub struct Scenario {
+    pub seed: u64,
+    pub project: Project,
+    /// The steps with their numbers, which stay when others are left out. Step 0 is the first deployment.
+    pub steps: Vec<(usize, Step)>,
+}
+
+impl Scenario {
+    pub fn new(seed: u64) -> Self {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let project = Project::random(if seed.is_multiple_of(2) { 1 } else { 3 }, &mut rng);
+        let mut model = Model::new(project);
+        let mut steps = vec![(0, Step::FirstDeployment)];
+        while steps.len() <= STEPS {
+            let step = Step::random(&mut rng);
+            if let Some(next) = model.after(step) {
+                model = next;
+                steps.push((steps.len(), step));
+            }
+        }
+        Self { seed, project, steps }
+    }
+
+    pub fn needs_git_or_docker(&self) -> bool {
+        self.project.has_git || self.steps.iter().any(|(_, step)| matches!(step, Step::ScaleWithDocker(_)))
+    }
+
+    /// Runs the steps as a new stack, up to the first violation that is no known defect.
+    pub(super) fn run(&self, cluster: &Cluster) -> Option<Failure> {
+        let stack = Cluster::new_stack();
+        let mut team = Team::new(cluster, &stack, self.project);
+        let mut visitors = Visitors::new(&cluster.lab, &self.project, &stack);
+        let mut model = Model::new(self.project);
+        let mut steps = Vec::new();
+        let violation = self.steps.iter().find_map(|&(number, step)| {
+            // A shortened scenario may lack the step that this one builds on.
+            let next = model.after(step)?;
+            let before = std::mem::replace(&mut model, next);
+            steps.push((number, step));
+            team.transcript.push(format!("step {number}: {step:?}"));
+            run_step(step, &before, &mut model, &mut team, &mut visitors).err()
+        });
+        let format = "{{.Name}} on {{.Node}}: {{.CurrentState}} {{.Error}}";
+        let failure = violation.map(|violation| Failure {
+            scenario: Self { steps, ..*self },
+            violation,
+            compose_file: self.project.compose_file(&stack, &model.version),
+            transcript: team.transcript.join("\n"),
+            tasks: cluster
+                .administer(&format!("stack ps --no-trunc --format '{format}' {}", stack.name))
+                .stdout,
+        });
+        // This only frees the lab, with any binary. The stack may not exist.
+        cluster.administer(&format!("stack rm --detach --accept-risk owned-secret {}", stack.name));
+        failure
+    }
+}
+
+fn run_step(
+    step: Step,
+    before: &Model,
+    model: &mut Model,
+    team: &mut Team,
+    visitors: &mut Visitors,
+) -> Result<(), Violation> {
+    let (result, mut visits) = visitors.during(|| team.perform(step, model));
+    result?;
+    model.record(step, &visits);
+    for visit in visitors.until_served()? {
+        if let (Some(item), None) = (visit.item, &visit.error) {
+            model.acknowledge(item);
+        }
+        visits.push(visit);
+    }
+
+    let violations = judge_replicas(step, model, visitors)?.into_iter();
+    for violation in violations.chain(model.judge_visits(before, step, &visits)) {
+        let defect = known_defects::find(model, step, &violation).ok_or(violation)?;
+        team.note_tolerated(defect.description);
+    }
+    Ok(())
+}
+
+/// Judges all replicas, once the replaced ones have had time to leave.
+fn judge_replicas(step: Step, model: &Model, visitors: &mut Visitors) -> Result<Vec<Violation>, Violation> {
+    let started = Instant::now();
+    loop {
+        let is_last = started.elapsed() > WITHDRAWAL_MAX;
+        let replicas = visitors.read_replicas(model.replicas)?;
+        let violations = Vec::from_iter(replicas.iter().flat_map(|replica| model.judge_replica(replica)));
+        let is_wrong_version = |violation: &Violation| {
+            matches!(violation, Violation::WrongVersion { .. })
+                && known_defects::find(model, step, violation).is_none()
+        };
+        if is_last || !violations.iter().any(is_wrong_version) {
+            return Ok(violations);
+        }
+        thread::sleep(INTERVAL);
+    }
+}

@@ -1,0 +1,166 @@
+//! The visitors of an application, who load its page and write to its stores through all hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::{self, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::model::Violation;
+use super::project::{Project, Stack};
+use crate::support::Lab;
+
+/// Short enough to notice the restart of a replica. Unoptimized proxies need much CPU time for a higher rate.
+pub const INTERVAL: Duration = Duration::from_millis(300);
+/// A slow response is no lost request: the machine may be busy, and a backup pauses the writers.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The time after a command within which all hosts and replicas have to answer.
+const PROPAGATION_MAX: Duration = Duration::from_secs(30);
+
+/// The data of the database, of the web servers, or of the cache.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Store {
+    Rows,
+    Uploads,
+    Keys,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Item {
+    pub store: Store,
+    pub id: u32,
+}
+
+/// A request, which writes an item or loads the page.
+pub struct Visit {
+    pub time: Instant,
+    pub item: Option<Item>,
+    pub error: Option<String>,
+}
+
+/// The files and the data that a replica sees, as lines of `name: value`.
+pub struct ReplicaState(String);
+
+pub struct Visitors {
+    addresses: Vec<SocketAddr>,
+    domain: String,
+    stores: Vec<Store>,
+    request_count: u32,
+}
+
+impl Store {
+    pub fn all_of(project: &Project) -> Vec<Self> {
+        let stores = [
+            project.database.map(|_| Self::Rows),
+            project.uploads.map(|_| Self::Uploads),
+            project.has_cache.then_some(Self::Keys),
+        ];
+        stores.into_iter().flatten().collect()
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Rows => "rows",
+            Self::Uploads => "uploads",
+            Self::Keys => "keys",
+        }
+    }
+}
+
+impl ReplicaState {
+    pub fn field(&self, name: &str) -> &str {
+        self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
+    }
+
+    pub fn items(&self, field: &str, store: Store) -> BTreeSet<Item> {
+        self.field(field).split(' ').filter_map(|file| Some(Item { store, id: file.parse().ok()? })).collect()
+    }
+}
+
+impl Visitors {
+    pub fn new(lab: &Lab, project: &Project, stack: &Stack) -> Self {
+        let port = if project.has_route { 80 } else { stack.port };
+        Self {
+            addresses: lab.hosts().iter().map(|host| (lab.address(host), port).into()).collect(),
+            domain: format!("{}.test", stack.name),
+            stores: Store::all_of(project),
+            request_count: 0,
+        }
+    }
+
+    /// Sends requests while an action runs, and returns its result with them.
+    pub fn during<T: Send>(&mut self, action: impl FnOnce() -> T + Send) -> (T, Vec<Visit>) {
+        thread::scope(|scope| {
+            let action = scope.spawn(action);
+            let mut visits = Vec::new();
+            while !action.is_finished() {
+                visits.push(self.visit());
+                thread::sleep(INTERVAL);
+            }
+            (action.join().unwrap(), visits)
+        })
+    }
+
+    /// Sends requests until each kind has succeeded through each host, without an error in between.
+    pub fn until_served(&mut self) -> Result<Vec<Visit>, Violation> {
+        let started = Instant::now();
+        let round = self.addresses.len() * (self.stores.len() + 1);
+        let mut visits: Vec<Visit> = Vec::new();
+        while visits.iter().rev().take_while(|visit| visit.error.is_none()).count() < round {
+            let visit = self.visit();
+            if let Some(error) = &visit.error {
+                if started.elapsed() > PROPAGATION_MAX {
+                    return Err(Violation::NotServed(error.clone()));
+                }
+                thread::sleep(INTERVAL);
+            }
+            visits.push(visit);
+        }
+        Ok(visits)
+    }
+
+    /// Asks through all hosts until a number of replicas have answered, and returns the first answer of each.
+    pub fn read_replicas(&mut self, count: usize) -> Result<Vec<ReplicaState>, Violation> {
+        let started = Instant::now();
+        let mut states = BTreeMap::new();
+        while started.elapsed() < PROPAGATION_MAX {
+            for _ in 0..self.addresses.len().max(count) {
+                let state = ReplicaState(self.send("GET /state").map_err(Violation::NotServed)?);
+                states.entry(state.field("replica").to_owned()).or_insert(state);
+            }
+            if states.len() >= count {
+                return Ok(states.into_values().collect());
+            }
+            thread::sleep(INTERVAL);
+        }
+        Err(Violation::NotServed(format!("only {} of {count} replicas answer", states.len())))
+    }
+
+    fn visit(&mut self) -> Visit {
+        let id = self.request_count;
+        let kind = id as usize / self.addresses.len() % (self.stores.len() + 1);
+        let item = self.stores.get(kind).map(|&store| Item { store, id });
+        let request = item.map_or("GET /".to_owned(), |item| format!("POST /{}/{id}", item.store.name()));
+        Visit { time: Instant::now(), item, error: self.send(&request).err() }
+    }
+
+    /// Sends a request to the next host, and returns the body of a successful response.
+    fn send(&mut self, request: &str) -> Result<String, String> {
+        let address = self.addresses[self.request_count as usize % self.addresses.len()];
+        self.request_count += 1;
+        let headers = format!("Host: {}\r\nConnection: close\r\nContent-Length: 0", self.domain);
+        let response = TcpStream::connect_timeout(&address, TIMEOUT).and_then(|mut stream| {
+            stream.set_read_timeout(Some(TIMEOUT))?;
+            stream.write_all(format!("{request} HTTP/1.1\r\n{headers}\r\n\r\n").as_bytes())?;
+            io::read_to_string(stream)
+        });
+        let response = response.map_err(|error| format!("{request} at {address}: {error}"))?;
+        let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
+        match head.split(' ').nth(1) {
+            Some("200") => Ok(body.to_owned()),
+            status => {
+                Err(format!("{request} at {address}: {} {}", status.unwrap_or("no response"), body.trim()))
+            }
+        }
+    }
+}
