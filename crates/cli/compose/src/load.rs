@@ -1,6 +1,7 @@
 //! Loading of a project: its files are parsed, interpolated, normalized and merged.
 
 mod extends;
+mod volumes_from;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -62,7 +63,8 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
             scope.env.insert(PROJECT_NAME.to_owned(), name);
         }
         loader.profiles = Profiles::new(&scope, request, host);
-        let node = loader.project(&request.files, &scope, &mut Vec::new())?;
+        let mut node = loader.project(&request.files, &scope, &mut Vec::new())?;
+        volumes_from::resolve(&mut node, &loader.budget, &mut loader.diagnostics)?;
         // `extends` has copied ranges that are not expanded yet.
         port_ranges::deduct(&node, &mut PortBudget::default())?;
         Ok((node, scope))

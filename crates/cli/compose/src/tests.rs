@@ -172,7 +172,7 @@ fn errors_include_position_and_hint() {
         ("services: {a: {image: [x]}}", "compose.yaml:1:23: expected a single value, found a list"),
         (
             "services: {a: {image: x, volumes_from: [b]}}",
-            "compose.yaml:1:26: `volumes_from` is not supported: tasks of two services may run on two nodes: give both the same named volume",
+            "compose.yaml:1:41: there is no service `b` for `volumes_from`",
         ),
         (
             "services: {a: {build: ./a}}",
@@ -555,7 +555,8 @@ fn sampled(choice: &[usize]) -> String {
         .into_iter()
         .flat_map(|table| table.keys)
         .filter(|key| {
-            !key.sample.is_empty() && !matches!(key.name, "extends" | "env_file" | "label_file" | "profiles")
+            !key.sample.is_empty()
+                && !matches!(key.name, "extends" | "env_file" | "label_file" | "profiles" | "volumes_from")
         })
         .collect();
     let chosen: std::collections::BTreeMap<&str, &str> =

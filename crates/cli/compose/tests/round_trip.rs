@@ -134,6 +134,7 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
         "env_file",
         "label_file",
         "extends",
+        "volumes_from",
         "profiles",
         "expose",
         "required",

@@ -87,6 +87,12 @@ const SERVICE_KEYS: &[Key] = &[
         "[\"site:/data:ro\"]",
         "mounts: volumes, [files of the project](#files-of-the-project) and host paths",
     ),
+    supported(
+        "volumes_from",
+        ValueSyntax::Scalars,
+        "[user]",
+        "the named volumes and paths of these services, with an optional `:ro`",
+    ),
     supported("tmpfs", ValueSyntax::Scalars, "/run:size=1m", "tmpfs mounts"),
     supported(
         "secrets",
@@ -226,10 +232,6 @@ const SERVICE_KEYS: &[Key] = &[
     unsupported("pre_stop", "there is no hook before a container stops: handle `stop_signal` in the program"),
     unsupported("provider", "only services that run containers are supported"),
     unsupported("use_api_socket", "mount the daemon's socket with `volumes`"),
-    unsupported(
-        "volumes_from",
-        "tasks of two services may run on two nodes: give both the same named volume",
-    ),
 ];
 
 static DEPENDENCY: Table = table(DEPENDENCY_KEYS);

@@ -170,7 +170,8 @@ fn try_key(key: &Key, file: &dyn Fn(Option<&str>) -> String) -> Result<(), Strin
         KeySupport::Supported(description) => {
             let (with_key, without_key) = (file(Some(key.sample)), file(None));
             let (name, stack, warnings) = read(&with_key);
-            if stack.is_err() && key.name != "profiles" || !warnings.is_empty() {
+            let expected_warnings = usize::from(key.name == "volumes_from");
+            if stack.is_err() && key.name != "profiles" || warnings.len() != expected_warnings {
                 return Err(format!("{with_key}: {stack:?} {warnings:?}"));
             }
             let (other_name, other, other_warnings) = read(&without_key);
