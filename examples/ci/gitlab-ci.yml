@@ -47,4 +47,4 @@ remove-preview:
   variables:
     GIT_STRATEGY: none                    # there is no branch to check out
   script:
-    - drover stack rm --detach=false "notes-$CI_ENVIRONMENT_SLUG"
+    - drover stack rm --detach=false --accept-risk owned-secret "notes-$CI_ENVIRONMENT_SLUG"

@@ -55,4 +55,4 @@ jobs:
         if: github.event_name == 'delete'
         env:
           DROVER_CREDENTIALS: ${{ secrets.DROVER_CREDENTIALS }}
-        run: drover stack rm --detach=false "$STACK"
+        run: drover stack rm --detach=false --accept-risk owned-secret "$STACK"

@@ -37,7 +37,7 @@ fn risk_is_refused_on_request_and_otherwise_a_problem_until_it_is_accepted() {
     assert_eq!(drover.run("images -q localhost/app").success(), "");
     assert!(!drover.run("network ls").success().contains("shop_default"));
 
-    let plan = "drover stack plan --build --refuse-risks --accept-risk anonymous-volume -c build.yaml shop";
+    let plan = "drover stack plan --build --refuse-risks -c build.yaml shop";
     lab.workstation("m1", dir.path(), plan).success();
     assert_ne!(drover.run("images -q localhost/app").success(), "");
 

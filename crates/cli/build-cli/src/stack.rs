@@ -27,23 +27,12 @@ pub struct BuiltImage {
     pub platform: Platform,
 }
 
-/// When built images get their names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tagging {
-    WithBuild,
-    /// By [`tag_images`], or before a build that can find its base only by the tag.
-    Deferred,
-    /// Only by [`tag_images`], for users who may not assign all of them.
-    Restricted,
-}
-
 /// Executes builds one after the other, with output on standard error. Returns the
 /// [references](BuiltImage::reference) of the images by all their names.
 pub async fn build_stack(
     context: &mut Context,
     placement: &Placement,
     builds: &[Build],
-    tagging: Tagging,
     is_quiet: bool,
 ) -> Result<BTreeMap<String, String>> {
     let style = if is_quiet { Style::QuietStderr } else { Style::Stderr };
@@ -54,7 +43,7 @@ pub async fn build_stack(
             let node = placement.node_name().map(|node| format!(" on {node}")).unwrap_or_default();
             context.console.write_error_line(&format!("Building {name}{node}"));
         }
-        let id = build_image(context, placement, build, &images, tagging, style).await;
+        let id = build_image(context, placement, build, &images, style).await;
         // The exit status is that of the deployment, not that of a step.
         let id = id.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
         for tag in &build.names {
@@ -63,6 +52,9 @@ pub async fn build_stack(
                 if placement.may_assign(tag) { tag.clone() } else { image_reference::familiar_name(tag) };
             images.insert(tag.clone(), format!("{name}@{id}"));
         }
+    }
+    if placement.is_restricted() {
+        tag_images(context, placement, &images).await?;
     }
     Ok(images)
 }
@@ -89,7 +81,7 @@ async fn inspect_image(context: &Context, reference: &str) -> Result<BuiltImage>
 }
 
 /// Gives built images those of their names that the user may assign.
-pub async fn tag_images(
+async fn tag_images(
     context: &Context,
     placement: &Placement,
     images: &BTreeMap<String, String>,
@@ -109,20 +101,15 @@ async fn build_image(
     placement: &Placement,
     build: &Build,
     images: &BTreeMap<String, String>,
-    tagging: Tagging,
     style: Style,
 ) -> Result<String> {
     let mut request = request(build.clone(), images)?;
     request.placement = placement.clone();
-    if tagging != Tagging::WithBuild {
+    if placement.is_restricted() {
         request.outputs.names.clear();
         let needs_tag = |used: &UsedImage| used.context.is_none() && images.contains_key(&used.image);
-        let by_tag = used_images(build)?.into_iter().find(needs_tag);
-        if let (Tagging::Restricted, Some(UsedImage { image, context: _ })) = (tagging, &by_tag) {
+        if let Some(UsedImage { image, context: _ }) = used_images(build)?.into_iter().find(needs_tag) {
             bail!("a stage or context has the name of the image {image}, which gets no tag: rename it");
-        }
-        if tagging == Tagging::Deferred && (by_tag.is_some() || read_context(build)?.parse().is_none()) {
-            tag_images(context, placement, images).await?;
         }
     }
     let id = build::run(context, &request, read_context(build)?, style).await?;

@@ -41,6 +41,8 @@ pub(crate) struct RiskReport {
     acceptances: Vec<(String, Risk)>,
     /// What is to be recorded once the services are written, by their names.
     reports: BTreeMap<String, ReportedRisks>,
+    /// The services of the files, if the command deploys a stack.
+    deployed: Option<Vec<String>>,
     /// Set if the command or the cluster refuses risks.
     pub are_refused: bool,
 }
@@ -91,10 +93,11 @@ impl RiskOptions {
         mut request: DryRunRequest,
         direction: Direction,
     ) -> Result<RiskReport> {
-        let mut report = RiskReport { are_refused: self.refuse_risks, ..RiskReport::default() };
+        let deployed = request.deployment.as_ref().map(|it| it.services.clone());
+        let mut report = RiskReport { deployed, are_refused: self.refuse_risks, ..RiskReport::default() };
         let services = std::mem::take(&mut request.services);
         let mut batches: Vec<&[ServiceSpec]> = services.chunks(BATCH_SERVICES).collect();
-        if batches.is_empty() && !request.removed.is_empty() {
+        if batches.is_empty() {
             batches.push(&[]);
         }
         for batch in batches {
@@ -125,7 +128,7 @@ impl RiskOptions {
         ensure!(
             refused.is_empty(),
             "risks are refused, so nothing was changed:\n{}",
-            lines(&refused).join("\n")
+            report.describe(&refused).join("\n")
         );
         Ok(report)
     }
@@ -140,7 +143,7 @@ impl RiskReport {
         self.notes.extend(notes);
         let mut acceptances = Vec::new();
         for risk in risks {
-            match flagged.iter().find(|it| it.as_str() == risk.name) {
+            match flagged.iter().find(|it| it.as_str() == risk.name && self.can_accept(&risk)) {
                 Some(name) => {
                     acceptances.push((risk.service.clone(), *name));
                     self.accepted.push(risk);
@@ -163,6 +166,12 @@ impl RiskReport {
                 .retain(|found| self.open.iter().any(|it| it.service == service && it.name == found.name));
             self.reports.insert(service, report);
         }
+    }
+
+    /// Returns `false` for a second server that is not in the files, as after the rename of a database.
+    fn can_accept(&self, risk: &ServiceRisk) -> bool {
+        risk.name != Risk::TwoWriters.as_str()
+            || self.deployed.as_ref().is_none_or(|it| it.contains(&risk.service))
     }
 
     /// Adds a note that only the client can know, unless the spec accepts its name.
@@ -203,18 +212,24 @@ impl RiskReport {
     }
 
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.notes.iter().map(|note| escape::line(note).into_owned()).chain(lines(&self.open)).collect()
+        self.notes
+            .iter()
+            .map(|note| escape::line(note).into_owned())
+            .chain(self.describe(&self.open))
+            .collect()
     }
 
     pub(crate) fn warn(&self, context: &mut Context) {
         self.lines().iter().for_each(|line| context.console.write_error_line(line));
     }
-}
 
-fn lines(risks: &[ServiceRisk]) -> Vec<String> {
-    let names: BTreeSet<&str> = risks.iter().map(|risk| risk.name.as_str()).collect();
-    let advice =
-        format!("Make these edits, or accept with --accept-risk {}", Vec::from_iter(names).join(","));
-    let all = risks.iter().map(|risk| &risk.warning).chain(risks.first().map(|_| &advice));
-    all.map(|line| escape::line(line).into_owned()).collect()
+    fn describe(&self, risks: &[ServiceRisk]) -> Vec<String> {
+        let names: BTreeSet<&str> =
+            risks.iter().filter(|risk| self.can_accept(risk)).map(|risk| risk.name.as_str()).collect();
+        let advice = (!names.is_empty()).then(|| {
+            format!("Make these edits, or accept with --accept-risk {}", Vec::from_iter(names).join(","))
+        });
+        let all = risks.iter().map(|risk| &risk.warning).chain(&advice);
+        all.map(|line| escape::line(line).into_owned()).collect()
+    }
 }

@@ -7,9 +7,8 @@ use compose::export::{Objects, export, is_pinned};
 use serde_json::json;
 
 use super::prepare::fingerprint;
-use super::risks::add_deleted_secrets;
+use super::risks::export_warnings;
 use super::state::StackState;
-use crate::risk::RiskReport;
 
 /// Arguments of `stack export`.
 #[derive(Debug, Args)]
@@ -41,13 +40,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
     };
     context.console.write(&text)?;
-    for warning in &export.warnings {
+    let of_secrets = if arguments.output == Output::File { export_warnings(&state) } else { Vec::new() };
+    for warning in export.warnings.iter().chain(&of_secrets) {
         context.console.write_error_line(&format!("warning: {warning}"));
-    }
-    if arguments.output == Output::File {
-        let mut risks = RiskReport::default();
-        add_deleted_secrets(&state, &mut risks);
-        risks.warn(context);
     }
     Ok(())
 }

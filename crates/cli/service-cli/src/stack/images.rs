@@ -7,7 +7,6 @@ use clap::ValueEnum;
 use client::{Context, Error};
 use compose::IMAGE_LABEL;
 use engine_json::ServiceSpec;
-use image_reference::Reference;
 
 use crate::service::image::{PinnedImage, UnresolvedImage, familiar, has_name, image_of, query_registry};
 use crate::service::mounted_image;
@@ -43,19 +42,6 @@ impl ImageResolver {
     pub(super) fn before_builds(mode: ResolveImage, builds: &[compose::Build]) -> Self {
         let unbuilt = builds.iter().flat_map(|build| build.names.clone()).collect();
         Self { unbuilt, ..Self::new(mode, BTreeMap::new()) }
-    }
-
-    /// Returns a resolver for built images that have no tags yet. It names them by their digests alone, so that
-    /// managers do not compare them with the present images of these tags.
-    pub(super) fn before_tagging(mode: ResolveImage, mut built: BTreeMap<String, BuiltImage>) -> Self {
-        for image in built.values_mut() {
-            if let Ok(reference) = image.reference.parse::<Reference>()
-                && let Some(digest) = reference.digest()
-            {
-                image.reference = format!("{}@{digest}", reference.familiar_name());
-            }
-        }
-        Self::new(mode, built)
     }
 
     /// Returns the value of the label for a name whose image was built without a tag.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 
 use anyhow::{Result, bail};
-use build_cli::{BuiltImage, Placement, Tagging};
+use build_cli::{BuiltImage, Placement};
 use clap::Args;
 use client::{Console, Context, Route, percent_encode_path};
 use compose::{BuildMode, FileReference, Network, ObjectKind, Problem, Stack};
@@ -158,63 +158,31 @@ impl DeployOptions {
             return Ok((project, state));
         };
         // Builds move tags of the cluster, so errors and refused risks come first.
-        let images = || ImageResolver::before_builds(self.resolve_image, &project.stack.builds);
         let (checked, warnings) = future::join(
-            Box::pin(self.check(context, &project, state, images)),
+            Box::pin(self.check(context, &project, state)),
             missing_paths::warnings(context, &project.stack, &project.info),
         )
         .await;
         project.host_path_warnings = warnings;
-        let risks = checked?.risks;
-        let state = self.build_images(context, &mut project, &placement?, &risks, is_quiet).await?;
-        Ok((project, state))
-    }
-
-    /// Adds its images to a project, and returns the state of the stack afterwards.
-    async fn build_images(
-        &self,
-        context: &mut Context,
-        project: &mut BuiltProject,
-        placement: &Placement,
-        risks: &RiskReport,
-        is_quiet: bool,
-    ) -> Result<StackState> {
-        let tagging = match (placement.is_restricted(), risks.are_refused) {
-            (true, _) => Tagging::Restricted,
-            (false, true) => Tagging::Deferred,
-            (false, false) => Tagging::WithBuild,
-        };
+        checked?;
         let references =
-            build_cli::build_stack(context, placement, &project.stack.builds, tagging, is_quiet).await?;
+            build_cli::build_stack(context, &placement?, &project.stack.builds, is_quiet).await?;
         let (built, state) = tokio::try_join!(
             build_cli::inspect_images(context, &references),
             StackState::fetch(context, &self.stack)
         )?;
         project.built = built;
-        if tagging == Tagging::WithBuild {
-            return Ok(state);
-        }
-        if risks.are_refused {
-            let images = || ImageResolver::before_tagging(self.resolve_image, project.built.clone());
-            self.check(context, project, state, images).await?;
-        }
-        build_cli::tag_images(context, placement, &references).await?;
-        StackState::fetch(context, &self.stack).await
+        Ok((project, state))
     }
 
     /// Plans without output, since the final plan prints the same warnings.
-    async fn check(
-        &self,
-        context: &Context,
-        project: &BuiltProject,
-        mut state: StackState,
-        images: impl Fn() -> ImageResolver,
-    ) -> Result<DeploymentPlan> {
+    async fn check(&self, context: &Context, project: &BuiltProject, mut state: StackState) -> Result<()> {
         let mut silent = without_output(context);
         let mut known = KnownObjects::new(&self.stack, &state);
         loop {
-            match self.compare(&mut silent, project.stack.clone(), &project.info, state, images()).await {
-                Ok(plan) => return Ok(plan),
+            let images = ImageResolver::before_builds(self.resolve_image, &project.stack.builds);
+            match self.compare(&mut silent, project.stack.clone(), &project.info, state, images).await {
+                Ok(_) => return Ok(()),
                 Err(error) => state = known.state_for_retry(context).await.ok_or(error)?,
             }
         }

@@ -3,14 +3,14 @@
 use anyhow::Result;
 use client::Context;
 use compose::Stack;
-use engine_json::{Info, Risk, RiskFinding, Secret, SecretKind, SecretSpec, ServiceSpec};
+use engine_json::{Info, Risk, RiskFinding, Secret, SecretKind, ServiceSpec};
 
 use super::dry_run;
 use super::prepare::{DeploymentPlan, diff_service};
 use super::project_files::{cluster_of, has_several_replicas, protects_volumes};
 use super::state::StackState;
 use super::versions::first_name;
-use crate::risk::{Direction, RiskOptions, RiskReport};
+use crate::risk::{Direction, RiskOptions};
 
 /// Completes the risks of a plan, and adds each acceptance to the services with that risk. Fails if one is refused.
 pub(super) async fn assess(
@@ -24,14 +24,6 @@ pub(super) async fn assess(
     request.deployment = Some(plan.files.deployment(&request.services));
     plan.risks = options.assess(context, request, Direction::Update).await?;
     for change in plan.services.iter().filter(|change| change.is_written()) {
-        for (kind, declared) in
-            [(SecretKind::Secret, &plan.stack.secrets), (SecretKind::Config, &plan.stack.configs)]
-        {
-            let owned = plan.current.secrets_of_kind(kind).iter().filter(|it| uses(&change.spec, it));
-            for finding in owned.filter_map(|secret| owned_secret(kind, declared, &secret.spec)) {
-                plan.risks.add_note(&change.spec, &finding);
-            }
-        }
         let Some(current) = &change.current else { continue };
         for finding in changed_variables(&plan.stack, &current.spec, &change.spec) {
             plan.risks.add_note(&change.spec, &finding);
@@ -57,22 +49,24 @@ pub(super) async fn accept_copies(
 ) -> Result<()> {
     let mut flagged = options.accept_risk.clone();
     flagged.retain(|risk| matches!(risk, Risk::SeparateCopies | Risk::SplitDirectory));
-    if flagged.is_empty() || !protects_volumes(&cluster_of(context, info).await?) {
-        return Ok(());
-    }
-    for service in stack.services.iter_mut().filter(|service| has_several_replicas(service, state)) {
-        let spec = &mut service.spec;
-        if spec.task_template.container_spec.iter().all(|container| container.mounts.is_empty()) {
-            continue;
-        }
-        if let Some(current) = state.service(&spec.name)
-            && !spec.labels.contains_key(label::ACCEPT_RISKS.name)
-        {
-            Risk::copy_acceptances(&current.spec.labels, &mut spec.labels);
-        }
-        flagged.iter().for_each(|risk| risk.accept_in(&mut spec.labels));
+    if !flagged.is_empty() && protects_volumes(&cluster_of(context, info).await?) {
+        stack.services.iter_mut().for_each(|service| accept_copies_in(service, state, &flagged));
     }
     Ok(())
+}
+
+fn accept_copies_in(service: &mut compose::Service, state: &StackState, flagged: &[Risk]) {
+    let has_mounts = service.spec.task_template.container_spec.iter().any(|it| !it.mounts.is_empty());
+    if !has_mounts || !has_several_replicas(service, state) {
+        return;
+    }
+    let spec = &mut service.spec;
+    if let Some(current) = state.service(&spec.name)
+        && !spec.labels.contains_key(label::ACCEPT_RISKS.name)
+    {
+        Risk::copy_acceptances(&current.spec.labels, &mut spec.labels);
+    }
+    flagged.iter().for_each(|risk| risk.accept_in(&mut spec.labels));
 }
 
 /// Reports the variables that run with the literal text of an env file, and would get its interpreted value.
@@ -95,46 +89,42 @@ fn changed_variables(stack: &Stack, current: &ServiceSpec, new: &ServiceSpec) ->
     names.map(finding).collect()
 }
 
-/// Reports a secret or config of the stack that `stack rm` deletes, and that the files cannot restore.
-fn owned_secret(kind: SecretKind, declared: &[compose::Secret], secret: &SecretSpec) -> Option<RiskFinding> {
-    let name = &secret.name;
-    let is_external = declared.iter().any(|it| it.name == *name && it.content.is_none());
-    (is_external && !secret.labels.contains_key(label::IMPORT_ID.name)).then(|| {
-        let text = format!(
-            "{kind} {name} is declared as external, but belongs to the stack, so `stack rm` deletes it"
-        );
-        RiskFinding::new(Risk::OwnedSecret, text, "save its content, and replace `external` with `file`")
-    })
+/// Returns `true` if an export lacks the content of a secret or config, and its services do not accept its loss. The
+/// cluster does not know whether a file still has it.
+pub(super) fn may_be_only_copy(state: &StackState, kind: SecretKind, secret: &Secret) -> bool {
+    let users: Vec<_> = state.services.iter().filter(|it| uses(&it.spec, secret)).collect();
+    let is_accepted = !users.is_empty()
+        && users.iter().all(|it| Risk::accepted_in(&it.spec.labels).contains(&Risk::OwnedSecret));
+    !is_accepted && (kind == SecretKind::Secret || !is_exported(state, secret))
 }
 
-/// Reports the secrets and configs in use that `stack rm` deletes, and an export lacks. The cluster does not know
-/// whether a file has their content.
-pub(super) fn add_deleted_secrets(state: &StackState, report: &mut RiskReport) {
-    let secrets = state.secrets.iter().map(|it| (SecretKind::Secret, it));
-    let configs =
-        state.configs.iter().filter(|it| !is_exported(state, it)).map(|it| (SecretKind::Config, it));
-    for (kind, secret) in
-        secrets.chain(configs).filter(|(_, it)| !it.spec.labels.contains_key(label::IMPORT_ID.name))
-    {
-        let text =
-            format!("`stack rm` deletes {kind} {}, which an exported file cannot restore", secret.spec.name);
-        let finding = RiskFinding::new(
-            Risk::OwnedSecret,
-            text,
-            "unless you have its file, save its content from a task first",
-        );
-        for service in state.services.iter().filter(|it| uses(&it.spec, secret)) {
-            report.add_note(&service.spec, &finding);
+/// Returns the warnings about the secrets and configs in use that an export cannot restore after `stack rm`.
+pub(super) fn export_warnings(state: &StackState) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for kind in [SecretKind::Secret, SecretKind::Config] {
+        for secret in state.secrets_of_kind(kind).iter().filter(|it| is_used(state, it)) {
+            if may_be_only_copy(state, kind, secret)
+                && !secret.spec.labels.contains_key(label::IMPORT_ID.name)
+            {
+                warnings.push(format!(
+                    "`stack rm` can delete {kind} {}, which an exported file cannot restore: unless you have its \
+                     file, save its content from a task first",
+                    secret.spec.name
+                ));
+            }
         }
     }
+    warnings
 }
 
-/// Returns `true` if an export has the content of a config in use: it is text, and no other version is in use.
+/// Returns `true` if an export can have the content of a config: it is text, and at most one version is in use.
 fn is_exported(state: &StackState, config: &Secret) -> bool {
-    let mut others =
-        state.configs.iter().filter(|it| it.id != config.id && first_name(it) == first_name(config));
-    str::from_utf8(&config.spec.data.0).is_ok()
-        && !others.any(|other| state.services.iter().any(|it| uses(&it.spec, other)))
+    let versions = state.configs.iter().filter(|it| first_name(it) == first_name(config));
+    str::from_utf8(&config.spec.data.0).is_ok() && versions.filter(|it| is_used(state, it)).count() <= 1
+}
+
+fn is_used(state: &StackState, secret: &Secret) -> bool {
+    state.services.iter().any(|service| uses(&service.spec, secret))
 }
 
 /// Returns `true` if a service refers to a secret or config.
@@ -161,28 +151,45 @@ mod tests {
                 services: vec![from_value(json!({"Spec": {"TaskTemplate": task}})).unwrap()],
                 ..StackState::default()
             };
-            let mut report = RiskReport::default();
 
-            add_deleted_secrets(&state, &mut report);
-
-            assert_eq!(report.lines().len(), expected, "{data} {used}");
+            assert_eq!(export_warnings(&state).len(), expected, "{data} {used}");
         }
     }
 
     #[test]
-    fn external_secret_that_is_deleted_with_its_stack_is_named() {
-        let declared = [compose::Secret { name: "s_key".to_owned(), content: None }];
-        for (name, key, is_risk) in
-            [("s_key", "team", true), ("s_key", label::IMPORT_ID.name, false), ("s_other", "team", false)]
-        {
-            let mut secret = SecretSpec { name: name.to_owned(), ..SecretSpec::default() };
-            secret.labels.insert(key.to_owned(), "a".to_owned());
+    fn secret_is_an_only_copy_unless_all_its_services_accept_its_loss() {
+        let secret: Secret = from_value(json!({"ID": "k1"})).unwrap();
+        let task = json!({"ContainerSpec": {"Secrets": [{"SecretID": "k1"}]}});
+        for (acceptances, expected) in [("", true), ("owned-secret none", true), ("owned-secret", false)] {
+            let services = acceptances.split_whitespace().map(|accepted| {
+                let spec = json!({"Labels": {(label::ACCEPT_RISKS.name): accepted}, "TaskTemplate": task});
+                from_value(json!({"Spec": spec})).unwrap()
+            });
+            let state = StackState { services: services.collect(), ..StackState::default() };
 
-            assert_eq!(
-                owned_secret(SecretKind::Secret, &declared, &secret).is_some(),
-                is_risk,
-                "{name} {key}"
-            );
+            assert_eq!(may_be_only_copy(&state, SecretKind::Secret, &secret), expected, "{acceptances}");
+        }
+    }
+
+    #[test]
+    fn copies_are_accepted_only_for_several_replicas_with_mounts() {
+        let stored = json!({"Spec": {"Name": "old", "Labels": {(label::ACCEPT_RISKS.name): "host-path"}}});
+        let state = StackState { services: vec![from_value(stored).unwrap()], ..StackState::default() };
+        for (name, replicas, mount_count, expected) in [
+            ("new", 2, 1, "separate-copies"),
+            ("old", 2, 1, "host-path,separate-copies"),
+            ("new", 1, 1, ""),
+            ("new", 2, 0, ""),
+        ] {
+            let task = json!({"ContainerSpec": {"Mounts": vec![json!({"Source": "data"}); mount_count]}});
+            let mode = json!({"Replicated": {"Replicas": replicas}});
+            let spec = from_value(json!({"Name": name, "Mode": mode, "TaskTemplate": task})).unwrap();
+            let mut service = compose::Service { spec, secrets: Vec::new(), configs: Vec::new() };
+
+            accept_copies_in(&mut service, &state, &[Risk::SeparateCopies]);
+
+            let accepted = Risk::join(&Risk::accepted_in(&service.spec.labels));
+            assert_eq!(accepted, expected, "{name} {replicas} {mount_count}");
         }
     }
 }

@@ -6,8 +6,9 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, combine_failures};
-use engine_json::{Node, SecretKind, Service, Task};
+use engine_json::{Node, Risk, SecretKind, Service, Task};
 
+use super::risks::may_be_only_copy;
 use super::state::StackState;
 use super::{release, stack_filter};
 use crate::risk::{RiskOptions, RiskReport};
@@ -29,7 +30,7 @@ pub struct Arguments {
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     #[command(flatten)]
-    risks: RiskOptions,
+    pub(super) risks: RiskOptions,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -39,6 +40,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         removed.extend(state.services.iter().map(|service| service.id.clone()));
     }
     let risks = arguments.risks.check_removal(context, removed).await?;
+    let keeps_only_copies = risks.are_refused && !arguments.risks.accept_risk.contains(&Risk::OwnedSecret);
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;
@@ -57,7 +59,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             &mut failures,
         )
         .await?;
-        remove_secrets_and_networks(context, &current_state, &mut failures).await?;
+        remove_secrets_and_networks(context, &current_state, keeps_only_copies, &mut failures).await?;
         if failures.len() > failures_before {
             failures.push(format!("Failed to remove some resources from stack: {stack}"));
         } else if !arguments.detach.unwrap_or(!context.console.is_terminal()) {
@@ -121,14 +123,18 @@ fn split_by_dependents(services: Vec<&Service>) -> (Vec<&Service>, Vec<&Service>
 async fn remove_secrets_and_networks(
     context: &mut Context,
     current_state: &StackState,
+    keeps_only_copies: bool,
     failures: &mut Vec<String>,
 ) -> Result<()> {
     for kind in [SecretKind::Secret, SecretKind::Config] {
         for secret in current_state.secrets_of_kind(kind) {
-            // An exported file calls it `external`, so this may be the only copy.
-            if secret.spec.labels.contains_key(label::IMPORT_ID.name) {
+            let is_imported = secret.spec.labels.contains_key(label::IMPORT_ID.name);
+            if is_imported || keeps_only_copies && may_be_only_copy(current_state, kind, secret) {
                 let name = &secret.spec.name;
-                context.console.write_line(&format!("Keeping {kind} {name}, which was imported from Swarm: `drover {kind} rm {name}` removes it"))?;
+                let reason = if is_imported { "was imported from Swarm" } else { "may have no other copy" };
+                let line =
+                    format!("Keeping {kind} {name}, which {reason}: `drover {kind} rm {name}` removes it");
+                context.console.write_line(&line)?;
                 continue;
             }
             let route = Route::new(format!("/{}s/{}", kind.as_str(), secret.id));

@@ -125,16 +125,34 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
 }
 
 #[tokio::test]
-async fn secret_of_a_stack_is_named_by_its_export_and_does_not_refuse_its_removal() {
-    for (line, is_export) in [("stack export shop", true), ("stack rm --refuse-risks shop", false)] {
+async fn secret_of_a_stack_is_named_by_its_export_and_kept_where_risks_are_refused() {
+    for (line, cluster_refuses, expected) in [
+        ("stack export shop", false, "can delete secret shop_key"),
+        ("stack rm shop", false, "Removing secret shop_key"),
+        ("stack rm shop", true, "Keeping secret shop_key"),
+        ("stack rm --refuse-risks shop", false, "Keeping secret shop_key"),
+        ("stack rm --accept-risk owned-secret shop", true, "Removing secret shop_key"),
+    ] {
         let mut fake_responses = deployed().await;
-        fake_responses.insert(RISKS.into(), (200, json!({"RefusesRisks": true})));
+        fake_responses.insert(RISKS.into(), (200, json!({"RefusesRisks": cluster_refuses})));
 
         let outcome = run(line, "", fake_responses).await;
 
-        assert_eq!(outcome.err.contains("deletes secret shop_key"), is_export, "{line}: {}", outcome.err);
-        assert_eq!(write_requests(&outcome).is_empty(), is_export, "{line}");
+        let output = format!("{}{}", outcome.out, outcome.err);
+        assert!(output.contains(expected), "{line}: {output}");
     }
+}
+
+#[tokio::test]
+async fn flag_does_not_accept_a_server_that_is_not_in_the_files() {
+    let risk = json!({"Service": "shop_old", "Name": "two-writers", "Warning": "use --prune", "IsNew": true});
+    let mut fake_responses = manager();
+    fake_responses.insert(RISKS.into(), (200, json!({"Risks": [risk], "RefusesRisks": true})));
+
+    let outcome = run(&format!("{DEPLOY} --accept-risk two-writers"), SHOP, fake_responses).await;
+
+    assert!(write_requests(&outcome).is_empty());
+    assert!(outcome.err.contains("--prune") && !outcome.err.contains("--accept-risk"), "{}", outcome.err);
 }
 
 #[tokio::test]

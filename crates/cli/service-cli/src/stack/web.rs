@@ -48,7 +48,10 @@ impl WebCommand {
                 (words, stack, Some(project))
             }
             Self::Export { stack } => (vec!["export".to_owned()], stack, None),
-            Self::Rm { stack } => (vec!["rm".to_owned()], stack, None),
+            // The user has confirmed a dialog that lists the secrets, and warns of their loss.
+            Self::Rm { stack } => {
+                (vec!["rm".to_owned(), "--accept-risk=owned-secret".to_owned()], stack, None)
+            }
         };
         ensure!(!stack.is_empty(), "the stack needs a name");
         if let Some(WebProject { files: _, prune, resolve_image }) = &project {
@@ -67,5 +70,18 @@ impl WebCommand {
             arguments.output = Output::Editor;
         }
         Ok(command)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn confirmed_removal_accepts_only_the_loss_of_secrets() {
+        let command = WebCommand::Rm { stack: "shop".to_owned() }.into_command().unwrap();
+
+        let Command::Rm(arguments) = command else { panic!("not a removal") };
+        assert_eq!(arguments.risks.accept_risk, [engine_json::Risk::OwnedSecret]);
     }
 }
