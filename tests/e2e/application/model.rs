@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::project::{Project, Version};
+use super::project::{Project, Storage, Version};
 use super::step::{Edit, Step};
 use super::visitors::{Item, ReplicaState, Store, Visit};
 
@@ -114,7 +114,8 @@ impl Model {
                 self.replicas = 1;
             }
             Edit::RenameDatabase => {
-                project.database?;
+                // Nothing tells an orchestrator that a new service should have the anonymous volume of another.
+                project.database.filter(|storage| *storage != Storage::Anonymous)?;
                 version.database_name = if version.database_name == "db" { "postgres" } else { "db" };
             }
         }

@@ -36,6 +36,8 @@ pub enum Storage {
     Volume,
     /// A directory below `./data`.
     Directory,
+    /// The `VOLUME` of the image.
+    Anonymous,
 }
 
 /// The state of all that the team edits. A number is the content of a file or variable.
@@ -60,7 +62,7 @@ pub struct Stack {
 impl Project {
     pub fn random(hosts: u8, rng: &mut impl Rng) -> Self {
         let storage = [None, Some(Storage::Volume), Some(Storage::Volume), Some(Storage::Directory)];
-        let database = *storage.choose(rng).unwrap();
+        let database = *[&storage[..], &[Some(Storage::Anonymous)]].concat().choose(rng).unwrap();
         Self {
             hosts,
             is_on_server: rng.random_bool(0.35),
@@ -125,10 +127,11 @@ impl Stack {
 }
 
 impl Storage {
-    fn mount(self, name: &str, target: &str) -> String {
+    fn mount(self, name: &str, target: &str) -> Option<String> {
         match self {
-            Self::Volume => format!("{name}:{target}"),
-            Self::Directory => format!("./data/{name}:{target}"),
+            Self::Volume => Some(format!("{name}:{target}")),
+            Self::Directory => Some(format!("./data/{name}:{target}")),
+            Self::Anonymous => None,
         }
     }
 }
@@ -186,7 +189,7 @@ impl ComposeFile<'_> {
             if self.project.is_built { "build: ./db".into() } else { format!("image: {REGISTRY}/postgres") },
             format!("environment: {{SETTING: {}}}", self.version.database_setting),
         ];
-        lines.extend(mounts([Some(storage.mount("db", "/var/lib/postgresql/data"))]));
+        lines.extend(mounts([storage.mount("db", "/var/lib/postgresql/data")]));
         // Teams copy this setting to all services.
         lines.extend(mapping("deploy", [self.order()]));
         lines
@@ -228,7 +231,7 @@ impl ComposeFile<'_> {
     }
 
     fn uploads(&self, target: &str) -> Option<String> {
-        self.project.uploads.map(|storage| storage.mount("uploads", target))
+        self.project.uploads?.mount("uploads", target)
     }
 }
 

@@ -20,9 +20,12 @@ fn client(lab: &Lab) -> Client<'_> {
 fn node_runs_one_server_on_a_database_that_only_its_files_show() {
     let lab = start("exclusive", 0);
     let data = lab.host_dir("m1").join("database");
-    fs::create_dir(&data).unwrap();
-    fs::write(data.join("PG_VERSION"), "17").unwrap();
-    let flags = format!("{FAST} --mount type=bind,source={},target=/data busybox sleep 999", data.display());
+    fs::create_dir_all(data.join("pg")).unwrap();
+    fs::write(data.join("pg/PG_VERSION"), "17").unwrap();
+    let flags = format!(
+        "{FAST} -e PGDATA=/data/pg --mount type=bind,source={},target=/data busybox sleep 999",
+        data.display()
+    );
     // No task reports the files before both services are stored.
     lab.drover("m1", "node update --availability pause m1").success();
     let db = Service::create(&lab, "m1", "db", &format!("--update-order start-first {flags}"));
@@ -40,7 +43,7 @@ fn node_runs_one_server_on_a_database_that_only_its_files_show() {
     update_node("--label-add second=yes");
 
     second.wait_for_error("runs the database in directory");
-    lab.drover("m1", "service run db -- cat /data/PG_VERSION").prints(&["17"]);
+    lab.drover("m1", "service run db -- cat /data/pg/PG_VERSION").prints(&["17"]);
     lab.drover("m1", "service update --detach --accept-risk two-writers second").success();
     second.wait_until_running(1);
 }
@@ -77,6 +80,37 @@ fn anonymous_volume_passes_to_the_next_task_unless_its_files_in_the_image_change
         lab.drover("m1", &format!("service update --image localhost:5000/app:{tag} app")).success();
 
         assert_eq!(lab.drover("m1", "exec app.1 sh -c 'cat /data/* /modules/*'").success(), expected);
+    }
+}
+
+#[test]
+fn anonymous_database_gets_a_bound_volume_while_it_runs() {
+    let lab = start("anonymous-database", 1);
+    for (tag, volume) in [(1, "/data"), (2, "/moved")] {
+        let build =
+            format!("echo 'FROM busybox\nVOLUME {volume}' | drover build -t localhost:5000/db:{tag} -");
+        lab.sh("m1", &build).success();
+    }
+    let flags = format!("{FAST} --constraint node.role==manager localhost:5000/db:1 sleep 999");
+    Service::create(&lab, "m1", "db", &flags).wait_until_running(1);
+    let container = lab.drover("m1", "ps -q").success();
+
+    lab.drover("m1", "exec db.1 sh -c 'echo first >/data/$HOSTNAME; touch /data/PG_VERSION'").success();
+
+    client(&lab).wait_for_output("volume ls --all-nodes", " bound");
+    lab.drover("m1", "exec db.1 sh -c 'echo second >>/data/$HOSTNAME'").success();
+    let restart = format!("restart {container}");
+    for commands in [
+        &[restart.as_str()][..],
+        &["service update --constraint-rm node.role==manager db", "volume move db.1.anonymous w1"],
+        &["service scale db=0", "service scale db=1"],
+        &["service update --image localhost:5000/db:2 db"],
+        &["swarm update --refuse-risks=false", "service update --force db"],
+    ] {
+        for command in commands {
+            lab.drover("m1", command).success();
+        }
+        client(&lab).wait_for_output("exec db.1 sh -c 'cat /data/$HOSTNAME'", "first\nsecond");
     }
 }
 

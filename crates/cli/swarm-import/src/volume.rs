@@ -427,8 +427,9 @@ impl Locator<'_> {
             }
         }
         push_new(&mut self.storage.names, &name);
-        let is_bound =
-            self.spec.binds_volumes() && name == self.expand(mount, slot, None, PlaceholderIds::default());
+        let is_bound = self.spec.mode.has_slots()
+            && !self.spec.labels.extensions().has_volumes_per_node
+            && name == self.expand(mount, slot, None, PlaceholderIds::default());
         if !is_bound {
             self.check_placement(mount, "is a volume of each node");
         }

@@ -38,7 +38,8 @@ impl AnonymousVolumes {
         }
     }
 
-    fn implied_mount<'a>(self) -> Option<&'a Mount> {
+    /// Returns the mount that stands for the slot volume, if there is one.
+    pub fn implied_mount<'a>(self) -> Option<&'a Mount> {
         if self == Self::Slot { Some(&*SLOT_MOUNT) } else { None }
     }
 }
@@ -78,7 +79,24 @@ impl ServiceSpec {
     }
 }
 
+impl Mount {
+    /// Returns `true` for the mount at a target, and for the one that stands for all targets of a slot volume.
+    pub fn has_target(&self, target: &str) -> bool {
+        self.target.is_empty() || Path::new(&self.target) == Path::new(target)
+    }
+}
+
 impl TaskTemplate {
+    /// Returns the mount of the named volume, host path or slot volume that the tasks have at a target.
+    pub fn mount_at(&self, target: &str) -> Option<&Mount> {
+        self.mounts().find(|mount| !mount.source.is_empty() && mount.has_target(target))
+    }
+
+    /// Returns `true` if the anonymous volumes of the tasks are directories of their slot volumes.
+    pub fn has_slot_volume(&self) -> bool {
+        self.service_labels.extensions().anonymous_volumes == AnonymousVolumes::Slot
+    }
+
     /// Returns the mounts of the tasks, with one that stands for the slot volume.
     pub fn mounts(&self) -> impl Iterator<Item = &Mount> + Clone {
         self.task

@@ -135,7 +135,7 @@ pub use id::{
 };
 pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, STACK_IMAGE_PREFIX, TagChange, TagTarget};
-pub use inheritance::{AnonymousLocation, Inheritance};
+pub use inheritance::Inheritance;
 pub use invalid::Invalid;
 pub use kept_image::{KeeperState, KeptImage, ResolvedImage};
 pub use label_update::LabelUpdate;
@@ -184,5 +184,5 @@ pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateSt
 pub use user::{PreviousCertificate, User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_access::{DATABASE_FILES, DirectoryContent, MountReport, MountedDirectory, VolumeAccess};
-pub use volume_binding::{BoundCopy, CopyState, Replicas, TaskVolume, VolumeBinding};
+pub use volume_binding::{BoundCopy, BoundDatabase, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};

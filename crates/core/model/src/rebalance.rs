@@ -84,15 +84,15 @@ impl Service {
 }
 
 impl ServiceSpec {
-    /// Returns the reason why the service cannot be rebalanced, if there is one.
-    pub fn rebalance_obstacle(&self) -> Option<&'static str> {
+    /// Returns the reason why the service cannot be rebalanced, if there is one. `is_bound` says that volumes bind its replicas.
+    pub fn rebalance_obstacle(&self, is_bound: bool) -> Option<&'static str> {
         let allows_overlap =
             self.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst);
         // All replicas write to a source without placeholders already.
         let may_have_one_writer = |mount: &Mount| !mount.read_only && mount.source.contains("{{");
         if !matches!(self.mode, Mode::Replicated { .. }) {
             Some("only the tasks of replicated services move")
-        } else if self.binds_volumes() {
+        } else if is_bound {
             Some("its tasks stay with their volumes; `drover volume move` moves a volume with its data")
         } else if self.labels.extensions().task.fencing_timeout.is_some() {
             Some(

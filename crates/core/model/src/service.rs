@@ -143,13 +143,6 @@ impl ServiceSpec {
         self.validate_networks()
     }
 
-    /// Returns `true` if the replicas are bound to the nodes that have their volumes or host directories.
-    pub fn binds_volumes(&self) -> bool {
-        self.mode.has_slots()
-            && (self.mounts().any(Mount::is_local_volume) || !self.bound_directories().is_empty())
-            && !self.labels.extensions().has_volumes_per_node
-    }
-
     fn validate_networks(&self) -> Result<(), Invalid> {
         let attachments = &self.task.networks;
         for (at, attachment) in attachments.iter().enumerate() {

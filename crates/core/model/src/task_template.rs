@@ -33,7 +33,7 @@ pub struct TaskTemplate {
     /// The name of the service at that time. Written by: `control`.
     pub service_name: String,
     /// The labels of the service at that time. Written by: `control`; `orchestrator` keeps those current that apply to
-    /// running tasks.
+    /// running tasks, and adds that of a slot volume.
     pub service_labels: TemplateLabels,
     /// Written by: `control`.
     pub task: TaskSpec,
@@ -48,7 +48,7 @@ pub struct TaskTemplate {
     /// Set in the template of a one-off task. Written by: `control`, which also creates that task.
     pub one_off: Option<crate::OneOff>,
     /// Set if the service got a writable mount while the cluster protected volumes. Two services without this may have
-    /// shared an exclusive directory before, and keep starting. Written by: `control`.
+    /// shared an exclusive directory before, and keep starting. Set by `control`; cleared by `orchestrator`.
     pub excludes_other_servers: bool,
 }
 

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::{ContainerSpec, Labels, Mount, MountKind};
+use crate::{ContainerSpec, Labels, Mount, MountKind, RestartCondition, TaskSpec};
 
 /// Files at the top of a directory that only one server may use. Users can create the first one themselves.
 ///
@@ -74,7 +74,7 @@ pub enum VolumeAccess {
 impl VolumeAccess {
     /// Returns the access that the labels of a volume declare.
     pub fn declared_in(labels: &Labels) -> Option<Self> {
-        match label::VOLUME_ACCESS.text_in(labels)? {
+        match label::VOLUME_ACCESS.text_in(labels)?.to_ascii_lowercase().as_str() {
             "shared" => Some(Self::Shared),
             "exclusive" => Some(Self::Exclusive),
             _ => None,
@@ -156,22 +156,50 @@ impl ContainerSpec {
     }
 }
 
+impl Mount {
+    /// Returns `true` if two mounts show the same directory on a node, also under different names of volumes.
+    pub fn is_same_directory(&self, other: &Self) -> bool {
+        let subpath =
+            |mount: &Self| mount.named_volume().map(|volume| volume.subpath.clone()).unwrap_or_default();
+        (self.source == other.source || self.server_and_path() == other.server_and_path())
+            && subpath(self) == subpath(other)
+    }
+
+    /// Returns an option of the driver of a named volume.
+    pub fn driver_option(&self, name: &str) -> Option<&str> {
+        let (_, options) = self.named_volume()?.driver.as_ref()?;
+        options.get(name).map(String::as_str)
+    }
+
+    fn server_and_path(&self) -> (Option<&str>, &Path) {
+        let server = self
+            .driver_option("o")
+            .and_then(|flags| flags.split(',').find_map(|flag| flag.strip_prefix("addr=")));
+        let device = self.driver_option("device").filter(|device| device.contains('/'));
+        (server, Path::new(device.unwrap_or(&self.source)))
+    }
+}
+
+impl TaskSpec {
+    /// Returns `true` if a task is never restarted. Beside a database that is, it counts as a helper, such as one that runs `chown`.
+    pub fn runs_once(&self) -> bool {
+        self.restart.as_ref().is_some_and(|policy| policy.condition == RestartCondition::None)
+    }
+}
+
 /// What a node has found in the writable mounts of a task, by their targets.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct MountReport {
     pub exclusive: Vec<String>,
     pub anonymous: Vec<String>,
+    /// The anonymous volumes whose files differ from those of the image.
+    pub written: Vec<String>,
 }
 
 impl MountReport {
     /// Returns `true` if the directory at a target is exclusive.
     pub fn is_exclusive(&self, target: &str) -> bool {
         self.exclusive.iter().any(|exclusive| Path::new(exclusive) == Path::new(target))
-    }
-
-    /// Returns the targets of the anonymous volumes that hold a database.
-    pub fn exclusive_anonymous(&self) -> impl Iterator<Item = &String> {
-        self.anonymous.iter().filter(|target| self.is_exclusive(target))
     }
 }
 

@@ -30,6 +30,19 @@ pub struct VolumeBinding {
     pub displaced: Replicas,
     /// Written by: `control`, and by `orchestrator` after its deadline.
     pub cutover: Option<Cutover>,
+    /// The exclusive directories that nodes have reported in it. Written by: `scheduler`.
+    pub databases: Vec<BoundDatabase>,
+}
+
+/// A database in a bound volume or host directory. The replica that mounts it in the same way gets its host name,
+/// whatever the service is called.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BoundDatabase {
+    pub slot: u32,
+    /// The [location](crate::Mount::location) of the mount.
+    pub location: String,
+    pub target: String,
+    pub hostname_id: TaskId,
 }
 
 impl VolumeBinding {
@@ -44,6 +57,7 @@ impl VolumeBinding {
             obsolete: BTreeMap::new(),
             displaced: Replicas::new(),
             cutover: None,
+            databases: Vec::new(),
         }
     }
 

@@ -1,6 +1,8 @@
 //! The rules for volumes that replace Swarm's defaults in a cluster that refuses risks.
 
-use model::{FormatVersion, Mode, Mount, Risk, ServiceSpec, Task};
+use model::{
+    AnonymousVolumes, FormatVersion, Mode, Mount, Risk, ServiceSpec, Task, TaskTemplateId, slot_volume_name,
+};
 
 use crate::View;
 
@@ -31,11 +33,42 @@ impl View {
         spec.bound_directories_of(mounts)
     }
 
-    /// Like [`ServiceSpec::binds_volumes`], but includes several replicas that share a host directory.
+    /// Returns `true` if a service gets a slot volume once a node finds a database in its anonymous volumes.
+    pub fn may_add_slot_volume(&self, spec: &ServiceSpec) -> bool {
+        self.protects_volumes()
+            && spec.may_lose_anonymous_data()
+            && spec.mode.has_slots()
+            && !spec.labels.extensions().has_volumes_per_node
+    }
+
+    /// Returns `true` if the tasks of a spec use a slot volume although it does not ask for one. The service keeps that
+    /// volume if the cluster stops protecting volumes, and finds it again after it was removed.
+    pub fn has_implicit_slot_volume(&self, spec: &ServiceSpec) -> bool {
+        if self.may_add_slot_volume(spec) && self.volume_binding(&slot_volume_name(&spec.name, 1)).is_some() {
+            return true;
+        }
+        let Some(service) = self.service_by_name(&spec.name) else { return false };
+        let has_slot_volume = |version| {
+            self.template(TaskTemplateId { service: service.id, version })
+                .is_some_and(|it| it.has_slot_volume())
+        };
+        let mut stored = service.stored_specs().zip(service.stored_versions());
+        spec.may_lose_anonymous_data()
+            && stored.any(|(stored, version)| stored.may_lose_anonymous_data() && has_slot_volume(version))
+    }
+
+    /// Like [`ServiceSpec::mounts`], with an implicit slot volume.
+    pub fn mounts_of<'a>(&self, spec: &'a ServiceSpec) -> impl Iterator<Item = &'a Mount> + Clone + use<'a> {
+        spec.mounts()
+            .chain(AnonymousVolumes::Slot.implied_mount().filter(|_| self.has_implicit_slot_volume(spec)))
+    }
+
+    /// Returns `true` if the replicas are bound to the nodes that have their volumes or host directories.
     pub fn binds_replicas(&self, spec: &ServiceSpec) -> bool {
-        spec.binds_volumes()
-            || self.keeps_one_copy(spec)
-                && !self.bound_directories(spec, &spec.task.container.mounts).is_empty()
+        spec.mode.has_slots()
+            && !spec.labels.extensions().has_volumes_per_node
+            && (self.mounts_of(spec).any(Mount::is_local_volume)
+                || !self.bound_directories(spec, &spec.task.container.mounts).is_empty())
     }
 
     /// Returns `true` if this host directory binds the replicas of a service to its node.

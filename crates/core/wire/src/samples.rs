@@ -220,8 +220,12 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                 ports: ports.into(),
                 listeners: listeners.map(Into::into),
                 mounts: cause.map(|_| {
-                    model::MountReport { exclusive: vec!["/db".into()], anonymous: vec!["/tmp".into()] }
-                        .into()
+                    model::MountReport {
+                        exclusive: vec!["/db".into()],
+                        anonymous: vec!["/tmp".into()],
+                        written: vec!["/files".into()],
+                    }
+                    .into()
                 }),
             }
         })
@@ -267,8 +271,7 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                 is_job: run.is_some(),
                 protects_volumes: slot % 2 == 0,
                 inheritance: node.map(|node| {
-                    let location = model::AnonymousLocation { node, is_exclusive: slot % 3 == 0 };
-                    model::Inheritance { hostname_id: Some(id), anonymous_volumes: Some(location) }.into()
+                    model::Inheritance { hostname_id: Some(id), anonymous_node: Some(node) }.into()
                 }),
                 stop_request: running_since.map(|time| model::StopRequest {
                     cause: model::StopCause::Cluster,

@@ -61,7 +61,7 @@ fn replace_by_new(draft: &mut Draft, pools: &mut AddressPools, task: &Task, env:
 /// Returns `true` for a pending replica that fits on the same nodes as any other additional one of its spec.
 pub(crate) fn is_interchangeable(view: &View, task: &Task) -> bool {
     task.node.is_none()
-        && view.service(task.service).is_some_and(|service| !service.spec.binds_volumes())
+        && view.service(task.service).is_some_and(|service| !view.binds_replicas(&service.spec))
         && view.predecessor(task).is_none()
 }
 

@@ -157,7 +157,9 @@ async fn check_containers(
     for container in nodes.containers(node, name).await? {
         let stays = container.task.is_none_or(|id| {
             let task = view.task(id).filter(|task| task.is_live());
-            task.is_some_and(|task| view.service(task.service).is_none_or(|it| !it.spec.binds_volumes()))
+            task.is_some_and(|task| {
+                view.service(task.service).is_none_or(|it| !view.binds_replicas(&it.spec))
+            })
         });
         if container.is_running && stays {
             return Err(in_use_error(view, name, node, &container.name, "stop it first"));

@@ -120,8 +120,8 @@ pub use registry_login::Grants;
 pub use release::{ReleaseRequest, check_release_format, find_release, release_wait_reason};
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
-    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, is_second_writer, notes,
-    removal_risks, risk_warnings, risks,
+    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, former_server,
+    is_second_writer, notes, removal_risks, renamed_database, risk_warnings, risks,
 };
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};

@@ -199,7 +199,7 @@ fn node_with_unbound_data(
     slot: u32,
 ) -> Option<NodeId> {
     let is_local = |mount: &Mount| mount.is_local_volume() || matches!(mount.kind, MountKind::Bind(_));
-    if service.spec.binds_volumes() || !source.mounts().any(is_local) {
+    if view.binds_replicas(&service.spec) || !source.mounts().any(is_local) {
         return None;
     }
     view.tasks_of_slot(service.id, slot)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use authorization::Operation;
 use model::{Service, ServiceSpec};
-use store::Change;
+use store::{Change, View};
 
 use crate::{Control, Error, ErrorKind, find};
 
@@ -14,7 +14,7 @@ impl Control {
         let result = self.proposer.update(|view| {
             let service = find::service(view, name)?;
             self.proposer.authorize(view, Operation::Edit(&Arc::clone(service).into()))?;
-            if let Some(obstacle) = service.spec.rebalance_obstacle() {
+            if let Some(obstacle) = service.spec.rebalance_obstacle(view.binds_replicas(&service.spec)) {
                 let text = format!("service {} cannot be rebalanced: {obstacle}", service.spec.name);
                 return Err(Error::new(ErrorKind::FailedPrecondition, text));
             }
@@ -26,7 +26,9 @@ impl Control {
 }
 
 /// Returns a warning if `--rebalance` has no effect.
-pub(crate) fn warning(spec: &ServiceSpec) -> Option<String> {
-    let obstacle = spec.rebalance_obstacle().filter(|_| spec.labels.extensions().has_auto_rebalance)?;
+pub(crate) fn warning(view: &View, spec: &ServiceSpec) -> Option<String> {
+    let obstacle = spec
+        .rebalance_obstacle(view.binds_replicas(spec))
+        .filter(|_| spec.labels.extensions().has_auto_rebalance)?;
     Some(format!("--rebalance has no effect on service {}: {obstacle}", spec.name))
 }

@@ -28,7 +28,7 @@ pub(crate) use enforcement::with_acceptance;
 pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};
 pub use note::notes;
-pub use writers::is_second_writer;
+pub use writers::{former_server, is_second_writer, renamed_database};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

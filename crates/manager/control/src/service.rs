@@ -27,7 +27,7 @@ pub fn spec_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         scaling::warnings(view, spec),
         crate::schedule_spec::warnings(view, spec),
         crate::host_ips::warnings(view, spec),
-        Vec::from_iter(crate::rebalance::warning(spec)),
+        Vec::from_iter(crate::rebalance::warning(view, spec)),
     ]
     .concat()
 }

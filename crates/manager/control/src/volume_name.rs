@@ -18,7 +18,7 @@ pub(crate) struct VolumeName<'a> {
 impl<'a> VolumeName<'a> {
     /// Returns the named volumes of a spec.
     pub fn all(view: &'a View, spec: &'a ServiceSpec) -> impl Iterator<Item = Self> {
-        let mounts = spec.mounts().filter(|mount| mount.named_volume().is_some());
+        let mounts = view.mounts_of(spec).filter(|mount| mount.named_volume().is_some());
         mounts.map(move |mount| Self { view, spec, mount })
     }
 

@@ -15,26 +15,7 @@ pub(crate) fn describe(view: &View, node: &Node) -> Vec<String> {
 
 /// Returns these descriptions, each with the replicas that it is about.
 pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, model::Replicas)> {
-    [describe_copies(view, node, &used_copies(view, node)), describe_anonymous_databases(view, node)].concat()
-}
-
-/// These have no bindings: the tasks of their replicas know their nodes.
-fn describe_anonymous_databases(view: &View, node: &Node) -> Vec<(String, model::Replicas)> {
-    let mut copy = BoundCopy::default();
-    for task in view.tasks_on_node(node.id).chain(view.pending_tasks()) {
-        let has_database = task.is_live() && task.anonymous_database_node() == Some(node.id);
-        if let Some(service) =
-            view.service(task.service).filter(|it| has_database && it.spec.may_lose_anonymous_data())
-        {
-            copy.replicas.entry(service.spec.name.clone()).or_default().insert(task.slot);
-        }
-    }
-    if copy.replicas.is_empty() {
-        return Vec::new();
-    }
-    let text =
-        format!("an anonymous volume has the database of {}, which would then start empty", replicas(&copy));
-    vec![(text, copy.replicas)]
+    describe_copies(view, node, &used_copies(view, node))
 }
 
 /// Returns the descriptions without those of host directories.
@@ -120,7 +101,7 @@ fn unbound_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
     let unbound = volumes.filter(|volume| view.volume_binding(&volume.name).is_none()).filter(has_data);
     let names: Vec<&String> = unbound.map(|volume| &volume.name).collect();
     let mut copies = BTreeMap::<String, BoundCopy>::new();
-    for service in view.services().map(|service| &service.spec).filter(|spec| spec.binds_volumes()) {
+    for service in view.services().map(|service| &service.spec).filter(|spec| view.binds_replicas(spec)) {
         for volume in VolumeName::all(view, service).filter(|volume| volume.can_be_bound()) {
             for name in names.iter().filter(|name| volume.matches(node, name)) {
                 // Slot 0 stands for the whole service.

@@ -128,7 +128,7 @@ fn node_shortages(view: &View, service: &Service, task: &Task, now: Timestamp) -
     let mut refusals = scheduler::refusals(view, task.template_id(), task.slot, now);
     crate::constraint::protect_data(&Replicas::of(view, service), &mut refusals);
     // A node that lacks a volume would advise giving up its data.
-    if refusals.is_empty() || service.spec.binds_volumes() {
+    if refusals.is_empty() || view.binds_replicas(&service.spec) {
         return vec![format!("{}; see `drover service why {}`", task.status.err, service.spec.name)];
     }
     let mut by_remedy: BTreeMap<&str, Vec<&NodeRefusal>> = BTreeMap::new();

@@ -234,7 +234,8 @@ fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
             (PendingReason::Node, "") => "it waits for a node",
             (PendingReason::Node, error) => error,
         };
-        let (spec, slot) = (task.template_id(), if service.spec.binds_volumes() { task.slot } else { 0 });
+        let (spec, slot) =
+            (task.template_id(), if view.binds_replicas(&service.spec) { task.slot } else { 0 });
         let all = cache.entry((spec, slot)).or_insert_with(|| node_refusals(replicas, Some(task), now));
         // A task of a global service can only run on its own node.
         let own = all.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node));

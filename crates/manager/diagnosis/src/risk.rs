@@ -44,7 +44,9 @@ fn facts(view: &View, reports: &Reports, service: &Service) -> RiskFacts {
         let of_node = &reports.get(&task.node?)?.tasks.anonymous_data;
         if of_node.is_empty() { None } else { of_node.get(&task.id.to_string()) }
     });
-    let paths: BTreeSet<&String> = written.flatten().collect();
+    let live = view.tasks_of_service(service.id).filter(|task| task.is_live());
+    let paths: BTreeSet<&String> =
+        written.flatten().chain(live.flat_map(|task| task.written_anonymous_targets())).collect();
     RiskFacts {
         is_diagnosis: true,
         anonymous_data: paths.into_iter().take(PATHS_MAX).cloned().collect(),

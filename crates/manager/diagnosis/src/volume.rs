@@ -191,7 +191,8 @@ pub(crate) fn duplicates_of(view: &View, service: &Service) -> Vec<Finding> {
 
 /// Returns the names of the volumes that the slots of a service use, or would use first.
 fn bound_names(view: &View, service: &Service) -> BTreeSet<String> {
-    let Some(spec) = view.template(service.template_id()).filter(|_| service.spec.binds_volumes()) else {
+    let Some(spec) = view.template(service.template_id()).filter(|_| view.binds_replicas(&service.spec))
+    else {
         return BTreeSet::new();
     };
     let slots: BTreeSet<u32> = view.tasks_of_service(service.id).map(|task| task.slot).chain([1]).collect();
@@ -222,7 +223,7 @@ fn duplicate(view: &View, name: &str, owners: &[&Node]) -> Option<DuplicateVolum
     let mounts =
         |service: &Service| service.spec.task.container.mounts.iter().any(|mount| mount.source == name);
     let users = || view.services().filter(|service| mounts(service));
-    let is_per_node = users().any(|service| !service.spec.binds_volumes());
+    let is_per_node = users().any(|service| !view.binds_replicas(&service.spec));
     let is_spread = match binding {
         Some(binding) => binding.is_spread(),
         None => users().any(|service| matches!(service.spec.mode, Mode::Replicated { replicas: 2.. })),

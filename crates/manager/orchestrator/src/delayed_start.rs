@@ -95,7 +95,7 @@ pub(crate) fn awaited_predecessor(
 /// Returns a task of a [singleton](rollout::is_singleton) that is still stopping after its slot was removed, as by
 /// scaling to zero and back. With a bound volume, the node itself waits for the writer.
 pub(crate) fn removed_singleton<'a>(view: &'a View, service: &Service) -> Option<&'a Arc<Task>> {
-    let mut tasks = (rollout::is_singleton(service) && !service.spec.binds_volumes())
+    let mut tasks = (rollout::is_singleton(service) && !view.binds_replicas(&service.spec))
         .then(|| view.tasks_of_service(service.id))?;
     tasks.find(|old| old.desired_state == TaskState::Remove && !is_stopped(view, old))
 }

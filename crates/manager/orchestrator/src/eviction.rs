@@ -102,7 +102,10 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
             service_plan.stop(&task);
             continue;
         }
-        let order = match (starts_first, is_given_up) {
+        // Its replacement could start only on the drained node.
+        let is_bound =
+            reason == Reason::Drained && service_plan.view().binds_replicas(&service_plan.service.spec);
+        let order = match (starts_first, is_given_up || is_bound) {
             (true, _) => UpdateOrder::StartFirst,
             (false, true) => UpdateOrder::StopFirst,
             (false, false) => order,

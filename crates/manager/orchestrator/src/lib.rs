@@ -22,6 +22,7 @@ mod eviction;
 mod global;
 mod graceful_drain;
 mod incremental;
+mod inheritance;
 mod job;
 mod node_loss;
 mod node_return;
@@ -39,6 +40,7 @@ mod scale;
 mod scheduled_job;
 mod scope;
 mod service_plan;
+mod sidecar;
 mod slot_version;
 mod slots;
 mod template_labels;
@@ -136,6 +138,8 @@ fn plan_service(
     readiness::plan(draft, id, scope, env.now);
     reaper::plan(draft, id, scope, env.now);
     template_labels::plan(draft, id);
+    template_labels::add_slot_volume(draft, id, scope);
+    sidecar::plan(draft, id, scope);
 }
 
 fn remove_tasks(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {

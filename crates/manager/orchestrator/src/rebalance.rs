@@ -104,10 +104,8 @@ fn hash_nodes(view: &View) -> u64 {
 fn obstacle(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
     let state = service_plan.service.update_status.as_ref().map(|status| status.state);
     let is_paused = state.is_some_and(UpdateState::is_paused);
-    service_plan
-        .service
-        .spec
-        .rebalance_obstacle()
+    let spec = &service_plan.service.spec;
+    spec.rebalance_obstacle(service_plan.view().binds_replicas(spec))
         .or(is_paused.then_some("its update is paused; update the service again, or roll it back"))
 }
 

@@ -119,7 +119,7 @@ fn awaits_silent_node(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig)
 /// monitoring period, it is at least that period: a version that crashes soon would otherwise replace all replicas
 /// before its first failure.
 fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Duration {
-    let mut mounts = service_plan.service.spec.mounts();
+    let mut mounts = service_plan.view().mounts_of(&service_plan.service.spec);
     if config.order == UpdateOrder::StartFirst && !mounts.any(Mount::is_persistent_writable_volume) {
         // Each old task stays for the monitoring period anyway.
         return config.delay;
@@ -324,10 +324,14 @@ fn stop_for_replacement(
     let primary = service_plan.slots.get(key).and_then(|slot| most_advanced(slot.primary_tasks(protected)));
     let old: Vec<_> =
         service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks).cloned().collect();
-    let is_exclusive = primary.is_some_and(|task| service_plan.view().is_exclusive_server(task));
+    let (view, spec) = (service_plan.view(), &service_plan.service.spec);
+    let must_stop = primary.is_some_and(|task| {
+        let stays = !service_plan.evictions.contains_key(&task.id);
+        view.is_exclusive_server(task) || stays && crate::inheritance::blocks_successor(view, spec, task)
+    });
     let (kept_task, desired) = match order {
         UpdateOrder::StopFirst => (None, TaskState::Ready),
-        UpdateOrder::StartFirst if is_exclusive => (None, TaskState::Ready),
+        UpdateOrder::StartFirst if must_stop => (None, TaskState::Ready),
         // One old task continues to run. Others are left from an update that was replaced by this one.
         UpdateOrder::StartFirst => (primary.map(|task| task.id), TaskState::Running),
     };

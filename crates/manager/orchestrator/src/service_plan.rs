@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    ExpectedPorts, FormatVersion, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause,
-    Task, TaskId, TaskState, TaskStatus, Timestamp, Version,
+    ExpectedPorts, Meta, NodeFailures, Restarts, RunNumber, Service, SpecVersion, StopCause, Task, TaskId,
+    TaskState, TaskStatus, Timestamp, Version,
 };
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::eviction::Evictions;
+use crate::inheritance;
 use crate::scope::Scope;
 use crate::slots::{Slot, SlotKey, Slots};
 use crate::{node_loss, node_return, readiness};
@@ -160,9 +161,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
                 .clone(),
             ..new_task(&self.service, key, self.env)
         };
-        if self.view().format() >= FormatVersion::V6 {
-            task.inherit(&self.service.spec, earlier);
-        }
+        task.inheritance = inheritance::of_next_task(self.view(), &self.service, task.slot, earlier);
         self.slots.add(self.draft, task);
     }
 
@@ -181,11 +180,11 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let key = SlotKey::Slot(*first);
         self.create(key, desired);
         let Some(first_task) = self.slots.get(key).and_then(Slot::newest) else { return };
-        let next_id = &mut self.env.next_id;
+        let (view, next_id) = (&self.draft.view().clone(), &mut self.env.next_id);
         let copy_for_slot = |slot: &u32| {
             let mut task = Task { id: TaskId::from_bits(next_id()), slot: *slot, ..(**first_task).clone() };
             if task.inheritance.is_some() {
-                task.inherit(&self.service.spec, &[]);
+                task.inheritance = inheritance::of_next_task(view, &self.service, *slot, &[]);
             }
             task
         };

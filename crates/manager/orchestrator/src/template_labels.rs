@@ -6,6 +6,8 @@
 use model::{ServiceId, TaskTemplate};
 use store::Draft;
 
+use crate::scope::Scope;
+
 /// Copies those labels of a service to all its templates, including the ones whose tasks are being replaced.
 pub(crate) fn plan(draft: &mut Draft, id: ServiceId) {
     let Some(service) = draft.view().service(id) else { return };
@@ -17,6 +19,25 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId) {
     let started =
         draft.view().templates_of_service(id).filter(|template| Some(template.id.version) != pending);
     let templates: Vec<_> = started.filter_map(|template| updated(template)).collect();
+    for template in templates {
+        draft.put(template);
+    }
+}
+
+/// Gives a slot volume to a service with a database in an anonymous volume, so that it is bound and backed up like any
+/// other. Its specs stay as the user wrote them, and nodes move the directories while the tasks run.
+pub(crate) fn add_slot_volume(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
+    let view = draft.view();
+    let Some(spec) = view.service(id).map(|service| &service.spec) else { return };
+    let needs_volume = view.has_implicit_slot_volume(spec)
+        || view.may_add_slot_volume(spec) && scope.tasks(view, id).any(|task| task.has_anonymous_database());
+    if !needs_volume {
+        return;
+    }
+    let updated = |template: &TaskTemplate| {
+        Some(TaskTemplate { service_labels: template.service_labels.with_slot_volume()?, ..template.clone() })
+    };
+    let templates: Vec<_> = view.templates_of_service(id).filter_map(|template| updated(template)).collect();
     for template in templates {
         draft.put(template);
     }

@@ -126,7 +126,7 @@ fn replaced_by_update<'a>(view: &'a View, service: &Service) -> Vec<&'a Task> {
         )
         | None => &None,
     };
-    let is_spread = service.spec.mode.has_slots() && !service.spec.binds_volumes();
+    let is_spread = service.spec.mode.has_slots() && !view.binds_replicas(&service.spec);
     if !is_spread || config.as_ref().is_none_or(|config| config.order != UpdateOrder::StartFirst) {
         return Vec::new();
     }

@@ -44,7 +44,9 @@ pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, destination_refusals, refusals};
 pub use crate::rehearsal::rehearsal_wait;
 pub use crate::surplus::{is_available, surplus_tasks};
-pub use crate::volume::{binding_names, bound_volume_names, reconcile_bindings, users_of_copy};
+pub use crate::volume::{
+    binding_names, bound_hostname_id, bound_volume_names, reconcile_bindings, users_of_copy,
+};
 
 /// Assigns a node to every pending task for which there is one, and writes the reason to all others.
 ///

@@ -214,8 +214,9 @@ impl<'a> Pass<'a> {
         // Tasks are placed one by one if they have to share the copy of the first, or must not take the place of another.
         let has_limit = spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 1)
             && bound_volume_names(spec, tasks[0].slot).iter().any(|name| self.bindings.get(name).is_some());
-        let is_sequential = service
-            .is_some_and(|service| service.spec.binds_volumes() && (is_single_replica(service) || has_limit));
+        let is_sequential = service.is_some_and(|service| {
+            self.view.binds_replicas(&service.spec) && (is_single_replica(service) || has_limit)
+        });
         // One name is one copy: the first task creates it, and the others follow.
         let creates_only_copy = service.is_some_and(|service| self.view.keeps_one_copy(&service.spec))
             && requirements(&self.bindings, spec, tasks[0].slot)

@@ -3,6 +3,7 @@
 mod adoption;
 mod bindings;
 mod cutover;
+mod hostname;
 mod location;
 mod names;
 mod reconciliation;
@@ -10,6 +11,7 @@ mod reconciliation;
 pub(crate) use bindings::Bindings;
 pub(crate) use cutover::awaited_cutover;
 pub use cutover::users_of_copy;
+pub use hostname::bound_hostname_id;
 pub(crate) use location::{Location, VolumeRequirement, requirements};
 pub(crate) use names::{Replica, is_single_replica};
 pub use names::{binding_names, bound_volume_names};

@@ -183,7 +183,8 @@ pub fn parse_volumes_from(text: &str) -> Result<(&str, &str), Error> {
     Ok((name, if options.contains(&"ro") { "ro" } else { mode }))
 }
 
-fn anonymous_volume(target: String, driver: &str) -> Mount {
+/// Returns the mount for a `VOLUME` of an image.
+pub fn anonymous_volume(target: String, driver: &str) -> Mount {
     let create_options = VolumeCreateOptions { driver: driver.to_owned(), ..VolumeCreateOptions::default() };
     let source = MountSource::Volume {
         name: String::new(),

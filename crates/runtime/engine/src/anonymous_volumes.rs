@@ -1,4 +1,4 @@
-//! The anonymous volumes of tasks: their passing to the next task, their retention, and slot volumes.
+//! The anonymous volumes of tasks: their passing to the next task, and their retention.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -8,11 +8,11 @@ use container_config::mounts::{Mount, MountSource};
 use engine_json::Labels;
 use engine_json::container::{SERVICE_LABEL, Volume as Json};
 use model::{AnonymousVolumes, VolumeAccess};
-use volume::{CreateOptions, Owner, TaskRecord};
+use volume::{Owner, TaskRecord};
 
+use crate::Engine;
 use crate::engine::{json_time, run_blocking};
 use crate::record::{Origin, Record};
-use crate::{Engine, Error};
 
 /// The label of a task's container with the value `SERVICE.SLOT.TASK`.
 pub const TASK_NAME_LABEL: &str = "com.docker.swarm.task.name";
@@ -27,25 +27,6 @@ pub struct AnonymousPolicy {
     pub is_inherited: bool,
     /// The stack of the service, to which a slot volume belongs.
     pub stack: Option<String>,
-}
-
-impl AnonymousPolicy {
-    /// Replaces the anonymous volumes of a container with these labels by directories of its slot volume, if it has one.
-    pub(crate) fn apply(&self, mut mounts: Vec<Mount>, labels: &Labels) -> Vec<Mount> {
-        let Some(slot_volume) = self.slot_volume(labels) else { return mounts };
-        for mount in mounts.iter_mut().filter(|mount| may_hold_data(mount)) {
-            if let MountSource::Volume { name, is_anonymous, subpath, .. } = &mut mount.source {
-                name.clone_from(&slot_volume);
-                *is_anonymous = false;
-                *subpath = volume::slot_directory(&mount.target);
-            }
-        }
-        mounts
-    }
-
-    pub(crate) fn slot_volume(&self, labels: &Labels) -> Option<String> {
-        if self.volumes == AnonymousVolumes::Slot { slot_volume_name(labels) } else { None }
-    }
 }
 
 impl Engine {
@@ -88,43 +69,6 @@ impl Engine {
         })
     }
 
-    /// Creates the slot volume of a task. The replica is bound to it even if its image has no volumes.
-    pub(crate) async fn create_slot_volume(&self, task: &crate::TaskContainer) -> Result<(), Error> {
-        let name = task.anonymous.slot_volume(&task.config.labels);
-        // A bound copy that is missing must not be replaced.
-        let Some(name) = name.filter(|name| !task.volume_ids.contains_key(name)) else { return Ok(()) };
-        let stack = task.anonymous.stack.clone().map(|stack| (model::STACK_LABEL.to_owned(), stack));
-        let options = CreateOptions { labels: stack.into_iter().collect(), ..CreateOptions::named(&name) };
-        let volumes = self.volumes().clone();
-        Ok(run_blocking(move || volumes.create(options).map(|_| volumes.require_report(&name))).await?)
-    }
-
-    /// Creates the missing directories of the slot volume. The container must be defined without mounts.
-    pub(crate) async fn prepare_slot_directories(&self, record: &Record) -> Result<(), Error> {
-        if !record.mounts.iter().any(|mount| is_slot_directory(record, mount)) {
-            return Ok(());
-        }
-        let (engine, own) = (self.clone(), record.clone());
-        let prepare = move |root: &std::fs::File| -> Result<(), Error> {
-            let root = archive::Root::from_directory(root).map_err(|error| Error::internal(&error))?;
-            let is_running = |name: &str| !engine.running_task_mounts(name).is_empty();
-            for mount in own.mounts.iter().filter(|mount| is_slot_directory(&own, mount)) {
-                if let MountSource::Volume { name, is_populated, .. } = &mount.source
-                    && let Some(owner) = owner(&own, mount)
-                {
-                    engine.volumes().prepare_slot_directory(
-                        name,
-                        &owner,
-                        is_populated.then_some(&root),
-                        is_running,
-                    )?;
-                }
-            }
-            Ok(())
-        };
-        self.containers().with_rootfs(&record.id, prepare).await?
-    }
-
     /// Records the initial content of a new task's anonymous volumes.
     pub(crate) async fn register_new_volumes(
         &self,
@@ -150,25 +94,10 @@ impl Engine {
         }
     }
 
-    /// Returns the labels of running tasks, with the targets of the anonymous volumes that each has written to. Jobs are left out.
-    pub async fn written_anonymous_volumes(&self) -> Vec<(Labels, Vec<String>)> {
-        let engine = self.clone();
-        run_blocking(move || {
-            let mut written = Vec::new();
-            let entries = engine.table().all();
-            for entry in entries {
-                let owned = owned_volumes(&entry.record());
-                let running = owned.keys().filter(|_| engine.has_process(&entry.id));
-                let records = running.filter_map(|name| engine.volumes().written_by_task(name));
-                let targets: Vec<String> =
-                    records.filter(|it| !it.owner.is_job).map(|it| it.owner.target).collect();
-                if !targets.is_empty() {
-                    written.push((entry.record().config.labels.clone(), targets));
-                }
-            }
-            written
-        })
-        .await
+    /// Returns `true` if a task has written to an anonymous volume. This may list all of its files.
+    pub async fn is_written_by_task(&self, volume: &str) -> bool {
+        let (volumes, name) = (self.volumes().clone(), volume.to_owned());
+        run_blocking(move || volumes.written_by_task(&name).is_some()).await
     }
 
     /// Returns the time from the creation of a container to its exit.
@@ -227,21 +156,6 @@ pub(crate) fn status(TaskRecord { owner, retention, .. }: TaskRecord) -> Vec<(St
     entries.into_iter().chain(expires).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
-/// Returns `true` if a mount is a directory of the task's slot volume.
-pub(crate) fn is_slot_directory(record: &Record, mount: &Mount) -> bool {
-    let MountSource::Volume { name, subpath, .. } = &mount.source else { return false };
-    *subpath == volume::slot_directory(&mount.target) && is_slot_volume(record, name)
-}
-
-/// Returns `true` if the directory of a task's anonymous volume may have been moved into the volume of this name.
-pub(crate) fn may_have_moved_to(record: &Record, mount: &Mount, name: &str) -> bool {
-    may_hold_data(mount) && is_slot_volume(record, name)
-}
-
-fn is_slot_volume(record: &Record, name: &str) -> bool {
-    slot_volume_name(&record.config.labels).is_some_and(|own| own == name)
-}
-
 /// Returns `true` for a writable anonymous volume whose files are on this node.
 pub(crate) fn may_hold_data(mount: &Mount) -> bool {
     let MountSource::Volume { is_anonymous, create_options, .. } = &mount.source else { return false };
@@ -253,7 +167,7 @@ fn owned_volumes(record: &Record) -> BTreeMap<String, Owner> {
     mounts.filter_map(|mount| Some((mount.volume_name()?.to_owned(), owner(record, mount)?))).collect()
 }
 
-fn owner(record: &Record, mount: &Mount) -> Option<Owner> {
+pub(crate) fn owner(record: &Record, mount: &Mount) -> Option<Owner> {
     let (service, slot) = service_and_slot(&record.config.labels)?;
     Some(Owner {
         service_id: record.config.labels.get(SERVICE_LABEL)?.clone(),
@@ -267,11 +181,7 @@ fn owner(record: &Record, mount: &Mount) -> Option<Owner> {
     })
 }
 
-fn slot_volume_name(labels: &Labels) -> Option<String> {
-    service_and_slot(labels).map(|(service, slot)| model::slot_volume_name(service, slot))
-}
-
-fn service_and_slot(labels: &Labels) -> Option<(&str, &str)> {
+pub(crate) fn service_and_slot(labels: &Labels) -> Option<(&str, &str)> {
     labels.get(TASK_NAME_LABEL)?.rsplit_once('.')?.0.rsplit_once('.')
 }
 

@@ -1,6 +1,7 @@
 //! The directories to which a task can write, and whether each is shared or exclusive.
 
 use std::ffi::OsStr;
+use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
 
 use container_config::mounts::{Mount, MountSource};
@@ -51,7 +52,10 @@ impl Engine {
         let mount_points: Vec<&OsStr> = nested.filter_map(|path| path.iter().next()).collect();
         let directory = MountedDirectory {
             declared,
-            content: content_of(&path, &mount_points),
+            content: match has_pgdata(record, mount, &path) {
+                true => DirectoryContent::Database,
+                false => content_of(&path, &mount_points),
+            },
             is_anonymous: may_hold_data(mount),
             target: &mount.target,
             image: &record.image,
@@ -76,26 +80,54 @@ pub(crate) fn source_and_subpath(mount: &Mount) -> Option<(&str, &Path)> {
     }
 }
 
+/// Returns `true` if the `PGDATA` of a container names a database in the directory of this mount.
+fn has_pgdata(record: &Record, mount: &Mount, dir: &Path) -> bool {
+    let data_dir = record.config.env.iter().find_map(|variable| variable.strip_prefix("PGDATA="));
+    let below = data_dir.and_then(|path| Path::new(path).strip_prefix(&mount.target).ok());
+    below.is_some_and(|path| dir.join(path).join("PG_VERSION").symlink_metadata().is_ok())
+}
+
 /// The mount points of other volumes do not count, since the database may be in one of those.
 fn content_of(dir: &Path, mount_points: &[&OsStr]) -> DirectoryContent {
     let is_own = |name: &OsStr| !mount_points.contains(&name);
-    let has_entries =
-        dir.read_dir().is_ok_and(|entries| entries.flatten().any(|entry| is_own(&entry.file_name())));
-    if !has_entries {
-        DirectoryContent::Empty
-    } else if DATABASE_FILES
-        .iter()
-        .any(|name| is_own(name.as_ref()) && dir.join(name).symlink_metadata().is_ok())
-    {
+    let mut entries =
+        dir.read_dir().into_iter().flatten().flatten().filter(|entry| is_own(&entry.file_name()));
+    let Some(first) = entries.next() else { return DirectoryContent::Empty };
+    if DATABASE_FILES.iter().any(|name| is_own(name.as_ref()) && dir.join(name).symlink_metadata().is_ok()) {
         DirectoryContent::Database
+    } else if entries.next().is_none() && is_empty_path(first) {
+        DirectoryContent::Empty
     } else {
         DirectoryContent::OtherFiles
     }
 }
 
+/// Returns `true` for the result of one `mkdir -p`, which PostgreSQL's image runs before it checks its mounts.
+fn is_empty_path(mut entry: DirEntry) -> bool {
+    while entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+        let Ok(mut entries) = entry.path().read_dir() else { return false };
+        match (entries.next(), entries.next()) {
+            (None, _) => return true,
+            (Some(Ok(only)), None) => entry = only,
+            _ => return false,
+        }
+    }
+    false
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn path_without_files_is_no_data() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("18/docker")).unwrap();
+        assert_eq!(content_of(dir.path(), &[]), DirectoryContent::Empty);
+
+        std::fs::write(dir.path().join("18/docker/PG_VERSION"), "18").unwrap();
+        assert_eq!(content_of(dir.path(), &[]), DirectoryContent::OtherFiles);
+    }
 
     #[test]
     fn database_in_a_nested_mount_is_not_in_its_parent() {

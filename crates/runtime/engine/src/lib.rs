@@ -51,6 +51,7 @@ mod record_store;
 mod recovery;
 mod remove;
 mod session;
+mod slot_volumes;
 mod staging;
 mod start;
 mod start_gate;

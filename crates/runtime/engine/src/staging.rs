@@ -13,8 +13,8 @@ use archive::mirror::{Pass, Writers};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use volume::{StagingCopy, VolumeId};
 
-use crate::anonymous_volumes::may_have_moved_to;
 use crate::engine::run_blocking;
+use crate::slot_volumes::may_have_moved_to;
 use crate::table::ContainerEntry;
 use crate::{Engine, Error};
 

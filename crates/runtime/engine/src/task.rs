@@ -15,7 +15,7 @@ use image::Image;
 use network::AttachmentStatus;
 use volume::VolumeId;
 
-use crate::anonymous_volumes::{AnonymousPolicy, is_slot_directory};
+use crate::anonymous_volumes::AnonymousPolicy;
 use crate::create::name_anonymous_volumes;
 use crate::engine::{json_time, run_blocking};
 use crate::events::Action;
@@ -23,6 +23,7 @@ use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::project_volumes::project_source;
 use crate::record::{Origin, Record, Stage};
 use crate::remove::RemoveOptions;
+use crate::slot_volumes::is_slot_directory;
 use crate::table::ContainerEntry;
 use crate::{ContainerId, Engine, Error};
 
@@ -98,7 +99,7 @@ impl Engine {
         let resolved_mounts = self.resolve_mounted_images(mounts)?;
         self.table().reserve_name(Some(&name), &id)?;
         let record = Record {
-            mounts: name_anonymous_volumes(anonymous.apply(resolved_mounts, &config.labels)),
+            mounts: name_anonymous_volumes(resolved_mounts),
             id,
             name,
             created: Time::now(),
@@ -115,6 +116,7 @@ impl Engine {
             started_at: Time::default(),
             failure: None,
         };
+        let record = self.use_slot_volume(record, &anonymous).await;
         let record = self.inherit_volumes(record, &anonymous).await;
         let entry = Arc::new(ContainerEntry::new(record, Lifecycle::default()));
         let network_namespace = match attached {
@@ -239,6 +241,7 @@ impl Engine {
         if entry.lifecycle().state == LifecycleState::Created && !record.mounts.is_empty() {
             // Fails if an import has begun since the container was created.
             run_blocking(move || engine.volume_service().acquire(&record)).await?;
+            self.follow_moved_volumes(&entry).await?;
         }
         let started = self.containers().start(id).await;
         // The container's own mounts keep the files in memory. A task that failed to start is not started again.

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use container::Phase;
 use container_config::mounts::{Mount, MountSource};
 
-use crate::anonymous_volumes::may_have_moved_to;
 use crate::data_mounts::source_and_subpath;
 use crate::record::{Origin, Record};
+use crate::slot_volumes::may_have_moved_to;
 use crate::stop::stop_timeout;
 use crate::table::ContainerEntry;
 use crate::{ContainerId, Engine};

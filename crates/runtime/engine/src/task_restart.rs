@@ -81,6 +81,7 @@ impl Engine {
         entry.check_usable()?;
         let (engine, record) = (self.clone(), entry.record().clone());
         run_blocking(move || engine.volume_service().acquire(&record)).await?;
+        self.follow_moved_volumes(&entry).await?;
         // The spec has their mounts already.
         self.containers().create_in_memory_files(id, files).await?;
         let _admitted = self.inner.start_gate.admit(&entry).await;

@@ -184,7 +184,10 @@ impl Runner {
         let Some(admission) = admission else { return };
         self.report(TaskState::Starting, "starting", "");
         let started = match admission {
-            Ok(_permits) => self.runtime.start(task).await,
+            Ok(_permits) => {
+                self.move_to_slot_volume().await;
+                self.runtime.start(task).await
+            }
             Err(error) => Err(error),
         };
         match started {
@@ -279,7 +282,18 @@ impl Runner {
         self.report_with_detail(TaskState::Rejected, "preparing", &error.message, error.detail.clone());
     }
 
+    /// After a failure, the task keeps its anonymous volumes, which the next one moves.
+    async fn move_to_slot_volume(&self) {
+        let assignment = self.assignments.borrow().clone();
+        if self.status.mounts.is_some()
+            && let Err(error) = self.runtime.move_to_slot_volume(&assignment).await
+        {
+            tracing::warn!(task = %assignment.task.id, %error, "failed to move anonymous volumes into the slot volume");
+        }
+    }
+
     async fn wait_for_exit(&mut self) {
+        self.move_to_slot_volume().await;
         let assignment = self.assignments.borrow().clone();
         let task = assignment.task.id;
         let runtime = self.runtime.clone();

@@ -85,6 +85,11 @@ pub trait Runtime: Send + Sync + 'static {
         false
     }
 
+    /// Moves the anonymous volumes of a task's container into the slot volume, if its template has one by now.
+    async fn move_to_slot_volume(&self, _assignment: &TaskAssignment) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Returns the exclusive and the anonymous mounts of a task's container, if it has any.
     async fn mount_report(&self, _task: TaskId) -> Option<MountReport> {
         None

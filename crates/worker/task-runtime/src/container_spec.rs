@@ -49,12 +49,7 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
         name: assignment.container_name(),
         config: config(assignment, host, node),
         mounts: mounts(assignment)?,
-        anonymous: engine::AnonymousPolicy {
-            volumes: assignment.spec.service_labels.extensions().anonymous_volumes,
-            is_job: assignment.task.is_job,
-            is_inherited: assignment.task.protects_volumes,
-            stack: assignment.spec.service_labels.get(model::STACK_LABEL).cloned(),
-        },
+        anonymous: anonymous_policy(assignment),
         volume_ids: volume_ids(assignment),
         host_config: inspect::with_defaults(inspect::host_config(assignment, &settings), defaults),
         settings: defaults.apply_to_task(settings),
@@ -64,6 +59,16 @@ pub fn build(input: ContainerInput<'_>) -> Result<engine::TaskContainer, contain
         files,
         attached,
     })
+}
+
+/// Returns the treatment of a task's anonymous volumes.
+pub fn anonymous_policy(assignment: &TaskAssignment) -> engine::AnonymousPolicy {
+    engine::AnonymousPolicy {
+        volumes: assignment.spec.service_labels.extensions().anonymous_volumes,
+        is_job: assignment.task.is_job,
+        is_inherited: assignment.task.protects_volumes,
+        stack: assignment.spec.service_labels.get(model::STACK_LABEL).cloned(),
+    }
 }
 
 /// Programs bind and advertise the address of their hostname, and other tasks reach only those on overlays.

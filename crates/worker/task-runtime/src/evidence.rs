@@ -1,6 +1,5 @@
 //! The section of the node's report about tasks: the last output of failed ones, and the sockets and symptoms of running ones.
 
-mod anonymous_data;
 mod containers;
 mod crash_loops;
 mod full_mounts;
@@ -47,7 +46,6 @@ struct State {
     failures: BTreeMap<ServiceId, Failure>,
     running: BTreeMap<TaskId, WatchedTask>,
     symptoms: BTreeMap<String, Symptoms>,
-    anonymous_data: BTreeMap<String, Vec<String>>,
 }
 
 struct Failure {
@@ -123,17 +121,10 @@ impl TaskEvidence {
 
     async fn observe_symptoms_forever(&self, engine: &Engine) -> Infallible {
         let mut observer = symptoms::Observer::default();
-        let mut volumes = anonymous_data::Observer::default();
         loop {
             let symptoms = observer.observe(engine).await;
             if self.state().symptoms != symptoms {
                 self.state().symptoms = symptoms;
-                self.changed.notify_one();
-            }
-            if let Some(anonymous_data) = volumes.observe(engine).await
-                && self.state().anonymous_data != anonymous_data
-            {
-                self.state().anonymous_data = anonymous_data;
                 self.changed.notify_one();
             }
             tokio::time::sleep(symptoms::INTERVAL).await;
@@ -237,7 +228,7 @@ impl State {
                 .collect(),
             sockets: sockets.take(SOCKET_REPORTS_MAX).collect(),
             symptoms: self.symptoms.clone(),
-            anonymous_data: self.anonymous_data.clone(),
+            anonymous_data: BTreeMap::new(),
         }
     }
 }

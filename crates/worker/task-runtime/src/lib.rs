@@ -274,8 +274,13 @@ impl agent::Runtime for Runtime {
         Ok(mounts::users(&self.engine, &assignment.task, &volumes).await)
     }
 
+    async fn move_to_slot_volume(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
+        let (id, policy) = (container_id(assignment.task.id), container_spec::anonymous_policy(assignment));
+        self.engine.move_to_slot_volume(&id, &policy).await.map_err(|error| runtime_error(&error))
+    }
+
     async fn mount_report(&self, task: TaskId) -> Option<MountReport> {
-        mounts::report(&self.engine.data_mounts(&container_id(task)).await)
+        mounts::report(&self.engine.data_mounts(&container_id(task)).await, &[])
     }
 
     async fn wait_for_mount_report(&self, id: TaskId, last: Option<Arc<MountReport>>) -> Option<MountReport> {

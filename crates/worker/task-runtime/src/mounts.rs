@@ -1,7 +1,7 @@
 //! What the mounts of a task contain, and which other tasks use them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use agent::VolumeUser;
 use engine::{DataMount, Engine, TaskMount};
@@ -13,17 +13,21 @@ use crate::{TASK_LABEL, container_id};
 /// The first pause between two looks at the files, which doubles: a database creates its files soon after its start.
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// The pause after a search for written files, as a multiple of its duration: an image may put many files into a volume.
+const SCAN_PAUSE_FACTOR: u32 = 200;
+const SCAN_PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Bounds each list of a report, which managers store in the task. An image may have any number of volumes.
 const TARGETS_MAX: usize = 16;
 
 /// Returns the report on these mounts, or `None` if it would be empty.
-pub fn report(mounts: &[DataMount]) -> Option<MountReport> {
-    let targets = |is_listed: fn(&&DataMount) -> bool| {
+pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
+    let targets = |is_listed: &dyn Fn(&&DataMount) -> bool| {
         mounts.iter().filter(is_listed).take(TARGETS_MAX).map(|mount| mount.target.clone()).collect()
     };
     let report = MountReport {
-        exclusive: targets(|mount| mount.access == VolumeAccess::Exclusive),
-        anonymous: targets(|mount| mount.is_anonymous),
+        exclusive: targets(&|mount| mount.access == VolumeAccess::Exclusive),
+        anonymous: targets(&|mount| mount.is_anonymous),
+        written: targets(&|mount| mount.is_anonymous && written.contains(&mount.target)),
     };
     (report != MountReport::default()).then_some(report)
 }
@@ -35,12 +39,23 @@ pub async fn wait_for_change(
     last: Option<&MountReport>,
 ) -> Option<MountReport> {
     let (id, mut interval) = (container_id(task), POLL_INTERVAL_MIN);
+    let mut written = last.map(|report| report.written.clone()).unwrap_or_default();
+    let mut next_scan = Instant::now();
     loop {
         let mounts = engine.data_mounts(&id).await;
         if mounts.is_empty() {
             return std::future::pending().await;
         }
-        let report = report(&mounts);
+        let now = Instant::now();
+        if now >= next_scan {
+            for mount in mounts.iter().filter(|mount| mount.is_anonymous) {
+                if !written.contains(&mount.target) && engine.is_written_by_task(&mount.source).await {
+                    written.push(mount.target.clone());
+                }
+            }
+            next_scan = now + (now.elapsed() * SCAN_PAUSE_FACTOR).min(SCAN_PAUSE_MAX);
+        }
+        let report = report(&mounts, &written);
         if report.as_ref() != last {
             return report;
         }

@@ -54,12 +54,7 @@ pub fn describe_binding(name: &str) -> String {
 }
 
 impl ServiceSpec {
-    /// Returns the host directories that bind the replica to its node.
-    pub fn bound_directories(&self) -> Vec<String> {
-        self.bound_directories_of(&self.task.container.mounts)
-    }
-
-    /// Returns these directories for a task with other mounts, as of an earlier version of the spec.
+    /// Returns the host directories among these mounts that bind a replica with Swarm's defaults.
     pub fn bound_directories_of(&self, mounts: &[Mount]) -> Vec<String> {
         let extensions = self.labels.extensions();
         let may_scale_up = extensions.autoscale.bounds.is_some_and(|bounds| bounds.max > 1);

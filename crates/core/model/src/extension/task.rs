@@ -72,6 +72,15 @@ impl TemplateLabels {
         (!self.has_drain_timeout()).then_some(labels)
     }
 
+    /// Returns these labels with that of a slot volume, or `None` if they have a setting for anonymous volumes.
+    pub fn with_slot_volume(&self) -> Option<Self> {
+        (self.extensions().anonymous_volumes == AnonymousVolumes::Task).then(|| {
+            let mut labels = self.clone();
+            labels.insert(label::ANONYMOUS_VOLUMES.name.to_owned(), "slot".to_owned());
+            labels
+        })
+    }
+
     /// Returns these labels with the service's values of those that update tasks, or `None` if they have them already.
     pub fn updated_from(&self, service: &ServiceLabels) -> Option<Self> {
         let updating = label::CATALOGUE.iter().filter(|label| label.change == label::Change::UpdatesTasks);

@@ -20,7 +20,7 @@ impl<'a> Users<'a> {
     pub(super) fn of(view: &'a View, name: &'a str, node: NodeId, copy: &BoundCopy) -> Self {
         let mut mounts = Vec::new();
         for service in copy.replicas.keys().filter_map(|service| view.service_by_name(service)) {
-            let own = service.spec.mounts().filter(|mount| is_mount_of(service, mount, name));
+            let own = view.mounts_of(&service.spec).filter(|mount| is_mount_of(service, mount, name));
             mounts.extend(own.map(|mount| (&service.spec, mount)));
         }
         Self { view, name, node, mounts }

@@ -54,7 +54,7 @@ impl fmt::Display for UncoveredReason {
             Self::Disabled => "its backup is disabled",
             Self::NotCreated => "its node has not reported it yet",
             Self::BindMount => "a bind mount of a host path",
-            Self::Anonymous => "an anonymous volume, which ends with its task",
+            Self::Anonymous => "an anonymous volume, to which no replica is bound",
             Self::Mounted => "a volume on another file system, such as NFS",
             Self::PerNode => "a volume per node, to which no replica is bound",
             Self::Unbound => "no replica of a service is bound to this copy",
@@ -66,7 +66,7 @@ impl fmt::Display for UncoveredReason {
 pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
     let mut found = Vec::new();
     for spec in view.services().map(|service| &service.spec) {
-        found.extend(unbound_mounts(spec).into_iter().map(|(name, reason)| Uncovered {
+        found.extend(unbound_mounts(view, spec).into_iter().map(|(name, reason)| Uncovered {
             name,
             service: Some(spec.name.clone()),
             node: None,
@@ -93,18 +93,18 @@ pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
     found
 }
 
-fn unbound_mounts(spec: &ServiceSpec) -> BTreeSet<(String, UncoveredReason)> {
+fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, UncoveredReason)> {
     let mut found = BTreeSet::new();
     for mount in spec.mounts().filter(|mount| !mount.read_only && !mount.source.is_empty()) {
         let reason = match mount.kind {
             MountKind::Bind(_) => UncoveredReason::BindMount,
             MountKind::Volume(_) if !mount.is_local_volume() => UncoveredReason::Mounted,
-            MountKind::Volume(_) if !spec.binds_volumes() => UncoveredReason::PerNode,
+            MountKind::Volume(_) if !view.binds_replicas(spec) => UncoveredReason::PerNode,
             MountKind::Volume(_) | MountKind::Tmpfs(_) | MountKind::Image { .. } => continue,
         };
         found.insert((mount.source.clone(), reason));
     }
-    if spec.may_lose_anonymous_data() {
+    if spec.may_lose_anonymous_data() && !view.has_implicit_slot_volume(spec) {
         found.extend(spec.anonymous_targets(&[]).into_iter().map(|it| (it, UncoveredReason::Anonymous)));
     }
     found

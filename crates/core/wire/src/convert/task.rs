@@ -4,8 +4,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
-    AnonymousLocation, CheckFailure, EndCause, ExpectedPorts, Inheritance, Listeners, NodeFailures, PortSet,
-    RunNumber, SpecVersion, StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
+    CheckFailure, EndCause, ExpectedPorts, Inheritance, Listeners, NodeFailures, PortSet, RunNumber,
+    SpecVersion, StatusText, StopCause, StopRequest, Task, TaskAddress, TaskStatus, Timestamp,
 };
 
 use super::error_detail;
@@ -119,12 +119,8 @@ impl TryFrom<pb::Task> for Task {
 
 impl From<&Inheritance> for pb::Inheritance {
     fn from(inheritance: &Inheritance) -> Self {
-        let Inheritance { hostname_id, anonymous_volumes } = inheritance;
-        Self {
-            hostname_id: hostname_id.map(Into::into),
-            anonymous_node: anonymous_volumes.map(|location| location.node.into()),
-            is_exclusive: anonymous_volumes.is_some_and(|location| location.is_exclusive),
-        }
+        let Inheritance { hostname_id, anonymous_node } = inheritance;
+        Self { hostname_id: hostname_id.map(Into::into), anonymous_node: anonymous_node.map(Into::into) }
     }
 }
 
@@ -132,11 +128,10 @@ impl TryFrom<pb::Inheritance> for Inheritance {
     type Error = Error;
 
     fn try_from(inheritance: pb::Inheritance) -> Result<Self, Error> {
-        let pb::Inheritance { hostname_id, anonymous_node, is_exclusive } = inheritance;
-        let node = convert_optional(anonymous_node, "anonymous_node")?;
+        let pb::Inheritance { hostname_id, anonymous_node } = inheritance;
         Ok(Self {
             hostname_id: convert_optional(hostname_id, "hostname_id")?,
-            anonymous_volumes: node.map(|node| AnonymousLocation { node, is_exclusive }),
+            anonymous_node: convert_optional(anonymous_node, "anonymous_node")?,
         })
     }
 }
@@ -225,7 +220,7 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     }
 }
 
-same!(MountReport { exclusive, anonymous });
+same!(MountReport { exclusive, anonymous, written });
 same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {

@@ -1,8 +1,8 @@
 //! Conversion of volumes and their bindings.
 
 use model::{
-    BoundCopy, CopyState, Cutover, CutoverPhase, FormerCopy, NodeId, NodeVolume, Replicas, TaskVolume,
-    Timestamp, VolumeBinding, VolumeContent, VolumeId,
+    BoundCopy, BoundDatabase, CopyState, Cutover, CutoverPhase, FormerCopy, NodeId, NodeVolume, Replicas,
+    TaskVolume, Timestamp, VolumeBinding, VolumeContent, VolumeId,
 };
 
 use crate::field::convert_required;
@@ -54,7 +54,8 @@ impl From<pb::TaskVolume> for TaskVolume {
 
 impl From<&VolumeBinding> for pb::VolumeBinding {
     fn from(binding: &VolumeBinding) -> Self {
-        let VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover } = binding;
+        let VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover, databases } =
+            binding;
         let obsolete = obsolete
             .iter()
             .map(|(node, id)| pb::ObsoleteCopy { node: Some((*node).into()), id: Some((*id).into()) });
@@ -64,6 +65,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             name: name.clone(),
             copies: copies.iter().map(copy_to_message).collect(),
             last_task: last_task.map(Into::into),
+            databases: databases.iter().cloned().map(database_to_message).collect(),
             obsolete: obsolete.collect(),
             displaced: replicas_to_messages(displaced),
             cutover: cutover.map(cutover_to_message),
@@ -75,18 +77,30 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
     type Error = Error;
 
     fn try_from(binding: pb::VolumeBinding) -> Result<Self, Error> {
-        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover } = binding;
+        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover, databases } =
+            binding;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
             name,
             copies: copies.into_iter().map(convert_copy).collect::<Result<_, _>>()?,
             last_task: last_task.map(Into::into),
+            databases: databases.into_iter().map(convert_database).collect::<Result<_, _>>()?,
             obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
             displaced: convert_replicas(displaced),
             cutover: cutover.map(convert_cutover).transpose()?,
         })
     }
+}
+
+fn database_to_message(database: BoundDatabase) -> pb::BoundDatabase {
+    let BoundDatabase { slot, location, target, hostname_id } = database;
+    pb::BoundDatabase { slot, location, target, hostname_id: Some(hostname_id.into()) }
+}
+
+fn convert_database(database: pb::BoundDatabase) -> Result<BoundDatabase, Error> {
+    let pb::BoundDatabase { slot, location, target, hostname_id } = database;
+    Ok(BoundDatabase { slot, location, target, hostname_id: convert_required(hostname_id, "hostname_id")? })
 }
 
 fn cutover_to_message(cutover: Cutover) -> pb::Cutover {

@@ -45,6 +45,12 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
             name,
             copies,
             last_task,
+            databases: Vec::from_iter(last_task.map(|hostname_id| model::BoundDatabase {
+                slot: 1,
+                location: "data/db".into(),
+                target: "/db".into(),
+                hostname_id,
+            })),
             obsolete,
             displaced,
             cutover,

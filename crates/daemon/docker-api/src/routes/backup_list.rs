@@ -1,11 +1,10 @@
 //! Routes that list backups: the newest ones from the cluster state, and all from the target.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use backup_schedule::Manifest;
 use engine_json::{BackupEntry, BackupOverview, Time};
-use futures_util::future::join_all;
-use model::{BackupSchedule, BackupSubject, NodeId, Service, TaskState, Timestamp};
+use model::{BackupSchedule, BackupSubject, NodeId, Timestamp};
 use store::{Coverage, CoveredCopy, Uncovered, UncoveredReason, View};
 
 use super::backup_target::{configured, current_view};
@@ -27,7 +26,7 @@ pub(super) fn routes() -> Routes {
 async fn overview(app: App, query: Query) -> RouteResult {
     let view = current_view(&app).await?;
     let mut subjects = subjects(&view, Time::now().into());
-    subjects.extend(image_volumes(&app, &view).await);
+    subjects.extend(image_volumes(&app, &view));
     let subjects = of_stack(&view, subjects, query.text("stack"))?;
     Ok(respond::ok(&BackupOverview { target: view.backup_target().map(Into::into), subjects }))
 }
@@ -64,26 +63,18 @@ fn of_stack(view: &View, mut entries: Vec<BackupEntry>, stack: &str) -> Result<V
     Ok(entries)
 }
 
-/// Returns the anonymous volumes that only images declare: those of the images of this host, and those that the first
-/// running task of a service has written to. No registry is asked, since they limit requests.
-async fn image_volumes(app: &App, view: &View) -> Vec<BackupEntry> {
-    let mut services: Vec<(&Service, Option<(NodeId, String)>)> = Vec::new();
-    for service in view.services().filter(|it| it.spec.may_lose_anonymous_data()) {
-        let task = view
-            .tasks_of_service(service.id)
-            .find(|task| task.status.state == TaskState::Running && task.desired_state == TaskState::Running);
-        services.push((&**service, task.and_then(|task| Some((task.node?, task.id.to_string())))));
-    }
-    let nodes: BTreeSet<NodeId> = services.iter().filter_map(|(_, task)| Some(task.as_ref()?.0)).collect();
-    let requests: Vec<_> = nodes.into_iter().map(|node| app.nodes.report(node)).collect();
-    let reports = join_all(requests).await;
-    let mut written: BTreeMap<String, Vec<String>> =
-        reports.into_iter().flatten().flat_map(|(report, _)| report.tasks.anonymous_data).collect();
+/// Returns the anonymous volumes that only images declare: those of the images of this host, and those that tasks
+/// have written to. No registry is asked, since they limit requests.
+fn image_volumes(app: &App, view: &View) -> Vec<BackupEntry> {
     let mut entries = Vec::new();
-    for (service, task) in services {
+    for service in view.services() {
         let spec = &service.spec;
+        if !spec.may_lose_anonymous_data() || view.has_implicit_slot_volume(spec) {
+            continue;
+        }
         let mut paths = app.backend.image_volumes(&spec.task.container.image).unwrap_or_default();
-        paths.extend(task.and_then(|(_, id)| written.remove(&id)).unwrap_or_default());
+        let live = view.tasks_of_service(service.id).filter(|task| task.is_live());
+        paths.extend(live.flat_map(|task| task.written_anonymous_targets()).cloned());
         let of_mounts = spec.anonymous_targets(&[]);
         for name in spec.anonymous_targets(&paths).into_iter().filter(|path| !of_mounts.contains(path)) {
             let (service, stack) = (Some(spec.name.clone()), spec.labels.get(model::STACK_LABEL).cloned());

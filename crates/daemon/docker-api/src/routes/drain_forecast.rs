@@ -29,6 +29,7 @@ pub(super) fn of_node(
     for result in results(&forecast.view, &affected_services(view, &[node]), result_of) {
         let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
         effects.changes.extend(available.and_then(|service| describe_move(view, node, service, &forecast)));
+        effects.warnings.extend(available.and_then(|service| anonymous_data_warning(view, node, service)));
         effects.warnings.extend(result.warnings);
     }
     for job in job_outcomes(view, &[node], &forecast) {
@@ -55,6 +56,19 @@ fn describe_move(view: &View, node: NodeId, service: &Service, forecast: &Foreca
         Mode::ReplicatedJob { .. } | Mode::GlobalJob => return None,
     };
     Some(format!("service {} {effect}", spec.name))
+}
+
+/// Names the written anonymous volumes that a moving service leaves on the node.
+fn anonymous_data_warning(view: &View, node: NodeId, service: &Service) -> Option<String> {
+    let name = &service.spec.name;
+    service.spec.replicas()?;
+    let tasks = view.tasks_on_node(node).filter(|task| task.service == service.id && task.is_live());
+    let targets = tasks.map(|task| task.written_anonymous_targets()).find(|targets| !targets.is_empty())?;
+    Some(format!(
+        "service {name} leaves the files in its anonymous volume at {} behind: `drover volume ls --retained` on that \
+         node lists them, and `drover service update --anonymous-volumes slot {name}` before a drain keeps them",
+        targets.join(", ")
+    ))
 }
 
 /// What a drain does to a job that has started.
@@ -197,11 +211,19 @@ mod tests {
             drain_in_both_modes("bound data a:x=web.1 | web volume=data order=start-first : 1→a running");
 
         assert_eq!(graceful.warnings, [format!("service web would have no running replica: {reason}")]);
-        assert_eq!(
-            immediate.warnings,
-            [format!("service web would keep running on node a, and hold up its drain: {reason}")]
-        );
+        assert_eq!(immediate.warnings, graceful.warnings);
         assert_eq!([graceful.changes, immediate.changes].concat(), [""; 0]);
+    }
+
+    #[test]
+    fn only_a_written_anonymous_volume_gets_a_warning() {
+        let [graceful, _] =
+            drain_in_both_modes("api : 1→a running anonymous=/a | web : 1→a running anonymous=/a written=/a");
+
+        assert_eq!(graceful.warnings.len(), 1);
+        assert!(
+            graceful.warnings[0].starts_with("service web leaves the files in its anonymous volume at /a")
+        );
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use control::{OpenRisk, RiskFacts};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
-use model::{RiskFinding, ServiceSpec};
+use model::{Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 use super::{network, service, service_image};
@@ -67,6 +67,7 @@ pub(super) async fn assess(
             "risks are checked for at most {PROJECT_MOUNTS_MAX} mounts of a project"
         )));
     }
+    let is_rollback = query.strict_flag("rollback")?;
     let never_refused = RiskFacts { is_automatic: true, ..RiskFacts::default() };
     let mut trial = app.control()?.with_risk_facts(never_refused).dry_run().await?;
     let initial = trial.view().clone();
@@ -83,7 +84,7 @@ pub(super) async fn assess(
         let spec: ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         let before = trial.view().clone();
         let is_allowed = trial.put_service(spec.clone()).is_ok();
-        steps.push(Step { before, spec, is_allowed, is_rollback: query.strict_flag("rollback")? });
+        steps.push(Step { before, spec, is_allowed });
     }
     let lookups: Vec<_> = steps.iter().map(|step| step.facts(&app)).collect();
     let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
@@ -92,32 +93,36 @@ pub(super) async fn assess(
     let specs: Vec<&ServiceSpec> = steps.iter().map(|step| &step.spec).collect();
     let created = created(&initial, specs.iter().copied());
     let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
-    let mut notes = Vec::new();
+    let (mut notes, mut second_writers) = (Vec::new(), Vec::new());
     for (step, facts) in steps.iter().zip(found) {
         tokio::task::yield_now().await;
         let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
-        let facts =
-            RiskFacts { deployment: deployment.clone(), abandoned, is_rollback: step.is_rollback, ..facts };
-        let facts = RiskFacts { created: created.clone(), ..facts };
-        let open = control::risks(&step.before, &step.spec, &facts);
+        let (deployment, created) = (deployment.clone(), created.clone());
+        let facts = RiskFacts { deployment, abandoned, is_rollback, created, ..facts };
         reports.insert(step.spec.name.clone(), control::deployment_report(&step.before, &step.spec, &facts));
         let all_notes = control::notes(&step.before, &step.spec, &facts);
         notes.extend(all_notes.iter().filter(|it| it.is_new).map(|it| it.finding.note(&step.spec.name)));
-        for OpenRisk { finding, is_new } in open {
-            risks.push(json::ServiceRisk { is_new, ..json::ServiceRisk::new(&step.spec.name, &finding) });
+        let former =
+            facts.deployment.as_ref().and_then(|it| control::former_server(&view, &step.spec, &it.services));
+        risks.extend(step.risks(&facts, former.as_deref()));
+        let renamed = facts
+            .deployment
+            .as_ref()
+            .and_then(|it| control::renamed_database(&initial, &step.spec, &it.services));
+        risks.extend(renamed.map(|finding| json::ServiceRisk::new(&step.spec.name, &finding)));
+        if former.is_none() && control::is_second_writer(&view, &step.spec) {
+            second_writers.push(step.spec.name.clone());
         }
     }
     for (name, finding) in control::removal_risks(&initial, &request.removed, &specs) {
-        risks.push(json::ServiceRisk { is_new: true, ..json::ServiceRisk::new(&name, &finding) });
+        risks.push(json::ServiceRisk::new(&name, &finding));
     }
     reports.retain(|_, report| *report != json::ReportedRisks::default());
-    let writers = specs.iter().filter(|spec| control::is_second_writer(&view, spec));
-    let second_writers = Some(writers.map(|spec| spec.name.clone()).collect());
     let stores_acceptance = view.format() >= model::FormatVersion::V5;
     Ok(respond::ok(&json::RiskAssessment {
         risks,
         notes,
-        second_writers,
+        second_writers: Some(second_writers),
         refuses_risks,
         stores_acceptance,
         reports,
@@ -134,13 +139,22 @@ struct Step {
     before: View,
     spec: ServiceSpec,
     is_allowed: bool,
-    is_rollback: bool,
 }
 
 impl Step {
     async fn facts(&self, app: &App) -> RiskFacts {
-        let Self { before, spec, is_allowed, is_rollback: _ } = self;
+        let Self { before, spec, is_allowed } = self;
         if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() }
+    }
+
+    /// Attributes `two-writers` to the former server, if there is one, so that no client stores an acceptance in the new one.
+    fn risks(&self, facts: &RiskFacts, former: Option<&str>) -> Vec<json::ServiceRisk> {
+        let name = self.spec.name.as_str();
+        let convert = |OpenRisk { finding, is_new }: OpenRisk| {
+            let service = former.filter(|_| finding.risk == Risk::TwoWriters).unwrap_or(name).to_owned();
+            json::ServiceRisk { service, is_new, ..json::ServiceRisk::new(name, &finding) }
+        };
+        control::risks(&self.before, &self.spec, facts).into_iter().map(convert).collect()
     }
 }
 
@@ -149,9 +163,8 @@ pub(super) async fn report(
     Name(id): Name,
     Json(request): Json<json::ReportedRisks>,
 ) -> RouteResult {
-    let [found, ended] = [request.found, request.ended]
-        .map(|risks| risks.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>());
-    app.control()?.report_risks(&id, &found?, &ended?).await?;
+    let found = request.found.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>()?;
+    app.control()?.report_risks(&id, &found).await?;
     if !request.abandoned.is_empty() {
         app.control()?.report_abandoned(&id, &request.abandoned).await?;
     }

@@ -17,8 +17,7 @@ fn writer(name: &str, target: &str) -> Value {
 async fn second_writer_is_a_risk_only_for_a_database() {
     let host = Host::manager().await;
 
-    for (target, count, writers) in [("/var/lib/mysql", 1, json!(["a"])), ("/uploads", 0, json!(["a", "b"]))]
-    {
+    for (target, count, writers) in [("/var/lib/mysql", 1, json!(["a"])), ("/uploads", 0, json!([]))] {
         let request = json!({"Services": [writer("a", "/data"), writer("b", target)]});
 
         let response = host.post("/drover/risks", &request).await.json();
@@ -27,6 +26,19 @@ async fn second_writer_is_a_risk_only_for_a_database() {
         assert_eq!(response["Notes"].is_array(), count == 0, "{response}");
         assert_eq!(response["SecondWriters"], writers);
     }
+}
+
+#[tokio::test]
+async fn risk_of_a_renamed_database_belongs_to_the_former_service() {
+    let host = Host::manager().await;
+    let services = ["db", "renamed"].map(|name| writer(name, "/var/lib/mysql"));
+    host.post("/services/create", &services[0]).await.json();
+    let request = json!({"Services": [services[1]], "Deployment": {"Services": ["renamed"]}});
+
+    let response = host.post("/drover/risks", &request).await.json();
+
+    assert_eq!(response["Risks"][0]["Service"], "db", "{response}");
+    assert_eq!(response["SecondWriters"], json!([]));
 }
 
 #[tokio::test]

@@ -44,6 +44,7 @@ pub(super) fn task(text: &str, service: &Service, id: TaskId) -> Task {
             ("err", text) => task.status.err = text.replace('_', " ").into(),
             ("exclusive", target) => mount_report(&mut task).exclusive.push(target.to_owned()),
             ("anonymous", target) => mount_report(&mut task).anonymous.push(target.to_owned()),
+            ("written", target) => mount_report(&mut task).written.push(target.to_owned()),
             ("gpu", name) => generic.push(gpu(name)),
             ("ip", address) => {
                 let (network, address) = address.split_once(':').expect("ip=NETWORK:ADDRESS");

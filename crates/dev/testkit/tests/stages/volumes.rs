@@ -8,6 +8,8 @@ const STAGES: &[Stage] =
     &[scheduler::reconcile_bindings, orchestrator::plan, allocator::plan, scheduler::plan];
 /// The node `a` is the busier one, so that a task without a reason to stay goes to `b`.
 const NODES: &str = "node a | node b | other : 1→a running";
+/// The report of a node that has moved anonymous volumes into the slot volume.
+const MOVED: &str = "node a volume=app.1.anonymous";
 
 /// Plans before the first event, and after each.
 fn run(cluster: &str, events: &[&str]) -> TestCluster {
@@ -77,6 +79,8 @@ fn replica_prefers_the_node_of_its_anonymous_volume_and_waits_for_that_of_a_data
         ("production", "anonymous=/tmp", &["node a down"], "b"),
         ("production", database, &["node a down"], "-"),
         ("production", database, &["node a drain", "node a"], "a"),
+        ("production", database, &[MOVED, "service app x0", "app.1 shutdown", "service app"], "a"),
+        ("production", database, &[MOVED, "remove app", "pass 9s", "service app v2", "node a down"], "-"),
         ("production", database, &["node a down", "remove node a"], "b"),
         ("production", database, &["service app v2 drover.anonymous_volumes=disposable"], "b"),
     ] {
@@ -87,10 +91,33 @@ fn replica_prefers_the_node_of_its_anonymous_volume_and_waits_for_that_of_a_data
 }
 
 #[test]
-fn database_stops_first_whatever_its_order_is() {
+fn anonymous_database_is_bound_with_its_host_name_where_it_runs() {
+    for outdated in ["", "| bound app.1.anonymous b:x=app.1"] {
+        let state =
+            format!("cluster production | app : 1→a running anonymous=/data exclusive=/data {outdated}");
+        let first = live_tasks(&run(&state, &[]))[0].clone();
+
+        let cluster = run(&state, &[MOVED, "service app x0", "app.1 shutdown", "service app v2"]);
+
+        let binding = cluster.view.volume_binding("app.1.anonymous").unwrap();
+        assert_eq!(Vec::from_iter(binding.copies.keys().copied()), first.node.as_slice(), "{outdated}");
+        assert_eq!(live_tasks(&cluster)[0].inherited().hostname_id, Some(first.id));
+    }
+}
+
+#[test]
+fn drain_stops_a_bound_replica_whatever_its_order_is() {
+    assert_eq!(nodes("cluster | app volume=data order=start-first", &["app.1 running", "node b drain"]), "-");
+}
+
+#[test]
+fn task_stops_first_if_its_successor_cannot_have_its_data_beside_it() {
     for (settings, labels, mounts, expected) in [
         ("production", "", "exclusive=/data", 1),
         ("production", "", "", 2),
+        ("production", "max=1", "anonymous=/data written=/data", 1),
+        ("production", "max=1", "anonymous=/data", 2),
+        ("production", "", "anonymous=/data written=/data", 2),
         ("production", "drover.accept_risks=two-writers", "exclusive=/data", 2),
         ("", "", "exclusive=/data", 2),
     ] {
@@ -113,5 +140,28 @@ fn bound_replica_keeps_its_host_name() {
     assert_ne!(first[0], first[1]);
     assert_eq!(hostnames(new, &["app.1 running", "app.1 failed"]), first);
     assert_eq!(hostnames(existing, &["app.1 failed"]), [Some(live_tasks(&run(existing, &[]))[0].id)]);
+    let former = "cluster | bound data a:x=old.1 | old volume=data : 1→a running exclusive=/data";
+    let former_id = run(former, &[]).view.volume_binding("data").unwrap().databases[0].hostname_id;
+    assert_eq!(hostnames(former, &["remove old", "service app volume=data"]), [Some(former_id)]);
+    assert_ne!(hostnames(former, &["service app volume-ro=data"]), [Some(former_id)]);
     assert_eq!(hostnames("cluster | app", &[]), [None]);
+}
+
+#[test]
+fn only_services_that_run_together_on_a_database_keep_starting_together() {
+    for (state, is_excluded) in [("running", false), ("ready", true)] {
+        let mut cluster = TestCluster::parse(&format!(
+            "cluster production | node a | db volume=data : 1→a running exclusive=/data
+             sidecar volume=data : 1→a {state} exclusive=/data"
+        ));
+        for template in Vec::from_iter(cluster.view.templates().cloned()) {
+            cluster.edit(|draft| {
+                draft.put(model::TaskTemplate { excludes_other_servers: true, ..(*template).clone() })
+            });
+        }
+
+        cluster.run_stage(orchestrator::plan);
+
+        assert!(cluster.view.templates().all(|it| it.excludes_other_servers == is_excluded), "{state}");
+    }
 }

@@ -69,6 +69,6 @@ pub(super) fn find_service<'a>(
     view: &'a View,
     name: &str,
 ) -> Option<(&'a Arc<Service>, &'a Arc<TaskTemplate>)> {
-    let service = view.service_by_name(name).filter(|service| service.spec.binds_volumes())?;
+    let service = view.service_by_name(name).filter(|service| view.binds_replicas(&service.spec))?;
     Some((service, view.template(TaskTemplateId { service: service.id, version: service.spec_version })?))
 }

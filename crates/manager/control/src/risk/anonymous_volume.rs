@@ -2,37 +2,30 @@
 
 use std::collections::BTreeSet;
 
-use model::{AnonymousVolumes, MountReport, Risk, RiskFinding, ServiceSpec};
+use model::{MountReport, Risk, RiskFinding, ServiceSpec, slot_volume_name};
 use store::View;
 
+use super::writers::replicas_max;
 use super::{OpenRisk, RiskFacts, replaces_tasks};
 use crate::volume_name::short_list;
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
-    let Some(current) = super::current_spec(view, spec).filter(|it| it.may_lose_anonymous_data()) else {
-        return Vec::new();
-    };
-    let is_anonymous = |spec: &ServiceSpec, target: &String| {
-        spec.anonymous_targets(std::slice::from_ref(target)).contains(target)
-    };
-    let targets: BTreeSet<&String> = match facts.is_diagnosis {
-        true => facts.anonymous_data.iter().collect(),
-        false => reports(view, spec).into_iter().flat_map(|report| report.exclusive_anonymous()).collect(),
-    };
+    let current = super::current_spec(view, spec);
+    let mut targets =
+        if facts.is_diagnosis { facts.anonymous_data.iter().collect() } else { databases(view, spec) };
+    targets
+        .retain(|target| current.is_none_or(|it| it.may_lose_anonymous_data() && is_anonymous(it, target)));
     let mut found = Vec::new();
-    for target in targets.into_iter().filter(|target| is_anonymous(current, target)) {
+    for target in targets {
         if !is_anonymous(spec, target) {
             let text = format!("the new mount hides the database in the anonymous volume at {target}");
             let remedy = "remove that mount, or make a dump to restore there";
-            found.push(RiskFinding::new(Risk::AnonymousVolume, text, remedy));
-        } else if spec.labels.extensions().task.anonymous_volumes == AnonymousVolumes::Disposable {
-            let text = format!("`disposable` gives up the database in the anonymous volume at {target}");
-            found.push(RiskFinding::new(Risk::AnonymousVolume, text, "remove that setting"));
-        } else if spec.replicas() == Some(0) && current.replicas() > Some(0) && view.node_count() > 1 {
-            // Only its tasks know the node of the volume.
-            let text = format!("after scaling to 0, it may start on a node without its database at {target}");
-            let remedy = format!("first run `drover service update --anonymous-volumes slot {}`", spec.name);
-            found.push(RiskFinding::new(Risk::AnonymousVolume, text, remedy));
+            found.push(RiskFinding::new(Risk::AbandonedData, text, remedy));
+        } else if current.is_some_and(|it| gets_second_replica(it, spec)) && spec.may_lose_anonymous_data() {
+            let text = format!(
+                "each new replica starts an empty database at {target}, and answers under the same name"
+            );
+            found.push(RiskFinding::new(Risk::AnonymousVolume, text, "keep one replica"));
         } else if starts_empty(view, spec) && (facts.is_diagnosis || replaces_tasks(view, spec)) {
             found.push(lost_data(target));
         }
@@ -40,21 +33,91 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
     found.into_iter().map(|finding| OpenRisk { finding, is_new: !facts.is_diagnosis }).collect()
 }
 
-/// Names the other anonymous volumes that an update replaces.
-pub(super) fn note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
-    if !starts_empty(view, spec) {
-        return None;
-    }
-    let mut targets = Vec::new();
+/// Returns the targets of the databases of a service. Its slot volume knows one even after the service was removed.
+fn databases<'v>(view: &'v View, spec: &ServiceSpec) -> BTreeSet<&'v String> {
+    let reported = reports(view, spec).into_iter().flat_map(|report| &report.exclusive);
+    let binding =
+        view.volume_binding(&slot_volume_name(&spec.name, 1)).filter(|_| view.has_implicit_slot_volume(spec));
+    // A volume that is bound already has taken the place of that database earlier.
+    let is_replaced = |target: &String| {
+        spec.mounts().any(|it| it.has_target(target) && view.volume_binding(&it.source).is_some())
+    };
+    let bound = binding.into_iter().flat_map(|binding| &binding.databases).map(|database| &database.target);
+    reported.chain(bound.filter(|target| !is_replaced(target))).collect()
+}
+
+fn is_anonymous(spec: &ServiceSpec, target: &String) -> bool {
+    spec.anonymous_targets(std::slice::from_ref(target)).contains(target)
+}
+
+/// Says which other files in anonymous volumes the new tasks of a change get, or do not get.
+pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
+    let Some(current) = super::current_spec(view, spec) else { return former_volume(view, spec, facts) };
+    let mut written = Vec::new();
     for report in reports(view, spec) {
-        targets.extend(report.anonymous.iter().filter(|target| !report.is_exclusive(target)).cloned());
+        written.extend(
+            report.written.iter().filter(|it| !report.is_exclusive(it) && is_anonymous(current, it)).cloned(),
+        );
     }
-    let targets = short_list(targets)?;
-    replaces_tasks(view, spec).then(|| lost_data(&targets))
+    if let Some(hidden) = written.iter().find(|target| !is_anonymous(spec, target)) {
+        let text = format!("the new mount hides the files in the anonymous volume at {hidden}");
+        let remedy = "to copy them, find that volume with `drover volume ls --retained` on its node";
+        return Some(RiskFinding::new(Risk::AnonymousVolume, text, remedy));
+    }
+    let targets = short_list(written).filter(|_| spec.may_lose_anonymous_data())?;
+    let is_stopped = spec.replicas() == Some(0) && current.replicas() > Some(0) && view.node_count() > 1;
+    if is_stopped || starts_empty(view, spec) && replaces_tasks(view, spec) {
+        return Some(lost_data(&targets));
+    }
+    gets_second_replica(current, spec).then(|| {
+        let text = format!("each replica has its own anonymous volume at {targets}");
+        RiskFinding::new(
+            Risk::AnonymousVolume,
+            text,
+            "if they need the same files, mount a named volume there",
+        )
+    })
+}
+
+/// Names the slot volume with which a new service continues, or which it may have had under another name.
+fn former_volume(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
+    if view.has_implicit_slot_volume(spec) {
+        let text = format!(
+            "its anonymous volumes continue with the data of volume {}",
+            slot_volume_name(&spec.name, 1)
+        );
+        return Some(RiskFinding::new(
+            Risk::AnonymousVolume,
+            text,
+            "to start empty, remove that volume first",
+        ));
+    }
+    let (stack, deployed) = (spec.stack()?, &facts.deployment.as_ref()?.services);
+    for binding in view.volume_bindings() {
+        for (node, copy) in &binding.copies {
+            let name = &binding.name;
+            let owner = copy.replicas.keys().find(|service| slot_volume_name(service, 1) == *name);
+            if let Some(owner) = owner.filter(|service| !deployed.contains(service))
+                && view.node(*node).and_then(|node| node.volume(name)?.stack()) == Some(stack)
+            {
+                let text = format!("it does not get the data of {owner}, which stays in volume {name}");
+                return Some(RiskFinding::new(
+                    Risk::AnonymousVolume,
+                    text,
+                    "if you renamed that service, restore its name",
+                ));
+            }
+        }
+    }
+    None
+}
+
+fn gets_second_replica(current: &ServiceSpec, spec: &ServiceSpec) -> bool {
+    replicas_max(current) == 1 && replicas_max(spec) > 1
 }
 
 fn starts_empty(view: &View, spec: &ServiceSpec) -> bool {
-    spec.may_lose_anonymous_data() && !view.protects_volumes()
+    spec.may_lose_anonymous_data() && !view.protects_volumes() && !view.has_implicit_slot_volume(spec)
 }
 
 fn reports<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v MountReport> {

@@ -2,9 +2,7 @@
 
 use std::path::Path;
 
-use model::{
-    DockerPath, Mount, Node, ProjectArchive, Risk, RiskFinding, ServiceSpec, VolumeContent, describe_binding,
-};
+use model::{DockerPath, Mount, Node, ProjectArchive, Risk, RiskFinding, ServiceSpec, VolumeContent};
 use store::View;
 
 use super::directory::binds;
@@ -21,16 +19,17 @@ const DATABASE_PORTS: [u16; 7] = [1433, 3306, 5432, 6379, 9200, 11211, 27017];
 type Rule = fn(&View, &ServiceSpec) -> Option<RiskFinding>;
 
 /// The rules about settings, whose notes are new only when the setting is.
-const RULES: [Rule; 7] =
-    [database_port, docker_paths, excluded_nodes, ineffective_options, stop_first, unbound_volumes, unfenced];
+const RULES: [Rule; 6] =
+    [database_port, docker_paths, ineffective_options, stop_first, unbound_volumes, unfenced];
 
 /// Returns the notes of a spec, with the same arguments as [`super::risks`]. Commands show only the new ones.
 pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
     let mut of_change = Vec::from_iter(facts.unpushed_builds.iter().map(outdated_image));
-    of_change.extend(anonymous_volume::note(view, spec));
+    of_change.extend(anonymous_volume::note(view, spec, facts));
     of_change.extend(replaced_archives(view, spec));
     of_change.extend(schedule::note(view, spec, facts));
-    of_change.extend(writers::note(view, spec));
+    of_change.extend(writers::sharing_note(view, spec));
+    of_change.extend(writers::scaling_note(view, spec));
     if let Some(service) = view.service_by_name(&spec.name).filter(|_| facts.is_rollback) {
         of_change.extend(rollback::earlier_secrets(&service.spec, spec));
         of_change.extend(rollback::unchanged_version(view, service, spec));
@@ -75,7 +74,7 @@ fn docker_paths(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
         node.description.as_ref().is_some_and(|it| !it.serves_docker_paths())
             && matches_constraints(spec, node)
     };
-    let mut paths = spec.mounts().map(|mount| mount_option(mount, "device").unwrap_or(&mount.source));
+    let mut paths = spec.mounts().map(|mount| mount.driver_option("device").unwrap_or(&mount.source));
     let path = paths.find(|path| {
         path.starts_with('/')
             && DockerPath::of(Path::new(path)).is_some_and(|kind| {
@@ -85,28 +84,6 @@ fn docker_paths(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let text = format!("the mount of {path} lacks the logs and volumes of Drover in /var/lib/docker");
     let remedy = "if the program reads them, see docker-paths in docs/reference/monitoring.md";
     Some(RiskFinding::new(Risk::DockerPaths, text, remedy))
-}
-
-/// Reports bound data whose nodes the constraints exclude.
-fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
-    spec.task.placement.as_ref().filter(|it| !it.constraints.is_empty() && view.binds_replicas(spec))?;
-    let directories = view.bound_directories(spec, &spec.task.container.mounts);
-    let mut places = Vec::new();
-    for binding in view.volume_bindings() {
-        let used = binding
-            .copies
-            .iter()
-            .filter(|(_, copy)| binding.copies.len() == 1 || copy.replicas.contains_key(&spec.name));
-        for node in used.filter_map(|(node, _)| view.node(*node)) {
-            let is_mounted = directories.contains(&binding.name)
-                || VolumeName::all(view, spec).any(|it| it.can_be_bound() && it.matches(node, &binding.name));
-            if is_mounted && !matches_constraints(spec, node) {
-                places.push(format!("{} stays on node {}", describe_binding(&binding.name), node.name()));
-            }
-        }
-    }
-    let text = format!("{}, which the constraints exclude", short_list(places)?);
-    Some(RiskFinding::new(Risk::SplitDirectory, text, "allow that node, or move the data"))
 }
 
 /// Reports the differences of options that [`crate::volume_options::check`] does not refuse.
@@ -138,7 +115,7 @@ fn stop_first(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
 fn unbound_volumes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let is_directory = |flags: &str| flags.split(',').any(|flag| matches!(flag, "bind" | "rbind"));
     let unbound = spec.mounts().filter(|mount| match spec.mode.has_slots() {
-        true => !mount.read_only && mount_option(mount, "o").is_some_and(is_directory),
+        true => !mount.read_only && mount.driver_option("o").is_some_and(is_directory),
         false => mount.project_source().is_some(),
     });
     let names = short_list(unbound.map(|mount| mount.source.clone()).collect())?;
@@ -156,9 +133,4 @@ fn unfenced(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
         let remedy = format!("add the label {}=30s", label::FENCING_TIMEOUT.name);
         RiskFinding::new(Risk::UnfencedVolume, text, remedy)
     })
-}
-
-fn mount_option<'a>(mount: &'a Mount, name: &str) -> Option<&'a str> {
-    let (_, options) = mount.named_volume()?.driver.as_ref()?;
-    options.get(name).map(String::as_str)
 }

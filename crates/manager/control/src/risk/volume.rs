@@ -2,7 +2,10 @@
 
 use std::path::Path;
 
-use model::{Constraint, Mode, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, VolumeContent};
+use model::{
+    Constraint, Mode, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, VolumeContent,
+    describe_binding,
+};
 use store::View;
 
 use super::writers::leaves_to_others;
@@ -12,7 +15,7 @@ use crate::volume_options::has_options;
 pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let current = view.service_by_name(&spec.name).map(|service| &service.spec);
     let change = SpecChange { view, spec, current };
-    let mut found = Vec::new();
+    let mut found = Vec::from_iter(excluded_nodes(view, spec));
     for volume in VolumeName::all(view, spec) {
         found.extend(change.separate_copies(volume));
         found.extend(change.missing_external(volume));
@@ -29,7 +32,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
         let remedy = if is_slot_changed {
             "restore the former mounts and the setting for anonymous volumes"
         } else {
-            "restore the former mounts"
+            "restore the former mounts, or first copy the data with `volume export` and `volume import`"
         };
         found.extend(
             change
@@ -39,6 +42,28 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
         );
     }
     found
+}
+
+/// Reports bound data whose nodes the constraints exclude. Its replica would stop, and find no node.
+fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
+    spec.task.placement.as_ref().filter(|it| !it.constraints.is_empty() && view.binds_replicas(spec))?;
+    let directories = view.bound_directories(spec, &spec.task.container.mounts);
+    let mut places = Vec::new();
+    for binding in view.volume_bindings() {
+        let used = binding
+            .copies
+            .iter()
+            .filter(|(_, copy)| binding.copies.len() == 1 || copy.replicas.contains_key(&spec.name));
+        for node in used.filter_map(|(node, _)| view.node(*node)) {
+            let is_mounted = directories.contains(&binding.name)
+                || VolumeName::all(view, spec).any(|it| it.can_be_bound() && it.matches(node, &binding.name));
+            if is_mounted && !matches_constraints(spec, node) {
+                places.push(format!("{} stays on node {}", describe_binding(&binding.name), node.name()));
+            }
+        }
+    }
+    let text = format!("{}, which the constraints exclude", short_list(places)?);
+    Some(RiskFinding::new(Risk::SplitDirectory, text, "allow that node, or move the data"))
 }
 
 struct SpecChange<'a> {
@@ -77,9 +102,9 @@ impl SpecChange<'_> {
 
     /// Describes bound copies that an update unmounts or mounts elsewhere.
     fn unreachable_copies(&self) -> Option<String> {
-        let current = self
-            .current
-            .filter(|it| it.binds_volumes() && !self.spec.labels.extensions().has_volumes_per_node)?;
+        let current = self.current.filter(|it| {
+            self.view.binds_replicas(it) && !self.spec.labels.extensions().has_volumes_per_node
+        })?;
         let mut problems = Vec::new();
         for binding in self.view.volume_bindings() {
             let own = binding.copies.iter().filter(|(_, copy)| copy.replicas.contains_key(&current.name));
@@ -136,11 +161,11 @@ impl SpecChange<'_> {
     /// Describes the project volumes and slot volumes with files that a service without bindings no longer mounts.
     fn unmounted_copies(&self) -> Option<String> {
         let is_per_node = self.spec.labels.extensions().has_volumes_per_node;
-        let current = self.current.filter(|it| is_per_node || !it.binds_volumes())?;
+        let current = self.current.filter(|it| is_per_node || !self.view.binds_replicas(it))?;
         let unmounted = VolumeName::all(self.view, current).filter(|volume| {
             let is_slot_volume = !current.task.container.mounts.contains(volume.mount);
             (is_slot_volume || volume.mount.project_source().is_some())
-                && self.spec.mounts().all(|mount| mount.source != volume.mount.source)
+                && self.view.mounts_of(self.spec).all(|mount| mount.source != volume.mount.source)
                 && !leaves_to_others(self.view, self.spec, volume.mount)
         });
         let copies: Vec<_> = unmounted.flat_map(|volume| volume.copies(VolumeContent::Files)).collect();

@@ -1,14 +1,12 @@
 //! The writers of a volume or host directory: one server if it is exclusive, and otherwise any number.
 
-use std::path::Path;
-
 use model::{
     Mode, Mount, MountKind, Node, Risk, RiskFinding, Service, ServiceSpec, Task, UpdateOrder, VolumeAccess,
     VolumeBinding, describe_binding,
 };
 use store::View;
 
-use super::volume::matches_constraints;
+use super::volume::{allows_several_nodes, matches_constraints};
 use super::{OpenRisk, RiskFacts, accepts, current_spec, replaces_tasks};
 use crate::volume_binding::node_name;
 use crate::volume_name::short_list;
@@ -23,6 +21,12 @@ struct Directory<'a> {
 }
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
+    // A diagnosis covers all services, so it must not compare each of them with all others.
+    if facts.is_diagnosis
+        && !spec.mounts().any(|it| Directory::with_bound_users(view, spec, it).is_exclusive())
+    {
+        return Vec::new();
+    }
     let mut found = Vec::new();
     let mut add = |text: String, remedy: &str, is_new: bool| {
         found.push(OpenRisk { finding: RiskFinding::new(Risk::TwoWriters, text, remedy), is_new });
@@ -48,7 +52,8 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             if is_new || facts.is_diagnosis && *sidecar == spec.name {
                 let remedy = format!(
                     "after a rename, remove the former service, as with `stack deploy --prune`; if {sidecar} is a \
-                     sidecar, make its mount read-only, or accept the risk for {sidecar}"
+                     sidecar, make its mount read-only, or give it the label {}=two-writers",
+                    label::ACCEPT_RISKS.name
                 );
                 add(format!("service {} also writes to the database in {name}", other.name), &remedy, is_new);
             }
@@ -60,17 +65,21 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
 /// Returns `true` if an acceptance of `two-writers` for a whole stack is meant for this service. The view has all
 /// services of the stack. A database keeps its protection unless its own tasks are the writers.
 pub fn is_second_writer(view: &View, spec: &ServiceSpec) -> bool {
-    let (exclusive, shared): (Vec<_>, Vec<_>) =
-        Directory::written_by(view, spec).into_iter().partition(Directory::is_exclusive);
-    if exclusive.is_empty() {
-        // Nodes may yet find a database in one of them.
-        return !shared.is_empty() && shared.iter().all(|it| it.writer_count(Some(spec)) > 1);
-    }
-    has_start_first(spec) && !view.protects_volumes()
-        || exclusive.iter().any(|it| {
-            it.has_several_replicas(spec)
-                || it.other_servers().into_iter().any(|other| it.is_sidecar_of(other))
-        })
+    Directory::written_by(view, spec).into_iter().filter(Directory::is_exclusive).any(|it| {
+        has_start_first(spec) && !view.protects_volumes()
+            || it.has_several_replicas(spec)
+            || it.other_servers().into_iter().any(|other| it.is_sidecar_of(other))
+    })
+}
+
+/// Returns a server of the same database that is not among the `deployed` services, as after the rename of a service or
+/// stack. An acceptance for the whole stack does not cover that pair.
+pub fn former_server(view: &View, spec: &ServiceSpec, deployed: &[String]) -> Option<String> {
+    Directory::written_by(view, spec).into_iter().filter(Directory::is_exclusive).find_map(|it| {
+        let mut others = it.other_servers().into_iter().filter(|other| !deployed.contains(&other.name));
+        let former = others.find(|other| other.stack() == spec.stack() || it.is_database_of(spec))?;
+        Some(former.name.clone())
+    })
 }
 
 /// Returns the names of the exclusive directories of a server, among the selected mounts.
@@ -81,33 +90,73 @@ pub(super) fn databases(view: &View, spec: &ServiceSpec, is_selected: fn(&Mount)
     )
 }
 
-/// Names the shared directories that get their second writer, or else the node of further replicas.
-pub(super) fn note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
+/// Names the shared directories that get their second writer.
+pub(super) fn sharing_note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let mut shared = Directory::written_by(view, spec);
-    // Other host paths are mostly sockets and devices.
-    shared.retain(|it| {
-        (it.mount.named_volume().is_some() || it.binding_name().is_some()) && !it.is_exclusive()
-    });
-    let place = shared.iter().find_map(Directory::describe_place);
-    shared.retain(|it| {
-        it.declared().is_none() && it.writer_count(it.former_spec()) <= 1 && it.writer_count(Some(spec)) > 1
-    });
-    let names = short_list(shared.iter().map(Directory::name).collect());
-    if let Some(names) = names.filter(|_| !accepts(view, spec, Risk::TwoWriters)) {
-        let place = place.map(|place| format!("; {place}")).unwrap_or_default();
-        let remedy = format!(
-            "if only one may write there, declare that with the volume label {}=exclusive or a file .drover-exclusive",
-            label::VOLUME_ACCESS.name
-        );
-        return Some(RiskFinding::new(
-            Risk::TwoWriters,
-            format!("several tasks share {names}{place}"),
-            remedy,
-        ));
-    }
+    shared.retain(|it| it.has_data() && !it.is_exclusive() && it.declared().is_none());
+    shared.retain(|it| it.writer_count(it.former_spec()) <= 1 && it.writer_count(Some(spec)) > 1);
+    let text = format!("several tasks share {}", short_list(shared.iter().map(Directory::name).collect())?);
+    let remedy = format!(
+        "if only one may write there, declare that with the volume label {}=exclusive or a file .drover-exclusive",
+        label::VOLUME_ACCESS.name
+    );
+    Some(RiskFinding::new(Risk::TwoWriters, text, remedy))
+}
+
+/// Says which files further replicas get: those of one node, or a copy on each.
+pub(super) fn scaling_note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let has_grown = replicas_max(spec) > current_spec(view, spec).map_or(1, replicas_max).max(1);
-    let remedy = "to use other nodes, keep the files on NFS or in object storage";
-    place.filter(|_| has_grown).map(|text| RiskFinding::new(Risk::SeparateCopies, text, remedy))
+    if !has_grown || spec.labels.extensions().has_volumes_per_node || !allows_several_nodes(view, spec) {
+        return None;
+    }
+    let directories = Directory::written_by(view, spec);
+    let text = directories.iter().filter(|it| it.has_data()).find_map(Directory::describe_place)?;
+    Some(RiskFinding::new(
+        Risk::SeparateCopies,
+        text,
+        "to share files between nodes, keep them on NFS or in object storage",
+    ))
+}
+
+/// Reports a new service that starts without the database of one that is not among the `deployed` services, although it has
+/// the same image or mount target. The view is the state before the deployment.
+pub fn renamed_database(view: &View, spec: &ServiceSpec, deployed: &[String]) -> Option<RiskFinding> {
+    if view.service_by_name(&spec.name).is_some()
+        || spec.mode.is_job()
+        || accepts(view, spec, Risk::AbandonedData)
+    {
+        return None;
+    }
+    let image = |spec: &ServiceSpec| spec.task.container.image.split('@').next().map(str::to_owned);
+    for former in
+        view.services_of_stack(spec.stack()?).map(|it| &it.spec).filter(|it| !deployed.contains(&it.name))
+    {
+        for mount in view.mounts_of(former).filter(|mount| is_written(mount)) {
+            let is_slot_volume = mount.target.is_empty();
+            let is_replaced = match is_slot_volume {
+                true => image(spec) == image(former) && !view.has_implicit_slot_volume(spec),
+                false => spec.mounts().any(|new| new.target == mount.target && !new.is_same_directory(mount)),
+            };
+            if is_replaced && Directory::new(view, former, mount).is_exclusive() {
+                let name = if is_slot_volume {
+                    model::slot_volume_name(&former.name, 1)
+                } else {
+                    mount.location()?
+                };
+                let text = format!(
+                    "it starts without the database of {}, which stays in {}",
+                    former.name,
+                    describe_binding(&name)
+                );
+                return Some(RiskFinding::new(
+                    Risk::AbandonedData,
+                    text,
+                    "if you renamed that service, restore its name and mounts",
+                ));
+            }
+        }
+    }
+    None
 }
 
 /// Returns `true` if a spec drops a mount without a replacement, and has only read it or shares it with another writer.
@@ -128,8 +177,16 @@ impl<'a> Directory<'a> {
         let is_private = mount.source.contains(".Service.Name") || mount.source.contains(".Service.ID");
         let users = view.services().map(|service| &**service).filter(|service| {
             (!is_private || service.spec.name == spec.name)
-                && service.requested_spec().mounts().any(|it| is_same_directory(it, mount))
+                && service.requested_spec().mounts().any(|it| it.is_same_directory(mount))
         });
+        Self { view, spec, mount, users: users.collect() }
+    }
+
+    /// Has only the users that are known without a search: the service itself, and those that the directory binds.
+    fn with_bound_users(view: &'a View, spec: &'a ServiceSpec, mount: &'a Mount) -> Self {
+        let copies = view.volume_binding(&mount.source).into_iter().flat_map(|it| it.copies.values());
+        let names = copies.flat_map(|copy| copy.replicas.keys()).chain([&spec.name]);
+        let users = names.filter_map(|name| view.service_by_name(name)).map(|service| &**service);
         Self { view, spec, mount, users: users.collect() }
     }
 
@@ -141,6 +198,19 @@ impl<'a> Directory<'a> {
 
     fn name(&self) -> String {
         describe_binding(&self.mount.location().unwrap_or_default())
+    }
+
+    /// Other host paths are mostly sockets and devices.
+    fn has_data(&self) -> bool {
+        self.mount.named_volume().is_some()
+            || !self
+                .spec
+                .labels
+                .extensions()
+                .host_directories
+                .mounted_by(std::slice::from_ref(self.mount))
+                .is_empty()
+            || self.is_exclusive()
     }
 
     fn declared(&self) -> Option<VolumeAccess> {
@@ -157,21 +227,19 @@ impl<'a> Directory<'a> {
     }
 
     fn is_database_of(&self, spec: &ServiceSpec) -> bool {
-        let mut mounts = spec.mounts().filter(|mount| is_same_directory(mount, self.mount));
+        let mut mounts = spec.mounts().filter(|mount| mount.is_same_directory(self.mount));
         mounts.any(|mount| spec.task.container.access_of(mount) == VolumeAccess::Exclusive)
     }
 
     fn is_reported_by(&self, task: &Task) -> bool {
         task.status.mounts.iter().flat_map(|report| &report.exclusive).any(|target| {
-            let mut mounts = self.view.template(task.template_id()).into_iter().flat_map(|it| it.mounts());
-            // The slot volume comes last, and stands for all other targets.
-            let mount = mounts.find(|it| it.target.is_empty() || Path::new(&it.target) == Path::new(target));
-            mount.is_some_and(|mount| is_same_directory(mount, self.mount))
+            let mount = self.view.template(task.template_id()).and_then(|template| template.mount_at(target));
+            mount.is_some_and(|mount| mount.is_same_directory(self.mount))
         })
     }
 
     fn is_written_by(&self, spec: &ServiceSpec) -> bool {
-        spec.mounts().any(|mount| is_written(mount) && is_same_directory(mount, self.mount))
+        spec.mounts().any(|mount| is_written(mount) && mount.is_same_directory(self.mount))
     }
 
     /// Returns the stored spec of the service, if that writes here too.
@@ -195,6 +263,7 @@ impl<'a> Directory<'a> {
             replicas_max(self.spec) > 0
                 && replicas_max(other) > 0
                 && !other.labels.extensions().accepts(Risk::TwoWriters)
+                && other.task.runs_once() == self.spec.task.runs_once()
                 && can_meet(other)
         });
         others
@@ -262,7 +331,16 @@ impl<'a> Directory<'a> {
     }
 
     fn describe_place(&self) -> Option<String> {
-        let binding = self.binding().filter(|it| it.copies.len() == 1 && limit_per_node(self.spec) == 0)?;
+        let has_copies = match self.mount.named_volume() {
+            None => self.binding_name().is_none(),
+            Some(_) => self.mount.is_local_volume() && limit_per_node(self.spec) > 0,
+        };
+        if has_copies && !self.mount.source.contains("{{") && self.view.protects_volumes() {
+            return Some(format!("its replicas get other files on each node in {}", self.name()));
+        }
+        let binding = self
+            .binding()
+            .filter(|it| it.copies.len() == 1 && limit_per_node(self.spec) == 0 && !self.is_exclusive())?;
         let node = node_name(self.view, *binding.copies.keys().next()?);
         Some(format!("its replicas run on node {node}, which has {}", self.name()))
     }
@@ -270,13 +348,6 @@ impl<'a> Directory<'a> {
 
 fn is_written(mount: &Mount) -> bool {
     mount.is_persistent_writable_volume() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
-}
-
-fn is_same_directory(a: &Mount, b: &Mount) -> bool {
-    match (a.named_volume(), b.named_volume()) {
-        (Some(one), Some(other)) => a.source == b.source && one.subpath == other.subpath,
-        _ => Path::new(&a.source) == Path::new(&b.source),
-    }
 }
 
 /// Returns the number of long-running tasks that a node can get.

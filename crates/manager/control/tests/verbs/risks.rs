@@ -70,7 +70,7 @@ async fn risk_of_a_client_stays_until_its_settings_change() {
     let found = [Risk::AbandonedData, Risk::OutdatedImage]
         .map(|risk| model::RiskFinding::new(risk, "text", "remedy"));
 
-    cluster.control.report_risks("db", &found, &[]).await.unwrap();
+    cluster.control.report_risks("db", &found).await.unwrap();
     update(&cluster, spec("db image=other")).await.unwrap();
     assert_eq!(open(&cluster), [Risk::AbandonedData]);
 
@@ -146,13 +146,45 @@ fn acceptance_for_a_stack_leaves_its_database_protected() {
 
     let writers = view.services().filter(|it| control::is_second_writer(&view, &it.spec));
 
-    assert_eq!(Vec::from_iter(writers.map(|it| it.spec.name.as_str())), ["agent", "web"]);
+    assert_eq!(Vec::from_iter(writers.map(|it| it.spec.name.as_str())), ["agent"]);
+}
+
+#[test]
+fn server_outside_of_the_files_is_a_former_one_unless_another_stack_adds_a_sidecar() {
+    let deployed = ["new".to_owned(), "kept".to_owned()];
+    for (state, image, expected) in [
+        ("db stack=s volume=data image=redis", "redis", Some("db")),
+        ("db stack=s volume=data : 1→a running exclusive=/data", "custom", Some("db")),
+        ("db stack=other volume=data image=redis", "redis", Some("db")),
+        ("db stack=other volume=data image=redis", "agent", None),
+        ("db x0 stack=s volume=data image=redis", "redis", None),
+        ("kept stack=s volume=data image=redis", "agent", None),
+        ("web stack=s volume=data", "web", None),
+    ] {
+        let new = spec(&format!("new stack=s volume=data image={image}"));
+
+        let former = control::former_server(&production(state), &new, &deployed);
+
+        assert_eq!(former.as_deref(), expected, "{state}: {image}");
+    }
+}
+
+#[test]
+fn diagnosis_finds_the_database_of_a_sidecar_by_its_binding_or_its_node() {
+    let facts = RiskFacts { is_diagnosis: true, ..RiskFacts::default() };
+    for evidence in ["| bound data a:x=db.1", ": 1→a running exclusive=/data"] {
+        let view = production(&format!("db volume=data image=redis | agent volume=data {evidence}"));
+
+        let found = control::risks(&view, &spec("agent volume=data"), &facts);
+
+        assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), "two-writers", "{evidence}");
+    }
 }
 
 #[test]
 fn note_is_one_line_of_the_command_that_causes_it() {
     for (state, words, expected) in [
-        ("web volume=data", "web x2 volume=data", "share volume data; its replicas run on node a"),
+        ("web volume=data", "web x2 volume=data", "share volume data;its replicas run on node a"),
         ("web volume=data", "worker volume=data", "drover.access=exclusive"),
         ("web x2 volume=data", "web x3 volume=data", "its replicas run on node a"),
         ("web x2 volume=data", "web x2 volume=data image=next", ""),
@@ -167,8 +199,8 @@ fn note_is_one_line_of_the_command_that_causes_it() {
 
         let lines = control::risk_warnings(&view, &spec(words), &RiskFacts::default());
 
-        assert_eq!(lines.len(), usize::from(!expected.is_empty()), "{words}: {lines:?}");
-        assert!(lines.concat().contains(expected), "{words}: {lines:?}");
+        assert_eq!(lines.len(), expected.split_terminator(';').count(), "{words}: {lines:?}");
+        assert!(expected.split(';').all(|part| lines.concat().contains(part)), "{words}: {lines:?}");
         assert_eq!(new_risks(&view, words), "", "{words}");
     }
 }
@@ -198,16 +230,20 @@ fn anonymous_database_is_a_risk_of_the_step_that_loses_it() {
     for (state, words, expected) in [
         (database, "db", [false, false]),
         (database, "db image=next", [false, true]),
-        ("node z | db : 1→a running anonymous=/data exclusive=/data", "db x0", [true, true]),
+        ("node z | db : 1→a running anonymous=/data exclusive=/data", "db x0", [false, false]),
+        (database, "db x2", [true, true]),
         (database, "db volume=data", [true, true]),
-        (database, "db drover.anonymous_volumes=disposable", [true, true]),
         (database, "db drover.anonymous_volumes=slot", [false, false]),
         ("db : 1→a running anonymous=/data", "db volume=data", [false, false]),
     ] {
         let views = [production(state), testkit::notation::parse(&format!("node a | {state}"))];
 
-        assert_eq!(views.map(|view| new_risks(&view, words) == "anonymous-volume"), expected, "{words}");
+        assert_eq!(views.map(|view| !new_risks(&view, words).is_empty()), expected, "{words}");
     }
+    let bound = production("bound db.1.anonymous a:x=db.1 | db : 1→a running exclusive=/data");
+    assert_eq!(new_risks(&bound, "db image=next"), "");
+    assert_eq!(new_risks(&bound, "db volume=data"), "abandoned-data");
+    assert_eq!(new_risks(&bound, "db drover.anonymous_volumes=disposable"), "abandoned-data");
 }
 
 #[tokio::test]
@@ -265,8 +301,8 @@ async fn reported_risks_are_bounded() {
     let finding = |bytes: usize| model::RiskFinding::new(Risk::AbandonedData, "a".repeat(bytes), "");
     let many: Vec<_> = (2000..=2048).map(finding).collect();
 
-    cluster.control.report_risks("db", &[finding(2049)], &[]).await.unwrap_err();
-    cluster.control.report_risks("db", &many, &[]).await.unwrap();
+    cluster.control.report_risks("db", &[finding(2049)]).await.unwrap_err();
+    cluster.control.report_risks("db", &many).await.unwrap();
 
     assert_eq!(cluster.service("db").recorded_risks.len(), 32);
 }
@@ -341,5 +377,175 @@ async fn host_path_instead_of_uploaded_files_gets_a_note() {
     for (next, expected) in [(bound, "missing-directory"), (uploaded, "")] {
         let found = control::notes(&cluster.view(), &next, &RiskFacts::default());
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected);
+    }
+}
+
+fn store_spec(view: &mut store::View, spec: ServiceSpec) {
+    let mut service = testkit::notation::service(&spec.name);
+    service.spec = spec;
+    view.apply_unchecked(&Change::Put(service.into()));
+}
+
+#[test]
+fn only_an_empty_volume_can_move_to_the_parent_of_its_target() {
+    for (content, count) in [("empty", 0), ("volume", 1)] {
+        let [current, next] = ["/var/lib/postgresql/data", "/var/lib/postgresql"].map(|target| {
+            let mut spec = spec("db volume=data image=postgres:18");
+            spec.task.container.mounts[0].target = target.into();
+            spec
+        });
+        let mut view = production(&format!("node c {content}=data:x | bound data c:x=db.1"));
+        store_spec(&mut view, current);
+
+        assert_eq!(control::risks(&view, &next, &RiskFacts::default()).len(), count, "{content}");
+    }
+}
+
+#[test]
+fn written_path_is_abandoned_unless_it_has_no_data_or_stays_in_use() {
+    for (state, mounts, is_abandoned) in [
+        ("node c volume=data", "", true),
+        ("node c", "", false),
+        ("node c empty=data:x | bound data c:x=app.1", "image-mount=files", false),
+        ("node c volume=data:x | bound data c:x=app.1", "image-mount=files", true),
+        ("node c volume=data | web volume=data", "", false),
+        ("node c volume=data | web volume=data", "bind=/new", true),
+        ("node c volume=data | web volume-ro=data", "", true),
+    ] {
+        let mut view = production(state);
+        store_spec(&mut view, with_project_volumes("app stack=s volume=data"));
+
+        let expected = if is_abandoned { "abandoned-data" } else { "" };
+        assert_eq!(new_risks(&view, &format!("app stack=s {mounts}")), expected, "{state}: {mounts}");
+    }
+}
+
+#[test]
+fn constraint_must_allow_the_node_of_a_bound_volume() {
+    let view = production("bound data a:x=db.1 | db volume=data");
+
+    assert_eq!(new_risks(&view, "db volume=data where=node.hostname==b"), "split-directory");
+}
+
+#[test]
+fn volumes_with_one_device_are_one_directory() {
+    let server = |name: &str, device| {
+        let mut spec = with_mount_option(&format!("{name} volume=data image=redis"), "device", device);
+        name.clone_into(&mut spec.task.container.mounts[0].source);
+        spec
+    };
+    let mut view = production("");
+    store_spec(&mut view, server("first", "/srv/db"));
+
+    for (device, expected) in [("/srv/db/", 1), ("/srv/other", 0)] {
+        assert_eq!(control::risks(&view, &server("second", device), &RiskFacts::default()).len(), expected);
+    }
+}
+
+#[test]
+fn renamed_database_must_not_start_empty() {
+    let (named, anonymous) = ("volume=data", "drover.anonymous_volumes=slot");
+    for (former, next, source, deployed, is_refused) in [
+        (anonymous, "", "", "", true),
+        (anonymous, "", "", "db", false),
+        (anonymous, "image=other", "", "", false),
+        (named, named, "data", "", false),
+        (named, named, "renamed", "", true),
+    ] {
+        let view = production(&format!("db stack=s {former} : 1→a running exclusive=/data"));
+        let mut next = spec(&format!("postgres stack=s {next}"));
+        next.task.container.mounts.iter_mut().for_each(|mount| source.clone_into(&mut mount.source));
+
+        let found = control::renamed_database(&view, &next, &[deployed.to_owned()]);
+
+        assert_eq!(found.is_some(), is_refused, "{former} {source} {deployed}");
+    }
+}
+
+fn with_mount_option(words: &str, name: &str, value: &str) -> ServiceSpec {
+    let mut spec = spec(words);
+    if let model::MountKind::Volume(options) = &mut spec.task.container.mounts[0].kind {
+        options.driver = Some(("local".to_owned(), [(name.to_owned(), value.to_owned())].into()));
+    }
+    spec
+}
+
+/// Asserts that a spec has no risk, and only this note, which its acceptance silences.
+fn assert_note(view: &store::View, spec: ServiceSpec, facts: &RiskFacts, expected: Option<Risk>) {
+    let found = control::notes(view, &spec, facts);
+    assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), Risk::join(&expected), "{spec:?}");
+    assert!(control::risks(view, &spec, facts).is_empty(), "{spec:?}");
+    if let Some(risk) = expected {
+        assert!(control::notes(view, &accepting(spec, risk), facts).is_empty(), "{risk}");
+    }
+}
+
+#[test]
+fn setting_without_evidence_of_harm_gets_a_note() {
+    let on_nfs = |words: &str| with_mount_option(words, "type", "nfs");
+    for (state, spec, expected) in [
+        ("web : 1→a running written=/files", spec("web x2"), Some(Risk::AnonymousVolume)),
+        ("web : 1→a running anonymous=/files", spec("web x2"), None),
+        ("web : 1→a running written=/files", spec("web x0"), Some(Risk::AnonymousVolume)),
+        ("web : 1→a running written=/data", spec("web volume=data"), Some(Risk::AnonymousVolume)),
+        ("web volume=data max=1", spec("web x2 volume=data max=1"), Some(Risk::SeparateCopies)),
+        ("web x2 : 1→a running written=/files", spec("web x3"), None),
+        ("bound db.1.anonymous a:x=db.1", spec("db"), Some(Risk::AnonymousVolume)),
+        ("", spec("agent bind=/"), Some(Risk::DockerPaths)),
+        ("", with_mount_option("web volume=data", "o", "bind"), Some(Risk::HostPath)),
+        ("", with_mount_option("web volume=data where=node.hostname==a", "o", "bind"), None),
+        ("", with_project_volumes("agent global volume=data"), Some(Risk::SeparateCopies)),
+        ("", on_nfs("db volume=data image=redis"), Some(Risk::UnfencedVolume)),
+        ("", on_nfs("db volume=data image=redis fencing=30s"), None),
+        ("", on_nfs("web volume=data"), None),
+        ("node c volume=data", on_nfs("web volume=data"), Some(Risk::MountOptions)),
+        ("node c mounted=data", spec("web volume=data"), Some(Risk::MountOptions)),
+        ("bound data a:x=db.1", spec("db volume=data where=node.hostname==a"), None),
+    ] {
+        assert_note(&production(state), spec, &RiskFacts::default(), expected);
+    }
+}
+
+#[test]
+fn new_service_gets_a_note_on_the_database_of_one_that_its_files_no_longer_have() {
+    let mut view = production("node c | bound s_db.1.anonymous c:x=s_db.1");
+    let mut node = testkit::notation::node("c volume=s_db.1.anonymous:x");
+    node.description.as_mut().unwrap().volumes.volumes[0].stack_length = 1;
+    view.apply_unchecked(&Change::Put(node.into()));
+    for (stack, kept, expected) in
+        [("s", "s_web", Some(Risk::AnonymousVolume)), ("s", "s_db", None), ("t", "t_web", None)]
+    {
+        let deployment =
+            engine_json::DeploymentFacts { services: vec![kept.to_owned()], ..Default::default() };
+        let facts = RiskFacts { deployment: Some(deployment.into()), ..RiskFacts::default() };
+
+        assert_note(&view, spec(&format!("new stack={stack}")), &facts, expected);
+    }
+}
+
+#[test]
+fn unpushed_build_and_restored_secret_get_notes() {
+    let [earlier, current] = [1, 2].map(|number| {
+        let mut spec = spec("web");
+        spec.task.container.secrets.push(model::SecretMount {
+            kind: model::SecretKind::Secret,
+            id: model::SecretId::from_bits(number),
+            name: format!("key.{number}"),
+            target: "key".to_owned(),
+            uid: 0,
+            gid: 0,
+            mode: 0o444,
+        });
+        spec
+    });
+    let mut view = production("");
+    store_spec(&mut view, current);
+    let unpushed_builds = vec![control::UnpushedBuild { tag: "web:1".to_owned(), node: "a".to_owned() }];
+    for (facts, expected) in [
+        (RiskFacts::default(), None),
+        (RiskFacts { is_rollback: true, ..RiskFacts::default() }, Some(Risk::ReplacedSecret)),
+        (RiskFacts { unpushed_builds, ..RiskFacts::default() }, Some(Risk::OutdatedImage)),
+    ] {
+        assert_note(&view, earlier.clone(), &facts, expected);
     }
 }

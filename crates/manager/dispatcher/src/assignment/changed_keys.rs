@@ -223,7 +223,7 @@ impl<'a> Collector<'a> {
         keys.proxies.extend(ingress_ports(service).map(|port| ItemKey::Port(port.published, port.protocol)));
         keys.proxies.insert(ItemKey::Policy(service.id));
         keys.proxies.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
-        keys.has_node_settings |= service.spec.binds_volumes();
+        keys.has_node_settings |= self.after.view.binds_replicas(&service.spec);
         for network in [self.before, self.after].into_iter().flat_map(|side| networks_of(&side.view, service))
         {
             keys.of_topic(Topic::Network(network)).insert(ItemKey::Service(network, service.id));

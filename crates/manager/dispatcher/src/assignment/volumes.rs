@@ -16,14 +16,16 @@ pub(super) fn bound_on(view: &View, node: &Node) -> Labels {
             Some(None) => continue,
             copy => copy.flatten().into_iter().flat_map(|copy| copy.replicas.keys()),
         };
-        let exists =
-            |name: &&str| view.service_by_name(name).is_some_and(|service| service.spec.binds_volumes());
+        let exists = |name: &&str| {
+            view.service_by_name(name).is_some_and(|service| view.binds_replicas(&service.spec))
+        };
         users.insert(&volume.name, replicas.map(String::as_str).filter(exists).collect());
     }
     // A service is among the replicas of a binding only after its first task, and never for a volume that was created
     // with mount options. Without that volume, its tasks would create a local one.
     let has_volumes = !users.is_empty();
-    for service in view.services().take_while(|_| has_volumes).filter(|service| service.spec.binds_volumes())
+    for service in
+        view.services().take_while(|_| has_volumes).filter(|service| view.binds_replicas(&service.spec))
     {
         let spec = &service.spec;
         let mounts = spec.mounts().filter(|mount| mount.is_local_volume());

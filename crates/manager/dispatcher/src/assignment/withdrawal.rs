@@ -12,7 +12,7 @@ pub(super) type Endpoints = BTreeSet<(NetworkId, TaskId)>;
 /// Returns the endpoints of ready tasks that get no traffic.
 pub fn withdrawn_endpoints(view: &View, service: ServiceId) -> Endpoints {
     let mut withdrawn = of_failed_versions(view, service);
-    if view.service(service).is_some_and(|service| service.spec.mounts().next().is_some()) {
+    if view.service(service).is_some_and(|service| view.mounts_of(&service.spec).next().is_some()) {
         withdrawn.extend(of_unfinished_restores(view, service));
     }
     withdrawn

@@ -19,7 +19,7 @@ fn is_waiting(view: &View, service: &Service, slot: &Slot, version_fits: bool) -
         status.state == UpdateState::RollbackStarted || Some(old.meta.updated_at) < status.started_at
     });
     // With bound volumes, the update could otherwise stop a second member of a quorum.
-    !service.spec.binds_volumes()
+    !view.binds_replicas(&service.spec)
         && (node_loss::loss_of(view, old).is_some() || version_fits && old.has_released_place() && may_skip)
 }
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use model::{AnonymousLocation, Availability, Node, NodeState, Task, TaskState, TaskTemplate};
+use model::{Availability, Node, NodeState, Task, TaskState, TaskTemplate};
 
 use super::Pass;
 use crate::group::TaskGroup;
 use crate::request::competes_for_room;
 
-/// The number of rejected tasks after which a replica leaves its shared volumes behind.
+/// The number of rejected tasks after which a replica leaves its anonymous volumes behind.
 const REJECTIONS_MAX: u32 = 3;
 
 impl<'a> Pass<'a> {
@@ -20,7 +20,7 @@ impl<'a> Pass<'a> {
         tasks: &[&'a Arc<Task>],
     ) -> Vec<&'a Arc<Task>> {
         let mut tasks = tasks.to_vec();
-        if tasks.iter().any(|task| task.inherited().anonymous_volumes.is_some()) {
+        if tasks.iter().any(|task| task.inherited().anonymous_node.is_some()) {
             let group = TaskGroup::new(self.view, spec, group.volumes().to_vec(), self.now)
                 .tolerating_disk_pressure();
             tasks.retain(|task| !self.assign_or_wait(&group, spec, task));
@@ -30,31 +30,25 @@ impl<'a> Pass<'a> {
 
     /// Returns `false` if the task has no anonymous volumes, or goes on without them.
     fn assign_or_wait(&mut self, group: &TaskGroup, spec: &TaskTemplate, task: &Arc<Task>) -> bool {
-        let Some(AnonymousLocation { node, is_exclusive }) = task.inherited().anonymous_volumes else {
+        let Some(node) = task.inherited().anonymous_node.and_then(|node| self.view.node(node)) else {
             return false;
         };
-        // The task of a global service has that node already.
-        let Some(node) = self.view.node(node).filter(|node| task.node != Some(node.id)) else { return false };
-        if !is_exclusive && self.was_rejected(task, node) {
+        // The tasks of global services and of moves have their nodes already.
+        if task.node.is_some() || self.was_rejected(task, node) {
             return false;
         }
-        let is_moved = task.node.is_some();
-        if !is_moved && group.confirm(&mut self.node_set, &[node.id]).iter().all(Result::is_ok) {
+        if group.confirm(&mut self.node_set, &[node.id]).iter().all(Result::is_ok) {
             self.assign_to(group, spec, task, node.id);
             return true;
         }
-        let name = node.name();
-        let reason = if is_exclusive {
-            format!(
-                "no suitable node (its database is in an anonymous volume on {name}, which does not take the task)"
-            )
-        } else if competes_for_room(spec) && self.is_predecessor_stopping(task, node) {
-            format!("waits for room on {name}, which has its anonymous volumes")
-        } else {
-            return false;
-        };
-        self.wait(&[task], &reason.into());
-        true
+        let waits = competes_for_room(spec) && self.is_predecessor_stopping(task, node);
+        if waits {
+            self.wait(
+                &[task],
+                &format!("waits for room on {}, which has its anonymous volumes", node.name()).into(),
+            );
+        }
+        waits
     }
 
     /// Returns `true` if the node keeps failing to create the container. A crash of the program is no reason to leave.

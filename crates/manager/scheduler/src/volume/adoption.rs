@@ -1,12 +1,13 @@
-//! Binds replicas whose tasks were placed without a binding: by an earlier release, or with a volume per node.
+//! Binds replicas whose tasks were placed without a binding: by an earlier release, with a volume per node, or before
+//! their service got a slot volume.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Service, ServiceId, Task, TaskState};
+use model::{Node, Service, ServiceId, Task, TaskState, slot_volume_name};
 use store::{Draft, Touched, View};
 
-use super::{Bindings, Replica, bound_volume_names};
+use super::{Bindings, Replica, bound_volume_names, hostname};
 
 /// Binds each replica without a binding to the copy that its last task has used. No task changes.
 pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
@@ -21,7 +22,10 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
             None => view.tasks_of_service(service.id).collect(),
         };
         for slot in tasks.chunk_by(|a, b| a.slot == b.slot) {
-            last_started(slot.iter().copied()).and_then(|task| adopt(&mut bindings, service, task));
+            if let Some(task) = last_started(slot.iter().copied()) {
+                adopt(&mut bindings, service, task);
+                hostname::record(&mut bindings, &service.spec, task);
+            }
         }
     }
     bindings.into_changes().write(draft);
@@ -55,6 +59,12 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
             }
         }
     }
+    if !has_left
+        && view.template(task.template_id())?.has_slot_volume()
+        && view.has_implicit_slot_volume(&service.spec)
+    {
+        adopt_slot_volume(bindings, replica, task, node);
+    }
     let names = match &*task.volumes {
         [] => bound_volume_names(view.template(task.template_id())?, task.slot),
         // Its bindings were released on purpose.
@@ -67,6 +77,19 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
         }
     }
     Some(())
+}
+
+/// Binds the slot volume into which a node has moved the anonymous volumes of a task.
+fn adopt_slot_volume(bindings: &mut Bindings<'_>, replica: Replica<'_>, task: &Task, node: &Node) {
+    let name = slot_volume_name(replica.name(), replica.slot);
+    if task.is_live() && task.has_anonymous_volume() {
+        // The task was placed without that volume, so a copy on another node is outdated.
+        bindings.unbind_unless_on(&name, replica, node.id);
+    }
+    let was_placed = task.volumes.iter().any(|volume| volume.name == name);
+    if !was_placed && bindings.get(&name).is_none() && node.has_volume(&name) {
+        bindings.bind(&name, replica, node.id);
+    }
 }
 
 fn affected_services(view: &View, touched: &Touched) -> BTreeSet<ServiceId> {

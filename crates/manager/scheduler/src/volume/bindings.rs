@@ -133,7 +133,7 @@ impl<'a> Bindings<'a> {
         BindingChanges(changed)
     }
 
-    fn edit(&mut self, name: &str) -> &mut VolumeBinding {
+    pub(super) fn edit(&mut self, name: &str) -> &mut VolumeBinding {
         let stored = || self.view.volume_binding(name).map(|binding| (**binding).clone());
         self.changed
             .entry(name.to_owned())

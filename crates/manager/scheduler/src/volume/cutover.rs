@@ -34,6 +34,6 @@ pub(crate) fn awaited_cutover(view: &View, task: &Task) -> Option<String> {
 
 fn volumes_of<'a>(view: &'a View, task: &Task) -> Option<(Replica<'a>, Vec<String>)> {
     let spec = view.template(task.template_id())?;
-    let service = view.service(spec.source_service()).filter(|service| service.spec.binds_volumes())?;
+    let service = view.service(spec.source_service()).filter(|service| view.binds_replicas(&service.spec))?;
     Some((Replica::of(service, task.slot), bound_volume_names(spec, task.slot)))
 }

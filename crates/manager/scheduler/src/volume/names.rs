@@ -54,7 +54,23 @@ pub fn binding_names(view: &View, service: &ServiceSpec, spec: &TaskTemplate, sl
 /// Returns the sorted names of the volumes whose data a slot keeps from one task to the next. A name that depends on
 /// the node or on the task asks for other data there, and is left out.
 pub fn bound_volume_names(spec: &TaskTemplate, slot: u32) -> Vec<String> {
-    let mounts = spec.mounts().filter(|mount| mount.is_local_volume());
+    stable_names(spec, spec.mounts(), slot)
+}
+
+/// Returns the name of the binding of one mount of a template.
+pub(super) fn binding_name(
+    view: &View,
+    service: &ServiceSpec,
+    spec: &TaskTemplate,
+    mount: &Mount,
+    slot: u32,
+) -> Option<String> {
+    let mounts = std::slice::from_ref(mount);
+    view.bound_directories(service, mounts).pop().or_else(|| stable_names(spec, mounts.iter(), slot).pop())
+}
+
+fn stable_names<'a>(spec: &TaskTemplate, mounts: impl Iterator<Item = &'a Mount>, slot: u32) -> Vec<String> {
+    let mounts = mounts.filter(|mount| mount.is_local_volume());
     // All mounts share the budget of a task. The node rejects a task whose placeholders cannot be expanded.
     let variants = LazyCell::new(|| [1, 2].map(|variant| placeholders(spec, slot, variant)));
     let stable_name = |mount: &Mount| {

@@ -1,0 +1,51 @@
+//! The host names of databases, which bindings keep while no task exists.
+
+use model::{BoundDatabase, FormatVersion, Mount, Service, ServiceSpec, Task, TaskId, VolumeBinding};
+use store::View;
+
+use super::Bindings;
+use super::names::binding_name;
+
+/// Records the host name of a task with each of its databases that has none yet.
+pub(super) fn record(bindings: &mut Bindings<'_>, spec: &ServiceSpec, task: &Task) {
+    let view = bindings.view();
+    let Some(report) =
+        task.status.mounts.as_ref().filter(|_| view.format() >= FormatVersion::V6 && !task.is_job)
+    else {
+        return;
+    };
+    let (slot, hostname_id) = (task.slot, task.inherited().hostname_id.unwrap_or(task.id));
+    for target in &report.exclusive {
+        if let Some(template) = view.template(task.template_id())
+            && let Some(mount) = template.mount_at(target)
+            && let Some(name) = binding_name(view, spec, template, mount, slot)
+            && bindings.get(&name).is_some_and(|binding| find(binding, mount, slot).is_none())
+        {
+            let location = mount.location().unwrap_or_default();
+            bindings.edit(&name).databases.push(BoundDatabase {
+                slot,
+                location,
+                target: target.clone(),
+                hostname_id,
+            });
+        }
+    }
+}
+
+/// Returns the id for the host name under which a database of a replica has run.
+pub fn bound_hostname_id(view: &View, service: &Service, slot: u32) -> Option<TaskId> {
+    let template = view.template(service.template_id())?;
+    view.mounts_of(&service.spec).filter(|mount| !mount.read_only).find_map(|mount| {
+        let name = binding_name(view, &service.spec, template, mount, slot)?;
+        find(view.volume_binding(&name)?, mount, slot)
+    })
+}
+
+fn find(binding: &VolumeBinding, mount: &Mount, slot: u32) -> Option<TaskId> {
+    let is_mounted = |database: &&BoundDatabase| {
+        database.slot == slot
+            && mount.has_target(&database.target)
+            && mount.location().as_ref() == Some(&database.location)
+    };
+    binding.databases.iter().find(is_mounted).map(|database| database.hostname_id)
+}
