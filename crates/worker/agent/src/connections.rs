@@ -11,6 +11,8 @@ use wire::pb::dispatcher_client::DispatcherClient;
 
 /// The number of queued messages to the manager.
 const MESSAGE_QUEUE_CAPACITY: usize = 8;
+/// A call fails if it begins just as the manager closes the channel's connection, as at its maximum age.
+const ATTEMPTS_MAX: usize = 3;
 
 /// Accepts the connections of managers.
 pub(crate) struct Connections {
@@ -29,15 +31,25 @@ impl Connections {
         while self.opening.try_join_next().is_some() {}
         let accepted = self.accepted.clone();
         self.opening.spawn(async move {
-            let (outgoing, messages) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
-            let first = pb::ConnectionData { request: Some(request), data: Bytes::new() };
-            let sent = outgoing.try_send(first);
-            debug_assert!(sent.is_ok(), "a new queue has room for its first message");
-            match client.accept_connection(ReceiverStream::new(messages)).await {
-                Ok(response) => {
-                    let _api_stopped = accepted.send(GrpcStream::new(response.into_inner(), outgoing)).await;
+            for attempt in 1..=ATTEMPTS_MAX {
+                let (outgoing, messages) = mpsc::channel(MESSAGE_QUEUE_CAPACITY);
+                let first = pb::ConnectionData { request: Some(request.clone()), data: Bytes::new() };
+                let sent = outgoing.try_send(first);
+                debug_assert!(sent.is_ok(), "a new queue has room for its first message");
+                match client.accept_connection(ReceiverStream::new(messages)).await {
+                    Ok(response) => {
+                        let _api_stopped =
+                            accepted.send(GrpcStream::new(response.into_inner(), outgoing)).await;
+                        return;
+                    }
+                    Err(status) if status.code() == tonic::Code::NotFound => {
+                        tracing::debug!(%status, "a manager has canceled a connection");
+                        return;
+                    }
+                    Err(status) => {
+                        tracing::info!(%status, attempt, "failed to open a connection for a manager")
+                    }
                 }
-                Err(status) => tracing::debug!(%status, "a manager has canceled a connection"),
             }
         });
     }
