@@ -8,8 +8,8 @@ use engine_json::{ServiceLabels, ServiceSpec};
 
 /// Returns the indexes of the services that share a volume with another one, in the order in which to write them.
 ///
-/// Those with more constraints come first, since they have fewer nodes to choose from. Among equals, each service
-/// follows one with which it shares a volume, if there is any.
+/// Those with a host directory or more constraints come first, since they have fewer nodes to choose from. Among equals,
+/// each service follows one with which it shares a volume, if there is any.
 pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
     let volumes: Vec<BTreeSet<String>> = specs.iter().map(|spec| binding_names(spec)).collect();
     let mut users: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
@@ -20,7 +20,8 @@ pub(super) fn write_order(specs: &[&ServiceSpec]) -> Vec<usize> {
     let priority = |index: usize, is_connected: bool| {
         let constraints =
             specs[index].task_template.placement.as_ref().map(|placement| &placement.constraints);
-        (Reverse(constraints.map_or(0, Vec::len)), Reverse(is_connected), index)
+        let has_directory = volumes[index].iter().any(|name| model::is_host_directory(name));
+        (Reverse((constraints.map_or(0, Vec::len), has_directory)), Reverse(is_connected), index)
     };
     let mut queue: BTreeSet<_> = users.values().flatten().map(|index| priority(*index, false)).collect();
     let mut order = Vec::new();
@@ -76,6 +77,7 @@ mod tests {
     #[test]
     fn constrained_services_choose_the_node() {
         assert_eq!(order(&[(&["a", "b"], 0), (&["a"], 0), (&["b"], 1)]), [2, 0, 1]);
+        assert_eq!(order(&[(&["a"], 0), (&["/srv/conf", "a"], 0)]), [1, 0]);
     }
 
     #[test]

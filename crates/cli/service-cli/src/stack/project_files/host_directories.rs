@@ -7,7 +7,7 @@ use engine_json::{NodePaths, PathKind, PathStorage, ServiceSpec};
 use model::HostDirectories;
 
 use super::decision::{Decided, Decision, writes};
-use super::facts::{Facts, Source, overlaps, status};
+use super::facts::{Facts, Source, has, lacks, overlaps, status};
 
 /// A written host path on the local disks of nodes.
 pub(super) struct DataPath<'a> {
@@ -16,6 +16,8 @@ pub(super) struct DataPath<'a> {
     pub users: Vec<(&'a Source, &'a Path)>,
     /// The nodes with content there; none if all have the same.
     pub holders: Vec<&'a NodePaths>,
+    /// A node that has the path, if others lack it. Tasks would be rejected on those.
+    present_on: Option<&'a NodePaths>,
     /// The ids of the nodes to which it is bound.
     pub bound: BTreeSet<&'a str>,
     /// Set if a service of the files runs with it, and is therefore bound where it is.
@@ -25,7 +27,11 @@ pub(super) struct DataPath<'a> {
 impl DataPath<'_> {
     /// Returns the id of the node to bind the path to before its first task.
     fn first_node(&self) -> Option<&str> {
-        let [node] = self.holders.as_slice() else { return None };
+        let node = match self.holders.as_slice() {
+            [] => self.present_on?,
+            [node] => node,
+            _ => return None,
+        };
         let mut singles = self.users.iter().filter(|(user, _)| user.is_single).peekable();
         let is_eligible = singles.peek().is_some()
             && singles.all(|(user, _)| user.eligible.is_empty() || user.eligible.contains(&node.node_id));
@@ -80,7 +86,10 @@ pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<
         if is_identical && holders.len() > 1 {
             holders.clear();
         }
-        found.entry(path).or_insert(DataPath { path, users, holders, bound, is_in_use });
+        let eligible = facts.eligible(source);
+        let is_missing_somewhere = eligible.iter().any(|node| lacks(node, path));
+        let present_on = eligible.into_iter().find(|node| is_missing_somewhere && has(node, path));
+        found.entry(path).or_insert(DataPath { path, users, holders, present_on, bound, is_in_use });
     }
     found.into_values().collect()
 }

@@ -210,6 +210,7 @@ fn path_with_the_same_end_is_another_source() {
 fn path_is_bound_to_the_only_node_with_content() {
     for (mounts, cluster, count, node) in [
         ("d", "a:/p/d b:/p/d=rows", 1, Some("b")),
+        ("d", "b:/p/d", 1, Some("b")),
         ("d file", "b:/p/d=rows", 1, Some("b")),
         ("d file", "a:/p/d b:/p/d", 1, None),
         ("d", "a:/p/d=same b:/p/d=same", 1, None),
@@ -277,7 +278,7 @@ fn data_that_a_service_does_not_get_is_reported() {
 #[test]
 fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
     for (mounts, cluster, expected) in [
-        ("d", "a:/p/d", "is_new: true"),
+        ("d", "a:/p/d", ""),
         ("d binds=/p/d", "a:/p/d", "is_new: false"),
         ("d", "a:/p/d b:/p/d", ""),
         ("d", "b:down", "may have data at /p/d: b"),
