@@ -91,6 +91,12 @@ impl Control {
 /// Returns `true` if a replica should run, and does not.
 fn is_missing(view: &View, service: &str, slot: u32) -> bool {
     let Some(service) = view.service_by_name(service) else { return false };
+    let of_slot = || view.tasks_of_slot(service.id, slot);
+    let has_finished = of_slot().any(|task| task.status.state == TaskState::Complete)
+        && !of_slot().any(|task| task.is_live());
+    if has_finished {
+        return false;
+    }
     let slots: Vec<u32> =
         view.tasks_of_service(service.id).filter(|task| runs(task)).map(|task| task.slot).collect();
     // The service may have been scaled down.
@@ -142,6 +148,7 @@ mod tests {
             ("db x1 volume=data : 1 pending", true, 0),
             ("db x1 volume=data : 1→b running to-shutdown", true, 0),
             ("db x1 volume=data : 1→a running", false, 0),
+            ("db x1 volume=data restart=none : 1→a complete to-shutdown", false, 0),
             ("db x0 volume=data", false, 0),
             ("db x1", false, 0),
             ("other x1", false, 0),

@@ -68,8 +68,11 @@ pub fn groups(
     }
     let mut groups = BTreeMap::<(&str, NodeId), Group>::new();
     for copy in copies {
-        let own =
-            || manifests.iter().filter(|manifest| manifest.volumes().iter().any(|saved| is_of(saved, &copy)));
+        let own = || {
+            manifests
+                .iter()
+                .filter(|manifest| manifest.volumes().iter().any(|saved| is_of(view, saved, &copy)))
+        };
         if let Some(manifest) = choose(own(), at) {
             let new = || Group { copies: Vec::new(), manifest: manifest.clone() };
             groups.entry((manifest.id.as_str(), copy.node)).or_insert_with(new).copies.push(copy);
@@ -87,7 +90,7 @@ pub fn groups(
     }
     for Group { copies, manifest } in groups.values_mut() {
         if let Content::Volumes(volumes) = &mut manifest.content {
-            volumes.retain(|saved| copies.iter().any(|copy| is_of(saved, copy)));
+            volumes.retain(|saved| copies.iter().any(|copy| is_of(view, saved, copy)));
         }
     }
     let mut groups: Vec<Group> = groups.into_values().collect();
@@ -99,10 +102,19 @@ pub fn groups(
 }
 
 /// Replicas identify a copy, since a move or a restore changes its node and its id.
-fn is_of(saved: &SavedVolume, copy: &PlacedCopy) -> bool {
+fn is_of(view: &View, saved: &SavedVolume, copy: &PlacedCopy) -> bool {
     saved.name == copy.name
         && (copy.is_used_by(&saved.replicas)
-            || copy.bound.state.id().is_some_and(|id| id.to_string() == saved.copy))
+            || copy.bound.state.id().is_some_and(|id| id.to_string() == saved.copy)
+            || has_renamed_replicas(view, saved, copy))
+}
+
+/// Returns `true` if the services of a backup are gone, and others of their stack use the copy in the same slots.
+fn has_renamed_replicas(view: &View, saved: &SavedVolume, copy: &PlacedCopy) -> bool {
+    let is_bound = |slot: &u32| copy.bound.replicas.values().any(|slots| slots.contains(slot));
+    saved.replicas.keys().all(|service| view.service_by_name(service).is_none())
+        && saved.replicas.values().flatten().any(is_bound)
+        && copy.services(view).iter().any(|service| service.spec.stack() == saved.stack.as_deref())
 }
 
 /// Returns the bound copies of a stack, and the saved ones of its volumes that were removed.
@@ -115,12 +127,14 @@ fn stack_copies(
     let volumes = manifests.iter().rev().flat_map(Manifest::volumes);
     let volumes: Vec<&SavedVolume> = volumes.filter(|saved| saved.stack.as_deref() == Some(stack)).collect();
     copies.retain(|copy| {
-        volumes.iter().any(|saved| is_of(saved, copy))
+        volumes.iter().any(|saved| is_of(view, saved, copy))
             || copy.services(view).iter().any(|service| service.spec.stack() == Some(stack))
     });
     for saved in volumes.into_iter().filter(|saved| view.volume_binding(&saved.name).is_none()) {
         if let Ok(node) = saved.node.parse::<NodeId>()
-            && !copies.iter().any(|copy| is_of(saved, copy) || (copy.name == saved.name && copy.node == node))
+            && !copies
+                .iter()
+                .any(|copy| is_of(view, saved, copy) || (copy.name == saved.name && copy.node == node))
         {
             let bound = BoundCopy { replicas: saved.replicas.clone(), ..BoundCopy::default() };
             copies.push(PlacedCopy { name: saved.name.clone(), node, bound });
@@ -228,6 +242,21 @@ mod tests {
                 text.contains(remaining) && text.is_empty() == remaining.is_empty(),
                 "{bindings}: {text}"
             );
+        }
+    }
+
+    #[test]
+    fn backup_applies_to_a_renamed_service_whose_copy_has_another_id() {
+        for (stack, slot, expected) in [("shop", 1, 1), ("shop", 2, 0), ("blog", 1, 0)] {
+            let view = parse(&format!(
+                "node new volume=data:z | pg x2 stack={stack} volume=data | bound data new:z=pg.{slot}"
+            ));
+            let (scope, at) =
+                (Scope::Stack("shop".to_owned()), BackupSelector::Time(Timestamp::from_seconds(9).into()));
+
+            let groups = groups(&view, &[manifest(1, &["data"])], &scope, &at, &mut RestoreReport::default());
+
+            assert_eq!(groups.len(), expected, "{stack} {slot}");
         }
     }
 
