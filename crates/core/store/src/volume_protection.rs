@@ -42,9 +42,12 @@ impl View {
     }
 
     /// Returns `true` if the tasks of a spec use a slot volume although it does not ask for one. The service keeps that
-    /// volume if the cluster stops protecting volumes, and finds it again after it was removed.
+    /// volume if the cluster stops protecting volumes, and finds it again after it was removed, unless it accepts the loss.
     pub fn has_implicit_slot_volume(&self, spec: &ServiceSpec) -> bool {
-        if self.may_add_slot_volume(spec) && self.volume_binding(&slot_volume_name(&spec.name, 1)).is_some() {
+        if self.may_add_slot_volume(spec)
+            && !spec.labels.extensions().accepts(Risk::AnonymousVolume)
+            && self.volume_binding(&slot_volume_name(&spec.name, 1)).is_some()
+        {
             return true;
         }
         let Some(service) = self.service_by_name(&spec.name) else { return false };

@@ -12,6 +12,9 @@ use crate::scope::Scope;
 
 pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     let view = draft.view();
+    if !view.templates_of_service(id).any(|template| template.excludes_other_servers) {
+        return;
+    }
     let mut services = BTreeSet::new();
     for task in scope.tasks(view, id).filter(|task| task.has_exclusive_mount()) {
         let own = served_directories(view, task);

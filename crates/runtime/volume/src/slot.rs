@@ -13,20 +13,20 @@ pub fn slot_directory(target: &str) -> String {
     target.trim_start_matches('/').replace('%', "%25").replace('/', "%2F")
 }
 
-/// Separates the name of a directory that was set aside from that of its successor. No encoded target contains it.
-const REPLACED_BY: &str = "%replaced-by-";
+/// Ends the name of a directory that was set aside. No encoded target contains it.
+const REPLACED: &str = "%replaced";
 
 impl Volumes {
     /// Returns the targets for which a slot volume has directories.
     pub fn slot_targets(&self, name: &str) -> Vec<String> {
         let entries = fs::read_dir(self.disk.mount_point(name)).into_iter().flatten().flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        let in_use = names.filter(|name| !name.contains(REPLACED_BY));
+        let in_use = names.filter(|name| !name.contains(REPLACED));
         in_use.map(|name| format!("/{}", name.replace("%2F", "/").replace("%25", "%"))).collect()
     }
 
     /// Makes an anonymous volume the directory of a slot volume for a target. An existing directory stays if nothing was
-    /// written to the anonymous volume, and is otherwise set aside.
+    /// written to the anonymous volume, and is otherwise set aside until the next replacement.
     pub fn move_to_slot_volume(&self, name: &str, target: &str, anonymous: &str) -> Result<(), Error> {
         let mount_lock = self.lock().get(name)?.mount_lock.clone();
         let _guard = lock(&mount_lock);
@@ -36,7 +36,10 @@ impl Volumes {
             if self.written_by_task(anonymous).is_none() {
                 return Ok(());
             }
-            let aside = parent.join(format!("{}{REPLACED_BY}{anonymous}", slot_directory(target)));
+            let aside = parent.join(format!("{}{REPLACED}", slot_directory(target)));
+            if aside.exists() {
+                fs::remove_dir_all(&aside).map_err(Error::file("remove", &aside))?;
+            }
             fs::rename(&dir, &aside).map_err(Error::file("create", &aside))?;
         }
         self.take_content(name, anonymous, &dir)?;
@@ -100,13 +103,16 @@ mod tests {
     use crate::anonymous::tests::owner;
 
     #[test]
-    fn only_a_written_volume_replaces_a_directory_and_nothing_is_deleted() {
+    fn only_a_written_volume_replaces_a_directory_which_is_then_set_aside() {
         let dir = tempfile::tempdir().unwrap();
         let volumes = Volumes::open(dir.path()).unwrap();
         let slot = volumes.create(CreateOptions::named("slot")).unwrap().mount_point;
-        for (written, expected, directories) in
-            [(Some("old"), "old", 1), (None, "old", 1), (Some("newer"), "newer", 2)]
-        {
+        for (written, expected, directories) in [
+            (Some("old"), "old", 1),
+            (None, "old", 1),
+            (Some("newer"), "newer", 2),
+            (Some("last"), "last", 2),
+        ] {
             let anonymous = volumes.create(CreateOptions::default()).unwrap();
             fs::write(anonymous.mount_point.join("of-image"), "").unwrap();
             volumes.register_new(&anonymous.name, owner(1, 0)).unwrap();

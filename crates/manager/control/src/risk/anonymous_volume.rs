@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use model::{MountReport, Risk, RiskFinding, ServiceSpec, slot_volume_name};
 use store::View;
 
+use super::volume::matches_constraints;
 use super::writers::replicas_max;
 use super::{OpenRisk, RiskFacts, replaces_tasks};
 use crate::volume_name::short_list;
@@ -21,7 +22,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             let text = format!("the new mount hides the database in the anonymous volume at {target}");
             let remedy = "remove that mount, or make a dump to restore there";
             found.push(RiskFinding::new(Risk::AbandonedData, text, remedy));
-        } else if current.is_some_and(|it| gets_second_replica(it, spec)) && spec.may_lose_anonymous_data() {
+        } else if gets_second_replica(view, spec) && spec.may_lose_anonymous_data() {
             let text = format!(
                 "each new replica starts an empty database at {target}, and answers under the same name"
             );
@@ -66,10 +67,10 @@ pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option
     }
     let targets = short_list(written).filter(|_| spec.may_lose_anonymous_data())?;
     let is_stopped = spec.replicas() == Some(0) && current.replicas() > Some(0) && view.node_count() > 1;
-    if is_stopped || starts_empty(view, spec) && replaces_tasks(view, spec) {
+    if is_stopped || excludes_node(view, spec) || starts_empty(view, spec) && replaces_tasks(view, spec) {
         return Some(lost_data(&targets));
     }
-    gets_second_replica(current, spec).then(|| {
+    gets_second_replica(view, spec).then(|| {
         let text = format!("each replica has its own anonymous volume at {targets}");
         RiskFinding::new(
             Risk::AnonymousVolume,
@@ -112,8 +113,17 @@ fn former_volume(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option<R
     None
 }
 
-fn gets_second_replica(current: &ServiceSpec, spec: &ServiceSpec) -> bool {
-    replicas_max(current) == 1 && replicas_max(spec) > 1
+fn gets_second_replica(view: &View, spec: &ServiceSpec) -> bool {
+    super::current_spec(view, spec).map_or(0, replicas_max) <= 1
+        && replicas_max(spec) > 1
+        && view.volume_binding(&slot_volume_name(&spec.name, 2)).is_none()
+}
+
+/// Returns `true` if the constraints exclude a node on which a task has written to an anonymous volume.
+fn excludes_node(view: &View, spec: &ServiceSpec) -> bool {
+    let tasks = view.service_by_name(&spec.name).into_iter().flat_map(|it| view.tasks_of_service(it.id));
+    let writers = tasks.filter(|task| task.is_live() && !task.written_anonymous_targets().is_empty());
+    writers.filter_map(|task| view.node(task.node?)).any(|node| !matches_constraints(spec, node))
 }
 
 fn starts_empty(view: &View, spec: &ServiceSpec) -> bool {

@@ -47,7 +47,7 @@ impl Control {
         let mut recorded = service.map(|service| service.recorded_risks.clone()).unwrap_or_default();
         // Those of the running spec apply again after a rollback.
         recorded.retain(|it| applies(it, spec) || service.is_some_and(|service| applies(it, &service.spec)));
-        let mut refused = Vec::new();
+        let (mut refused, mut names) = (Vec::new(), BTreeSet::new());
         for OpenRisk { finding, is_new } in risks(view, spec, &self.risk_facts) {
             let is_accepted = self.accepted_risks.contains(&finding.risk);
             if once.contains(&finding.risk) || (is_accepted && finding.risk.is_of_change()) {
@@ -55,6 +55,7 @@ impl Control {
             } else if is_accepted {
                 spec.labels.edit(|labels| finding.risk.accept_in(labels));
             } else if is_new && refuses && !self.risk_facts.is_automatic {
+                names.insert(finding.risk);
                 refused.push(finding.warning(&spec.name));
             } else if let Some(settings) = settings(finding.risk, spec) {
                 let record = RecordedRisk { finding, settings };
@@ -65,8 +66,9 @@ impl Control {
         if refused.is_empty() {
             return Ok(recorded);
         }
+        let names = Risk::join(&names);
         let text = format!(
-            "{}. The cluster refuses risks: make that edit, or accept the risk with --accept-risk NAME or the label {}=NAME",
+            "{}. The cluster refuses risks: make that edit, or accept the risk with --accept-risk {names} or the label {}={names}",
             refused.join("; "),
             label::ACCEPT_RISKS.name
         );

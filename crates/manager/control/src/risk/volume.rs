@@ -32,7 +32,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
         let remedy = if is_slot_changed {
             "restore the former mounts and the setting for anonymous volumes"
         } else {
-            "restore the former mounts, or first copy the data with `volume export` and `volume import`"
+            "restore the former mounts, or copy the data with `volume export` and `volume import`, and accept the risk"
         };
         found.extend(
             change
@@ -63,7 +63,11 @@ fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
         }
     }
     let text = format!("{}, which the constraints exclude", short_list(places)?);
-    Some(RiskFinding::new(Risk::SplitDirectory, text, "allow that node, or move the data"))
+    Some(RiskFinding::new(
+        Risk::SplitDirectory,
+        text,
+        "allow both nodes, run `drover volume move` or `volume bind`, and then exclude that one",
+    ))
 }
 
 struct SpecChange<'a> {

@@ -132,17 +132,16 @@ pub fn renamed_database(view: &View, spec: &ServiceSpec, deployed: &[String]) ->
         view.services_of_stack(spec.stack()?).map(|it| &it.spec).filter(|it| !deployed.contains(&it.name))
     {
         for mount in view.mounts_of(former).filter(|mount| is_written(mount)) {
-            let is_slot_volume = mount.target.is_empty();
-            let is_replaced = match is_slot_volume {
-                true => image(spec) == image(former) && !view.has_implicit_slot_volume(spec),
-                false => spec.mounts().any(|new| new.target == mount.target && !new.is_same_directory(mount)),
+            let (name, is_replaced) = if mount.target.is_empty() {
+                let name = model::slot_volume_name(&former.name, 1);
+                let has_database = view.volume_binding(&name).is_some_and(|it| !it.databases.is_empty());
+                (name, has_database && image(spec) == image(former) && !view.has_implicit_slot_volume(spec))
+            } else {
+                let has_other =
+                    spec.mounts().any(|new| new.target == mount.target && !new.is_same_directory(mount));
+                (mount.location()?, has_other && Directory::new(view, former, mount).is_exclusive())
             };
-            if is_replaced && Directory::new(view, former, mount).is_exclusive() {
-                let name = if is_slot_volume {
-                    model::slot_volume_name(&former.name, 1)
-                } else {
-                    mount.location()?
-                };
+            if is_replaced {
                 let text = format!(
                     "it starts without the database of {}, which stays in {}",
                     former.name,
@@ -223,7 +222,15 @@ impl<'a> Directory<'a> {
                 || self.view.tasks_of_service(user.id).any(|task| self.is_reported_by(task))
         };
         self.declared() != Some(VolumeAccess::Shared)
-            && (self.is_database_of(self.spec) || self.users.iter().any(is_known_to))
+            && (self.is_database_of(self.spec) || self.users.iter().any(is_known_to) || self.was_database())
+    }
+
+    /// Returns `true` if the binding records a database, and no task runs whose report would be newer.
+    fn was_database(&self) -> bool {
+        let mut databases = self.binding().into_iter().flat_map(|binding| &binding.databases);
+        let mut tasks = self.users.iter().flat_map(|user| self.view.tasks_of_service(user.id));
+        databases.any(|it| Some(&it.location) == self.mount.location().as_ref())
+            && !tasks.any(|task| task.status.state == model::TaskState::Running)
     }
 
     fn is_database_of(&self, spec: &ServiceSpec) -> bool {
@@ -263,19 +270,24 @@ impl<'a> Directory<'a> {
             replicas_max(self.spec) > 0
                 && replicas_max(other) > 0
                 && !other.labels.extensions().accepts(Risk::TwoWriters)
-                && other.task.runs_once() == self.spec.task.runs_once()
+                && !is_helper_pair(other, self.spec)
                 && can_meet(other)
         });
         others
     }
 
-    /// The server of two writers is the one whose spec shows the database, or else the older one.
+    /// The server of two writers is the one whose spec shows the database, that depends on fewer services, that runs
+    /// the command of its image, or else the older one.
     fn is_sidecar_of(&self, other: &ServiceSpec) -> bool {
         let rank = |spec: &ServiceSpec| {
             let stored = self.users.iter().find(|user| user.spec.name == spec.name);
             let is_database =
                 self.is_database_of(spec) || stored.is_some_and(|it| self.is_database_of(&it.spec));
-            (!is_database, stored.is_none(), stored.map(|it| it.meta.created_at), spec.name.clone())
+            let container = &spec.task.container;
+            let has_command = !container.command.is_empty()
+                || container.args.first().is_some_and(|it| !it.starts_with('-'));
+            let age = (stored.is_none(), stored.map(|it| it.meta.created_at), spec.name.clone());
+            (!is_database, spec.labels.extensions().dependencies.len(), has_command, age)
         };
         rank(self.spec) > rank(other)
     }
@@ -344,6 +356,12 @@ impl<'a> Directory<'a> {
         let node = node_name(self.view, *binding.copies.keys().next()?);
         Some(format!("its replicas run on node {node}, which has {}", self.name()))
     }
+}
+
+/// Returns `true` if one of two services is a helper: it runs only once, and another command.
+fn is_helper_pair(a: &ServiceSpec, b: &ServiceSpec) -> bool {
+    let (one, other) = (&a.task.container, &b.task.container);
+    a.task.runs_once() != b.task.runs_once() && (&one.command, &one.args) != (&other.command, &other.args)
 }
 
 fn is_written(mount: &Mount) -> bool {

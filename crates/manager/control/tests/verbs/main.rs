@@ -17,6 +17,7 @@ mod image_registry;
 mod manual_runs;
 mod networks;
 mod nodes;
+mod notes;
 mod planned_cluster;
 mod release_interactions;
 mod release_model;

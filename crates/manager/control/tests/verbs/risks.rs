@@ -12,7 +12,7 @@ fn open(cluster: &Cluster) -> Vec<Risk> {
     found.into_iter().map(|open| open.finding.risk).collect()
 }
 
-fn accepting(mut spec: ServiceSpec, risk: Risk) -> ServiceSpec {
+pub fn accepting(mut spec: ServiceSpec, risk: Risk) -> ServiceSpec {
     spec.labels.edit(|labels| risk.accept_in(labels));
     spec
 }
@@ -98,7 +98,7 @@ fn data_that_replicas_may_not_get_is_a_risk() {
 }
 
 /// Returns a cluster with the production preset and two nodes.
-fn production(state: &str) -> store::View {
+pub fn production(state: &str) -> store::View {
     testkit::notation::parse(&format!("cluster production | node a | node b | {state}"))
 }
 
@@ -267,7 +267,7 @@ async fn flag_accepts_the_risk_of_one_change_only() {
 }
 
 /// Returns a spec whose volumes are filled from the project archive `archive`.
-fn with_project_volumes(words: &str) -> ServiceSpec {
+pub fn with_project_volumes(words: &str) -> ServiceSpec {
     let mut spec = spec(words);
     for mount in &mut spec.task.container.mounts {
         if let model::MountKind::Volume(options) = &mut mount.kind {
@@ -380,7 +380,7 @@ async fn host_path_instead_of_uploaded_files_gets_a_note() {
     }
 }
 
-fn store_spec(view: &mut store::View, spec: ServiceSpec) {
+pub fn store_spec(view: &mut store::View, spec: ServiceSpec) {
     let mut service = testkit::notation::service(&spec.name);
     service.spec = spec;
     view.apply_unchecked(&Change::Put(service.into()));
@@ -420,6 +420,48 @@ fn written_path_is_abandoned_unless_it_has_no_data_or_stays_in_use() {
     }
 }
 
+fn with_bound_database(name: &str, state: &str) -> store::View {
+    let mut view = production(&format!("bound {name} a:x=db.1 | {state}"));
+    let mut binding = model::VolumeBinding::clone(view.volume_binding(name).unwrap());
+    let hostname_id = model::TaskId::from_bits(1);
+    binding.databases.push(model::BoundDatabase {
+        slot: 1,
+        location: name.into(),
+        target: "/data".into(),
+        hostname_id,
+    });
+    view.apply_unchecked(&Change::Put(binding.into()));
+    view
+}
+
+#[test]
+fn binding_knows_its_database_while_no_task_runs() {
+    for (name, words, expected) in [
+        ("data", "db x2 volume=data", "two-writers"),
+        ("db.1.anonymous", "db x2", "anonymous-volume"),
+        ("db.1.anonymous", "db volume=data", "abandoned-data"),
+    ] {
+        let view = with_bound_database(name, "");
+
+        assert_eq!(new_risks(&view, words), expected, "{words}");
+    }
+}
+
+#[test]
+fn service_with_its_own_command_is_the_sidecar_and_a_helper_if_it_runs_once() {
+    let mut view = production("db volume=data image=redis");
+    let mut helper = spec("backup volume=data image=redis restart=none");
+    assert_eq!(control::risks(&view, &helper, &RiskFacts::default()).len(), 1);
+
+    helper.task.container.args = vec!["chown".into()];
+    assert!(control::risks(&view, &helper, &RiskFacts::default()).is_empty());
+
+    helper.task.restart = None;
+    store_spec(&mut view, helper.clone());
+    assert!(control::is_second_writer(&view, &helper));
+    assert!(!control::is_second_writer(&view, &spec("db volume=data image=redis")));
+}
+
 #[test]
 fn constraint_must_allow_the_node_of_a_bound_volume() {
     let view = production("bound data a:x=db.1 | db volume=data");
@@ -444,7 +486,7 @@ fn volumes_with_one_device_are_one_directory() {
 
 #[test]
 fn renamed_database_must_not_start_empty() {
-    let (named, anonymous) = ("volume=data", "drover.anonymous_volumes=slot");
+    let (named, anonymous) = ("volume=data", "");
     for (former, next, source, deployed, is_refused) in [
         (anonymous, "", "", "", true),
         (anonymous, "", "", "db", false),
@@ -452,7 +494,8 @@ fn renamed_database_must_not_start_empty() {
         (named, named, "data", "", false),
         (named, named, "renamed", "", true),
     ] {
-        let view = production(&format!("db stack=s {former} : 1→a running exclusive=/data"));
+        let volume = if former == named { "data" } else { "db.1.anonymous" };
+        let view = with_bound_database(volume, &format!("db stack=s {former} : 1→a running exclusive=/data"));
         let mut next = spec(&format!("postgres stack=s {next}"));
         next.task.container.mounts.iter_mut().for_each(|mount| source.clone_into(&mut mount.source));
 
@@ -462,90 +505,10 @@ fn renamed_database_must_not_start_empty() {
     }
 }
 
-fn with_mount_option(words: &str, name: &str, value: &str) -> ServiceSpec {
+pub fn with_mount_option(words: &str, name: &str, value: &str) -> ServiceSpec {
     let mut spec = spec(words);
     if let model::MountKind::Volume(options) = &mut spec.task.container.mounts[0].kind {
         options.driver = Some(("local".to_owned(), [(name.to_owned(), value.to_owned())].into()));
     }
     spec
-}
-
-/// Asserts that a spec has no risk, and only this note, which its acceptance silences.
-fn assert_note(view: &store::View, spec: ServiceSpec, facts: &RiskFacts, expected: Option<Risk>) {
-    let found = control::notes(view, &spec, facts);
-    assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), Risk::join(&expected), "{spec:?}");
-    assert!(control::risks(view, &spec, facts).is_empty(), "{spec:?}");
-    if let Some(risk) = expected {
-        assert!(control::notes(view, &accepting(spec, risk), facts).is_empty(), "{risk}");
-    }
-}
-
-#[test]
-fn setting_without_evidence_of_harm_gets_a_note() {
-    let on_nfs = |words: &str| with_mount_option(words, "type", "nfs");
-    for (state, spec, expected) in [
-        ("web : 1→a running written=/files", spec("web x2"), Some(Risk::AnonymousVolume)),
-        ("web : 1→a running anonymous=/files", spec("web x2"), None),
-        ("web : 1→a running written=/files", spec("web x0"), Some(Risk::AnonymousVolume)),
-        ("web : 1→a running written=/data", spec("web volume=data"), Some(Risk::AnonymousVolume)),
-        ("web volume=data max=1", spec("web x2 volume=data max=1"), Some(Risk::SeparateCopies)),
-        ("web x2 : 1→a running written=/files", spec("web x3"), None),
-        ("bound db.1.anonymous a:x=db.1", spec("db"), Some(Risk::AnonymousVolume)),
-        ("", spec("agent bind=/"), Some(Risk::DockerPaths)),
-        ("", with_mount_option("web volume=data", "o", "bind"), Some(Risk::HostPath)),
-        ("", with_mount_option("web volume=data where=node.hostname==a", "o", "bind"), None),
-        ("", with_project_volumes("agent global volume=data"), Some(Risk::SeparateCopies)),
-        ("", on_nfs("db volume=data image=redis"), Some(Risk::UnfencedVolume)),
-        ("", on_nfs("db volume=data image=redis fencing=30s"), None),
-        ("", on_nfs("web volume=data"), None),
-        ("node c volume=data", on_nfs("web volume=data"), Some(Risk::MountOptions)),
-        ("node c mounted=data", spec("web volume=data"), Some(Risk::MountOptions)),
-        ("bound data a:x=db.1", spec("db volume=data where=node.hostname==a"), None),
-    ] {
-        assert_note(&production(state), spec, &RiskFacts::default(), expected);
-    }
-}
-
-#[test]
-fn new_service_gets_a_note_on_the_database_of_one_that_its_files_no_longer_have() {
-    let mut view = production("node c | bound s_db.1.anonymous c:x=s_db.1");
-    let mut node = testkit::notation::node("c volume=s_db.1.anonymous:x");
-    node.description.as_mut().unwrap().volumes.volumes[0].stack_length = 1;
-    view.apply_unchecked(&Change::Put(node.into()));
-    for (stack, kept, expected) in
-        [("s", "s_web", Some(Risk::AnonymousVolume)), ("s", "s_db", None), ("t", "t_web", None)]
-    {
-        let deployment =
-            engine_json::DeploymentFacts { services: vec![kept.to_owned()], ..Default::default() };
-        let facts = RiskFacts { deployment: Some(deployment.into()), ..RiskFacts::default() };
-
-        assert_note(&view, spec(&format!("new stack={stack}")), &facts, expected);
-    }
-}
-
-#[test]
-fn unpushed_build_and_restored_secret_get_notes() {
-    let [earlier, current] = [1, 2].map(|number| {
-        let mut spec = spec("web");
-        spec.task.container.secrets.push(model::SecretMount {
-            kind: model::SecretKind::Secret,
-            id: model::SecretId::from_bits(number),
-            name: format!("key.{number}"),
-            target: "key".to_owned(),
-            uid: 0,
-            gid: 0,
-            mode: 0o444,
-        });
-        spec
-    });
-    let mut view = production("");
-    store_spec(&mut view, current);
-    let unpushed_builds = vec![control::UnpushedBuild { tag: "web:1".to_owned(), node: "a".to_owned() }];
-    for (facts, expected) in [
-        (RiskFacts::default(), None),
-        (RiskFacts { is_rollback: true, ..RiskFacts::default() }, Some(Risk::ReplacedSecret)),
-        (RiskFacts { unpushed_builds, ..RiskFacts::default() }, Some(Risk::OutdatedImage)),
-    ] {
-        assert_note(&view, earlier.clone(), &facts, expected);
-    }
 }

@@ -32,10 +32,11 @@ impl AssignedTask {
         })
     }
 
-    /// Returns `true` if the two must not run on one exclusive directory.
+    /// Returns `true` if this task must not start beside the other one on an exclusive directory.
     fn excludes(self, other: Self, user: &VolumeUser) -> bool {
+        let is_helper = self.runs_once && !other.runs_once && !user.is_same_service;
         (self.is_server && other.is_server)
-            && (user.is_same_service || self.runs_once == other.runs_once)
+            && !is_helper
             && (self.protects_volumes || other.protects_volumes)
             && (user.is_same_service || self.excludes_other_servers || other.excludes_other_servers)
     }
@@ -150,6 +151,7 @@ mod tests {
             ("swarm", "swarm replica", "starts"),
             ("once", "server", "starts"),
             ("once", "renamed once", "second server"),
+            ("", "once", "second server"),
             ("job", "server", "starts"),
             ("", "job, reader, stopping reader", "starts"),
             ("swarm", "stopping job", "waits"),
