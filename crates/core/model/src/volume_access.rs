@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use crate::{ContainerSpec, Labels, Mount, MountKind, RestartCondition, TaskSpec};
+use crate::{ContainerSpec, Labels, Mount, MountKind};
 
 /// Files at the top of a directory that only one server may use. Users can create the first one themselves.
 ///
@@ -177,13 +177,6 @@ impl Mount {
             .and_then(|flags| flags.split(',').find_map(|flag| flag.strip_prefix("addr=")));
         let device = self.driver_option("device").filter(|device| device.contains('/'));
         (server, Path::new(device.unwrap_or(&self.source)))
-    }
-}
-
-impl TaskSpec {
-    /// Returns `true` if a task is never restarted. Beside a database that is, it counts as a helper, such as one that runs `chown`.
-    pub fn runs_once(&self) -> bool {
-        self.restart.as_ref().is_some_and(|policy| policy.condition == RestartCondition::None)
     }
 }
 

@@ -51,8 +51,9 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             let sidecar = if directory.is_sidecar_of(other) { &spec.name } else { &other.name };
             if is_new || facts.is_diagnosis && *sidecar == spec.name {
                 let remedy = format!(
-                    "after a rename, remove the former service, as with `stack deploy --prune`; if {sidecar} is a \
-                     sidecar, make its mount read-only, or give it the label {}=two-writers",
+                    "after a rename, remove the former service, as with `stack deploy --prune`; if {sidecar} runs \
+                     once, make it a replicated-job; if it is a sidecar, make its mount read-only, or give it the \
+                     label {}=two-writers",
                     label::ACCEPT_RISKS.name
                 );
                 add(format!("service {} also writes to the database in {name}", other.name), &remedy, is_new);
@@ -270,7 +271,6 @@ impl<'a> Directory<'a> {
             replicas_max(self.spec) > 0
                 && replicas_max(other) > 0
                 && !other.labels.extensions().accepts(Risk::TwoWriters)
-                && !is_helper_pair(other, self.spec)
                 && can_meet(other)
         });
         others
@@ -356,12 +356,6 @@ impl<'a> Directory<'a> {
         let node = node_name(self.view, *binding.copies.keys().next()?);
         Some(format!("its replicas run on node {node}, which has {}", self.name()))
     }
-}
-
-/// Returns `true` if one of two services is a helper: it runs only once, and another command.
-fn is_helper_pair(a: &ServiceSpec, b: &ServiceSpec) -> bool {
-    let (one, other) = (&a.task.container, &b.task.container);
-    a.task.runs_once() != b.task.runs_once() && (&one.command, &one.args) != (&other.command, &other.args)
 }
 
 fn is_written(mount: &Mount) -> bool {

@@ -448,15 +448,12 @@ fn binding_knows_its_database_while_no_task_runs() {
 }
 
 #[test]
-fn service_with_its_own_command_is_the_sidecar_and_a_helper_if_it_runs_once() {
+fn service_with_its_own_command_is_the_sidecar_whatever_its_restart_policy_is() {
     let mut view = production("db volume=data image=redis");
     let mut helper = spec("backup volume=data image=redis restart=none");
+    helper.task.container.args = vec!["chown".into()];
     assert_eq!(control::risks(&view, &helper, &RiskFacts::default()).len(), 1);
 
-    helper.task.container.args = vec!["chown".into()];
-    assert!(control::risks(&view, &helper, &RiskFacts::default()).is_empty());
-
-    helper.task.restart = None;
     store_spec(&mut view, helper.clone());
     assert!(control::is_second_writer(&view, &helper));
     assert!(!control::is_second_writer(&view, &spec("db volume=data image=redis")));

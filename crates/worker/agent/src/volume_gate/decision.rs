@@ -15,7 +15,6 @@ pub(super) struct AssignedTask {
     pub is_desired: bool,
     /// Set unless it belongs to a job or to a declared sidecar.
     is_server: bool,
-    runs_once: bool,
     protects_volumes: bool,
     excludes_other_servers: bool,
 }
@@ -26,7 +25,6 @@ impl AssignedTask {
         (task.desired_state != TaskState::Remove).then(|| Self {
             is_desired: !task.desired_state.is_stop(),
             is_server: !task.is_job && !is_sidecar,
-            runs_once: template.is_some_and(|it| it.task.runs_once()),
             protects_volumes: task.protects_volumes,
             excludes_other_servers: template.is_some_and(|it| it.excludes_other_servers),
         })
@@ -34,9 +32,7 @@ impl AssignedTask {
 
     /// Returns `true` if this task must not start beside the other one on an exclusive directory.
     fn excludes(self, other: Self, user: &VolumeUser) -> bool {
-        let is_helper = self.runs_once && !other.runs_once && !user.is_same_service;
         (self.is_server && other.is_server)
-            && !is_helper
             && (self.protects_volumes || other.protects_volumes)
             && (user.is_same_service || self.excludes_other_servers || other.excludes_other_servers)
     }
@@ -94,7 +90,6 @@ mod tests {
         AssignedTask {
             is_desired: !words.contains("stopping"),
             is_server: !words.contains("job"),
-            runs_once: words.contains("once"),
             protects_volumes: !words.contains("swarm"),
             excludes_other_servers: !words.contains("older"),
         }
@@ -149,9 +144,6 @@ mod tests {
             ("older", "older replica", "second server"),
             ("older", "older", "starts"),
             ("swarm", "swarm replica", "starts"),
-            ("once", "server", "starts"),
-            ("once", "renamed once", "second server"),
-            ("", "once", "second server"),
             ("job", "server", "starts"),
             ("", "job, reader, stopping reader", "starts"),
             ("swarm", "stopping job", "waits"),
