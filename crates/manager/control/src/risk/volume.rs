@@ -48,23 +48,26 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
 fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     spec.task.placement.as_ref().filter(|it| !it.constraints.is_empty() && view.binds_replicas(spec))?;
     let directories = view.bound_directories(spec, &spec.task.container.mounts);
-    let mut places = Vec::new();
+    let (mut places, mut risk) = (Vec::new(), Risk::SplitDirectory);
     for binding in view.volume_bindings() {
-        let used = binding
-            .copies
-            .iter()
-            .filter(|(_, copy)| binding.copies.len() == 1 || copy.replicas.contains_key(&spec.name));
-        for node in used.filter_map(|(node, _)| view.node(*node)) {
+        for (node, copy) in &binding.copies {
+            let is_own = copy.replicas.contains_key(&spec.name);
+            let Some(node) = view.node(*node).filter(|_| is_own || binding.copies.len() == 1) else {
+                continue;
+            };
             let is_mounted = directories.contains(&binding.name)
                 || VolumeName::all(view, spec).any(|it| it.can_be_bound() && it.matches(node, &binding.name));
             if is_mounted && !matches_constraints(spec, node) {
                 places.push(format!("{} stays on node {}", describe_binding(&binding.name), node.name()));
+                if is_own {
+                    risk = Risk::AbandonedData;
+                }
             }
         }
     }
     let text = format!("{}, which the constraints exclude", short_list(places)?);
     Some(RiskFinding::new(
-        Risk::SplitDirectory,
+        risk,
         text,
         "allow both nodes, run `drover volume move` or `volume bind`, and then exclude that one",
     ))

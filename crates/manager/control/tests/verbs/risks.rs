@@ -463,7 +463,8 @@ fn service_with_its_own_command_is_the_sidecar_whatever_its_restart_policy_is() 
 fn constraint_must_allow_the_node_of_a_bound_volume() {
     let view = production("bound data a:x=db.1 | db volume=data");
 
-    assert_eq!(new_risks(&view, "db volume=data where=node.hostname==b"), "split-directory");
+    assert_eq!(new_risks(&view, "db volume=data where=node.hostname==b"), "abandoned-data");
+    assert_eq!(new_risks(&view, "new volume=data where=node.hostname==b"), "split-directory");
 }
 
 #[test]
