@@ -27,7 +27,7 @@ pub(crate) fn of_next_task(
     if view.binds_replicas(spec) {
         let known = kept.or_else(|| scheduler::bound_hostname_id(view, service, slot));
         inheritance.hostname_id = Some(known.unwrap_or_else(|| TaskId::of_slot(&spec.name, slot)));
-    } else if inheritance.anonymous_node.is_some() {
+    } else {
         inheritance.hostname_id = kept;
     }
     (inheritance != Inheritance::default()).then(|| Arc::new(inheritance))

@@ -148,6 +148,16 @@ fn bound_replica_keeps_its_host_name() {
 }
 
 #[test]
+fn database_keeps_its_host_name_without_a_binding() {
+    let state = "cluster production | app bind=/data : 1→a running exclusive=/data";
+    let first = live_tasks(&run(state, &[]))[0].id;
+
+    let cluster = run(state, &["app.1 failed"]);
+
+    assert_eq!(live_tasks(&cluster)[0].inherited().hostname_id, Some(first));
+}
+
+#[test]
 fn only_services_that_run_together_on_a_database_keep_starting_together() {
     for (state, is_excluded) in [("running", false), ("ready", true)] {
         let mut cluster = TestCluster::parse(&format!(
