@@ -12,17 +12,22 @@ use crate::volume_name::short_list;
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
     let current = super::current_spec(view, spec);
-    let mut targets =
-        if facts.is_diagnosis { facts.anonymous_data.iter().collect() } else { databases(view, spec) };
+    let databases = databases(view, spec);
+    let mut targets = databases.clone();
+    targets.extend(reports(view, spec).into_iter().flat_map(|report| &report.written));
+    if facts.is_diagnosis {
+        targets = facts.anonymous_data.iter().collect();
+    }
     targets
         .retain(|target| current.is_none_or(|it| it.may_lose_anonymous_data() && is_anonymous(it, target)));
     let mut found = Vec::new();
     for target in targets {
+        let is_database = databases.contains(target);
         if !is_anonymous(spec, target) {
             let text = format!("the new mount hides the database in the anonymous volume at {target}");
             let remedy = "remove that mount, or make a dump to restore there";
-            found.push(RiskFinding::new(Risk::AbandonedData, text, remedy));
-        } else if gets_second_replica(view, spec) && spec.may_lose_anonymous_data() {
+            found.extend(is_database.then(|| RiskFinding::new(Risk::AbandonedData, text, remedy)));
+        } else if is_database && gets_second_replica(view, spec) && spec.may_lose_anonymous_data() {
             let text = format!(
                 "each new replica starts an empty database at {target}, and answers under the same name"
             );
@@ -67,7 +72,7 @@ pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option
     }
     let targets = short_list(written).filter(|_| spec.may_lose_anonymous_data())?;
     let is_stopped = spec.replicas() == Some(0) && current.replicas() > Some(0) && view.node_count() > 1;
-    if is_stopped || excludes_node(view, spec) || starts_empty(view, spec) && replaces_tasks(view, spec) {
+    if is_stopped || excludes_node(view, spec) {
         return Some(lost_data(&targets));
     }
     gets_second_replica(view, spec).then(|| {

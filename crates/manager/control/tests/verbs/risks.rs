@@ -224,7 +224,7 @@ fn unmounted_volume_is_abandoned_unless_it_is_empty_or_stays_in_use() {
 }
 
 #[test]
-fn anonymous_database_is_a_risk_of_the_step_that_loses_it() {
+fn anonymous_data_is_a_risk_of_the_step_that_loses_it() {
     let database = "db : 1→a running anonymous=/data exclusive=/data";
     // The results are those with the preset, and with Swarm's defaults.
     for (state, words, expected) in [
@@ -235,6 +235,9 @@ fn anonymous_database_is_a_risk_of_the_step_that_loses_it() {
         (database, "db volume=data", [true, true]),
         (database, "db drover.anonymous_volumes=slot", [false, false]),
         ("db : 1→a running anonymous=/data", "db volume=data", [false, false]),
+        ("db : 1→a running anonymous=/data", "db image=next", [false, false]),
+        ("db : 1→a running anonymous=/data written=/data", "db image=next", [false, true]),
+        ("db : 1→a running anonymous=/data written=/data", "db x2", [false, false]),
     ] {
         let views = [production(state), testkit::notation::parse(&format!("node a | {state}"))];
 
