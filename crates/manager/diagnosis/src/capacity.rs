@@ -1,10 +1,10 @@
-//! Numbers of replicas that the cluster cannot place.
+//! The forecast of a scaling: the replicas that the cluster cannot place, and the volumes that the others get.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{Finding, NodeFinding};
-use model::{Mode, Service, Task, TaskState, Timestamp};
+use model::{Mode, Service, Task, TaskState, Timestamp, describe_binding};
 use scheduler::NodeRefusal;
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
@@ -121,6 +121,32 @@ pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<
         ));
     }
     lines.iter().map(|line| format!("service {name}: {line}")).collect()
+}
+
+/// Says which files the replicas of a scaled service get: those of one node, or a copy on each.
+pub fn volume_note(view: &View, service: &Service, now: Timestamp) -> Option<String> {
+    let (name, replicas) = (&service.spec.name, service.spec.replicas()?);
+    if view.node_count() < 2 || replicas > ADDED_TASKS_MAX || !view.binds_replicas(&service.spec) {
+        return None;
+    }
+    let view = plan(view, service, replicas, now);
+    let mut own = view
+        .volume_bindings()
+        .filter(|binding| binding.copies.values().any(|copy| copy.replicas.contains_key(name)));
+    let text = own.find_map(|binding| {
+        let nodes: Vec<_> = (1..=replicas as u32).filter_map(|slot| binding.node_of(name, slot)).collect();
+        let volume = describe_binding(&binding.name);
+        if nodes.len() < 2 {
+            None
+        } else if nodes.iter().all(|node| *node == nodes[0]) {
+            Some(format!("its replicas run on node {}, which has {volume}", view.node(nodes[0])?.name()))
+        } else {
+            Some(format!("its replicas get other files on each node in {volume}"))
+        }
+    })?;
+    Some(format!(
+        "service {name}: {text}: to share files between nodes, keep them on NFS or in object storage"
+    ))
 }
 
 /// Returns the most frequent reasons for which nodes refuse a task, each with an example and its remedy.

@@ -40,7 +40,9 @@ mod symptom;
 mod update;
 mod volume;
 
-pub use capacity::{PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning};
+pub use capacity::{
+    PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning, volume_note,
+};
 pub use dependency::stopped_dependency_warning;
 pub use engine::{Engine, Input, explain, problems};
 pub use host::disk_pressure_warning;

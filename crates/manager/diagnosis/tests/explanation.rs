@@ -255,6 +255,26 @@ fn scaling_names_the_replicas_that_fit_the_shortage_and_the_remedy() {
 }
 
 #[test]
+fn scaling_says_which_copies_of_a_volume_the_replicas_get() {
+    for (words, expected) in [
+        ("x3 volume=data", Some("run on node a, which has volume data")),
+        ("x3 volume-ro=data", Some("run on node a, which has volume data")),
+        ("x2 volume=data max=1", Some("other files on each node in volume data")),
+        ("x1 volume=data", None),
+        ("x3", None),
+    ] {
+        let view = parse(&format!(
+            "cluster production | node a volume=data:x | node b | bound data a:x=web.1 | web {words}"
+        ));
+
+        let note = diagnosis::volume_note(&view, view.service_by_name("web").unwrap(), NOW);
+
+        assert_eq!(note.is_some(), expected.is_some(), "{words}: {note:?}");
+        assert!(note.unwrap_or_default().contains(expected.unwrap_or_default()), "{words}");
+    }
+}
+
+#[test]
 fn million_replicas_are_checked_only_up_to_a_limit() {
     assert!(capacity_warnings("web x1000000 cpu=1").contains(" 3 of 1000000 replicas fit; the rest wait"));
     assert!(

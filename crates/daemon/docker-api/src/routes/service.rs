@@ -222,7 +222,7 @@ async fn update(
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
-/// Returns the warnings about replicas that do not fit, after a write that keeps the tasks. The leader starts the others meanwhile.
+/// Returns the warnings about the places of replicas, after a write that keeps the tasks. The leader starts them meanwhile.
 pub(super) async fn capacity_warnings(control: &Control, before: &model::Service) -> Vec<String> {
     let (view, now) = (control.view(), json::Time::now().into());
     let service = view.service(before.id).filter(|service| {
@@ -230,7 +230,14 @@ pub(super) async fn capacity_warnings(control: &Control, before: &model::Service
         may_wait && service.spec_version == before.spec_version && service.spec.replicas() > Some(0)
     });
     let Some(service) = service.cloned() else { return Vec::new() };
-    let warnings = move || diagnosis::capacity_warnings(&view, &service, now);
+    let has_grown = service.spec.replicas() > before.spec.replicas();
+    let warnings = move || {
+        let mut lines = diagnosis::capacity_warnings(&view, &service, now);
+        if has_grown {
+            lines.extend(diagnosis::volume_note(&view, &service, now));
+        }
+        lines
+    };
     tokio::task::spawn_blocking(warnings).await.unwrap_or_default()
 }
 

@@ -6,9 +6,8 @@ use model::{
 };
 use store::View;
 
-use super::volume::{allows_several_nodes, matches_constraints};
+use super::volume::matches_constraints;
 use super::{OpenRisk, RiskFacts, accepts, current_spec, replaces_tasks};
-use crate::volume_binding::node_name;
 use crate::volume_name::short_list;
 
 /// A directory that a spec mounts.
@@ -102,21 +101,6 @@ pub(super) fn sharing_note(view: &View, spec: &ServiceSpec) -> Option<RiskFindin
         label::VOLUME_ACCESS.name
     );
     Some(RiskFinding::new(Risk::TwoWriters, text, remedy))
-}
-
-/// Says which files further replicas get: those of one node, or a copy on each.
-pub(super) fn scaling_note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
-    let has_grown = replicas_max(spec) > current_spec(view, spec).map_or(1, replicas_max).max(1);
-    if !has_grown || spec.labels.extensions().has_volumes_per_node || !allows_several_nodes(view, spec) {
-        return None;
-    }
-    let directories = Directory::written_by(view, spec);
-    let text = directories.iter().filter(|it| it.has_data()).find_map(Directory::describe_place)?;
-    Some(RiskFinding::new(
-        Risk::SeparateCopies,
-        text,
-        "to share files between nodes, keep them on NFS or in object storage",
-    ))
 }
 
 /// Reports a new service that starts without the database of one that is not among the `deployed` services, although it has
@@ -340,21 +324,6 @@ impl<'a> Directory<'a> {
         let copies = self.binding().into_iter().flat_map(|binding| &binding.copies);
         let mut own = copies.filter(|(_, copy)| copy.replicas.contains_key(&spec.name)).peekable();
         (own.peek().is_none() || own.any(|(id, _)| *id == node.id)) && matches_constraints(spec, node)
-    }
-
-    fn describe_place(&self) -> Option<String> {
-        let has_copies = match self.mount.named_volume() {
-            None => self.binding_name().is_none(),
-            Some(_) => self.mount.is_local_volume() && limit_per_node(self.spec) > 0,
-        };
-        if has_copies && !self.mount.source.contains("{{") && self.view.protects_volumes() {
-            return Some(format!("its replicas get other files on each node in {}", self.name()));
-        }
-        let binding = self
-            .binding()
-            .filter(|it| it.copies.len() == 1 && limit_per_node(self.spec) == 0 && !self.is_exclusive())?;
-        let node = node_name(self.view, *binding.copies.keys().next()?);
-        Some(format!("its replicas run on node {node}, which has {}", self.name()))
     }
 }
 

@@ -26,7 +26,6 @@ fn setting_without_evidence_of_harm_gets_a_note() {
         ("web : 1→a running written=/files", spec("web x0"), Some(Risk::AnonymousVolume)),
         ("web : 1→a running written=/data", spec("web volume=data"), Some(Risk::AnonymousVolume)),
         ("web : 1→a running written=/files", spec("web where=node.hostname==b"), Some(Risk::AnonymousVolume)),
-        ("web volume=data max=1", spec("web x2 volume=data max=1"), Some(Risk::SeparateCopies)),
         ("web x2 : 1→a running written=/files", spec("web x3"), None),
         ("bound db.1.anonymous a:x=db.1", spec("db"), Some(Risk::AnonymousVolume)),
         ("", spec("agent bind=/"), Some(Risk::DockerPaths)),

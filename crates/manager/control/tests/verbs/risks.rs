@@ -184,9 +184,9 @@ fn diagnosis_finds_the_database_of_a_sidecar_by_its_binding_or_its_node() {
 #[test]
 fn note_is_one_line_of_the_command_that_causes_it() {
     for (state, words, expected) in [
-        ("web volume=data", "web x2 volume=data", "share volume data;its replicas run on node a"),
+        ("web volume=data", "web x2 volume=data", "share volume data"),
         ("web volume=data", "worker volume=data", "drover.access=exclusive"),
-        ("web x2 volume=data", "web x3 volume=data", "its replicas run on node a"),
+        ("web x2 volume=data", "web x3 volume=data", ""),
         ("web x2 volume=data", "web x2 volume=data image=next", ""),
         ("", "db volume=data image=redis order=start-first", "stop the old task first"),
         ("", "db publish=5432:5432", "port 5432 is published"),
@@ -199,8 +199,8 @@ fn note_is_one_line_of_the_command_that_causes_it() {
 
         let lines = control::risk_warnings(&view, &spec(words), &RiskFacts::default());
 
-        assert_eq!(lines.len(), expected.split_terminator(';').count(), "{words}: {lines:?}");
-        assert!(expected.split(';').all(|part| lines.concat().contains(part)), "{words}: {lines:?}");
+        assert_eq!(lines.len(), usize::from(!expected.is_empty()), "{words}: {lines:?}");
+        assert!(lines.concat().contains(expected), "{words}: {lines:?}");
         assert_eq!(new_risks(&view, words), "", "{words}");
     }
 }
