@@ -49,6 +49,23 @@ fn node_runs_one_server_on_a_database_that_only_its_files_show() {
 }
 
 #[test]
+fn database_at_an_absolute_path_stays_on_its_node() {
+    let lab = start("host-path", 1);
+    let data = lab.host_dir("m1").join("database");
+    fs::create_dir(&data).unwrap();
+    fs::write(data.join("PG_VERSION"), "17").unwrap();
+    let flags = format!("{FAST} --mount type=bind,source={},target=/data busybox sleep 999", data.display());
+    let db = Service::create(&lab, "m1", "db", &flags);
+    db.wait_until_running(1);
+    let node = lab.drover("m1", "service ps --format {{.Node}} db").success();
+
+    lab.drover("m1", "service scale --detach db=2").fails_with(&["risk two-writers"]);
+    lab.drover("m1", &format!("node update --availability drain {node}")).success();
+
+    db.wait_for_error("no suitable node");
+}
+
+#[test]
 fn update_on_a_shared_volume_waits_for_no_other_service() {
     let lab = start("shared", 0);
     let flags = "--mount source=uploads,target=/uploads busybox sleep 999";

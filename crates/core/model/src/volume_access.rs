@@ -165,6 +165,12 @@ impl Mount {
             && subpath(self) == subpath(other)
     }
 
+    /// Returns the name of the binding that a writable host path gets if it has a database.
+    pub fn written_host_path(&self) -> Option<&str> {
+        let is_written = matches!(self.kind, MountKind::Bind(_)) && !self.read_only;
+        (is_written && !self.source.contains("{{")).then(|| self.source.trim_end_matches('/'))
+    }
+
     /// Returns an option of the driver of a named volume.
     pub fn driver_option(&self, name: &str) -> Option<&str> {
         let (_, options) = self.named_volume()?.driver.as_ref()?;
@@ -187,6 +193,8 @@ pub struct MountReport {
     pub anonymous: Vec<String>,
     /// The anonymous volumes whose files differ from those of the image.
     pub written: Vec<String>,
+    /// The exclusive host directories that are on a disk of the node.
+    pub local_databases: Vec<String>,
 }
 
 impl MountReport {

@@ -27,10 +27,30 @@ impl View {
     /// Returns the host directories that bind the tasks of a service that have these mounts.
     pub fn bound_directories(&self, spec: &ServiceSpec, mounts: &[Mount]) -> Vec<String> {
         let extensions = spec.labels.extensions();
-        if self.keeps_one_copy(spec) && !extensions.accepts(Risk::SplitDirectory) {
-            return extensions.host_directories.mounted_by(mounts);
+        let mut paths = if self.keeps_one_copy(spec) && !extensions.accepts(Risk::SplitDirectory) {
+            extensions.host_directories.mounted_by(mounts)
+        } else {
+            spec.bound_directories_of(mounts)
+        };
+        if self.may_bind_host_path(spec) {
+            for path in mounts.iter().filter_map(Mount::written_host_path) {
+                let has_database = self.volume_binding(path).is_some_and(|it| !it.databases.is_empty());
+                if has_database && !paths.iter().any(|listed| listed == path) {
+                    paths.push(path.to_owned());
+                }
+            }
         }
-        spec.bound_directories_of(mounts)
+        paths
+    }
+
+    /// Returns `true` if a service is bound to a host path once a node finds a database there, also without a label.
+    pub fn may_bind_host_path(&self, spec: &ServiceSpec) -> bool {
+        let extensions = spec.labels.extensions();
+        spec.mounts().any(|mount| mount.written_host_path().is_some())
+            && self.protects_volumes()
+            && matches!(spec.mode, Mode::Replicated { .. })
+            && !extensions.has_volumes_per_node
+            && !extensions.accepts(Risk::SplitDirectory)
     }
 
     /// Returns `true` if a service gets a slot volume once a node finds a database in its anonymous volumes.

@@ -21,6 +21,8 @@ pub struct DataMount {
     pub target: String,
     pub is_anonymous: bool,
     pub access: VolumeAccess,
+    /// Set for an exclusive host directory that is not on network storage.
+    pub is_local_database: bool,
 }
 
 impl Engine {
@@ -61,12 +63,17 @@ impl Engine {
             image: &record.image,
             env: &record.config.env,
         };
+        let access = directory.access();
+        let is_local_database = access == VolumeAccess::Exclusive
+            && matches!(mount.source, MountSource::Bind { .. })
+            && volume::is_on_network_storage(&path).is_ok_and(|is_on_network| !is_on_network);
         Some(DataMount {
             source: source.to_owned(),
             subpath: subpath.to_owned(),
             target: mount.target.clone(),
             is_anonymous: directory.is_anonymous,
-            access: directory.access(),
+            access,
+            is_local_database,
         })
     }
 }

@@ -28,6 +28,7 @@ pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
         exclusive: targets(&|mount| mount.access == VolumeAccess::Exclusive),
         anonymous: targets(&|mount| mount.is_anonymous),
         written: targets(&|mount| mount.is_anonymous && written.contains(&mount.target)),
+        local_databases: targets(&|mount| mount.is_local_database),
     };
     (report != MountReport::default()).then_some(report)
 }

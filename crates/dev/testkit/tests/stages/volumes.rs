@@ -148,6 +148,23 @@ fn bound_replica_keeps_its_host_name() {
 }
 
 #[test]
+fn database_at_a_local_host_path_is_bound_where_it_runs() {
+    for (settings, words, storage, is_bound) in [
+        ("production", "", "local_databases=/data", true),
+        ("production", "", "", false),
+        ("production", "drover.volumes=per-node", "local_databases=/data", false),
+        ("", "", "local_databases=/data", false),
+    ] {
+        let state =
+            format!("cluster {settings} | app bind=/data {words} : 1→a running exclusive=/data {storage}");
+
+        let drained = run(&state, &["node a drain", "app.1 shutdown"]);
+
+        assert_eq!(live_tasks(&drained)[0].node.is_none(), is_bound, "{state}");
+    }
+}
+
+#[test]
 fn database_keeps_its_host_name_without_a_binding() {
     let state = "cluster production | app bind=/data : 1→a running exclusive=/data";
     let first = live_tasks(&run(state, &[]))[0].id;

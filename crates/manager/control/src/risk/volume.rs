@@ -48,6 +48,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
 fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     spec.task.placement.as_ref().filter(|it| !it.constraints.is_empty() && view.binds_replicas(spec))?;
     let directories = view.bound_directories(spec, &spec.task.container.mounts);
+    let listed = spec.labels.extensions().host_directories.paths();
     let (mut places, mut risk) = (Vec::new(), Risk::SplitDirectory);
     for binding in view.volume_bindings() {
         for (node, copy) in &binding.copies {
@@ -55,7 +56,9 @@ fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
             let Some(node) = view.node(*node).filter(|_| is_own || binding.copies.len() == 1) else {
                 continue;
             };
+            // Databases on several nodes may have the same path, as the members of an etcd cluster do.
             let is_mounted = directories.contains(&binding.name)
+                && (is_own || listed.contains(&binding.name))
                 || VolumeName::all(view, spec).any(|it| it.can_be_bound() && it.matches(node, &binding.name));
             if is_mounted && !matches_constraints(spec, node) {
                 places.push(format!("{} stays on node {}", describe_binding(&binding.name), node.name()));

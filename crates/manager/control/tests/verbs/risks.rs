@@ -471,6 +471,15 @@ fn constraint_must_allow_the_node_of_a_bound_volume() {
 }
 
 #[test]
+fn database_at_a_host_path_has_one_server_on_each_node() {
+    let view = with_bound_database("/d", "db bind=/d : 1→a running exclusive=/d");
+
+    assert_eq!(new_risks(&view, "db x2 bind=/d"), "two-writers");
+    assert_eq!(new_risks(&view, "db bind=/d where=node.hostname==b"), "abandoned-data");
+    assert_eq!(new_risks(&view, "member bind=/d where=node.hostname==b"), "");
+}
+
+#[test]
 fn volumes_with_one_device_are_one_directory() {
     let server = |name: &str, device| {
         let mut spec = with_mount_option(&format!("{name} volume=data image=redis"), "device", device);

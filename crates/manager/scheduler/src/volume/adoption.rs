@@ -1,5 +1,5 @@
 //! Binds replicas whose tasks were placed without a binding: by an earlier release, with a volume per node, or before
-//! their service got a slot volume.
+//! their node found a database in an anonymous volume or host path.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,9 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
     let view = draft.view();
     let mut bindings = Bindings::new(view);
     for service in affected_services(view, touched).into_iter().filter_map(|id| view.service(id)) {
-        if !view.binds_replicas(&service.spec) {
+        let (is_bound, may_bind) =
+            (view.binds_replicas(&service.spec), view.may_bind_host_path(&service.spec));
+        if !is_bound && !may_bind {
             continue;
         }
         let tasks: Vec<&Arc<Task>> = match touched.only_slots(service.id) {
@@ -23,7 +25,12 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
         };
         for slot in tasks.chunk_by(|a, b| a.slot == b.slot) {
             if let Some(task) = last_started(slot.iter().copied()) {
-                adopt(&mut bindings, service, task);
+                if is_bound {
+                    adopt(&mut bindings, service, task);
+                }
+                if may_bind {
+                    adopt_databases(&mut bindings, service, task);
+                }
                 hostname::record(&mut bindings, &service.spec, task);
             }
         }
@@ -74,6 +81,22 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
     for name in names.iter().filter(|name| node.has_volume(name)) {
         if bindings.get(name).is_none_or(|binding| binding.node_of(replica.name(), replica.slot).is_none()) {
             bindings.bind(name, replica, node.id);
+        }
+    }
+    Some(())
+}
+
+/// Binds the host paths in which the node of a task has found a database, unless they are bound already.
+fn adopt_databases(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<()> {
+    let view = bindings.view();
+    let (node, template) = (task.node?, view.template(task.template_id())?);
+    for target in &task.status.mounts.as_ref()?.local_databases {
+        if task.is_live()
+            && let Some(mount) = template.mount_at(target)
+            && let Some(path) = mount.written_host_path()
+            && view.bound_directories(&service.spec, std::slice::from_ref(mount)).is_empty()
+        {
+            bindings.adopt_directory(path, Replica::of(service, task.slot), node);
         }
     }
     Some(())
