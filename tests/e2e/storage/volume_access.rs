@@ -81,6 +81,18 @@ fn update_on_a_shared_volume_waits_for_no_other_service() {
 }
 
 #[test]
+fn volume_without_files_can_be_unmounted() {
+    let lab = start("empty", 0);
+    let mounts = "--mount source=cache,target=/cache --mount source=uploads,target=/uploads";
+    Service::create(&lab, "m1", "web", &format!("{FAST} {mounts} busybox sleep 999")).wait_until_running(1);
+    lab.drover("m1", "exec web.1 touch /uploads/picture").success();
+
+    lab.drover("m1", "service update --mount-rm /cache web").success();
+
+    lab.drover("m1", "service update --mount-rm /uploads web").fails_with(&["volume uploads on node m1"]);
+}
+
+#[test]
 fn anonymous_volume_passes_to_the_next_task_unless_its_files_in_the_image_change() {
     let lab = start("inherited", 1);
     for (tag, modules) in [(1, "old"), (2, "old"), (3, "new")] {

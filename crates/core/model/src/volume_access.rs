@@ -195,6 +195,8 @@ pub struct MountReport {
     pub written: Vec<String>,
     /// The exclusive host directories that are on a disk of the node.
     pub local_databases: Vec<String>,
+    /// The named volumes without files. The inventory of a node does not examine a volume that is in use.
+    pub empty: Vec<String>,
 }
 
 impl MountReport {

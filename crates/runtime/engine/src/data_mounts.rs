@@ -23,6 +23,8 @@ pub struct DataMount {
     pub access: VolumeAccess,
     /// Set for an exclusive host directory that is not on network storage.
     pub is_local_database: bool,
+    /// Set for a whole named volume without files.
+    pub is_empty_volume: bool,
 }
 
 impl Engine {
@@ -67,6 +69,10 @@ impl Engine {
         let is_local_database = access == VolumeAccess::Exclusive
             && matches!(mount.source, MountSource::Bind { .. })
             && volume::is_on_network_storage(&path).is_ok_and(|is_on_network| !is_on_network);
+        let is_empty_volume = directory.content == DirectoryContent::Empty
+            && !directory.is_anonymous
+            && mount.volume_name().is_some()
+            && subpath.as_os_str().is_empty();
         Some(DataMount {
             source: source.to_owned(),
             subpath: subpath.to_owned(),
@@ -74,6 +80,7 @@ impl Engine {
             is_anonymous: directory.is_anonymous,
             access,
             is_local_database,
+            is_empty_volume,
         })
     }
 }

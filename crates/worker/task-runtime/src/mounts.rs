@@ -29,6 +29,7 @@ pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
         anonymous: targets(&|mount| mount.is_anonymous),
         written: targets(&|mount| mount.is_anonymous && written.contains(&mount.target)),
         local_databases: targets(&|mount| mount.is_local_database),
+        empty: targets(&|mount| mount.is_empty_volume),
     };
     (report != MountReport::default()).then_some(report)
 }

@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use model::{
-    Constraint, Mode, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, VolumeContent,
-    describe_binding,
+    Constraint, Mode, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, Task, TaskState,
+    VolumeContent, describe_binding,
 };
 use store::View;
 
-use super::writers::leaves_to_others;
+use super::writers::{is_exclusive, leaves_to_others};
 use crate::volume_name::{VolumeName, describe_copies, short_list};
 use crate::volume_options::has_options;
 
@@ -131,12 +131,17 @@ impl SpecChange<'_> {
                 let target = &before.mount.target;
                 let is_at_target =
                     |volume: VolumeName<'_>| covers(volume.mount, before.mount) && volume.matches(node, name);
+                // Only a database is known to start empty if its files appear at another path.
+                let is_moved = || {
+                    self.spec.mounts().any(|mount| mount.is_same_directory(before.mount))
+                        && !is_exclusive(self.view, current, before.mount)
+                };
                 if find(self.spec).is_none() {
                     if !leaves_to_others(self.view, self.spec, before.mount) {
                         problems
                             .push(format!("the data of volume {name} on node {node_name} is left behind"));
                     }
-                } else if !VolumeName::all(self.view, self.spec).any(is_at_target) {
+                } else if !VolumeName::all(self.view, self.spec).any(is_at_target) && !is_moved() {
                     let keeps_part = VolumeName::all(self.view, self.spec)
                         .any(|volume| covers(before.mount, volume.mount) && volume.matches(node, name));
                     problems.push(match keeps_part {
@@ -221,8 +226,17 @@ fn is_new(volume: VolumeName<'_>) -> bool {
 
 /// Returns `true` if nodes have a volume, and all of them report it as empty.
 pub(super) fn is_empty(view: &View, name: &str) -> bool {
-    let mut copies = view.nodes().filter_map(|node| node.volume(name)).peekable();
-    copies.peek().is_some() && copies.all(|copy| copy.content == VolumeContent::Empty)
+    let finds_no_files = |task: &Task| {
+        let mut targets = task.status.mounts.iter().flat_map(|report| &report.empty);
+        let template = view.template(task.template_id()).filter(|_| task.status.state == TaskState::Running);
+        template
+            .is_some_and(|it| targets.any(|target| it.mount_at(target).is_some_and(|it| it.source == name)))
+    };
+    let mut copies = view.nodes().filter_map(|node| Some((node.id, node.volume(name)?))).peekable();
+    copies.peek().is_some()
+        && copies.all(|(node, copy)| {
+            copy.content == VolumeContent::Empty || view.tasks_on_node(node).any(|task| finds_no_files(task))
+        })
 }
 
 pub(super) fn allows_several_nodes(view: &View, spec: &ServiceSpec) -> bool {

@@ -82,6 +82,11 @@ pub fn former_server(view: &View, spec: &ServiceSpec, deployed: &[String]) -> Op
     })
 }
 
+/// Returns `true` if a mount of a spec is known to be an exclusive directory.
+pub(super) fn is_exclusive(view: &View, spec: &ServiceSpec, mount: &Mount) -> bool {
+    Directory::new(view, spec, mount).is_exclusive()
+}
+
 /// Returns the names of the exclusive directories of a server, among the selected mounts.
 pub(super) fn databases(view: &View, spec: &ServiceSpec, is_selected: fn(&Mount) -> bool) -> Option<String> {
     let all = Directory::written_by(view, spec);
@@ -124,7 +129,7 @@ pub fn renamed_database(view: &View, spec: &ServiceSpec, deployed: &[String]) ->
             } else {
                 let has_other =
                     spec.mounts().any(|new| new.target == mount.target && !new.is_same_directory(mount));
-                (mount.location()?, has_other && Directory::new(view, former, mount).is_exclusive())
+                (mount.location()?, has_other && is_exclusive(view, former, mount))
             };
             if is_replaced {
                 let text = format!(

@@ -214,6 +214,8 @@ fn unmounted_volume_is_abandoned_unless_it_is_empty_or_stays_in_use() {
         ("app volume=data image=redis | web volume=data", "abandoned-data"),
         ("app volume=data | db volume=data image=redis", ""),
         ("app x0 volume=data | node a empty=data", ""),
+        ("node a volume=data:x | app volume=data : 1→a running empty=/data", ""),
+        ("node a volume=data:x | app volume=data : 1→a failed empty=/data", "abandoned-data"),
     ] {
         assert_eq!(
             new_risks(&production(&format!("bound data a:x=app.1 | {state}")), "app"),
@@ -341,9 +343,12 @@ async fn data_is_abandoned_unless_its_subpath_stays_at_its_path() {
     let cluster = Cluster::new().await;
     cluster.control.create_service(mounting("a", "/d/a")).await.unwrap();
     cluster.propose_notation("node a volume=data:x | bound data a:x=db.1").await;
-    for (subpath, target, expected) in
-        [("", "/d", ""), ("aa", "/d/a", "abandoned-data"), ("a/b", "/d/a/b", "abandoned-data")]
-    {
+    for (subpath, target, expected) in [
+        ("", "/d", ""),
+        ("a", "/elsewhere", ""),
+        ("aa", "/d/a", "abandoned-data"),
+        ("a/b", "/d/a/b", "abandoned-data"),
+    ] {
         let found = control::risks(&cluster.view(), &mounting(subpath, target), &RiskFacts::default());
 
         assert_eq!(Risk::join(found.iter().map(|open| &open.finding.risk)), expected, "{subpath}");
