@@ -197,6 +197,8 @@ pub struct MountReport {
     pub local_databases: Vec<String>,
     /// The named volumes without files. The inventory of a node does not examine a volume that is in use.
     pub empty: Vec<String>,
+    /// The written volumes that began with files of the image.
+    pub populated: Vec<String>,
 }
 
 impl MountReport {

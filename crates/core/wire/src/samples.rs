@@ -224,6 +224,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                         exclusive: vec!["/db".into()],
                         anonymous: vec!["/tmp".into()],
                         written: vec!["/files".into()],
+                        populated: vec!["/modules".into()],
                         empty: vec!["/cache".into()],
                         local_databases: vec!["/srv".into()],
                     }

@@ -25,6 +25,8 @@ pub struct DataMount {
     pub is_local_database: bool,
     /// Set for a whole named volume without files.
     pub is_empty_volume: bool,
+    /// Set for an anonymous volume that began with files of the image.
+    pub is_populated: bool,
 }
 
 impl Engine {
@@ -81,6 +83,7 @@ impl Engine {
             access,
             is_local_database,
             is_empty_volume,
+            is_populated: directory.is_anonymous && self.volumes().is_populated(source),
         })
     }
 }

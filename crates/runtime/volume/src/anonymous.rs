@@ -111,6 +111,11 @@ impl Volumes {
         self.task_record(name).filter(|record| self.has_task_data(name, record))
     }
 
+    /// Returns `true` if an image has put files into the volume of a task.
+    pub fn is_populated(&self, name: &str) -> bool {
+        self.task_record(name).is_some_and(|record| !record.began_empty())
+    }
+
     /// Retains a volume whose container was removed, if it has data; returns `false` if it can be removed.
     pub fn retain(
         &self,

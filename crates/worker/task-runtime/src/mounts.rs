@@ -30,6 +30,7 @@ pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
         written: targets(&|mount| mount.is_anonymous && written.contains(&mount.target)),
         local_databases: targets(&|mount| mount.is_local_database),
         empty: targets(&|mount| mount.is_empty_volume),
+        populated: targets(&|mount| mount.is_populated && written.contains(&mount.target)),
     };
     (report != MountReport::default()).then_some(report)
 }

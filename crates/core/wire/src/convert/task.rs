@@ -220,7 +220,7 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     }
 }
 
-same!(MountReport { exclusive, anonymous, written, local_databases, empty });
+same!(MountReport { exclusive, anonymous, written, local_databases, empty, populated });
 same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {

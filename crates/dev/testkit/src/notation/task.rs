@@ -47,6 +47,7 @@ pub(super) fn task(text: &str, service: &Service, id: TaskId) -> Task {
             ("written", target) => mount_report(&mut task).written.push(target.to_owned()),
             ("local_databases", target) => mount_report(&mut task).local_databases.push(target.to_owned()),
             ("empty", target) => mount_report(&mut task).empty.push(target.to_owned()),
+            ("populated", target) => mount_report(&mut task).populated.push(target.to_owned()),
             ("gpu", name) => generic.push(gpu(name)),
             ("ip", address) => {
                 let (network, address) = address.split_once(':').expect("ip=NETWORK:ADDRESS");

@@ -25,7 +25,8 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
         let is_database = databases.contains(target);
         if !is_anonymous(spec, target) {
             let text = format!("the new mount hides the database in the anonymous volume at {target}");
-            let remedy = "remove that mount, or make a dump to restore there";
+            let remedy =
+                "remove that mount, or copy the files as docs/deploy/storage.md shows, and accept the risk";
             found.extend(is_database.then(|| RiskFinding::new(Risk::AbandonedData, text, remedy)));
         } else if is_database && gets_second_replica(view, spec) && spec.may_lose_anonymous_data() {
             let text = format!(
@@ -59,11 +60,11 @@ fn is_anonymous(spec: &ServiceSpec, target: &String) -> bool {
 /// Says which other files in anonymous volumes the new tasks of a change get, or do not get.
 pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
     let Some(current) = super::current_spec(view, spec) else { return former_volume(view, spec, facts) };
-    let mut written = Vec::new();
+    let (mut written, mut populated) = (Vec::new(), Vec::new());
     for report in reports(view, spec) {
-        written.extend(
-            report.written.iter().filter(|it| !report.is_exclusive(it) && is_anonymous(current, it)).cloned(),
-        );
+        let is_shared = |target: &&String| !report.is_exclusive(target) && is_anonymous(current, target);
+        written.extend(report.written.iter().filter(is_shared).cloned());
+        populated.extend(report.populated.iter().filter(is_shared).cloned());
     }
     if let Some(hidden) = written.iter().find(|target| !is_anonymous(spec, target)) {
         let text = format!("the new mount hides the files in the anonymous volume at {hidden}");
@@ -74,6 +75,17 @@ pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option
     let is_stopped = spec.replicas() == Some(0) && current.replicas() > Some(0) && view.node_count() > 1;
     if is_stopped || excludes_node(view, spec) {
         return Some(lost_data(&targets));
+    }
+    if spec.task.container.image != current.task.container.image
+        && view.protects_volumes()
+        && let Some(populated) = short_list(populated)
+    {
+        let text = format!(
+            "if the new image has other files at {populated}, they replace those that were written there"
+        );
+        let remedy =
+            "`drover volume ls --retained` then lists the former volume; a named volume keeps its files";
+        return Some(RiskFinding::new(Risk::AnonymousVolume, text, remedy));
     }
     gets_second_replica(view, spec).then(|| {
         let text = format!("each replica has its own anonymous volume at {targets}");

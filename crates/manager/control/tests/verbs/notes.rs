@@ -27,6 +27,8 @@ fn setting_without_evidence_of_harm_gets_a_note() {
         ("web : 1→a running written=/data", spec("web volume=data"), Some(Risk::AnonymousVolume)),
         ("web : 1→a running written=/files", spec("web where=node.hostname==b"), Some(Risk::AnonymousVolume)),
         ("web x2 : 1→a running written=/files", spec("web x3"), None),
+        ("web : 1→a running written=/files", spec("web image=next"), None),
+        ("web : 1→a running written=/f populated=/f", spec("web image=next"), Some(Risk::AnonymousVolume)),
         ("bound db.1.anonymous a:x=db.1", spec("db"), Some(Risk::AnonymousVolume)),
         ("", spec("agent bind=/"), Some(Risk::DockerPaths)),
         ("", with_mount_option("web volume=data", "o", "bind"), Some(Risk::HostPath)),
