@@ -9,6 +9,7 @@ mod directory;
 mod enforcement;
 mod exposure;
 mod note;
+mod postgres;
 mod project_mount;
 mod report;
 mod rollback;
@@ -130,6 +131,7 @@ fn replaces_tasks(view: &View, spec: &ServiceSpec) -> bool {
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
+    found.extend(postgres::risk(view, spec));
     found.extend(exposure::risks(view, spec, facts));
     found.extend(written_path::risks(view, spec));
     let Some(service) = view.service_by_name(&spec.name) else { return found };

@@ -8,8 +8,8 @@ use store::View;
 use super::directory::binds;
 use super::volume::{allows_several_nodes, matches_constraints};
 use super::{
-    OpenRisk, RiskFacts, UnpushedBuild, anonymous_volume, compare_with_stored, current_spec, project_mount,
-    rollback, schedule, without_accepted, writers,
+    OpenRisk, RiskFacts, UnpushedBuild, anonymous_volume, compare_with_stored, current_spec, postgres,
+    project_mount, rollback, schedule, without_accepted, writers,
 };
 use crate::volume_name::{VolumeName, describe_copies, short_list};
 
@@ -26,6 +26,7 @@ const RULES: [Rule; 6] =
 pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
     let mut of_change = Vec::from_iter(facts.unpushed_builds.iter().map(outdated_image));
     of_change.extend(anonymous_volume::note(view, spec, facts));
+    of_change.extend(postgres::note(view, spec));
     of_change.extend(replaced_archives(view, spec));
     of_change.extend(schedule::note(view, spec, facts));
     of_change.extend(writers::sharing_note(view, spec));

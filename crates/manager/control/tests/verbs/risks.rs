@@ -410,6 +410,26 @@ fn only_an_empty_volume_can_move_to_the_parent_of_its_target() {
 }
 
 #[test]
+fn postgres_18_must_not_start_beside_the_database_of_an_earlier_version() {
+    let server = |tag: &str| {
+        let mut spec = spec(&format!("db volume=data image=postgres:{tag}"));
+        spec.task.container.mounts[0].target = "/var/lib/postgresql/data".into();
+        spec
+    };
+    let mut with_pgdata = server("18");
+    with_pgdata.task.container.env.push("PGDATA=/var/lib/postgresql/data".into());
+    let (mut view, facts) = (production(""), RiskFacts::default());
+    assert!(
+        control::risk_warnings(&view, &server("18"), &facts)[0].ends_with("mount it at /var/lib/postgresql")
+    );
+    store_spec(&mut view, server("17"));
+
+    for (next, count) in [(server("18.1-alpine"), 1), (server("17.6"), 0), (with_pgdata, 0)] {
+        assert_eq!(control::risks(&view, &next, &facts).len(), count, "{next:?}");
+    }
+}
+
+#[test]
 fn written_path_is_abandoned_unless_it_has_no_data_or_stays_in_use() {
     for (state, mounts, is_abandoned) in [
         ("node c volume=data", "", true),
