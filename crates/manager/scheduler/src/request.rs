@@ -8,7 +8,7 @@ use model::{
 };
 use store::View;
 
-use crate::volume::VolumeRequirement;
+use crate::volume::{Location, VolumeRequirement};
 
 /// The resources that a task uses exclusively on its node.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -48,6 +48,11 @@ pub(crate) struct SchedulingRequest {
 }
 
 impl SchedulingRequest {
+    /// Returns `true` if the tasks need the nodes that have their data, so that a further node would not take them.
+    pub(crate) fn is_bound(&self) -> bool {
+        self.volumes.iter().any(|volume| matches!(volume.location, Location::Copies(_)))
+    }
+
     /// Returns the requirements of the spec's tasks that have these volumes.
     pub(crate) fn new(view: &View, spec: &TaskTemplate, volumes: Vec<VolumeRequirement>) -> Self {
         let placement = spec.task.placement.clone().unwrap_or_default();

@@ -28,12 +28,14 @@ impl Filter for MaxReplicas {
     }
 
     fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
+        let alternative =
+            if request.is_bound() { "keep shared files on NFS or in object storage" } else { "add a node" };
         Reason::new(
             format!(
                 "already has {} of the service's tasks, and the limit per node is {}",
                 node.service_tasks, request.max_replicas
             ),
-            "raise --replicas-max-per-node, or add a node",
+            format!("raise --replicas-max-per-node, or {alternative}"),
         )
     }
 }

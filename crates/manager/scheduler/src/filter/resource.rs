@@ -38,9 +38,14 @@ impl Filter for Resource {
         let claim = claims.find_map(|task| view.service(view.task(*task)?.service));
         let claim =
             claim.map(|service| format!(", and keeps the place of a replica of {}", service.spec.name));
+        let alternative = if request.is_bound() {
+            "move its data to a node with that much free"
+        } else {
+            "add a node with that much free"
+        };
         Reason::new(
             format!("has {}{}", reasons.join(" and "), claim.unwrap_or_default()),
-            format!("lower {}, or add a node with that much free", flags.join(" and ")),
+            format!("lower {}, or {alternative}", flags.join(" and ")),
         )
     }
 }

@@ -46,6 +46,15 @@ fn free_and_requested_resources_are_reported() {
 }
 
 #[test]
+fn bound_replica_gets_no_advice_to_add_a_node() {
+    says(
+        "node a cpu=1 volume=data:x | bound data a:x=web.1 | web cpu=2 volume=data",
+        &["a has 1 of 1 CPUs free (2 asked for): lower --reserve-cpu, or move its data to a node with \
+           that much free"],
+    );
+}
+
+#[test]
 fn missing_label_is_reported_with_a_hint_to_add_it() {
     says(
         "node a label.disk=hdd | node b | node c label.disk=ssd | web where=node.labels.disk==ssd",
