@@ -59,6 +59,11 @@ fn database_at_an_absolute_path_stays_on_its_node() {
     db.wait_until_running(1);
     let node = lab.drover("m1", "service ps --format {{.Node}} db").success();
 
+    eventually("the directory is bound", || {
+        let forecast = lab.drover("m1", &format!("node drain --dry-run {node}"));
+        let text = format!("{}{}", forecast.stdout, forecast.stderr);
+        if text.contains("moves") { Err(text) } else { Ok(()) }
+    });
     lab.drover("m1", "service scale --detach db=2").fails_with(&["risk two-writers"]);
     lab.drover("m1", &format!("node update --availability drain {node}")).success();
 

@@ -71,7 +71,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "/srv/shop/data",
-        summary: "directories of bind mounts that [bind](../deploy/storage.md#host-directories) a single replica to its node",
+        summary: "directories of bind mounts that [bind](../deploy/storage.md#host-directories) replicas to their node",
     };
     PROJECT_PATHS = Label {
         name: "drover.project_paths",

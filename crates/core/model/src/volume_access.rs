@@ -165,10 +165,10 @@ impl Mount {
             && subpath(self) == subpath(other)
     }
 
-    /// Returns the name of the binding that a writable host path gets if it has a database.
-    pub fn written_host_path(&self) -> Option<&str> {
-        let is_written = matches!(self.kind, MountKind::Bind(_)) && !self.read_only;
-        (is_written && !self.source.contains("{{")).then(|| self.source.trim_end_matches('/'))
+    /// Returns the name of the binding that a host path gets if it has a database.
+    pub fn host_path(&self) -> Option<&str> {
+        let is_bind = matches!(self.kind, MountKind::Bind(_));
+        (is_bind && !self.source.contains("{{")).then(|| self.source.trim_end_matches('/'))
     }
 
     /// Returns an option of the driver of a named volume.

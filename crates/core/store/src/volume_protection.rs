@@ -33,7 +33,7 @@ impl View {
             spec.bound_directories_of(mounts)
         };
         if self.may_bind_host_path(spec) {
-            for path in mounts.iter().filter_map(Mount::written_host_path) {
+            for path in mounts.iter().filter_map(Mount::host_path) {
                 let has_database = self.volume_binding(path).is_some_and(|it| !it.databases.is_empty());
                 if has_database && !paths.iter().any(|listed| listed == path) {
                     paths.push(path.to_owned());
@@ -46,9 +46,9 @@ impl View {
     /// Returns `true` if a service is bound to a host path once a node finds a database there, also without a label.
     pub fn may_bind_host_path(&self, spec: &ServiceSpec) -> bool {
         let extensions = spec.labels.extensions();
-        spec.mounts().any(|mount| mount.written_host_path().is_some())
+        spec.mounts().any(|mount| mount.host_path().is_some())
             && self.protects_volumes()
-            && matches!(spec.mode, Mode::Replicated { .. })
+            && spec.mode.has_slots()
             && !extensions.has_volumes_per_node
             && !extensions.accepts(Risk::SplitDirectory)
     }

@@ -11,13 +11,13 @@ use crate::volume_binding::node_name;
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let mut found = Vec::new();
-    for path in directories(spec) {
+    for path in listed_directories(spec) {
         if writable_binds(spec).any(|mount| Path::new(&mount.source).starts_with(&path)) {
             found.extend(spread_replicas(view, spec, &path));
         }
     }
     if let Some(service) = view.service_by_name(&spec.name) {
-        found.extend(directories(&service.spec).iter().filter_map(|path| abandoned(view, spec, path)));
+        found.extend(directories(view, &service.spec).iter().filter_map(|path| abandoned(view, spec, path)));
     }
     found
 }
@@ -30,8 +30,17 @@ pub(super) fn binds(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
     spec.mounts().filter(|mount| matches!(mount.kind, MountKind::Bind(_)))
 }
 
-/// Returns the mounted host directories, unless each node is meant to have its own files.
-fn directories(spec: &ServiceSpec) -> Vec<String> {
+/// Returns the host directories of the label, and those that a database binds.
+fn directories(view: &View, spec: &ServiceSpec) -> Vec<String> {
+    let mut paths = listed_directories(spec);
+    if view.may_bind_host_path(spec) {
+        paths.extend(view.bound_directories(spec, &spec.task.container.mounts));
+    }
+    paths
+}
+
+/// Returns the mounted directories of the label, unless each node is meant to have its own files.
+fn listed_directories(spec: &ServiceSpec) -> Vec<String> {
     let extensions = spec.labels.extensions();
     if extensions.has_volumes_per_node || !spec.mode.has_slots() {
         return Vec::new();
@@ -62,7 +71,7 @@ fn abandoned(view: &View, spec: &ServiceSpec, path: &str) -> Option<RiskFinding>
         Path::new(&mount.source).starts_with(path) || Path::new(path).starts_with(&mount.source)
     });
     let is_kept = former.all(|mount| leaves_to_others(view, spec, mount))
-        || directories(spec).iter().any(|kept| Path::new(path).starts_with(kept))
+        || directories(view, spec).iter().any(|kept| Path::new(path).starts_with(kept))
         || is_mounted && !allows_several_nodes(view, spec);
     (!is_kept).then(|| {
         let text = format!(

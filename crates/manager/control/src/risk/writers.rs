@@ -36,7 +36,9 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             let is_new = former.is_none_or(|it| {
                 replicas_max(it) < replicas_max(spec) || !directory.has_several_replicas(it)
             });
-            add(format!("several replicas write to the database in {name}"), "keep one replica", is_new);
+            let remedy =
+                "keep one replica; a database that replicates itself needs --replicas-max-per-node 1";
+            add(format!("several replicas write to the database in {name}"), remedy, is_new);
         }
         if has_start_first(spec) && !view.protects_volumes() {
             let text = format!("with start-first, the old and the new task write to the database in {name}");

@@ -501,6 +501,10 @@ fn database_at_a_host_path_has_one_server_on_each_node() {
 
     assert_eq!(new_risks(&view, "db x2 bind=/d"), "two-writers");
     assert_eq!(new_risks(&view, "db bind=/d where=node.hostname==b"), "abandoned-data");
+    assert_eq!(new_risks(&view, "db x2 bind=/d max=1"), "");
+    assert_eq!(new_risks(&view, "db bind=/other"), "abandoned-data");
+    assert_eq!(new_risks(&view, "db bind=/d drover.volumes=per-node"), "abandoned-data");
+    assert!(view.is_bound_to_directory(&spec("dump job bind=/d"), "/d"));
     assert_eq!(new_risks(&view, "member bind=/d where=node.hostname==b"), "");
 }
 

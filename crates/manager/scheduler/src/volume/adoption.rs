@@ -28,7 +28,7 @@ pub(super) fn plan(draft: &mut Draft, touched: &Touched) {
                 if is_bound {
                     adopt(&mut bindings, service, task);
                 }
-                if may_bind {
+                if may_bind && !task.is_job {
                     adopt_databases(&mut bindings, service, task);
                 }
                 hostname::record(&mut bindings, &service.spec, task);
@@ -93,7 +93,7 @@ fn adopt_databases(bindings: &mut Bindings<'_>, service: &Service, task: &Task) 
     for target in &task.status.mounts.as_ref()?.local_databases {
         if task.is_live()
             && let Some(mount) = template.mount_at(target)
-            && let Some(path) = mount.written_host_path()
+            && let Some(path) = mount.host_path()
             && view.bound_directories(&service.spec, std::slice::from_ref(mount)).is_empty()
         {
             bindings.adopt_directory(path, Replica::of(service, task.slot), node);

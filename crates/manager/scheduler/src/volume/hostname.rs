@@ -19,7 +19,7 @@ pub(super) fn record(bindings: &mut Bindings<'_>, spec: &ServiceSpec, task: &Tas
         if let Some(template) = view.template(task.template_id())
             && let Some(mount) = template.mount_at(target)
             // The view does not have a host path that this pass has bound.
-            && let Some(name) = binding_name(view, spec, template, mount, slot).or(mount.written_host_path().map(str::to_owned))
+            && let Some(name) = binding_name(view, spec, template, mount, slot).or(mount.host_path().map(str::to_owned))
             && bindings.get(&name).is_some_and(|binding| find(binding, mount, slot).is_none())
         {
             let location = mount.location().unwrap_or_default();
