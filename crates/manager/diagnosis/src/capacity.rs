@@ -123,13 +123,21 @@ pub fn capacity_warnings(view: &View, service: &Service, now: Timestamp) -> Vec<
     lines.iter().map(|line| format!("service {name}: {line}")).collect()
 }
 
-/// Says which files the replicas of a scaled service get: those of one node, or a copy on each.
-pub fn volume_note(view: &View, service: &Service, now: Timestamp) -> Option<String> {
-    let (name, replicas) = (&service.spec.name, service.spec.replicas()?);
-    if view.node_count() < 2 || replicas > ADDED_TASKS_MAX || !view.binds_replicas(&service.spec) {
+/// Returns the [`volume_note`] of a service that has just been scaled up.
+pub fn scaling_note(view: &View, service: &Service, now: Timestamp) -> Option<String> {
+    let replicas = service.spec.replicas()?.min(ADDED_TASKS_MAX);
+    if !view.binds_replicas(&service.spec) || view.pending_task_count() > EXISTING_TASKS_MAX {
         return None;
     }
-    let view = plan(view, service, replicas, now);
+    volume_note(&plan(view, service, replicas, now), service)
+}
+
+/// Says which files the replicas of a service have in a forecast: those of one node, or a copy on each.
+pub fn volume_note(view: &View, service: &Service) -> Option<String> {
+    let (name, replicas) = (&service.spec.name, service.spec.replicas()?.min(ADDED_TASKS_MAX));
+    if view.node_count() < 2 || !view.binds_replicas(&service.spec) {
+        return None;
+    }
     let mut own = view
         .volume_bindings()
         .filter(|binding| binding.copies.values().any(|copy| copy.replicas.contains_key(name)));

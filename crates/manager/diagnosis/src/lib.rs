@@ -41,7 +41,8 @@ mod update;
 mod volume;
 
 pub use capacity::{
-    PlacementLimit, capacity_warnings, placement_limit, unreachable_maximum_warning, volume_note,
+    PlacementLimit, capacity_warnings, placement_limit, scaling_note, unreachable_maximum_warning,
+    volume_note,
 };
 pub use dependency::stopped_dependency_warning;
 pub use engine::{Engine, Input, explain, problems};

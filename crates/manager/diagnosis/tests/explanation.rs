@@ -267,7 +267,7 @@ fn scaling_says_which_copies_of_a_volume_the_replicas_get() {
             "cluster production | node a volume=data:x | node b | bound data a:x=web.1 | web {words}"
         ));
 
-        let note = diagnosis::volume_note(&view, view.service_by_name("web").unwrap(), NOW);
+        let note = diagnosis::scaling_note(&view, view.service_by_name("web").unwrap(), NOW);
 
         assert_eq!(note.is_some(), expected.is_some(), "{words}: {note:?}");
         assert!(note.unwrap_or_default().contains(expected.unwrap_or_default()), "{words}");

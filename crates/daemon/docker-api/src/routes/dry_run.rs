@@ -116,6 +116,13 @@ fn forecast(applied: AppliedRequest, should_stop: &dyn Fn() -> bool) -> Vec<json
         warnings.entry(job.name).or_default().push(job.text);
     }
     let view = forecast.view;
+    for service in names.iter().filter_map(|name| view.service_by_name(name)) {
+        let task_count = before.tasks_of_service(service.id).filter(|task| task.is_live()).count();
+        if service.spec.replicas() > Some(task_count as u64) {
+            let note = diagnosis::volume_note(&view, service);
+            warnings.entry(service.spec.name.clone()).or_default().extend(note);
+        }
+    }
     let wait_reasons = diagnosis::waiting_services(&view, now);
     let mut result = |service: &Service| json::DryRunResult {
         warnings: warnings.remove(&service.spec.name).unwrap_or_default(),

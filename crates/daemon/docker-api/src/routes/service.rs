@@ -222,19 +222,23 @@ async fn update(
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
 }
 
-/// Returns the warnings about the places of replicas, after a write that keeps the tasks. The leader starts them meanwhile.
+/// Returns the warnings about the places of replicas after a write. The leader starts them meanwhile.
 pub(super) async fn capacity_warnings(control: &Control, before: &model::Service) -> Vec<String> {
     let (view, now) = (control.view(), json::Time::now().into());
-    let service = view.service(before.id).filter(|service| {
-        let may_wait = service.spec.replicas() > before.spec.replicas() || view.pending_task_count() > 0;
-        may_wait && service.spec_version == before.spec_version && service.spec.replicas() > Some(0)
-    });
-    let Some(service) = service.cloned() else { return Vec::new() };
+    let Some(service) = view.service(before.id).cloned() else { return Vec::new() };
     let has_grown = service.spec.replicas() > before.spec.replicas();
+    let keeps_tasks = service.spec_version == before.spec_version && service.spec.replicas() > Some(0);
+    let may_wait = keeps_tasks && (has_grown || view.pending_task_count() > 0);
+    if !has_grown && !may_wait {
+        return Vec::new();
+    }
     let warnings = move || {
-        let mut lines = diagnosis::capacity_warnings(&view, &service, now);
+        let mut lines = Vec::new();
+        if may_wait {
+            lines.extend(diagnosis::capacity_warnings(&view, &service, now));
+        }
         if has_grown {
-            lines.extend(diagnosis::volume_note(&view, &service, now));
+            lines.extend(diagnosis::scaling_note(&view, &service, now));
         }
         lines
     };
