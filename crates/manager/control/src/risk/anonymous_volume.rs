@@ -157,6 +157,9 @@ fn reports<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v MountReport> {
 
 fn lost_data(target: &str) -> RiskFinding {
     let text = format!("the next task does not get the data in the anonymous volume at {target}");
-    let remedy = format!("to keep it, give the service the label {}=slot", label::ANONYMOUS_VOLUMES.name);
+    let remedy = format!(
+        "give the service the label {}=slot to keep it, or =disposable",
+        label::ANONYMOUS_VOLUMES.name
+    );
     RiskFinding::new(Risk::AnonymousVolume, text, remedy)
 }
