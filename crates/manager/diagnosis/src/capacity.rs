@@ -138,20 +138,24 @@ pub fn volume_note(view: &View, service: &Service) -> Option<String> {
     if view.node_count() < 2 || !view.binds_replicas(&service.spec) {
         return None;
     }
-    let mut own = view
-        .volume_bindings()
-        .filter(|binding| binding.copies.values().any(|copy| copy.replicas.contains_key(name)));
-    let text = own.find_map(|binding| {
-        let nodes: Vec<_> = (1..=replicas as u32).filter_map(|slot| binding.node_of(name, slot)).collect();
-        let volume = describe_binding(&binding.name);
-        if nodes.len() < 2 {
-            None
-        } else if nodes.iter().all(|node| *node == nodes[0]) {
-            Some(format!("its replicas run on node {}, which has {volume}", view.node(nodes[0])?.name()))
-        } else {
-            Some(format!("its replicas get other files on each node in {volume}"))
+    let (mut common, mut separate, mut node) = (Vec::new(), Vec::new(), None);
+    for binding in view.volume_bindings() {
+        if binding.copies.values().all(|copy| !copy.replicas.contains_key(name)) {
+            continue;
         }
-    })?;
+        let nodes: Vec<_> = (1..=replicas as u32).filter_map(|slot| binding.node_of(name, slot)).collect();
+        if nodes.iter().any(|other| *other != nodes[0]) {
+            separate.push(describe_binding(&binding.name));
+        } else if nodes.len() > 1 {
+            common.push(describe_binding(&binding.name));
+            node = view.node(nodes[0]);
+        }
+    }
+    let text = if separate.is_empty() {
+        format!("its replicas run on node {}, which has {}", node?.name(), common.join(" and "))
+    } else {
+        format!("its replicas get other files on each node in {}", separate.join(" and "))
+    };
     Some(format!(
         "service {name}: {text}: to share files between nodes, keep them on NFS or in object storage"
     ))

@@ -32,7 +32,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
         let remedy = if is_slot_changed {
             "restore the former mounts and the setting for anonymous volumes"
         } else {
-            "restore the former mounts, or copy the data with `volume export` and `volume import`, and accept the risk"
+            "restore the former mounts, or copy the data with a dump or `volume export`, and accept the risk"
         };
         found.extend(
             change

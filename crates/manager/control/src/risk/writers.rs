@@ -53,8 +53,8 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             if is_new || facts.is_diagnosis && *sidecar == spec.name {
                 let remedy = format!(
                     "after a rename, remove the former service, as with `stack deploy --prune`; if {sidecar} runs \
-                     once, make it a replicated-job; if it is a sidecar, make its mount read-only, or give it the \
-                     label {}=two-writers",
+                     once, make it a replicated-job; if it is a sidecar, make its mount read-only, or give \
+                     {sidecar}, and not the database, the label {}=two-writers",
                     label::ACCEPT_RISKS.name
                 );
                 add(format!("service {} also writes to the database in {name}", other.name), &remedy, is_new);
