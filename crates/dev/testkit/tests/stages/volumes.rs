@@ -165,6 +165,19 @@ fn database_at_a_local_host_path_is_bound_where_it_runs() {
 }
 
 #[test]
+fn same_host_path_on_another_node_is_another_directory() {
+    let database = "cluster production | db bind=/data : 1→a running exclusive=/data local_databases=/data";
+    let copies = |cluster: &TestCluster| cluster.view.volume_binding("/data").unwrap().copies.len();
+
+    let reader = run(&format!("{database} | app bind=/data : 1→b running"), &["pass 1s"]);
+    let member = run(database, &["service app bind=/data where=node.hostname==b"]);
+
+    assert_eq!(copies(&reader), 1);
+    let recorded = member.view.volume_binding("/data").unwrap().databases[0].hostname_id;
+    assert_ne!(live_tasks(&member)[0].inherited().hostname_id, Some(recorded));
+}
+
+#[test]
 fn database_keeps_its_host_name_without_a_binding() {
     let state = "cluster production | app bind=/data : 1→a running exclusive=/data";
     let first = live_tasks(&run(state, &[]))[0].id;

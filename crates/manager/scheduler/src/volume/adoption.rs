@@ -57,11 +57,13 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
     // A job that has ended follows the services that share its directory, and a removed slot needs none.
     let has_left = task.desired_state == TaskState::Remove || task.is_job && task.status.state.is_terminal();
     if let Some(template) = view.template(task.template_id()).filter(|_| !has_left) {
+        let listed = service.spec.labels.extensions().host_directories.paths();
         for path in view.bound_directories(&service.spec, &template.task.container.mounts) {
-            if bindings
-                .get(&path)
-                .is_none_or(|binding| binding.node_of(replica.name(), replica.slot).is_none())
-            {
+            let binding = bindings.get(&path);
+            // Without a label, only a database makes a copy. A reader on another node has an unrelated directory.
+            let is_copy =
+                listed.contains(&path) || binding.is_some_and(|it| it.copies.contains_key(&node.id));
+            if is_copy && binding.is_none_or(|it| it.node_of(replica.name(), replica.slot).is_none()) {
                 bindings.adopt_directory(&path, replica, node.id);
             }
         }
@@ -90,13 +92,16 @@ fn adopt(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<
 fn adopt_databases(bindings: &mut Bindings<'_>, service: &Service, task: &Task) -> Option<()> {
     let view = bindings.view();
     let (node, template) = (task.node?, view.template(task.template_id())?);
+    let replica = Replica::of(service, task.slot);
+    let listed = &service.spec.labels.extensions().host_directories;
     for target in &task.status.mounts.as_ref()?.local_databases {
         if task.is_live()
             && let Some(mount) = template.mount_at(target)
             && let Some(path) = mount.host_path()
-            && view.bound_directories(&service.spec, std::slice::from_ref(mount)).is_empty()
+            && listed.mounted_by(std::slice::from_ref(mount)).is_empty()
+            && bindings.get(path).is_none_or(|it| it.node_of(replica.name(), replica.slot).is_none())
         {
-            bindings.adopt_directory(path, Replica::of(service, task.slot), node);
+            bindings.adopt_directory(path, replica, node);
         }
     }
     Some(())

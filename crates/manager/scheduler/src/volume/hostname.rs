@@ -1,6 +1,8 @@
 //! The host names of databases, which bindings keep while no task exists.
 
-use model::{BoundDatabase, FormatVersion, Mount, Service, ServiceSpec, Task, TaskId, VolumeBinding};
+use model::{
+    BoundDatabase, FormatVersion, Mount, Service, ServiceSpec, Task, TaskId, VolumeBinding, is_host_directory,
+};
 use store::View;
 
 use super::Bindings;
@@ -38,8 +40,19 @@ pub fn bound_hostname_id(view: &View, service: &Service, slot: u32) -> Option<Ta
     let template = view.template(service.template_id())?;
     view.mounts_of(&service.spec).filter(|mount| !mount.read_only).find_map(|mount| {
         let name = binding_name(view, &service.spec, template, mount, slot)?;
-        find(view.volume_binding(&name)?, mount, slot)
+        let binding = view.volume_binding(&name)?;
+        if is_host_directory(&name) && has_other_database(view, binding, service) {
+            return None;
+        }
+        find(binding, mount, slot)
     })
+}
+
+/// Returns `true` if the recorded host name may be that of another database, which has the same path on its own node.
+fn has_other_database(view: &View, binding: &VolumeBinding, service: &Service) -> bool {
+    let users = Vec::from_iter(binding.copies.values().flat_map(|copy| copy.replicas.keys()));
+    let is_taken = users.iter().any(|name| view.service_by_name(name).is_some());
+    binding.copies.len() > 1 || is_taken && !users.contains(&&service.spec.name)
 }
 
 fn find(binding: &VolumeBinding, mount: &Mount, slot: u32) -> Option<TaskId> {
