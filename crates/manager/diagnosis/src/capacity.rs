@@ -140,7 +140,9 @@ pub fn volume_note(view: &View, service: &Service) -> Option<String> {
     }
     let (mut common, mut separate, mut node) = (Vec::new(), Vec::new(), None);
     for binding in view.volume_bindings() {
-        if binding.copies.values().all(|copy| !copy.replicas.contains_key(name)) {
+        let slots = binding.copies.values().filter_map(|copy| copy.replicas.get(name));
+        // The advice to share its files would harm a database.
+        if slots.map(BTreeSet::len).sum::<usize>() < 2 || !binding.databases.is_empty() {
             continue;
         }
         let nodes: Vec<_> = (1..=replicas as u32).filter_map(|slot| binding.node_of(name, slot)).collect();

@@ -41,7 +41,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
 }
 
 /// Returns the targets of the databases of a service. Its slot volume knows one even after the service was removed.
-fn databases<'v>(view: &'v View, spec: &ServiceSpec) -> BTreeSet<&'v String> {
+pub(super) fn databases<'v>(view: &'v View, spec: &ServiceSpec) -> BTreeSet<&'v String> {
     let reported = reports(view, spec).into_iter().flat_map(|report| &report.exclusive);
     let binding =
         view.volume_binding(&slot_volume_name(&spec.name, 1)).filter(|_| view.has_implicit_slot_volume(spec));
@@ -158,7 +158,7 @@ fn reports<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v MountReport> {
 fn lost_data(target: &str) -> RiskFinding {
     let text = format!("the next task does not get the data in the anonymous volume at {target}");
     let remedy = format!(
-        "give the service the label {}=slot to keep it, or =disposable",
+        "give the service the label {}=slot to keep it, or =disposable to discard it",
         label::ANONYMOUS_VOLUMES.name
     );
     RiskFinding::new(Risk::AnonymousVolume, text, remedy)

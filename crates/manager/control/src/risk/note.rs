@@ -6,7 +6,7 @@ use model::{DockerPath, Mount, Node, ProjectArchive, Risk, RiskFinding, ServiceS
 use store::View;
 
 use super::directory::binds;
-use super::volume::{allows_several_nodes, matches_constraints};
+use super::volume::{allows_several_nodes, is_moved, matches_constraints};
 use super::{
     OpenRisk, RiskFacts, UnpushedBuild, anonymous_volume, compare_with_stored, current_spec, postgres,
     project_mount, rollback, schedule, without_accepted, writers,
@@ -26,6 +26,7 @@ const RULES: [Rule; 6] =
 pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
     let mut of_change = Vec::from_iter(facts.unpushed_builds.iter().map(outdated_image));
     of_change.extend(anonymous_volume::note(view, spec, facts));
+    of_change.extend(moved_volumes(view, spec));
     of_change.extend(postgres::note(view, spec));
     of_change.extend(replaced_archives(view, spec));
     of_change.extend(schedule::note(view, spec, facts));
@@ -47,6 +48,17 @@ fn outdated_image(UnpushedBuild { tag, node }: &UnpushedBuild) -> RiskFinding {
     let text = format!("{tag} was built on {node}, not pushed, and the service may get another image");
     let remedy = format!("run `drover push {tag}` on {node}, and deploy it again");
     RiskFinding::new(Risk::OutdatedImage, text, remedy)
+}
+
+/// Reports shared volumes that get another target. For a database, that is a risk.
+fn moved_volumes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
+    let current = current_spec(view, spec)?;
+    let mut moved =
+        current.mounts().filter(|mount| mount.named_volume().is_some() && !mount.target.is_empty());
+    let Mount { source, target, .. } =
+        moved.find(|mount| is_moved(mount, spec) && !writers::is_exclusive(view, current, mount))?;
+    let text = format!("the data of volume {source} is no longer at {target}");
+    Some(RiskFinding::new(Risk::AbandonedData, text, "make sure that the program uses the new path"))
 }
 
 /// Reports bind mounts that replace uploaded files, as `docker stack deploy` sends them for relative paths.

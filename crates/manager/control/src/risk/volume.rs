@@ -132,16 +132,14 @@ impl SpecChange<'_> {
                 let is_at_target =
                     |volume: VolumeName<'_>| covers(volume.mount, before.mount) && volume.matches(node, name);
                 // Only a database is known to start empty if its files appear at another path.
-                let is_moved = || {
-                    self.spec.mounts().any(|mount| mount.is_same_directory(before.mount))
-                        && !is_exclusive(self.view, current, before.mount)
-                };
+                let is_harmless =
+                    || is_moved(before.mount, self.spec) && !is_exclusive(self.view, current, before.mount);
                 if find(self.spec).is_none() {
                     if !leaves_to_others(self.view, self.spec, before.mount) {
                         problems
                             .push(format!("the data of volume {name} on node {node_name} is left behind"));
                     }
-                } else if !VolumeName::all(self.view, self.spec).any(is_at_target) && !is_moved() {
+                } else if !VolumeName::all(self.view, self.spec).any(is_at_target) && !is_harmless() {
                     let keeps_part = VolumeName::all(self.view, self.spec)
                         .any(|volume| covers(before.mount, volume.mount) && volume.matches(node, name));
                     problems.push(match keeps_part {
@@ -208,6 +206,12 @@ impl SpecChange<'_> {
             short_list(copies)?
         ))
     }
+}
+
+/// Returns `true` if a spec has the directory of an earlier mount elsewhere, and nothing at its target.
+pub(super) fn is_moved(earlier: &Mount, spec: &ServiceSpec) -> bool {
+    spec.mounts().any(|mount| mount.is_same_directory(earlier))
+        && spec.mounts().all(|mount| mount.target != earlier.target)
 }
 
 /// Returns `true` if a mount shows all files of another mount of the same volume, at the same paths.

@@ -36,8 +36,11 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             let is_new = former.is_none_or(|it| {
                 replicas_max(it) < replicas_max(spec) || !directory.has_several_replicas(it)
             });
-            let remedy =
-                "keep one replica; a database that replicates itself needs --replicas-max-per-node 1";
+            let remedy = if directory.mount.is_network_volume() {
+                "keep one replica"
+            } else {
+                "keep one replica; with a limit of one per node, each further one starts an empty database"
+            };
             add(format!("several replicas write to the database in {name}"), remedy, is_new);
         }
         if has_start_first(spec) && !view.protects_volumes() {

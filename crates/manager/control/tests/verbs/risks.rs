@@ -427,6 +427,10 @@ fn postgres_18_must_not_start_beside_the_database_of_an_earlier_version() {
     for (next, count) in [(server("18.1-alpine"), 1), (server("17.6"), 0), (with_pgdata, 0)] {
         assert_eq!(control::risks(&view, &next, &facts).len(), count, "{next:?}");
     }
+    let path = "/var/lib/postgresql/data";
+    let anonymous =
+        production(&format!("db image=postgres:17 : 1→a running anonymous={path} exclusive={path}"));
+    assert_eq!(new_risks(&anonymous, "db image=postgres:18"), "abandoned-data");
 }
 
 #[test]

@@ -199,9 +199,9 @@ fn update_that_separates_a_replica_from_its_data_gets_a_warning() {
     check_warning(&view, &spec("db"), Some("the data of volume data on node a is left behind"));
     let mut moved = spec("db volume=data");
     moved.task.container.mounts[0].target = "/elsewhere".into();
-    check_warning(&view, &moved, None);
+    check_warning(&view, &moved, Some("service db: the data of volume data is no longer at /"));
     let database = notation::parse("node a volume=data:x | bound data a:x=db.1 | db volume=data image=redis");
-    check_warning(&database, &moved, Some("the data of volume data is no longer at /"));
+    check_warning(&database, &moved, Some("risk abandoned-data: the data of volume data is no longer at /"));
     check_warning(&view, &spec("db volume=data where=node.hostname==b"), Some("volume data stays on node a"));
     check_warning(&view, &spec("db volume=data where=node.hostname==a"), None);
 }
