@@ -141,12 +141,18 @@ pub fn volume_note(view: &View, service: &Service) -> Option<String> {
     let (mut common, mut separate, mut node) = (Vec::new(), Vec::new(), None);
     for binding in view.volume_bindings() {
         let slots = binding.copies.values().filter_map(|copy| copy.replicas.get(name));
-        // The advice to share its files would harm a database.
-        if slots.map(BTreeSet::len).sum::<usize>() < 2 || !binding.databases.is_empty() {
+        if slots.map(BTreeSet::len).sum::<usize>() < 2 {
             continue;
         }
         let nodes: Vec<_> = (1..=replicas as u32).filter_map(|slot| binding.node_of(name, slot)).collect();
-        if nodes.iter().any(|other| *other != nodes[0]) {
+        let is_spread = nodes.iter().any(|other| *other != nodes[0]);
+        // The advice to share its files would harm a database.
+        if !binding.databases.is_empty() {
+            let volume = describe_binding(&binding.name);
+            return is_spread.then(|| {
+                format!("service {name}: each node has its own database in {volume}, which starts empty")
+            });
+        } else if is_spread {
             separate.push(describe_binding(&binding.name));
         } else if nodes.len() > 1 {
             common.push(describe_binding(&binding.name));

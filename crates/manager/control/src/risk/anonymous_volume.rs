@@ -53,7 +53,7 @@ pub(super) fn databases<'v>(view: &'v View, spec: &ServiceSpec) -> BTreeSet<&'v 
     reported.chain(bound.filter(|target| !is_replaced(target))).collect()
 }
 
-fn is_anonymous(spec: &ServiceSpec, target: &String) -> bool {
+pub(super) fn is_anonymous(spec: &ServiceSpec, target: &String) -> bool {
     spec.anonymous_targets(std::slice::from_ref(target)).contains(target)
 }
 

@@ -78,6 +78,10 @@ fn abandoned(view: &View, spec: &ServiceSpec, path: &str) -> Option<RiskFinding>
             "the replica may start without the data of directory {path} on node {}",
             node_name(view, *node)
         );
-        RiskFinding::new(Risk::AbandonedData, text, "restore the former mounts and labels")
+        RiskFinding::new(
+            Risk::AbandonedData,
+            text,
+            "restore the former mounts and labels, or copy the files and accept the risk",
+        )
     })
 }

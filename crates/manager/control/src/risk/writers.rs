@@ -6,6 +6,7 @@ use model::{
 };
 use store::View;
 
+use super::anonymous_volume::is_anonymous;
 use super::volume::matches_constraints;
 use super::{OpenRisk, RiskFacts, accepts, current_spec, replaces_tasks};
 use crate::volume_name::short_list;
@@ -129,7 +130,9 @@ pub fn renamed_database(view: &View, spec: &ServiceSpec, deployed: &[String]) ->
         for mount in view.mounts_of(former).filter(|mount| is_written(mount)) {
             let (name, is_replaced) = if mount.target.is_empty() {
                 let name = model::slot_volume_name(&former.name, 1);
-                let has_database = view.volume_binding(&name).is_some_and(|it| !it.databases.is_empty());
+                let mut databases = view.volume_binding(&name).into_iter().flat_map(|it| &it.databases);
+                // A named volume may have taken the place of that database.
+                let has_database = databases.any(|it| is_anonymous(former, &it.target));
                 (name, has_database && image(spec) == image(former) && !view.has_implicit_slot_volume(spec))
             } else {
                 let has_other =

@@ -546,6 +546,8 @@ fn renamed_database_must_not_start_empty() {
 
         assert_eq!(found.is_some(), is_refused, "{former} {source} {deployed}");
     }
+    let copied = with_bound_database("db.1.anonymous", "db stack=s volume=data");
+    assert_eq!(control::renamed_database(&copied, &spec("postgres stack=s volume=data"), &[]), None);
 }
 
 pub fn with_mount_option(words: &str, name: &str, value: &str) -> ServiceSpec {
