@@ -163,8 +163,9 @@ pub(super) async fn report(
     Name(id): Name,
     Json(request): Json<json::ReportedRisks>,
 ) -> RouteResult {
-    let found = request.found.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>()?;
-    app.control()?.report_risks(&id, &found).await?;
+    let [found, ended] = [request.found, request.ended]
+        .map(|risks| risks.into_iter().map(RiskFinding::try_from).collect::<Result<Vec<_>, _>>());
+    app.control()?.report_risks(&id, &found?, &ended?).await?;
     if !request.abandoned.is_empty() {
         app.control()?.report_abandoned(&id, &request.abandoned).await?;
     }

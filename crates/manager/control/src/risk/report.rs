@@ -26,13 +26,23 @@ impl Control {
         updated.await.map(drop)
     }
 
-    /// Records risks of the requested spec of a service. Its tasks do not change.
-    pub async fn report_risks(&self, name: &str, found: &[RiskFinding]) -> Result<(), Error> {
-        self.proposer.update(|view: &View| changes(view, name, found)).await.map(|_| ())
+    /// Records risks of the requested spec of a service, and removes those that have ended. Its tasks do not change.
+    pub async fn report_risks(
+        &self,
+        name: &str,
+        found: &[RiskFinding],
+        ended: &[RiskFinding],
+    ) -> Result<(), Error> {
+        self.proposer.update(|view: &View| changes(view, name, found, ended)).await.map(|_| ())
     }
 }
 
-fn changes(view: &View, name: &str, found: &[RiskFinding]) -> Result<Vec<Change>, Error> {
+fn changes(
+    view: &View,
+    name: &str,
+    found: &[RiskFinding],
+    ended: &[RiskFinding],
+) -> Result<Vec<Change>, Error> {
     if view.format() < label::ACCEPT_RISKS.since {
         return Err(Error::new(
             ErrorKind::FailedPrecondition,
@@ -40,6 +50,7 @@ fn changes(view: &View, name: &str, found: &[RiskFinding]) -> Result<Vec<Change>
         ));
     }
     let mut service = Service::clone(find::service(view, name)?);
+    service.recorded_risks.retain(|it| !ended.contains(&it.finding));
     for finding in found {
         if finding.text.len() + finding.remedy.len() > FINDING_BYTES_MAX {
             let text = format!("risk {} has more than {FINDING_BYTES_MAX} bytes", finding.risk);

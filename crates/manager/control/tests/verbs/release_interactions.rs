@@ -266,7 +266,7 @@ async fn report_of_risks_leaves_a_queued_release_unchanged() {
     let id = release(&cluster, &shop("v3", "v3 x2")).await;
     let before = cluster.manager.view();
 
-    cluster.manager.control.report_risks("web", &[]).await.unwrap();
+    cluster.manager.control.report_risks("web", &[], &[]).await.unwrap();
 
     assert_eq!(cluster.manager.view().release(id), before.release(id));
 }

@@ -70,7 +70,7 @@ async fn risk_of_a_client_stays_until_its_settings_change() {
     let found = [Risk::AbandonedData, Risk::OutdatedImage]
         .map(|risk| model::RiskFinding::new(risk, "text", "remedy"));
 
-    cluster.control.report_risks("db", &found).await.unwrap();
+    cluster.control.report_risks("db", &found, &[]).await.unwrap();
     update(&cluster, spec("db image=other")).await.unwrap();
     assert_eq!(open(&cluster), [Risk::AbandonedData]);
 
@@ -306,8 +306,8 @@ async fn reported_risks_are_bounded() {
     let finding = |bytes: usize| model::RiskFinding::new(Risk::AbandonedData, "a".repeat(bytes), "");
     let many: Vec<_> = (2000..=2048).map(finding).collect();
 
-    cluster.control.report_risks("db", &[finding(2049)]).await.unwrap_err();
-    cluster.control.report_risks("db", &many).await.unwrap();
+    cluster.control.report_risks("db", &[finding(2049)], &[]).await.unwrap_err();
+    cluster.control.report_risks("db", &many, &[]).await.unwrap();
 
     assert_eq!(cluster.service("db").recorded_risks.len(), 32);
 }
