@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use rustic_core::{
-    CheckOptions, CheckResults, FileType, Id, LimitOption, PruneOptions, ReadSubsetOption,
-    RepairIndexOptions, TreeId,
+    CheckOptions, CheckResults, FileType, Id, LimitOption, PruneOptions, RepairIndexOptions, TreeId,
 };
 
 use super::backend::{CONFIG, path};
@@ -82,8 +81,6 @@ fn check_once(repository: &OpenRepository, subset: Subset) -> Result<(), Error> 
     for (id, _) in backend.files(FileType::Key)? {
         backend.read_verified(FileType::Key, &id)?;
     }
-    let subset = ReadSubsetOption::IdSubSet((subset.index, subset.count.max(1)));
-    let options = CheckOptions::default().read_data(true).read_data_subset(subset);
     let mut roots = trees(repository)?;
     // Another repair would not bring back what these lack. An inspection names them.
     if is_repaired(repository)?
@@ -91,11 +88,25 @@ fn check_once(repository: &OpenRepository, subset: Subset) -> Result<(), Error> 
     {
         roots.retain(|root| trees.is_complete(*root));
     }
-    for finding in repository.rustic.check_with_trees(options, roots)?.0 {
+    for finding in repository.rustic.check_with_trees(CheckOptions::default(), roots)?.0 {
         let detail = summarize(&finding.1.to_string());
         // The type that distinguishes warnings from errors is private.
         if CheckResults(vec![finding]).is_ok().is_err() {
             return Err(Error::damaged(format!("{name}: {detail}")));
+        }
+    }
+    read_packs(repository, subset)
+}
+
+/// Compares the packs of a subset with their names, which are the hashes of their content.
+///
+/// `rustic_core` can read them as part of its check, but then panics unless its threads that load trees end within 100 ms.
+fn read_packs(repository: &OpenRepository, subset: Subset) -> Result<(), Error> {
+    let count = subset.count.max(1);
+    for (id, _) in repository.backend.files(FileType::Pack)? {
+        if id.as_u32() % count == subset.index % count {
+            // The check has found all packs of the index. A prune or a failed backup may remove others.
+            optional(repository.backend.read_verified(FileType::Pack, &id))?;
         }
     }
     Ok(())
