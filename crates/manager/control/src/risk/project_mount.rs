@@ -1,14 +1,13 @@
 //! The check that each mount of a project gets the data of its path.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use engine_json::{DeploymentFacts, DirectoryFacts, MountFacts, PathKind};
 use model::{Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 use super::OpenRisk;
-use crate::stack_record::stack_record;
 use crate::volume_binding::node_name;
 use crate::volume_name::short_list;
 
@@ -42,14 +41,12 @@ pub(super) fn check(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) ->
         let own = [
             check.second_location(),
             check.newer_files(),
-            check.outside(),
             check.foreign_writer(),
             check.unbound_file(),
             check.missing_directory(),
         ];
         let open = |finding: RiskFinding| OpenRisk { finding, is_new: !mount.is_running };
         notes.extend(own.into_iter().flatten().map(open));
-        risks.extend(check.unnamed_writer().map(open));
         let list = if mount.different.is_empty() { &mut notes } else { &mut risks };
         list.extend(check.unused_content().map(open));
         for directory in facts.directories.iter().filter(|it| uses(mount, it)) {
@@ -144,46 +141,6 @@ impl Check<'_> {
                 "to get only those, set `bind: {x-ship: true}` on this mount",
             )
         })
-    }
-
-    fn outside(&self) -> Option<RiskFinding> {
-        let (name, volume) = (&self.mount.source, volume(self.mount)?);
-        (name.starts_with("../") && !self.mount.is_read_only && !self.mount.is_explicit).then(|| {
-            missing(
-                format!("{name} is the volume {volume}, which other stacks that mount this path do not get"),
-                "share a volume with a `name`, or confirm it with `bind: {x-ship: true}`",
-            )
-        })
-    }
-
-    /// Reports a host path of a service outside of the files that may overlap the source in another checkout.
-    fn unnamed_writer(&self) -> Option<RiskFinding> {
-        let (mount, name) = (self.mount, &self.mount.source);
-        if mount.is_running || !mount.is_relative || self.facts.host_data.is_empty() {
-            return None;
-        }
-        let suffix: PathBuf = name.split('/').filter(|it| !matches!(*it, "." | ".." | "~")).collect();
-        let path = stack_record(self.view, self.spec.stack()?).paths.into_iter().find(|path| {
-            let host = Path::new(&path.location);
-            let is_alike = suffix.ancestors().any(|it| it.file_name().is_some() && host.ends_with(it))
-                || suffix.file_name().is_some() && host.ancestors().any(|it| it.ends_with(&suffix));
-            is_alike
-                && path.source.is_empty()
-                && !path.is_abandoned
-                && self.facts.host_data.contains(&path.location)
-                && !self.facts.services.contains(&path.service)
-                && self.view.service_by_name(&path.service).is_some()
-                && !host_path(mount).is_some_and(|it| overlaps(it, &path.location))
-        })?;
-        let text = format!(
-            "{name} does not get what a service that is not in the files writes to {}",
-            path.location
-        );
-        Some(RiskFinding::new(
-            Risk::AbandonedData,
-            text,
-            "add that service to the files, or mount the absolute path",
-        ))
     }
 
     /// Reports a read-only mount that does not get a host directory which another stack has bound.

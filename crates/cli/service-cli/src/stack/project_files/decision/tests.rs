@@ -291,7 +291,7 @@ fn data_in_a_host_path_that_a_service_may_not_get_is_a_risk() {
         ("e volume=/p/d", "volume:/p/d", "has written to the volume s_d-"),
         ("d", "volume:/p/d/x", "mount ./d/x without"),
         ("x", "a:/old/d bound:/old/d", "has written to the host path /old/d"),
-        ("/shared missing", "", "other stacks"),
+        ("/shared missing", "", "is not a host path"),
         ("e binds=/p/d", "a:/p/d=rows", "has written to the host path /p/d"),
     ] {
         assert_risk(&facts(mounts, cluster), expected, mounts);
@@ -360,8 +360,7 @@ fn writer_that_is_not_in_the_files_is_checked() {
         ("d db binds=/p/d | d ro", bound, ""),
         ("d db binds=/p/d | d ro global", bound, "only its tasks on one node"),
         ("d db binds=/p/d | d ro on-b", bound, "constraints exclude"),
-        ("x db binds=/old/d | d", "a:/old/d=rows", "writes to /old/d"),
-        ("x db binds=/old/x | d", "a:/old/x=rows", ""),
+        ("x db binds=/old/d | d", "a:/old/d=rows", ""),
     ] {
         let mut facts = facts(mounts, cluster);
         let writer = facts.sources.remove(0).mount.service;
