@@ -18,6 +18,8 @@ const LONG: &[&str] = &[
     "repair::elections::",
     "start::manual::whole_tutorial",
     "operate::node_drain::ten_rounds",
+    "operate::upgrade::upgrade_and_rollback",
+    "swarm::swarm_import::switch::database_survives_killed",
     "operate::planned_restart::single_manager",
     "storage::postgres_faults::",
     "operate::provisioning::lost_server",
