@@ -172,6 +172,21 @@ fn early_probes_count_only_if_they_succeed() {
 }
 
 #[test]
+fn early_probes_begin_once_an_exposed_port_accepts_clients() {
+    let lab = start("init-server", 0);
+    lab.drover("m1", "commit --change 'EXPOSE 80' client localhost:5000/exposed").success();
+    // The check passes at any time, and notes whether the server has been started by then.
+    let health = "--health-interval 1h --health-cmd '[ -e /started ] || touch /too-early'";
+    let program = "localhost:5000/exposed sh -c 'sleep 2; touch /started; exec httpd -f -p 80'";
+
+    let service = Service::create(&lab, "m1", "db", &format!("--no-resolve-image --init {health} {program}"));
+
+    service.wait_until_running(1);
+    let files = lab.drover("m1", &format!("exec {} ls /", newest_container(&lab, "db"))).success();
+    assert!(files.contains("started") && !files.contains("too-early"), "{files}");
+}
+
+#[test]
 fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothing() {
     let lab = start("pauses", 1);
     let common = "--constraint node.hostname==m1 --label drover.drain.timeout=1h \

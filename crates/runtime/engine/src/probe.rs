@@ -18,7 +18,7 @@ use crate::events::Action;
 use crate::exec::{new_id, process_spec};
 use crate::record::Origin;
 use crate::table::ContainerEntry;
-use crate::{Engine, Error};
+use crate::{ContainerId, Engine, Error};
 use overload::OverloadDetector;
 
 /// The time for a killed probe to exit, and for the last output of an exited one.
@@ -133,7 +133,7 @@ impl Engine {
                 return None;
             }
             sleep_until(start).await;
-            if self.is_paused(&entry.id) {
+            if self.is_paused(&entry.id) || self.lacks_listener(&entry.id).await {
                 continue;
             }
             let check = ProbeConfig { timeout: check.timeout.min(due - start), ..check.clone() };
@@ -143,6 +143,18 @@ impl Engine {
             }
             last_probe = start.elapsed();
         }
+    }
+
+    /// Returns `true` if a container exposes ports, and none of them accepts clients yet. The images of PostgreSQL and MySQL
+    /// first run a server without TCP, which passes their usual checks, and which Docker's probes seldom meet.
+    async fn lacks_listener(&self, id: &ContainerId) -> bool {
+        let exposed = self.exposed_tcp_ports(id).unwrap_or_default();
+        if exposed.is_empty() {
+            return false;
+        }
+        let listening =
+            self.network().container_sockets(id).await.and_then(|sockets| sockets.listening_ports());
+        listening.is_ok_and(|listening| !exposed.iter().any(|port| listening.contains(port)))
     }
 
     /// Runs a probe, and publishes its events.
