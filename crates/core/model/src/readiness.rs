@@ -1,10 +1,10 @@
-//! Readiness of tasks without a health check: the TCP ports that they should listen on, and those that they do.
+//! Readiness of tasks: the TCP ports that they should listen on, and those that they do.
 
 use std::time::Duration;
 
 use crate::{Protocol, ServiceSpec, Task, TaskState};
 
-/// The time that a running task has to open its target ports. An update then counts a task that lacks one as failed, and
+/// The time that a running task has to open its target ports. An update then counts a task that lacks them as failed, and
 /// the autoscaler takes a program that has opened none to have no server.
 pub const LISTEN_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
@@ -26,6 +26,11 @@ impl PortSet {
     /// Returns the ports that are in both sets.
     pub fn intersection(&self, other: &Self) -> Self {
         self.iter().filter(|port| other.0.contains(port)).collect()
+    }
+
+    /// Returns the ports that are in either set.
+    pub fn union(&self, other: &Self) -> Self {
+        self.iter().chain(other.iter()).collect()
     }
 
     /// Returns `true` if a port is in both sets.
@@ -73,7 +78,7 @@ pub struct ExpectedPorts {
 pub struct Listeners {
     /// The ports that accept connections from other containers, known or not.
     pub open: PortSet,
-    /// The known ports that do not. Empty with a health check, which decides instead.
+    /// The known ports that do not. Empty with a health check: see [`Task::closed_ports`].
     pub closed: PortSet,
 }
 
@@ -90,19 +95,36 @@ impl Task {
 
     /// Returns the required ports that the task has not opened.
     pub fn awaited_ports(&self) -> PortSet {
-        let both = self.expected_ports.as_ref().zip(self.status.listeners.as_ref());
-        both.map(|(ports, listeners)| listeners.closed.intersection(&ports.required)).unwrap_or_default()
+        let ports = self.expected_ports.as_ref().filter(|ports| !ports.required.is_empty());
+        ports.map(|ports| self.closed_ports().intersection(&ports.required)).unwrap_or_default()
+    }
+
+    /// Returns the ports for which the task can be made to wait. With a health check, these are only its closed target
+    /// ports: a check over loopback passes although no client can connect.
+    pub fn closed_ports(&self) -> PortSet {
+        let Some(listeners) = &self.status.listeners else { return PortSet::default() };
+        let targets = self.expected_ports.iter().flat_map(|ports| ports.targets.iter());
+        let closed_targets = targets.filter(|port| !listeners.open.0.contains(port));
+        listeners.closed.iter().chain(closed_targets).collect()
     }
 }
 
 impl ServiceSpec {
     /// Returns the TCP ports of the containers that published ports, routes and balanced requests lead to.
     pub fn target_ports(&self) -> PortSet {
+        self.published_targets().union(&self.routed_targets())
+    }
+
+    /// Returns the TCP ports of the containers that published ports lead to.
+    pub fn published_targets(&self) -> PortSet {
         let published = self.endpoint.ports.iter().filter(|port| port.protocol == Protocol::Tcp);
+        published.map(|port| port.target).collect()
+    }
+
+    /// Returns the ports of the containers that routes and balanced requests lead to.
+    pub fn routed_targets(&self) -> PortSet {
         let balanced = self.labels.extensions().traffic.balanced_ports.iter().copied();
-        let routes = self.routes();
-        let routed = routes.iter().map(|route| route.port);
-        published.map(|port| port.target).chain(routed).chain(balanced).collect()
+        self.routes().iter().map(|route| route.port).chain(balanced).collect()
     }
 }
 

@@ -5,7 +5,7 @@
 
 use image_reference::Digest;
 
-use crate::{Meta, RegistryAuth, RevisionState, STACK_LABEL, ServiceId, ServiceSpec, Timestamp};
+use crate::{Meta, PortSet, RegistryAuth, RevisionState, STACK_LABEL, ServiceId, ServiceSpec, Timestamp};
 
 /// The key of a [`Revision`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -34,6 +34,8 @@ pub struct Revision {
     /// It never changes.
     pub spec: ServiceSpec,
     pub registry_auth: Option<RegistryAuth>,
+    /// The target ports on which its replicas have accepted connections. Empty below format 6.
+    pub served_ports: PortSet,
 }
 
 impl Revision {

@@ -112,7 +112,7 @@ pub struct ServiceSpec {
     pub task: TaskSpec,
     /// The configuration of rolling updates; absent means one task at a time, stop first, pause on failure.
     pub update: Option<UpdateConfig>,
-    /// The configuration of rollbacks; absent means the same defaults, with the order of `update`.
+    /// The configuration of rollbacks; absent means the same defaults, with the order, parallelism and monitor of `update`.
     pub rollback: Option<UpdateConfig>,
     pub endpoint: EndpointSpec,
 }

@@ -1,9 +1,10 @@
 //! What must hold at every step. A violation is a panic, which ends the run.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use control::Control;
-use model::{Mode, NodeId, SecretKind, TaskId, UpdateOrder};
+use model::{Mode, NodeId, SecretKind, Task, TaskId, TaskState, UpdateOrder};
 use store::View;
 use tokio::sync::watch;
 use wire::assignment::{AssignmentItem, AssignmentItems, ItemKey};
@@ -102,7 +103,11 @@ fn check_slots(history: &History, view: &View) {
         let is_start_first =
             service.spec.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst);
         let mut live_counts = BTreeMap::new();
-        for task in view.tasks_of_service(service.id).filter(|task| task.is_live()) {
+        // A successor is prepared beside the replica for whose place it waits.
+        let may_run = |task: &&Arc<Task>| {
+            task.is_live() && (task.desired_state >= TaskState::Running || !service.is_rolling_out())
+        };
+        for task in view.tasks_of_service(service.id).filter(may_run) {
             let slot = (task.slot, task.node.filter(|_| service.spec.mode == Mode::Global));
             let count: &mut u32 = live_counts.entry(slot).or_default();
             *count += 1;

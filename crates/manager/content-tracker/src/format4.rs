@@ -119,6 +119,7 @@ mod tests {
                 state: model::RevisionState::Succeeded,
                 spec: service.spec.clone(),
                 registry_auth: None,
+                served_ports: Default::default(),
             };
             revision.spec.task.container.image.clone_from(&name);
             view.apply_unchecked(&Change::Put(revision.into()));

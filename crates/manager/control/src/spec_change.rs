@@ -1,8 +1,8 @@
 //! The effect of a valid spec on its service: versions, revisions, rollback targets, and whether the update has to wait.
 
 use model::{
-    Mode, PendingUpdate, RevisionState, Service, ServiceSpec, SpecVersion, TaskSpec, Tuning, UpdateState,
-    UpdateStatus,
+    Mode, PendingUpdate, RevisionState, Service, ServiceSpec, SpecVersion, TaskSpec, Timestamp, Tuning,
+    UpdateState, UpdateStatus,
 };
 use orchestrator::revision;
 use store::{Change, View};
@@ -48,7 +48,7 @@ impl Control {
         next.hold.take_if(|_| blockers.is_empty());
         // Each update of a job runs it again, and each run has its own version.
         if !spec.mode.is_job() && has_same_tasks(&spec, &service.spec) {
-            keep_version(view, &mut next, spec, kind);
+            keep_version(view, &mut next, spec, kind, self.proposer.now());
             return Ok(self.changes(view, service, next, kind));
         }
         // The time of the log, with which those of tasks and templates are compared.
@@ -213,10 +213,10 @@ fn with_tasks_of(before: &ServiceSpec, after: &ServiceSpec) -> ServiceSpec {
 }
 
 /// Applies a spec that replaces no tasks.
-fn keep_version(view: &View, service: &mut Service, spec: ServiceSpec, kind: WriteKind) {
+fn keep_version(view: &View, service: &mut Service, spec: ServiceSpec, kind: WriteKind, now: Timestamp) {
     let is_updating =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating);
-    let is_retry = kind == WriteKind::Attempt && revision::needs_retry(view, service);
+    let is_retry = kind == WriteKind::Attempt && revision::needs_retry(view, service, now);
     // Scaling is the first reaction to a version that misbehaves, and must not resume its update.
     let keeps_status = service.is_rolling_out() && is_tuning(&service.spec, &spec) && !is_retry
         || is_updating && spec.update == service.spec.update;

@@ -245,13 +245,14 @@ fn sources(spec: &ServiceSpec, port: u16) -> impl Iterator<Item = (&'static str,
 pub(crate) fn listen_help(spec: &ServiceSpec, awaited: &PortSet) -> String {
     let settings: BTreeSet<_> = awaited.iter().flat_map(|port| sources(spec, port)).map(|it| it.1).collect();
     let settings = Vec::from_iter(settings);
-    let other_port = match settings.is_empty() {
-        true => String::new(),
-        false => format!("If it listens on another port, correct {}. ", settings.join(" and ")),
+    let alternative = match settings.is_empty() {
+        true => {
+            "if it is not meant to listen there, a health check (--health-cmd) decides instead".to_owned()
+        }
+        false => format!("if it listens on another port or on none, correct {}", settings.join(" and ")),
     };
     format!(
-        "drover service logs {} shows its output. {other_port}It must listen on 0.0.0.0, not on 127.0.0.1; if it is not \
-         meant to listen there, a health check (--health-cmd) decides instead",
+        "drover service logs {} shows its output. It must listen on 0.0.0.0, not on 127.0.0.1; {alternative}",
         spec.name
     )
 }

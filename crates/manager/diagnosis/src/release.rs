@@ -68,6 +68,7 @@ mod tests {
             state,
             spec: service.spec.clone(),
             registry_auth: None,
+            served_ports: Default::default(),
         };
         view.apply_unchecked(&Change::Put(revision.into()));
         view.apply_unchecked(&Change::Put(service.into()));

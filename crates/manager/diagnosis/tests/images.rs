@@ -96,6 +96,7 @@ fn lost_image_of_a_revision_is_a_problem() {
         state: model::RevisionState::RollingOut,
         spec: model::ServiceSpec::clone(&service.spec),
         registry_auth: None,
+        served_ports: Default::default(),
     };
     revision.spec.task.container.image = "old:1".into();
     let image = KeptImage { last_holders: vec!["c".into()], ..KeptImage::new("old:1", service.id).unwrap() };

@@ -62,6 +62,7 @@ fn revision(service: &Service, number: u32, action: RevisionAction) -> Revision 
         state: RevisionState::Succeeded,
         spec: service.spec.clone(),
         registry_auth: None,
+        served_ports: Default::default(),
     }
 }
 

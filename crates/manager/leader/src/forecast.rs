@@ -56,6 +56,8 @@ pub fn forecast(
     edit_update_configs(&mut view, |config| {
         config.delay = Duration::ZERO;
         config.monitor = Some(Duration::ZERO);
+        // A successor without a place stays in the result, instead of failing its update.
+        config.max_failure_ratio = 1.0;
     });
     pause_schedules(&mut view);
     let mut last_id = 0;
@@ -199,10 +201,9 @@ fn edit_update_configs(view: &mut View, edit: fn(&mut UpdateConfig)) {
     let services = view.services().filter(|service| !service.spec.mode.is_job());
     for mut service in services.map(|service| Service::clone(service)).collect::<Vec<_>>() {
         for spec in service.pending.iter_mut().map(|pending| &mut pending.spec).chain([&mut service.spec]) {
-            let update = spec.update.get_or_insert_default();
-            let default_rollback = UpdateConfig { order: update.order, ..UpdateConfig::default() };
-            edit(update);
-            edit(spec.rollback.get_or_insert(default_rollback));
+            spec.rollback = Some(orchestrator::rollback_config(spec));
+            spec.update.get_or_insert_default();
+            spec.update.iter_mut().chain(&mut spec.rollback).for_each(edit);
         }
         view.apply_unchecked(&Change::Put(service.into()));
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use model::{RestartPolicy, Service, ServiceId, Task, TaskId, TaskState, Timestamp, UpdateOrder};
 use store::View;
 
+use crate::rollout::Replacement;
 use crate::scope::Scope;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, Slots};
@@ -20,7 +21,11 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     for task in delayed_tasks(&service_plan.slots) {
         let key = service_plan.slots.key_of(&task);
         let slot = service_plan.slots.get(key).expect("the task is in this slot");
-        if awaited_predecessor(service_plan.view(), &service_plan.service, slot, &task).is_some() {
+        let is_held =
+            |old: &Arc<Task>| rollout::awaits_held_task(service_plan, Replacement { old, new: &task });
+        if awaited_predecessor(service_plan.view(), &service_plan.service, slot, &task).is_some()
+            || slot.before(task.id).iter().any(is_held)
+        {
             continue;
         }
         let start = delay_end(service_plan.view(), slot, &task);

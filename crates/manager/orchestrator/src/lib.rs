@@ -61,20 +61,22 @@ pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
-    needs_verdict, running_since, start_version,
+    needs_verdict, rollback_config, running_since, start_version,
 };
 use crate::scope::Scope;
 
 /// Plans the changes after which each service has its desired tasks.
 pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
-    let stopped = cutover::plan(draft, env);
+    // These are planned with all their slots, whatever has changed.
+    let mut whole = cutover::plan(draft, env);
+    whole.extend(rollout::services_with_held_tasks(draft.view()));
     let excess_tasks = overcommit::find_excess_tasks(draft.view(), touched);
     let mut services = affected_services(draft.view(), touched);
-    services.extend(&stopped);
+    services.extend(&whole);
     let waiting = dependencies::affected_waiting_services(draft.view(), &services);
     for id in services.difference(&waiting) {
         let scope =
-            touched.only_slots(*id).filter(|_| !stopped.contains(id)).map_or(Scope::All, Scope::Changed);
+            touched.only_slots(*id).filter(|_| !whole.contains(id)).map_or(Scope::All, Scope::Changed);
         plan_service(draft, *id, scope, &excess_tasks, env);
     }
     // Services that wait for dependencies come last, since the plans of other services may let them start.

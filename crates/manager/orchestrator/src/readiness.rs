@@ -1,17 +1,21 @@
-//! Readiness: the ports that a task without a health check has to listen on before it gets traffic.
+//! Readiness: the ports that a task has to listen on before it gets traffic. With a health check, only target ports count.
 //!
-//! Images expose and services publish ports that their programs never open. So a task waits only for the ports that
-//! ready replicas listen on: then there is evidence that the port is used, and a replica that can take the traffic.
-//! A service that scales from zero also waits without such a replica, since proxies hold its traffic.
+//! Images expose and services publish ports that their programs never open. So a task waits only for ports whose use is
+//! proven: ready replicas listen on them, or the revision before its update has served them.
+//! A service that scales from zero also waits without such evidence, since proxies hold its traffic.
 //!
-//! Only a target port can fail an update. Any other port delays it: the next version may not use that port.
+//! Only a task that is [unreachable](is_unreachable) can fail an update. Any other port delays it: the next version may not
+//! use that port.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{ExpectedPorts, Listeners, PortSet, Service, ServiceId, Task, TaskState, Timestamp, UpdateOrder};
+use model::{
+    ExpectedPorts, PortSet, Service, ServiceId, ServiceSpec, Task, TaskState, Timestamp, UpdateOrder,
+};
 use store::{Draft, ServiceExtent, Touched, View};
 
+use crate::revision::served_ports::before_update;
 use crate::rollout::{self, Replacement};
 use crate::scope::Scope;
 use crate::slots::Slot;
@@ -21,9 +25,9 @@ use crate::slots::Slot;
 const SAMPLE_SIZE: usize = 32;
 /// The time within which ports count as opened together, by one task or by tasks that started together.
 const SETTLE_TIME: Duration = Duration::from_millis(250);
-/// The time that a listening task waits for further ports, which perhaps only an elected replica or an earlier version
-/// opens.
-const FURTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time that a listening task waits for further ports, and an update for ports that cannot fail it. Perhaps only an
+/// elected replica or an earlier version opens them.
+pub(crate) const FURTHER_PORTS_TIMEOUT: Duration = Duration::from_secs(60);
 /// The range from which Linux chooses a port for a program that names none.
 const EPHEMERAL_PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
 /// The customary port of gRPC, which is in that range.
@@ -36,7 +40,8 @@ pub(crate) fn expected_ports(
     is_replacement: bool,
 ) -> Option<Arc<ExpectedPorts>> {
     let targets = service.spec.target_ports();
-    let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE));
+    let served =
+        served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)).union(&before_update(view, service));
     let required = if is_held(service, &served) { targets.clone() } else { served };
     let common = match is_replacement && has_standby(view, service.id) {
         true => PortSet::default(),
@@ -53,9 +58,17 @@ pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {
     task.is_in_service() && missing_ports(slot, task).is_empty()
 }
 
-/// Returns `true` if a task has not [started](has_started) because of a target port.
-pub(crate) fn lacks_target_port(slot: &Slot, task: &Task) -> bool {
-    task.expected_ports.as_ref().is_some_and(|ports| missing_ports(slot, task).intersects(&ports.targets))
+/// Returns `true` if a task has not [started](has_started), and clients cannot use it.
+pub(crate) fn lacks_target_port(spec: &ServiceSpec, slot: &Slot, task: &Task) -> bool {
+    is_unreachable(spec, task, &missing_ports(slot, task))
+}
+
+/// Returns `true` if a route leads to one of the ports that a task lacks, or if one is published and the task has no other
+/// published port. Files often keep publishing a port that the program has dropped.
+fn is_unreachable(spec: &ServiceSpec, task: &Task, missing: &PortSet) -> bool {
+    let published = spec.published_targets();
+    missing.intersects(&spec.routed_targets())
+        || missing.intersects(&published) && !has_listened(task, &published)
 }
 
 /// Returns the awaited ports on which a task before this one has listened; all of them if none was observed.
@@ -81,9 +94,16 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
     let view = draft.view().clone();
     let Some(service) = view.service(id) else { return };
     let served = served_ports(live_tasks(&view, id));
+    let served_before = before_update(&view, service);
+    let served_by_current =
+        served_ports(live_tasks(&view, id).filter(|task| task.spec_version == service.spec_version));
+    let evidence =
+        Evidence { served: &served, served_by_current: &served_by_current, served_before: &served_before };
     let mut next_due: Option<Timestamp> = None;
     for task in live_tasks(&view, id).filter(|task| task.status.state == TaskState::Running) {
-        let Some((required, delay)) = correction(&view, service, task, &served) else { continue };
+        let Some((required, delay)) = correction(&view, service, task, evidence) else {
+            continue;
+        };
         let due = task.meta.updated_at.plus(delay);
         if delay.is_zero() || due <= now {
             let mut task = (**task).clone();
@@ -98,15 +118,35 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, now: Time
     }
 }
 
+/// The ports whose use is proven.
+#[derive(Clone, Copy)]
+struct Evidence<'a> {
+    /// By the ready replicas.
+    served: &'a PortSet,
+    /// By those of them that have the current version.
+    served_by_current: &'a PortSet,
+    /// By the last good revision, during an update.
+    served_before: &'a PortSet,
+}
+
 /// Returns new required ports for a running task if they change its readiness, and the delay after the task's last change
 /// from which they apply.
-fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> Option<(PortSet, Duration)> {
+fn correction(
+    view: &View,
+    service: &Service,
+    task: &Task,
+    evidence: Evidence<'_>,
+) -> Option<(PortSet, Duration)> {
     // During a restart, the listeners are those of the former process.
-    let Listeners { open, closed } = task.status.listeners.as_deref().filter(|_| !task.is_restarting())?;
+    let listeners = task.status.listeners.as_deref().filter(|_| !task.is_restarting())?;
+    // Its node reports no closed port of such a task.
+    let (open, has_health_check) = (&listeners.open, listeners.closed.is_empty());
+    let (closed, served) = (task.closed_ports(), &evidence.served.union(evidence.served_before));
     let missing = closed.intersection(served);
     if task.is_ready() {
-        // A task that serves on any port stays in service.
-        return (open.is_empty() && !missing.is_empty()).then_some((missing, SETTLE_TIME));
+        // A task that serves on any port, or passes its health check, stays in service.
+        return (open.is_empty() && !has_health_check && !missing.is_empty())
+            .then_some((missing, SETTLE_TIME));
     }
     let targets = &task.expected_ports.as_ref()?.targets;
     let delay = if is_held(service, served) && closed.intersects(targets) {
@@ -121,10 +161,17 @@ fn correction(view: &View, service: &Service, task: &Task, served: &PortSet) -> 
         let is_needed = rollout::config_of(service).order == UpdateOrder::StartFirst
             && replaced_tasks(view, task).any(waits_for_lock);
         (!is_needed).then_some(Duration::ZERO)?
+    } else if has_health_check && missing.intersection(evidence.served_by_current) == missing {
+        // The version works, so this replica may be its standby.
+        FURTHER_PORTS_TIMEOUT
     } else {
-        let is_needed =
-            replaced_tasks(view, task).any(|old| has_listened(old, &missing.intersection(targets)));
-        (!open.is_empty() && !is_needed).then_some(FURTHER_PORTS_TIMEOUT)?
+        let listeners = replaced_tasks(view, task).filter_map(|old| old.status.listeners.as_ref());
+        let replaced: PortSet = listeners.flat_map(|listeners| listeners.open.iter()).collect();
+        let dropped = missing.intersection(&replaced.union(evidence.served_before));
+        let is_needed = is_unreachable(&service.spec, task, &dropped);
+        // Without another replica, the wait is an outage.
+        let delay = if evidence.served.is_empty() { SETTLE_TIME } else { FURTHER_PORTS_TIMEOUT };
+        (!open.is_empty() && !is_needed).then_some(delay)?
     };
     Some((PortSet::default(), delay))
 }

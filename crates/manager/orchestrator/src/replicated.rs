@@ -34,6 +34,7 @@ pub(crate) fn plan(
     if replicas > 0 {
         rollout::start_from_zero(&mut service_plan);
     }
+    rollout::start_for_constraints(&mut service_plan);
     rebalance::advance_moves(&mut service_plan);
     restart::plan(&mut service_plan);
     scale::plan(&mut service_plan, replicas);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{RestartCondition, RestartPolicy, StopCause, Task, TaskState};
+use model::{RestartCondition, RestartPolicy, StopCause, Task, TaskState, UpdateState};
 use store::View;
 
 use crate::service_plan::ServicePlan;
@@ -28,7 +28,8 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
 /// Stops the attempts of a paused or unproven update in slots whose old task has ended, so that the old version is restarted. With
 /// both versions restarting in one slot, neither would have a restart delay.
 fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
-    if !rollout::keeps_old_version(&service_plan.service) && service_plan.protected_version().is_none() {
+    let state = service_plan.service.update_status.as_ref().map(|status| status.state);
+    if state != Some(UpdateState::Paused) && service_plan.protected_version().is_none() {
         return;
     }
     let (view, version) = (service_plan.view(), service_plan.service.spec_version);
@@ -41,7 +42,11 @@ fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
                 && can_restart(view, slot, task)
         })
     });
-    let retries = slots.flat_map(Slot::desired_tasks).filter(|task| task.spec_version == version);
+    // Without a request check, a ready task of a running update is as good as a restarted old one.
+    let keeps_ready =
+        service_plan.service.is_updating() && !rollout::has_request_check(view, &service_plan.service);
+    let is_retry = |task: &&Arc<Task>| task.spec_version == version && !(keeps_ready && task.is_ready());
+    let retries = slots.flat_map(Slot::desired_tasks).filter(is_retry);
     for task in retries.cloned().collect::<Vec<_>>() {
         service_plan.stop(&task);
     }

@@ -2,7 +2,7 @@
 //!
 //! * [`record`]: stores the revisions to which the changes of a user refer.
 //! * [`plan`]: the planning stage that stores the states of revisions, and deletes expired ones.
-//! * [`state`], [`cancel`] and [`needs_retry`]: a revision as part of a release.
+//! * [`state`], [`replica_state`], [`cancel`] and [`needs_retry`]: a revision as part of a release.
 //! * [`of_service`] and [`of_stack`]: the revisions as users see them.
 //! * [`Rollback`]: the steps that restore one.
 //!
@@ -17,9 +17,10 @@ mod references;
 mod restored_spec;
 mod retention;
 mod rollback;
+pub(crate) mod served_ports;
 mod stage;
 
-pub use attempt::{cancel, needs_retry, state};
+pub use attempt::{cancel, needs_retry, replica_state, state};
 pub(crate) use failure::FAILURES_MAX;
 pub use history::{is_same_revision, latest, of_service, of_stack};
 pub use recording::{Author, discard, record};

@@ -6,18 +6,20 @@
 mod failure_check;
 mod image;
 mod overlap;
+mod place;
 mod progress;
 mod stuck_drain;
 mod verdict;
 mod version;
 mod waiting_slots;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, Mount, Service, Task, TaskState, Timestamp, UpdateConfig, UpdateOrder, UpdateState,
-    UpdateStatus,
+    FailureAction, Mount, Service, ServiceSpec, Task, TaskId, TaskState, Timestamp, UpdateConfig,
+    UpdateOrder, UpdateState, UpdateStatus,
 };
 use store::Env;
 
@@ -29,6 +31,7 @@ pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 pub(crate) use image::{lacks_image_for, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
+pub(crate) use place::services_with_held_tasks;
 use progress::UpdateProgress;
 pub use progress::running_since;
 pub(crate) use progress::{monitor, monitor_end};
@@ -72,11 +75,13 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
-    if let Some(time) = progress.listen_deadline.into_iter().chain(progress.restart_deadline).min() {
+    if let Some(time) = progress.deadline.into_iter().chain(progress.restart_deadline).min() {
         service_plan.wake_at(time);
     }
-    for key in progress.next_slots(config.parallelism) {
-        advance_slot(service_plan, key, config.order);
+    let next_slots = progress.next_slots(config.parallelism);
+    let held = place::held_tasks(service_plan, &next_slots);
+    for key in next_slots {
+        advance_slot(service_plan, key, config.order, &held);
     }
     if let (false, Some(time)) = (progress.dirty.is_empty(), progress.delay_end) {
         service_plan.wake_at(time);
@@ -84,7 +89,12 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
 }
 
 /// Moves a slot to the current version, unless a drain or an eviction has to move its old task first.
-fn advance_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: UpdateOrder) {
+fn advance_slot(
+    service_plan: &mut ServicePlan<'_, '_>,
+    key: SlotKey,
+    order: UpdateOrder,
+    held: &BTreeSet<TaskId>,
+) {
     let old = || service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
     let is_protected = service_plan.protected_version().is_some();
     let is_moving = |old: &Arc<Task>| {
@@ -98,7 +108,7 @@ fn advance_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: Upd
     {
         return;
     }
-    let desired = stop_for_replacement(service_plan, key, order);
+    let desired = stop_for_replacement(service_plan, key, order, held);
     let version =
         if is_protected { service_plan.service.spec_version } else { service_plan.version_for(key) };
     service_plan.create_version(key, desired, version);
@@ -143,25 +153,28 @@ fn is_unproven(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> boo
 
 /// Returns the configuration of the update or rollback in progress.
 pub(crate) fn config_of(service: &Service) -> UpdateConfig {
-    let config = match service.update_status.as_ref().map(|status| status.state) {
-        Some(UpdateState::RollbackStarted | UpdateState::RollbackPaused) => &service.spec.rollback,
-        Some(
-            UpdateState::Updating
-            | UpdateState::Paused
-            | UpdateState::Completed
-            | UpdateState::RollbackCompleted,
-        )
-        | None => &service.spec.update,
+    let config = if is_rolling_back(service) {
+        rollback_config(&service.spec)
+    } else {
+        service.spec.update.clone().unwrap_or_default()
     };
-    // A service that stays available during its updates also does during their rollbacks.
-    let order = service.spec.update.as_ref().map_or(UpdateOrder::StopFirst, |update| update.order);
-    let config = config.clone().unwrap_or(UpdateConfig { order, ..UpdateConfig::default() });
     // Before the first start there are no running tasks that have to stay available.
     if service.is_awaiting_dependencies {
         UpdateConfig { parallelism: 0, order: UpdateOrder::StopFirst, ..config }
     } else {
         config
     }
+}
+
+fn is_rolling_back(service: &Service) -> bool {
+    let state = service.update_status.as_ref().map(|status| status.state);
+    matches!(state, Some(UpdateState::RollbackStarted | UpdateState::RollbackPaused))
+}
+
+/// Returns the configuration of rollbacks. By default, they keep a service as available as its updates, and are as fast.
+pub fn rollback_config(spec: &ServiceSpec) -> UpdateConfig {
+    let UpdateConfig { order, parallelism, monitor, .. } = spec.update.clone().unwrap_or_default();
+    spec.rollback.clone().unwrap_or(UpdateConfig { order, parallelism, monitor, ..UpdateConfig::default() })
 }
 
 /// Returns `true` for a service with one replica, the order stop-first and no autoscaling. It may have a scheduler of its
@@ -196,7 +209,7 @@ fn restore_old_version(service_plan: &mut ServicePlan<'_, '_>) {
     let is_unserved = |slot: &Slot| {
         let is_waiting = |task: &Arc<Task>| {
             task.spec_version == service.spec_version
-                && (is_only_rejected || progress::listen_deadline(slot, task, env.now).is_some())
+                && (is_only_rejected || progress::listen_deadline(service, slot, task, env.now).is_some())
         };
         slot.desired_tasks().next().is_some() && slot.desired_tasks().all(is_waiting)
     };
@@ -215,6 +228,13 @@ pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
     }
     service_plan.service.follows_unfinished_update()
         || slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service))
+}
+
+/// Starts an update for [unmet constraints](place::has_unmet_constraints). Call it before their tasks are evicted.
+pub(crate) fn start_for_constraints(service_plan: &mut ServicePlan<'_, '_>) {
+    if service_plan.service.update_status.is_none() && place::has_unmet_constraints(service_plan) {
+        start(service_plan);
+    }
 }
 
 /// Returns `true` if an update is in progress; starts one if there are dirty slots.
@@ -273,6 +293,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
     let mut outdated: Vec<Arc<Task>> = Vec::new();
     let mut next_end: Option<Timestamp> = None;
     let protected = service_plan.protected_version();
+    let held = place::still_held_tasks(service_plan);
     for (_, slot) in service_plan.slots.iter() {
         // A slot that moves with the protected version keeps that one.
         let newest = slot.desired_tasks().next().map(|task| task.spec_version);
@@ -286,7 +307,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         {
             continue;
         }
-        for task in slot.desired_tasks().filter(|task| task.id != current.id) {
+        for task in slot.desired_tasks().filter(|task| task.id != current.id && !held.contains(&task.id)) {
             match overlap::remaining(service_plan, config, slot, Replacement { old: task, new: current }) {
                 Overlap::Open => {}
                 Overlap::Until(time) => next_end = Some(next_end.map_or(time, |earlier| earlier.min(time))),
@@ -310,43 +331,61 @@ pub(crate) fn most_advanced<'a>(newest_first: impl Iterator<Item = &'a Arc<Task>
 
 /// Replaces the tasks of a slot by one of the [version for it](ServicePlan::version_for).
 pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: UpdateOrder) {
-    let desired = stop_for_replacement(service_plan, key, order);
+    let held = place::held_tasks(service_plan, &[key]);
+    let desired = stop_for_replacement(service_plan, key, order, &held);
     service_plan.create(key, desired);
 }
 
 /// Stops the tasks of a slot that do not wait for their replacement, and returns the desired state of that.
+/// A task that is [held](place::held_tasks) waits whatever the order.
 fn stop_for_replacement(
     service_plan: &mut ServicePlan<'_, '_>,
     key: SlotKey,
     order: UpdateOrder,
+    held: &BTreeSet<TaskId>,
 ) -> TaskState {
     let protected = service_plan.protected_version();
     let primary = service_plan.slots.get(key).and_then(|slot| most_advanced(slot.primary_tasks(protected)));
     let old: Vec<_> =
         service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks).cloned().collect();
-    let (view, spec) = (service_plan.view(), &service_plan.service.spec);
-    let must_stop = primary.is_some_and(|task| {
-        let stays = !service_plan.evictions.contains_key(&task.id);
-        view.is_exclusive_server(task) || stays && crate::inheritance::blocks_successor(view, spec, task)
-    });
-    let (kept_task, desired) = match order {
-        UpdateOrder::StopFirst => (None, TaskState::Ready),
-        UpdateOrder::StartFirst if must_stop => (None, TaskState::Ready),
-        // One old task continues to run. Others are left from an update that was replaced by this one.
-        UpdateOrder::StartFirst => (primary.map(|task| task.id), TaskState::Running),
-    };
+    let stops_first =
+        order == UpdateOrder::StopFirst || primary.is_some_and(|task| blocks_successor(service_plan, task));
+    let desired = if stops_first { TaskState::Ready } else { TaskState::Running };
+    // At most one old task continues to run. Others are left from an update that was replaced by this one.
+    let kept_task = primary.map(|task| task.id).filter(|id| !stops_first || held.contains(id));
     for task in old.iter().filter(|task| Some(task.id) != kept_task) {
         service_plan.stop(task);
     }
     desired
 }
 
+/// Returns `true` if no successor can start on the data of a task while that runs.
+fn blocks_successor(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
+    let (view, spec) = (service_plan.view(), &service_plan.service.spec);
+    let stays = !service_plan.evictions.contains_key(&task.id);
+    view.is_exclusive_server(task) || stays && crate::inheritance::blocks_successor(view, spec, task)
+}
+
+/// Returns `true` if a prepared task must not start yet, since it replaces one that was [held](place::held_tasks).
+pub(crate) fn awaits_held_task(
+    service_plan: &ServicePlan<'_, '_>,
+    Replacement { old, new }: Replacement<'_>,
+) -> bool {
+    let is_replaced = old.spec_version != new.spec_version || service_plan.evictions.contains_key(&old.id);
+    let stops_first = || {
+        config_of(&service_plan.service).order == UpdateOrder::StopFirst
+            || blocks_successor(service_plan, old)
+    };
+    old.id != new.id
+        && old.is_live()
+        && new.desired_state < TaskState::Running
+        && is_replaced
+        && !graceful_drain::starts_first(service_plan.view(), old)
+        && stops_first()
+}
+
 /// Completes the update once the last tasks have passed the monitoring period.
 fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progress: &UpdateProgress) {
-    let is_resumed = progress.updated == 0 && service_plan.service.follows_unfinished_update();
-    if is_resumed && is_unproven(service_plan, config) && monitor_earlier_tasks(service_plan, config) {
-        return;
-    }
     if verdict::await_result(service_plan, config, progress.last_outcome) {
         return;
     }
@@ -384,27 +423,6 @@ fn set_completed(service_plan: &mut ServicePlan<'_, '_>, detail: &str) {
     };
     let (message, now) = (format!("{message}{detail}"), service_plan.env.now);
     set_status(service_plan, UpdateStatus { state, completed_at: Some(now), message, ..status });
-}
-
-/// Monitors the tasks that a resumed update had created before its pause, and pauses again if none is left. Returns
-/// `true` if the update cannot complete yet.
-fn monitor_earlier_tasks(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
-    let newest = || service_plan.slots.iter().filter_map(|(_, slot)| slot.newest());
-    let live = || newest().filter(|task| task.is_live());
-    if live().next().is_some() {
-        let started = live().filter(|task| task.is_ready()).map(|task| progress::running_since(task)).min();
-        if let Some(time) = started {
-            service_plan.wake_at(time.plus(monitor(config)));
-        }
-        return true;
-    }
-    let failed = newest().find(|task| task.has_failed());
-    let (Some(task), Some(status)) = (failed, service_plan.service.update_status.clone()) else {
-        return false;
-    };
-    let message = format!("update paused due to failure or early termination of task {}", task.id);
-    set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
-    true
 }
 
 /// Completes the update of a global service that has no tasks because no node is eligible. Clients wait either for

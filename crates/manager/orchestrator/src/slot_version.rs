@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use model::{RevisionId, RevisionState, Service, SpecVersion, Task, TaskState, UpdateState};
+use model::{FailureAction, RevisionId, RevisionState, Service, SpecVersion, Task, TaskState, UpdateState};
 
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
@@ -12,8 +12,15 @@ use crate::{graceful_drain, restart, rollout};
 
 impl Slot {
     /// Returns the desired tasks on which the slot relies: those of the protected version if it has any, and otherwise all.
+    /// One that only starts beside a still earlier version does not count.
     pub(crate) fn primary_tasks(&self, protected: Option<SpecVersion>) -> impl Iterator<Item = &Arc<Task>> {
-        let version = protected.filter(|version| self.has_version(*version));
+        let is_primary = |version: &SpecVersion| {
+            let has_earlier =
+                self.desired_tasks().any(|task| task.spec_version < *version && task.is_ready());
+            self.desired_tasks()
+                .any(|task| task.spec_version == *version && (task.is_ready() || !has_earlier))
+        };
+        let version = protected.filter(is_primary);
         self.desired_tasks().filter(move |task| version.is_none_or(|version| task.spec_version == version))
     }
 
@@ -24,19 +31,27 @@ impl Slot {
 }
 
 impl ServicePlan<'_, '_> {
-    /// Returns the last good version while the current one is cancelled, or has a request check and is unproven or has failed.
+    /// Returns the last good version while the current one is unproven or cancelled, or has failed with a request check.
     pub(crate) fn protected_version(&self) -> Option<SpecVersion> {
         let (view, service) = (self.view(), &*self.service);
         let is_checked = || rollout::has_request_check(view, service);
         let old =
             || view.tasks_of_service(service.id).filter(|task| task.spec_version != service.spec_version);
         let is_untrusted = match service.update_status.as_ref().map(|status| status.state) {
-            // The update is about to start.
+            // The update is about to start. Without a request check, replicas that the same write adds get its version.
             None => is_checked() && old().any(|task| !task.desired_state.is_stop()),
             Some(UpdateState::Updating) => {
-                is_checked()
+                // A version that had ended before the update serves nobody.
+                let started_at = service.update_status.as_ref().and_then(|status| status.started_at);
+                let was_running = |task: &Task| {
+                    !task.status.state.is_terminal() || Some(task.meta.updated_at) >= started_at
+                };
+                !service.is_awaiting_dependencies
+                    && rollout::config_of(service).failure_action != FailureAction::Continue
                     && service.current_verdict().is_none_or(|it| it.state.is_pending() || it.fails_update)
-                    && old().any(|task| task.desired_state < TaskState::Remove)
+                    && old().any(|task| {
+                        task.desired_state < TaskState::Remove && (was_running(task) || is_checked())
+                    })
             }
             Some(UpdateState::Paused) => {
                 let id = service.revisions.active.map(|number| RevisionId { service: service.id, number });
@@ -96,7 +111,10 @@ impl ServicePlan<'_, '_> {
             Some(state) if state.is_paused() => {
                 let moving = desired().filter(|task| graceful_drain::starts_first(self.view(), task));
                 let needs_serving = rollout::keeps_old_version(&self.service) && desired().next().is_none()
-                    || self.service.spec.replicas().is_some() && attempt.is_none();
+                    || self.service.spec.replicas().is_some() && attempt.is_none()
+                    || attempt.is_some_and(|task| {
+                        task.status.state < TaskState::Assigned && task.desired_state.is_stop()
+                    });
                 match moving.min_by_key(|task| task.meta.created_at) {
                     Some(task) => Some(task.spec_version),
                     None if needs_serving => self.serving_version(state),

@@ -198,12 +198,25 @@ fn version_that_never_listens_on_a_target_port_fails_the_update() {
 }
 
 #[test]
+fn one_of_two_published_ports_only_delays_an_update() {
+    let update = "service web x2 v2 publish=80:80 publish=90:90 order=start-first";
+    runs(
+        TWO,
+        &[
+            (&format!("web.1 +80 +90, web.2 +80 +90, {update}"), "1v1 1v2. 2v1"),
+            ("web.1 @a running +80 -90, pass 59s", "1v1 1v2? 2v1"),
+            ("pass 1s", "1v2 2v1 2v2."),
+        ],
+    );
+}
+
+#[test]
 fn port_that_is_only_exposed_delays_an_update_and_never_fails_it() {
     for (order, ports, delay, waiting, next) in [
         ("start-first", "+90 -80", 60, "1v1 1v2? 2v1", "1v2 2v1 2v2."),
-        ("start-first", "-80", 300, "1v1 1v2? 2v1", "1v2? 2v1 2v2."),
+        ("start-first", "-80", 60, "1v1 1v2? 2v1", "1v2? 2v1 2v2."),
         ("stop-first", "+90 -80", 60, "1v2? 2v1", "1v2 2v2."),
-        ("stop-first", "-80", 300, "1v2? 2v1", "1v2 2v2."),
+        ("stop-first", "-80", 60, "1v2? 2v1", "1v2 2v2."),
     ] {
         let update = format!("web.1 +80, web.2 +80, service web x2 v2 order={order} on-failure=rollback");
         let message = runs(
@@ -334,7 +347,7 @@ fn exit_with_0_after_the_monitoring_period_is_a_failure_only_for_a_target_port()
             ONE,
             &[
                 (&format!("web.1 +80, service web v2 order=start-first{port}"), "1v1 1v2."),
-                ("web.1 @a running -80, pass 120s", "1v1 1v2?"),
+                ("web.1 @a running -80, pass 30s", "1v1 1v2?"),
                 (&format!("web.1 {end}"), "1v1 1v2."),
             ],
         );

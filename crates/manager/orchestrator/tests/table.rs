@@ -73,7 +73,7 @@ mod scaling {
     #[test]
     fn scale_down_removes_slots_with_two_tasks_first() {
         plans(
-            "node a | node b | web x1 order=start-first v2 status=updating : \
+            "node a | node b | web x1 order=start-first on-failure=continue v2 status=updating : \
              1→a running v1, 1→b starting v2 made=5s, 2→a running v2",
             "web completed | web.1→a to-remove | web.1→b to-remove",
         );
@@ -651,7 +651,7 @@ mod updating {
     }
 
     #[test]
-    fn task_exit_after_the_monitor_period_does_not_fail_the_update() {
+    fn only_an_exit_with_0_after_the_monitor_period_does_not_fail_the_update() {
         let cluster =
             "node a | node b | web x2 v2 monitor=20s order=start-first : 1→a running v1, 2→a running v1";
         runs(
@@ -662,15 +662,20 @@ mod updating {
                 ("pass 20s, web.1→b failed", "web paused | web.1→b to-shutdown | +web.1 ready v2"),
             ],
         );
-        runs(
-            cluster,
-            &[
-                ("", "web updating | +web.1 running v2"),
-                ("web.1 @b running", ""),
-                ("pass 20s", "web.1→a to-shutdown | +web.2 running v2"),
-                ("pass 1s, web.1→b failed", "web.1→b to-shutdown | +web.1 ready v2"),
-            ],
-        );
+        for (end, changes) in [
+            ("complete", "web.1→b to-shutdown | +web.1 ready v2"),
+            ("failed", "web paused | web.1→b to-shutdown | +web.1 running"),
+        ] {
+            runs(
+                cluster,
+                &[
+                    ("", "web updating | +web.1 running v2"),
+                    ("web.1 @b running", ""),
+                    ("pass 20s", "web.1→a to-shutdown | +web.2 running v2"),
+                    (&format!("pass 1s, web.1→b {end}"), changes),
+                ],
+            );
+        }
     }
 
     #[test]
@@ -679,9 +684,9 @@ mod updating {
             "node a | node b | web x3 v2 order=start-first : 1→a running v1, 2→a running v1, 3→a running v1",
             &[
                 ("", "web updating | +web.1 running v2"),
-                ("web.2 failed", "web.2→a to-shutdown | +web.2 running v2"),
-                ("web.1 @b running, web.2 @b running", ""),
-                ("pass 5s", "web.1→a to-shutdown | +web.3 running v2"),
+                ("web.2 failed", "web.2→a to-shutdown | +web.2 ready"),
+                ("web.1 @b running", ""),
+                ("pass 5s", "web.1→a to-shutdown | +web.2 running v2 | web.2 to-running"),
             ],
         );
     }
@@ -805,10 +810,20 @@ mod updating {
             "node a | node b | web x2 v2 : 1→a running v1",
             &[
                 ("", "+web.2 running v2 | web updating | web.1→a to-shutdown | +web.1 ready v2"),
-                ("web.2 @b failed", "web.2→b to-shutdown | +web.2 ready v2"),
                 ("web.1→a shutdown", "web.1 to-running"),
                 ("web.1 @a running", ""),
-                ("pass 5s", "web.2 to-running | web completed"),
+                ("pass 5s", "web completed"),
+            ],
+        );
+    }
+
+    #[test]
+    fn crash_in_a_new_slot_fails_the_update() {
+        runs(
+            "node a | node b | web x2 v2 : 1→a running v1",
+            &[
+                ("", "+web.2 running v2 | web updating | web.1→a to-shutdown | +web.1 ready v2"),
+                ("web.2 @b failed", "web paused | web.2→b to-shutdown | +web.2 ready v2"),
             ],
         );
     }

@@ -5,6 +5,7 @@
 //! * [`reconcile_bindings`]: keeps these bindings in step with the reports of nodes.
 //! * [`reconcile_images`] and [`adjust_keepers`]: choose the nodes that keep copies of images.
 //! * [`refusals`]: returns the reason why each node refuses further tasks, and a possible remedy.
+//! * [`irreplaceable_tasks`]: returns the tasks whose successors would get no node.
 //! * [`surplus_tasks`]: returns the tasks that have to move for an even spread.
 //!
 //! Tasks are served by [`store::Priority`]. The reservations of an ended task are a claim of the pending task that replaces
@@ -29,6 +30,7 @@ mod preemption;
 mod provisional_stop;
 mod refusal;
 mod rehearsal;
+mod replacement;
 mod request;
 mod rollback_claims;
 mod spread;
@@ -43,6 +45,7 @@ pub use crate::keepers::{adjust_keepers, reconcile_images};
 pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, destination_refusals, refusals};
 pub use crate::rehearsal::rehearsal_wait;
+pub use crate::replacement::irreplaceable_tasks;
 pub use crate::surplus::{is_available, surplus_tasks};
 pub use crate::volume::{
     binding_names, bound_hostname_id, bound_volume_names, reconcile_bindings, users_of_copy,

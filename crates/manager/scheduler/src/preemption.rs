@@ -73,8 +73,7 @@ fn victims_of_group(
     group: &TaskGroup,
     mut replacements: Vec<Replacement<'_>>,
 ) -> Vec<TaskKey> {
-    let mut simulation =
-        PreemptionSimulation { view, spec, preempted: BTreeSet::new(), assigned: BTreeMap::new() };
+    let mut simulation = PreemptionSimulation::new(view, spec);
     // Tasks that are stopping make room anyway. It is for slots without a running task first.
     replacements.sort_by_key(|(_, old)| old.is_some());
     let mut node_set = NodeSet::without_stopping_tasks(view);
@@ -93,7 +92,7 @@ fn victims_of_group(
 }
 
 /// The nodes as they will be once stopping and preempted tasks have ended.
-struct PreemptionSimulation<'a> {
+pub(crate) struct PreemptionSimulation<'a> {
     view: &'a View,
     spec: &'a TaskTemplate,
     preempted: BTreeSet<TaskId>,
@@ -101,11 +100,19 @@ struct PreemptionSimulation<'a> {
     assigned: BTreeMap<NodeId, u32>,
 }
 
-impl PreemptionSimulation<'_> {
+impl<'a> PreemptionSimulation<'a> {
+    pub(crate) fn new(view: &'a View, spec: &'a TaskTemplate) -> Self {
+        Self { view, spec, preempted: BTreeSet::new(), assigned: BTreeMap::new() }
+    }
+
     /// Replaces a task by one of the spec on the same node. Returns `false`, and changes nothing, if that does not fit.
-    fn replace(&mut self, group: &TaskGroup, old: &Task) -> bool {
+    pub(crate) fn replace(&mut self, group: &TaskGroup, old: &Task) -> bool {
         let Some(node) = old.node.and_then(|node| self.view.node(node)) else { return false };
         let (mut usage, mut service_tasks) = (ResourceUsage::default(), 0);
+        // Counting the tasks of a node for each of its replicas takes quadratic time.
+        if !competes_for_room(self.spec) {
+            return group.accepts(&Candidate::new(Arc::clone(node), 0));
+        }
         let stays = |task: &&Arc<Task>| {
             history::keeps_resources(task) && task.id != old.id && !self.preempted.contains(&task.id)
         };

@@ -186,6 +186,7 @@ fn returning_url_is_searched_in_a_limited_number_of_revisions() {
                 state: model::RevisionState::Succeeded,
                 spec: if number == 1 { protected.spec.clone() } else { removed.spec.clone() },
                 registry_auth: None,
+                served_ports: Default::default(),
             };
             view.apply_unchecked(&store::Change::Put(revision.into()));
         }

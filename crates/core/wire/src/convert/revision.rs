@@ -2,6 +2,7 @@
 
 use model::{Failure, Revision, RevisionId, RevisionNumbers, RevisionOutcome, RevisionState, Timestamp};
 
+use super::task::{port_numbers, port_set};
 use crate::field::{convert_enum, convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
 
@@ -55,6 +56,7 @@ impl From<&Revision> for pb::Revision {
             state,
             spec,
             registry_auth,
+            served_ports,
         } = revision;
         Self {
             id: Some((*id).into()),
@@ -71,6 +73,7 @@ impl From<&Revision> for pb::Revision {
             failure: failure_message(state),
             spec: Some(spec.into()),
             registry_auth: to_optional_message(registry_auth),
+            served_ports: port_numbers(served_ports),
         }
     }
 }
@@ -94,6 +97,7 @@ impl TryFrom<pb::Revision> for Revision {
             failure,
             spec,
             registry_auth,
+            served_ports,
         } = revision;
         Ok(Self {
             id: convert_required(id, "id")?,
@@ -116,6 +120,7 @@ impl TryFrom<pb::Revision> for Revision {
             },
             spec: convert_required(spec, "spec")?,
             registry_auth: convert_optional(registry_auth, "registry_auth")?,
+            served_ports: port_set(served_ports),
         })
     }
 }

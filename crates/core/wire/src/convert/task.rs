@@ -255,10 +255,10 @@ impl From<pb::Listeners> for Listeners {
     }
 }
 
-fn port_numbers(ports: &PortSet) -> Vec<u32> {
+pub(super) fn port_numbers(ports: &PortSet) -> Vec<u32> {
     ports.iter().map(u32::from).collect()
 }
 
-fn port_set(numbers: Vec<u32>) -> PortSet {
+pub(super) fn port_set(numbers: Vec<u32>) -> PortSet {
     numbers.into_iter().filter_map(|number| u16::try_from(number).ok()).collect()
 }

@@ -254,7 +254,7 @@ pub(super) fn revision() -> BoxedStrategy<Revision> {
         Superseded,
         Cancelled,
     ]);
-    let numbers = any::<(u32, Option<u32>)>();
+    let numbers = (any::<u32>(), any::<Option<u32>>(), super::port_set());
     (revision_id(), meta(), numbers, time(), text(), text(), action, state, service_spec(), maybe(text()))
         .prop_map(|(id, meta, numbers, at, user, deployment, action, state, spec, auth)| Revision {
             id,
@@ -268,6 +268,7 @@ pub(super) fn revision() -> BoxedStrategy<Revision> {
             state,
             spec,
             registry_auth: auth.map(RegistryAuth),
+            served_ports: numbers.2,
         })
         .boxed()
 }

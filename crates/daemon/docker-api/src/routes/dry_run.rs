@@ -195,7 +195,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn update_that_finds_no_node_stops_after_its_first_replica() {
+    fn update_that_finds_no_node_keeps_its_replicas_and_shows_the_waiting_one() {
         let view = notation::parse(
             "node a | web x3 v2 where=node.hostname==b : 1→a running v1, 2→a running v1, 3→a running v1",
         );
@@ -203,6 +203,6 @@ mod tests {
         let view = leader::forecast(view, notation::NOW, &|| false).unwrap().view;
         let result = dry_run_result(&view, view.service_by_name("web").unwrap(), &BTreeMap::new());
 
-        assert_eq!((result.nodes.values().sum::<u64>(), result.waiting.values().sum::<u64>()), (2, 1));
+        assert_eq!((result.nodes.values().sum::<u64>(), result.waiting.values().sum::<u64>()), (3, 1));
     }
 }

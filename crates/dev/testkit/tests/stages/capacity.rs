@@ -101,11 +101,11 @@ fn replacement_gets_the_place_of_its_predecessor() {
 }
 
 #[test]
-fn failed_update_keeps_the_place_for_its_rollback() {
+fn update_that_fits_nowhere_keeps_its_replica_and_the_place_of_that() {
     for mistake in ["cpu=2", "cpu=1 where=node.hostname==typo"] {
         let mut cluster = Cluster::full(SHORTAGES[0]);
 
-        assert_eq!(cluster.after(&format!("service db v2 {mistake}")).settle(), "api api");
+        assert_eq!(cluster.after(&format!("service db v2 {mistake}")).settle(), "api api db");
 
         assert_eq!(cluster.after("service db cpu=1").settle(), "api api db");
     }
@@ -128,7 +128,7 @@ fn place_of_a_failed_update_goes_to_no_other_update() {
 
     cluster.after("service api v2 cpu=2, service db v2 cpu=2 where=node.hostname==typo").settle();
 
-    assert_eq!(cluster.after("service db cpu=2").settle(), "db");
+    assert_eq!(cluster.after("service db cpu=2").settle(), "api db");
 }
 
 #[test]
@@ -250,13 +250,52 @@ fn update_reaches_all_replicas_that_have_a_place() {
 }
 
 #[test]
-fn versions_that_fit_nowhere_stop_one_replica_and_never_complete() {
-    let mut cluster = Cluster::full(SHORTAGES[0]);
+fn versions_that_fit_nowhere_stop_no_replica_and_fail_after_five_minutes() {
+    for needs in ["cpu=9", "cpu=1 where=node.hostname==typo", "cpu=9 order=start-first"] {
+        let mut cluster = Cluster::full(SHORTAGES[0]);
 
-    for version in 2..5 {
-        assert_eq!(cluster.after(&format!("service api x6 v{version} cpu=9")).settle(), "api db");
-        assert_eq!(cluster.update_state(), UpdateState::Updating);
+        for version in 2..5 {
+            assert_eq!(cluster.after(&format!("service api x6 v{version} {needs}")).settle(), "api api db");
+            assert_eq!(cluster.update_state(), UpdateState::Updating);
+        }
+
+        assert_eq!(cluster.after("pass 300s").settle(), "api api db");
+        assert_eq!(cluster.update_state(), UpdateState::Paused);
     }
+}
+
+#[test]
+fn held_replica_stops_once_its_successor_has_a_place() {
+    for (mode, room) in [("x1", "node b cpu=2"), ("x1", "node a cpu=2"), ("global", "node a cpu=2")] {
+        let mut cluster = Cluster::new(&format!("node a cpu=1 | api {mode} cpu=1"));
+        assert_eq!(cluster.after(&format!("service api {mode} v2 cpu=2")).settle(), "api");
+
+        cluster.after(room);
+
+        let has_started = |task: &Task| task.spec_version.0 == 2 && task.desired_state == TaskState::Running;
+        assert!(!cluster.0.view.tasks().any(|task| has_started(task)), "the order is stop-first");
+        assert_eq!(cluster.settle(), "api:2", "{mode} {room}");
+    }
+}
+
+#[test]
+fn room_does_not_stop_the_held_replica_of_a_paused_update() {
+    let mut cluster = Cluster::new("node a cpu=1 | api cpu=1");
+    cluster.after("service api v2 cpu=2, pass 300s");
+
+    cluster.after("node b cpu=2");
+
+    assert_eq!((cluster.settle().as_str(), cluster.update_state()), ("api", UpdateState::Paused));
+}
+
+#[test]
+fn held_replica_of_a_paused_update_restarts_with_its_version() {
+    let mut cluster = Cluster::new("node a cpu=1 | api cpu=1");
+    cluster.after("service api v2 cpu=2, pass 300s");
+
+    cluster.after("api.1→a failed");
+
+    assert_eq!((cluster.settle().as_str(), cluster.update_state()), ("api", UpdateState::Paused));
 }
 
 #[test]

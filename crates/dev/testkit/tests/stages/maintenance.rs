@@ -101,7 +101,7 @@ fn stopped_task_names_the_user_or_the_cluster() {
     for (event, cause) in
         [("service db v2 where=node.hostname==b", EndCause::User), ("node a drain", EndCause::Cluster)]
     {
-        let mut cluster = Cluster::new("node a | db : 1→a running");
+        let mut cluster = Cluster::new("node a | node b | db : 1→a running");
 
         cluster.after(&format!("{event}, db.1→a shutdown"));
 

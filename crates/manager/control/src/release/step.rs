@@ -45,7 +45,7 @@ pub(super) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> b
         (Some(spec), Some(service)) => {
             release.kind != ReleaseKind::Deploy
                 || with_present_values(step, spec, service) != *service.requested_spec()
-                || revision::needs_retry(view, service)
+                || revision::needs_retry(view, service, release.meta.created_at)
                 || (release.skips_request_check && service.is_version_rejected(service.requested_version()))
         }
         (spec, service) => spec.is_some() || service.is_some(),

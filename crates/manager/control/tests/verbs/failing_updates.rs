@@ -20,6 +20,71 @@ async fn version_that_crashes_after_three_seconds_replaces_at_most_one_batch() {
 }
 
 #[tokio::test]
+async fn crash_after_the_monitoring_period_fails_the_update_that_is_still_running() {
+    let mut cluster = PlannedCluster::with(&["web x5 image=v1"]).await;
+
+    cluster.update("web x5 image=late-crash order=start-first on-failure=rollback").await;
+    cluster.run(40).await;
+
+    assert_eq!(cluster.running("web"), "v1 v1 v1 v1 v1");
+}
+
+#[tokio::test]
+async fn version_that_does_not_listen_fails_although_the_only_replica_has_stopped() {
+    for image in ["deaf", "deaf-healthy"] {
+        let mut cluster = PlannedCluster::with(&["web image=v1 publish=80:80"]).await;
+
+        cluster.update(&format!("web image={image} publish=80:80 on-failure=rollback")).await;
+        cluster.run(299).await;
+        assert_eq!(
+            (cluster.running("web").as_str(), cluster.status("web").as_str()),
+            ("", "update in progress")
+        );
+
+        cluster.run(2).await;
+        assert_eq!(cluster.running("web"), "v1");
+        assert!(cluster.status("web").ends_with("does not listen on port 80"), "{}", cluster.status("web"));
+    }
+}
+
+#[tokio::test]
+async fn resumed_update_replaces_no_replica_while_its_first_one_fails() {
+    let mut cluster = PlannedCluster::with(&["web x3 image=v1"]).await;
+
+    for _ in 0..4 {
+        cluster.update("web x3 image=bad").await;
+        cluster.run(61).await;
+
+        assert_eq!(cluster.running("web").matches("v1").count(), 2);
+    }
+}
+
+#[tokio::test]
+async fn scaling_during_a_stuck_update_adds_the_last_good_version() {
+    let mut cluster = PlannedCluster::with(&["web x2 image=v1"]).await;
+    cluster.update("web x2 image=unhealthy").await;
+    cluster.run(10).await;
+
+    cluster.update("web x5 image=unhealthy").await;
+    cluster.run(10).await;
+
+    assert_eq!(cluster.running("web"), "v1 v1 v1 v1");
+}
+
+#[tokio::test]
+async fn rollback_is_as_parallel_as_the_update() {
+    let settings = "web x8 order=start-first parallel=0";
+    let mut cluster = PlannedCluster::with(&[&format!("{settings} image=v1")]).await;
+    cluster.update(&format!("{settings} image=v2")).await;
+    cluster.run(10).await;
+
+    cluster.roll_back("web").await;
+    cluster.run(7).await;
+
+    assert_eq!(cluster.running("web"), ["v1"; 8].join(" "));
+}
+
+#[tokio::test]
 async fn paused_start_first_update_restores_the_old_version() {
     for (before, after) in [("x0", "x1"), ("x1", "x1"), ("global", "global")] {
         let mut cluster = PlannedCluster::with(&[&format!("web {before} image=v1")]).await;

@@ -1,10 +1,11 @@
 //! A manager with the orchestrator, a simulated clock, and tasks whose image determines what they do.
 
 use std::cell::Cell;
+use std::sync::Arc;
 use std::time::Duration;
 
 use control::Control;
-use model::{FormatVersion, Node, NodeState, Task, TaskState, TaskStatus, Timestamp};
+use model::{FormatVersion, Listeners, Node, NodeState, Task, TaskState, TaskStatus, Timestamp};
 use store::{Change, Draft, Env, Touched, View};
 use testkit::notation;
 
@@ -174,7 +175,8 @@ impl PlannedCluster {
             let state = next_state(task, image(&view, task), self.now())
                 .filter(|state| *state > task.status.state)?;
             let mut task = Task { node: Some(self.manager.node), ..Task::clone(task) };
-            task.apply_status(TaskStatus::new(state, self.now(), ""));
+            let listeners = listeners(&task, image(&view, &task)).filter(|_| state >= TaskState::Running);
+            task.apply_status(TaskStatus { listeners, ..TaskStatus::new(state, self.now(), "") });
             Some(Change::Put(task.into()))
         });
         self.commit(changes.collect()).await
@@ -202,17 +204,28 @@ fn image<'a>(view: &'a View, task: &Task) -> &'a str {
     &view.template(task.template_id()).unwrap().task.container.image
 }
 
-/// After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs, and `slow-stop`
+/// Images listen on their target ports, except for `deaf`, and `deaf-healthy`, which passes a health check.
+fn listeners(task: &Task, image: &str) -> Option<Arc<Listeners>> {
+    let targets = task.expected_ports.as_ref()?.targets.clone();
+    Some(Arc::new(match image {
+        "deaf" => Listeners { closed: targets, ..Listeners::default() },
+        "deaf-healthy" => Listeners::default(),
+        _ => Listeners { open: targets, ..Listeners::default() },
+    }))
+}
+
+/// `late-crash` fails after 8 s. After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs, and `slow-stop`
 /// outlasts its removal until then.
 fn next_state(task: &Task, image: &str, now: Timestamp) -> Option<TaskState> {
-    let is_due = task.running_since.is_some_and(|start| now.duration_since(start).as_secs() >= 3);
+    let lifetime = if image == "late-crash" { 8 } else { 3 };
+    let is_due = task.running_since.is_some_and(|start| now.duration_since(start).as_secs() >= lifetime);
     Some(match task.desired_state {
         TaskState::Remove if image == "slow-stop" && !is_due => return None,
         desired if desired.is_stop() => TaskState::Shutdown,
         TaskState::Ready if task.is_job => TaskState::Ready,
         TaskState::Ready => return None,
         _ if image == "unhealthy" => TaskState::Starting,
-        _ if is_due && image.starts_with("bad") => TaskState::Failed,
+        _ if is_due && (image.starts_with("bad") || image == "late-crash") => TaskState::Failed,
         desired if is_due && (desired == TaskState::Complete || image.starts_with("once")) => {
             TaskState::Complete
         }

@@ -15,7 +15,11 @@ fn state(cluster: &PlannedCluster, name: &str) -> RevisionState {
 }
 
 fn needs_retry(cluster: &PlannedCluster, name: &str) -> bool {
-    revision::needs_retry(&cluster.manager.view(), &cluster.manager.service(name))
+    revision::needs_retry(
+        &cluster.manager.view(),
+        &cluster.manager.service(name),
+        cluster.manager.control.proposer().now(),
+    )
 }
 
 async fn cancel(cluster: &PlannedCluster, name: &str) {

@@ -3,12 +3,14 @@
 use std::sync::Arc;
 
 use model::{
-    Condition, FailureCause, Revision, RevisionEvent, RevisionId, RevisionState, Service, Task, TaskState,
-    Timestamp, UpdateState, UpdateStatus,
+    Condition, Failure, FailureCause, Revision, RevisionEvent, RevisionId, RevisionState, Service, Task,
+    TaskState, Timestamp, UpdateState, UpdateStatus,
 };
 use store::{Change, View};
 
-use crate::revision::{failure, history, references};
+use crate::revision::{failure, history, outcome, references};
+use crate::scope::Scope;
+use crate::slots::Slots;
 use crate::{dependencies, rollout};
 
 /// Returns the state by which a release judges a revision: the stored one, or a failure while it waits for a dependency
@@ -21,6 +23,40 @@ pub fn state(view: &View, id: RevisionId, now: Timestamp) -> Option<RevisionStat
     };
     let failure = service.and_then(|service| failure::of_dependencies(view, service, now));
     Some(failure.map(RevisionEvent::Failed).into_iter().fold(state, RevisionState::after))
+}
+
+/// Returns the state of all replicas of a service that a release has written at the time `since`. A revision succeeds with
+/// its first replica, and scaling makes none. Replicas for which the cluster has no room are not awaited.
+pub fn replica_state(view: &View, service: &Service, since: Timestamp, now: Timestamp) -> RevisionState {
+    let is_job = service.spec.mode.is_job();
+    // Such an update is that of another command.
+    if service.is_blocked()
+        || service.is_rolling_out()
+        || is_job && !history::is_unscheduled_job(&service.spec)
+    {
+        return RevisionState::Succeeded;
+    }
+    let is_recent = |failure: &Failure| {
+        failure.task.and_then(|id| view.task(id)).is_none_or(|task| task.meta.updated_at >= since)
+    };
+    if let Some(failure) = failure::of_tasks(view, service, Scope::All, since).filter(is_recent) {
+        return RevisionState::Failed(failure);
+    }
+    if is_job {
+        return RevisionState::Succeeded;
+    }
+    let slots = Slots::of(view, service, Scope::All);
+    let is_planned = service.spec.replicas().is_none_or(|replicas| slots.iter().count() as u64 >= replicas);
+    let monitor = outcome::monitor(service);
+    let is_unproven = |task: &Arc<Task>| {
+        let has_stayed_up = task.is_in_service() && rollout::running_since(task).plus(monitor) <= now;
+        task.meta.created_at >= since && !task.is_unschedulable() && !has_stayed_up
+    };
+    if is_planned && !slots.iter().flat_map(|(_, slot)| slot.desired_tasks()).any(is_unproven) {
+        RevisionState::Succeeded
+    } else {
+        RevisionState::RollingOut
+    }
 }
 
 /// Returns the changes after which nothing of a revision starts by itself: its pending update or first start never
@@ -69,9 +105,9 @@ fn pause(view: &View, service: &mut Service, now: Timestamp) {
     }
 }
 
-/// Returns `true` if a deployment has to write an unchanged service again, as a new attempt. An update that its own
-/// tasks have paused is not resumed, and a job that may still be running is not repeated.
-pub fn needs_retry(view: &View, service: &Service) -> bool {
+/// Returns `true` if a deployment has to write an unchanged service again, as a new attempt. A paused update is resumed
+/// only if all its replicas are replaced and have recovered, and a job that may still be running is not repeated.
+pub fn needs_retry(view: &View, service: &Service, now: Timestamp) -> bool {
     if let Some(pending) = &service.pending {
         return pending.has_failed();
     }
@@ -85,7 +121,19 @@ pub fn needs_retry(view: &View, service: &Service) -> bool {
         return (failed.is_some() || dependencies::has_failed(view, service, Condition::Completed))
             && !view.tasks_of_service(service.id).any(may_run);
     }
-    failed.is_some_and(|state| !matches!(state.cause(), Some(FailureCause::Paused | FailureCause::Unknown)))
+    let is_paused =
+        |state: &RevisionState| matches!(state.cause(), Some(FailureCause::Paused | FailureCause::Unknown));
+    failed.is_some_and(|state| !is_paused(state) || has_recovered(view, service, now))
+}
+
+fn has_recovered(view: &View, service: &Service, now: Timestamp) -> bool {
+    let mut live = view.tasks_of_service(service.id).filter(|task| task.is_live()).peekable();
+    let has_passed_monitor = |task: &Arc<Task>| {
+        rollout::monitor_end(task, service, outcome::monitor(service)).is_some_and(|end| end <= now)
+    };
+    !service.is_version_rejected(service.spec_version)
+        && live.peek().is_some()
+        && live.all(has_passed_monitor)
 }
 
 fn requesting_service(view: &View, id: RevisionId) -> Option<&Arc<Service>> {

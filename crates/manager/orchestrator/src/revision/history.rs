@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use model::{
-    Meta, Mode, RegistryAuth, Revision, RevisionAction, RevisionId, RevisionState, Service, ServiceSpec,
-    Timestamp,
+    Meta, Mode, PortSet, RegistryAuth, Revision, RevisionAction, RevisionId, RevisionState, Service,
+    ServiceSpec, Timestamp,
 };
 use store::View;
 
@@ -59,6 +59,7 @@ fn implicit(view: &View, service: &Service) -> Revision {
         state: RevisionState::Waiting,
         spec,
         registry_auth: registry_auth(view, service),
+        served_ports: PortSet::default(),
     }
 }
 

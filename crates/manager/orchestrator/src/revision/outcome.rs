@@ -1,6 +1,7 @@
 //! The events that the tasks and the update of a service cause for its requested revision.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{Mode, Revision, RevisionEvent, RevisionState, Service, Task, TaskState, Timestamp, UpdateState};
 use store::{Env, View};
@@ -98,10 +99,16 @@ fn monitor_ends<'a>(
 }
 
 fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
+    rollout::monitor_end(task, service, monitor(service))
+}
+
+/// Returns the monitor period of the update or rollback that has led to the spec in effect.
+pub(super) fn monitor(service: &Service) -> Duration {
     let is_rolled_back =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackCompleted);
-    let config = if is_rolled_back { &service.spec.rollback } else { &service.spec.update };
-    rollout::monitor_end(task, service, rollout::monitor(&config.clone().unwrap_or_default()))
+    let config =
+        if is_rolled_back { rollout::rollback_config(&service.spec) } else { rollout::config_of(service) };
+    rollout::monitor(&config)
 }
 
 fn tasks<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Task>> {

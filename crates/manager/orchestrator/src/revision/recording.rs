@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Failure, FailureCause, Meta, Revision, RevisionAction, RevisionEvent, RevisionId, RevisionNumbers,
-    RevisionState, Service, ServiceId, Timestamp,
+    Failure, FailureCause, Meta, PortSet, Revision, RevisionAction, RevisionEvent, RevisionId,
+    RevisionNumbers, RevisionState, Service, ServiceId, Timestamp,
 };
 use store::{Change, Draft, Key, Object, View};
 
@@ -232,6 +232,7 @@ impl Recorder<'_> {
             spec,
             // They can be renewed, and are copied from the task template when the revision ends.
             registry_auth: None,
+            served_ports: PortSet::default(),
         }
     }
 

@@ -7,7 +7,7 @@ use model::{FailureCause, Revision, RevisionAction, RevisionState, Service, Serv
 use store::{Draft, Env, ServiceExtent, Touched, View, changed_services};
 
 use crate::revision::recording::{apply, discard};
-use crate::revision::{outcome, references, retention};
+use crate::revision::{outcome, references, retention, served_ports};
 use crate::scope::Scope;
 
 /// The time for which a stack keeps its revisions after a deployment has removed all its services, to create others.
@@ -20,7 +20,9 @@ pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     }
     for id in affected_services(draft, touched) {
         add_references(draft, id);
-        advance(draft, id, touched.only_slots(id).map_or(Scope::All, Scope::Changed), env);
+        let scope = touched.only_slots(id).map_or(Scope::All, Scope::Changed);
+        served_ports::record(draft, id, scope);
+        advance(draft, id, scope, env);
     }
     let view = draft.view().clone();
     for stack in view.stacks_with_removals() {

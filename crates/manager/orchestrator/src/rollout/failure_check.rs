@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskState, Timestamp,
-    UpdateState, UpdateStatus,
+    FailureAction, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskState, TaskTemplate,
+    Timestamp, UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
@@ -15,11 +15,12 @@ use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
 use crate::{AutomaticRollback, restart};
 
-/// The age up to which the end of a task counts as reported by a node on its return, and not before its silence.
-const LATE_REPORT_AGE_MAX: Duration = Duration::from_secs(2);
-
 /// Applies the failure action of an update whose tasks or requests have failed, or whose image no node can get.
 pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
+    // A resumed update may have failed already, and then must not replace another replica first.
+    if service_plan.service.update_status.is_none() && service_plan.service.follows_unfinished_update() {
+        start(service_plan);
+    }
     check_tasks(service_plan);
     check_requests(service_plan);
     check_images(service_plan);
@@ -59,7 +60,7 @@ fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
 }
 
 /// Pauses the update or rolls it back if the ratio of slots with failed new tasks exceeds the limit. Tasks have failed
-/// if they ended unrequested before they ran or during the monitoring period, or did not listen in time.
+/// if they [ended unrequested](failed), or are [overdue].
 fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(status) = &service_plan.service.update_status else { return };
     let config = config_of(&service_plan.service);
@@ -68,7 +69,7 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     }
     let mut failed = failed(service_plan, progress::monitor(&config));
     failed.retain(|task| !is_expected_end(service_plan, task));
-    failed.extend(not_listening(&service_plan.service, &service_plan.slots, service_plan.env.now));
+    failed.extend(overdue(&service_plan.service, &service_plan.slots, service_plan.env.now));
     let Some(last) = failed.last() else { return };
     let progress = UpdateProgress::of(service_plan, config.delay);
     let slot_count = progress.updated + progress.dirty.len();
@@ -76,9 +77,12 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     if failed_slots.len() as f64 <= f64::from(config.max_failure_ratio) * slot_count as f64 {
         return;
     }
-    let due_to = match last.is_awaiting_ports() {
-        true => format!("because task {} does not listen on {}", last.id, last.awaited_ports()),
-        false => format!("due to failure or early termination of task {}", last.id),
+    let due_to = if last.is_awaiting_ports() {
+        format!("because task {} does not listen on {}", last.id, last.awaited_ports())
+    } else if last.is_unschedulable() {
+        format!("because task {} cannot be placed: {}", last.id, last.status.err)
+    } else {
+        format!("due to failure or early termination of task {}", last.id)
     };
     fail(service_plan, &due_to);
 }
@@ -111,30 +115,17 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
     }
 }
 
-/// Returns the new tasks that ended unrequested before the end of their monitoring period, ordered by the time of
-/// their end.
+/// Returns the new tasks that have crashed, ordered by the time of their end. An exit with 0 counts only within the
+/// monitoring period, or before a target port was opened: workers end that way to free their memory.
 fn failed<'a>(service_plan: &'a ServicePlan<'_, '_>, monitor: Duration) -> Vec<&'a Arc<Task>> {
-    let ServicePlan { service, slots, env, .. } = service_plan;
-    let new = progress::tasks_of_update(service, slots).flat_map(|(_, new)| new);
+    let new = progress::tasks_of_update(&service_plan.service, &service_plan.slots).flat_map(|(_, new)| new);
     let ended = new.filter(|task| task.has_ended_unexpectedly());
-    // A daemon that was away reports the time at which it has noticed the end.
-    let is_reported_late = |task: &Task| {
-        env.is_stale(task, progress::running_since(task).plus(monitor))
-            && env.now.duration_since(task.meta.updated_at) <= LATE_REPORT_AGE_MAX
-    };
-    // A program that exits with 0 may never have used a port that is only exposed.
-    let has_ended_before_listening = |task: &Task| {
-        let awaited = task.awaited_ports();
+    let is_failure = |task: &&Arc<Task>| {
         let lacks_target =
-            task.expected_ports.as_ref().is_some_and(|ports| awaited.intersects(&ports.targets));
-        lacks_target || (!awaited.is_empty() && task.status.state != TaskState::Complete)
+            task.expected_ports.as_ref().is_some_and(|ports| task.awaited_ports().intersects(&ports.targets));
+        task.has_failed() || lacks_target || task.final_uptime() <= monitor
     };
-    let is_early = |task: &&Arc<Task>| {
-        has_ended_before_listening(task)
-            || task.running_since.is_none_or(|start| task.status.at.duration_since(start) <= monitor)
-            || is_reported_late(task)
-    };
-    let mut failed: Vec<_> = ended.filter(is_early).collect();
+    let mut failed: Vec<_> = ended.filter(is_failure).collect();
     failed.sort_by_key(|task| (task.status.at, task.id));
     failed
 }
@@ -152,15 +143,15 @@ fn is_expected_end(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
             || earlier.iter().any(|old| had_ended(old) && old.status.state == TaskState::Complete))
 }
 
-/// Returns the new tasks that have waited too long for a target port.
-fn not_listening<'a>(
-    service: &Service,
+/// Returns the new tasks that have waited too long for a target port or for a place.
+fn overdue<'a>(
+    service: &'a Service,
     slots: &'a Slots,
     now: Timestamp,
 ) -> impl Iterator<Item = &'a Arc<Task>> {
     progress::tasks_of_update(service, slots).filter_map(move |(slot, new)| {
         let task = *new.first()?;
-        (progress::listen_deadline(slot, task, now)? <= now).then_some(task)
+        (progress::deadline(service, slot, task, now)? <= now).then_some(task)
     })
 }
 
@@ -178,9 +169,21 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, target: (ServiceSpec, SpecV
         &message,
         service_plan.env.now,
     );
+    restore_placement(service_plan);
     let state = UpdateState::RollbackStarted;
     set_status(
         service_plan,
         UpdateStatus { state, started_at, completed_at: None, message, image_error: None },
     );
+}
+
+/// Gives the template the placement of the restored spec. A change of only the placement has overwritten it.
+fn restore_placement(service_plan: &mut ServicePlan<'_, '_>) {
+    let placement = &service_plan.service.spec.task.placement;
+    let template = service_plan.view().template(service_plan.service.template_id());
+    if let Some(template) = template.filter(|template| template.task.placement != *placement) {
+        let mut restored = TaskTemplate::clone(template);
+        restored.task.placement.clone_from(placement);
+        service_plan.draft.put(restored);
+    }
 }

@@ -77,13 +77,16 @@ pub(super) fn remaining(
     // The node has found a database after the update began, and does not start the new task beside the old one.
     let is_exclusive =
         old.node == new.node && [old, new].iter().any(|it| service_plan.view().is_exclusive_server(it));
-    if config.order == UpdateOrder::StopFirst || is_exclusive {
+    if config.order == UpdateOrder::StopFirst
+        || is_exclusive
+        || super::awaits_held_task(service_plan, replacement)
+    {
         return Overlap::Over;
     }
     if !new.is_in_service() {
         return Overlap::Open;
     }
-    if let Some(deadline) = progress::listen_deadline(slot, new, now) {
+    if let Some(deadline) = progress::listen_deadline(&service_plan.service, slot, new, now) {
         let is_paused =
             service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
         if !is_paused && replacement.may_wait_for_lock(service_plan.view()) {

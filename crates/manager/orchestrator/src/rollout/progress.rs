@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{LISTEN_TIMEOUT, Service, Task, TaskState, Timestamp, UpdateConfig};
 
-use super::waiting_slots;
+use super::{place, waiting_slots};
 use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey, Slots};
@@ -32,8 +32,8 @@ pub(crate) struct UpdateProgress {
     pub(crate) delay_end: Option<Timestamp>,
     /// The time at which the last new task first ran or ended.
     pub(crate) last_outcome: Option<Timestamp>,
-    /// The earliest time at which a new task will have waited too long for its ports.
-    pub(crate) listen_deadline: Option<Timestamp>,
+    /// The earliest time at which a new task will have waited too long for its ports or for a place.
+    pub(crate) deadline: Option<Timestamp>,
     /// The number of slots with a restarting container that are not dirty, replacing or delayed.
     restarting: usize,
     /// The earliest time at which a restart stops counting.
@@ -49,17 +49,17 @@ impl UpdateProgress {
             .filter(|(key, slot)| is_dirty(slot, service) && !skipped.contains(key))
             .map(|(key, _)| key)
             .collect();
-        // A replica that is out of service gets no traffic, so it is replaced before those that do.
+        // Replicas that get no traffic are replaced first, unless they lack room, as their successors would.
         dirty.sort_by_cached_key(|key| {
-            !slots.get(*key).is_some_and(|slot| {
-                slot.desired_tasks().any(|task| task.is_live() && task.is_out_of_service())
+            slots.get(*key).is_some_and(|slot| {
+                slot.desired_tasks().any(|task| task.is_ready() || task.is_unschedulable())
             })
         });
         let mut progress = Self { dirty, ..Self::default() };
         let mut counted = BTreeSet::new();
         for (slot, new) in tasks_of_update(service, slots) {
             let busy_before = progress.busy();
-            if let Some(deadline) = new.first().and_then(|task| listen_deadline(slot, task, now)) {
+            if let Some(deadline) = new.first().and_then(|task| deadline(service, slot, task, now)) {
                 progress.count_waiting(deadline, now);
             } else if new.first().is_some_and(|task| !skipped.contains(&slots.key_of(task))) {
                 progress.count(&new, has_overlap(slot, service), delay, now);
@@ -98,8 +98,7 @@ impl UpdateProgress {
         self.updated += 1;
         if deadline > now {
             self.replacing += 1;
-            self.listen_deadline =
-                Some(self.listen_deadline.map_or(deadline, |earlier| earlier.min(deadline)));
+            self.deadline = Some(self.deadline.map_or(deadline, |earlier| earlier.min(deadline)));
         }
     }
 
@@ -153,12 +152,26 @@ pub(crate) fn monitor_end(task: &Task, service: &Service, monitor: Duration) -> 
         .then(|| running_since(task).plus(monitor))
 }
 
+/// Returns the time at which a new task that waits for its ports or for a place has failed.
+pub(super) fn deadline(service: &Service, slot: &Slot, task: &Task, now: Timestamp) -> Option<Timestamp> {
+    listen_deadline(service, slot, task, now).or_else(|| place::deadline(service, slot, task))
+}
+
 /// Returns the time until which an update waits for the ports of a new task, if it does. A time that has passed means
 /// that the task has failed.
-pub(super) fn listen_deadline(slot: &Slot, task: &Task, now: Timestamp) -> Option<Timestamp> {
-    let is_waiting = task.is_live() && task.is_awaiting_ports() && !readiness::has_started(slot, task);
-    let deadline = running_since(task).plus(LISTEN_TIMEOUT);
-    (is_waiting && (deadline > now || readiness::lacks_target_port(slot, task))).then_some(deadline)
+pub(super) fn listen_deadline(
+    service: &Service,
+    slot: &Slot,
+    task: &Task,
+    now: Timestamp,
+) -> Option<Timestamp> {
+    if !task.is_live() || !task.is_awaiting_ports() || readiness::has_started(slot, task) {
+        return None;
+    }
+    if readiness::lacks_target_port(&service.spec, slot, task) {
+        return Some(running_since(task).plus(LISTEN_TIMEOUT));
+    }
+    Some(running_since(task).plus(readiness::FURTHER_PORTS_TIMEOUT)).filter(|deadline| *deadline > now)
 }
 
 /// Returns the time until which an update waits for a task whose container restarts. The start of a restart is not
@@ -185,10 +198,11 @@ pub(crate) fn final_monitor(config: &UpdateConfig) -> Duration {
     if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor }
 }
 
-/// Returns the tasks that the current update created in each slot, newest first.
+/// Returns the tasks that the current update created in each slot, newest first. A resumed update also answers for the
+/// newest task that it had created before, so that it replaces no further replica while that one fails.
 ///
-/// A slot that never had another version was added by scaling, and counts only if the update replaces no task. Even
-/// then, it may be a standby that does not listen while another replica does.
+/// A slot that never had another version was added by scaling, and counts only if it has failed, or if the update replaces
+/// no task. Even then, it may be a standby that does not listen while another replica does.
 pub(super) fn tasks_of_update<'a>(
     service: &Service,
     slots: &'a Slots,
@@ -201,10 +215,16 @@ pub(super) fn tasks_of_update<'a>(
     let is_standby =
         move |slot: &Slot| is_served && slot.desired_tasks().any(|task| task.is_awaiting_ports());
     let started_at = service.update_status.as_ref().and_then(|status| status.started_at);
-    let is_since = move |task: &&Arc<Task>| started_at.is_none_or(|start| task.meta.created_at >= start);
-    slots()
-        .filter(move |slot| !is_added(slot) || is_from_zero && !is_standby(slot))
-        .map(move |slot| (slot, slot.newest_of(service.spec_version).filter(is_since).collect()))
+    let has_failed = |slot: &Slot| service.is_updating() && slot.tasks().iter().any(|task| task.has_failed());
+    let counted =
+        slots().filter(move |slot| !is_added(slot) || has_failed(slot) || is_from_zero && !is_standby(slot));
+    counted.map(move |slot| {
+        let is_own = |task: &&Arc<Task>| {
+            let is_newest = slot.newest().is_some_and(|newest| newest.id == task.id);
+            started_at.is_none_or(|start| task.meta.created_at >= start) || is_newest && service.is_updating()
+        };
+        (slot, slot.newest_of(service.spec_version).filter(is_own).collect())
+    })
 }
 
 /// Returns `true` if the slot has no task of the current version, and none was tried. If one was tried and ended, the

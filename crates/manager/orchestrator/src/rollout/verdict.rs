@@ -59,6 +59,9 @@ pub(super) fn monitored_since(view: &View, service: &Service) -> Option<Timestam
 /// Returns `true` until the replicas of the protected version that a reboot or a drain has replaced have served for the
 /// monitoring period. Proxies that have restarted collect the baseline again meanwhile.
 pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+    if !has_request_check(service_plan.view(), &service_plan.service) {
+        return false;
+    }
     let Some(protected) = service_plan.protected_version() else { return false };
     let started_at = service_plan.service.update_status.as_ref().and_then(|status| status.started_at);
     let ends = service_plan.slots.iter().filter_map(|(_, slot)| {
@@ -111,8 +114,8 @@ pub(super) fn await_result(
     if verdict.state != VerdictState::Collecting {
         return verdict.state.is_pending();
     }
-    // A resumed update may have no task left to replace, and must not pass for that reason.
-    let start = last_start.or(is_enforced.then_some(verdict.started_at));
+    // The tasks of a resumed update may have started long ago, and it must not pass for that reason.
+    let start = last_start.max(is_enforced.then_some(verdict.started_at));
     let end = start.map(|start| start.plus(monitor(config)));
     match end.filter(|end| *end > service_plan.env.now && config.failure_action != FailureAction::Continue) {
         Some(end) => service_plan.wake_at(end),

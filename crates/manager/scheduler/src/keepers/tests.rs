@@ -126,6 +126,7 @@ fn earlier_image_is_kept_for_a_rollback_or_if_only_the_cluster_has_it() {
             state: RevisionState::Succeeded,
             spec: service.spec.clone(),
             registry_auth: None,
+            served_ports: Default::default(),
         };
         service.previous = is_previous.then(|| Box::new((service.spec.clone(), SpecVersion(1))));
         service.spec.task.container.image = "next".into();

@@ -1,0 +1,38 @@
+//! The ports that revisions have served. They outlast their tasks, which an update may stop before it starts others.
+
+use model::{FormatVersion, PortSet, Revision, RevisionId, RevisionState, Service, ServiceId};
+use store::{Draft, View};
+
+use crate::scope::Scope;
+
+/// Adds the target ports on which tasks of the spec in effect listen to its revision.
+pub(super) fn record(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
+    let view = draft.view();
+    if view.format() < FormatVersion::V6 {
+        return;
+    }
+    let Some(service) = view.service(id) else { return };
+    let Some(number) = service.revisions.active else { return };
+    let Some(revision) = view.revision(RevisionId { service: id, number }) else { return };
+    let targets = service.spec.target_ports();
+    if targets.intersection(&revision.served_ports) == targets {
+        return;
+    }
+    let tasks = scope.tasks(view, id).filter(|task| task.spec_version == service.spec_version);
+    let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
+    let open: PortSet = listeners.flat_map(|listeners| listeners.open.iter()).collect();
+    let served_ports = revision.served_ports.union(&open.intersection(&targets));
+    if served_ports != revision.served_ports {
+        let revision = Revision { served_ports, ..Revision::clone(revision) };
+        draft.put(revision);
+    }
+}
+
+/// Returns the ports that the last good revision has served, and to which an unfinished update still sends clients.
+pub(crate) fn before_update(view: &View, service: &Service) -> PortSet {
+    if !service.is_rolling_out() {
+        return PortSet::default();
+    }
+    let last_good = view.revisions_of_service(service.id).rfind(|it| it.state == RevisionState::Succeeded);
+    last_good.map(|it| it.served_ports.intersection(&service.spec.target_ports())).unwrap_or_default()
+}

@@ -1,0 +1,97 @@
+//! The place for which an update waits, so that it stops no serving replica whose successor could run nowhere.
+//!
+//! Such a successor is created beside the replica, so that its status shows the reason.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model::{RevisionState, Service, ServiceId, Task, TaskId, TaskState, Timestamp};
+use store::View;
+
+use super::Replacement;
+use crate::eviction::Reason;
+use crate::service_plan::ServicePlan;
+use crate::slots::{Slot, SlotKey};
+
+/// The time for which a successor waits. Another update of the same release may still free its place.
+const PLACE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+
+/// Returns the serving tasks of these slots that an update must not stop yet.
+pub(super) fn held_tasks(service_plan: &ServicePlan<'_, '_>, keys: &[SlotKey]) -> BTreeSet<TaskId> {
+    let service = &service_plan.service;
+    let is_serving_target = |task: &Arc<Task>| task.spec_version == service.spec_version && task.is_ready();
+    // A rollback that has begun to serve removes the rejected version, even if it then lacks room for some replicas.
+    let is_rollback_serving = || {
+        let mut tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
+        super::is_rolling_back(service) && tasks.any(is_serving_target)
+    };
+    if keys.is_empty() || !service.is_rolling_out() || is_rollback_serving() {
+        return BTreeSet::new();
+    }
+    irreplaceable(service_plan, keys)
+}
+
+/// Returns the held tasks that continue to run: their successors still lack a place, or their update is paused.
+pub(super) fn still_held_tasks(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<TaskId> {
+    let (mut paused, mut waiting) = (BTreeSet::new(), Vec::new());
+    let is_paused =
+        service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+    for (key, slot) in service_plan.slots.iter() {
+        let Some(new) = slot.desired_tasks().next() else { continue };
+        let is_awaited = |old: &&Arc<Task>| super::awaits_held_task(service_plan, Replacement { old, new });
+        let Some(old) = slot.desired_tasks().find(is_awaited) else { continue };
+        if is_paused && may_stay(service_plan, old) {
+            paused.insert(old.id);
+        } else if new.is_pending() {
+            waiting.push(key);
+        }
+    }
+    &paused | &held_tasks(service_plan, &waiting)
+}
+
+/// Returns the services whose running update has a successor that waits beside a replica. Any change in the cluster may
+/// make room for it.
+pub(crate) fn services_with_held_tasks(view: &View) -> BTreeSet<ServiceId> {
+    let prepared = view.pending_tasks().filter(|task| task.desired_state == TaskState::Ready);
+    let waiting = prepared.filter(|task| view.predecessor(task).is_some_and(|old| old.is_live()));
+    let services = waiting.filter_map(|task| view.service(task.service));
+    services.filter(|service| service.has_update_in_progress()).map(|service| service.id).collect()
+}
+
+/// Returns `true` if a user has just written constraints that no successor of a replica can meet. Such a change makes no
+/// new version, but has to be an update, which can fail.
+pub(super) fn has_unmet_constraints(service_plan: &ServicePlan<'_, '_>) -> bool {
+    let ServicePlan { service, slots, evictions, .. } = service_plan;
+    let revision = service_plan.view().latest_revision(service.id);
+    if evictions.is_empty() || revision.is_none_or(|it| it.state != RevisionState::RollingOut) {
+        return false;
+    }
+    let is_misplaced = |task: &Arc<Task>| evictions.get(&task.id) == Some(&Reason::ConstraintViolated);
+    let first = slots.iter().find(|(_, slot)| slot.desired_tasks().any(is_misplaced));
+    first.is_some_and(|(key, _)| !irreplaceable(service_plan, &[key]).is_empty())
+}
+
+/// Returns the time at which a new task that gets no place beside a serving one has failed.
+pub(super) fn deadline(service: &Service, slot: &Slot, task: &Task) -> Option<Timestamp> {
+    let is_waiting = task.is_unschedulable() && slot.desired_tasks().any(|old| old.is_ready());
+    let resumed_at = service.update_status.as_ref()?.started_at?;
+    let may_fail = !super::image::ignores_failures(service);
+    (is_waiting && may_fail).then(|| task.meta.created_at.max(resumed_at).plus(PLACE_TIMEOUT))
+}
+
+/// Returns `false` if a drain, or a node without the reserved resources, stops a task in any case.
+fn may_stay(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
+    service_plan.evictions.get(&task.id).is_none_or(|reason| *reason == Reason::ConstraintViolated)
+}
+
+fn irreplaceable(service_plan: &ServicePlan<'_, '_>, keys: &[SlotKey]) -> BTreeSet<TaskId> {
+    let tasks = keys.iter().filter_map(|key| service_plan.slots.get(*key)).flat_map(Slot::desired_tasks);
+    let serving: Vec<&Arc<Task>> =
+        tasks.filter(|task| task.is_ready() && may_stay(service_plan, task)).collect();
+    if serving.is_empty() {
+        return BTreeSet::new();
+    }
+    let spec = service_plan.service.template_id();
+    scheduler::irreplaceable_tasks(service_plan.view(), spec, &serving, service_plan.env.now)
+}
