@@ -4,6 +4,7 @@ mod invariants;
 mod later_writes;
 mod programs;
 
+use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -64,7 +65,7 @@ pub fn run(cluster: &mut Cluster, seed: u64, round_count: u32) -> Duration {
     scenario.scale();
     let started_at = clock::now();
     scenario.roll_back();
-    scenario.await_version(target);
+    scenario.await_version(&(target..=target));
     history::with(|history| invariants::check(history.views.values()));
     let duration = clock::now() - started_at;
     later_writes::run(scenario.cluster, Script::new(seed, scenario.latest + 1), round_count * 2 / 5);
@@ -86,15 +87,21 @@ impl Scenario<'_> {
             let state = view.release(ReleaseId::from_bits(*number)).map(|release| release.state);
             assert_ne!(state, Some(ReleaseState::Succeeded), "the broken release {number} has succeeded");
         }
-        let has_succeeded = |number: &u128| {
-            view.release(ReleaseId::from_bits(*number)).is_some_and(|it| it.state == ReleaseState::Succeeded)
+        let last_in = |state: ReleaseState| {
+            let has_state = |number: &u128| {
+                view.release(ReleaseId::from_bits(*number)).is_some_and(|it| it.state == state)
+            };
+            (1..=self.latest).rfind(has_state)
         };
+        let good = last_in(ReleaseState::Succeeded).expect("the first has succeeded");
+        // A later rollback keeps the services that a release had updated before its cancellation.
+        let served = good..=last_in(ReleaseState::Cancelled).unwrap_or(good).max(good);
         let last_state = deployments().next_back().map(|release| release.state);
         if last_state == Some(ReleaseState::Succeeded)
             || last_state == Some(ReleaseState::Failed)
                 && self.failure_action == ReleaseFailureAction::Rollback
         {
-            self.await_version((1..=self.latest).rfind(has_succeeded).expect("the first has succeeded"));
+            self.await_version(&served);
         }
         // A further attempt would succeed now.
         self.programs.failing.clear();
@@ -131,7 +138,7 @@ impl Scenario<'_> {
         self.await_outcomes();
         let release = latest_view().release(ReleaseId::from_bits(self.latest)).cloned();
         assert!(release.as_ref().is_some_and(|it| it.state == ReleaseState::Succeeded), "{release:?}");
-        self.await_version(self.latest);
+        self.await_version(&(self.latest..=self.latest));
         self.latest
     }
 
@@ -197,15 +204,18 @@ impl Scenario<'_> {
     }
 
     /// Waits until all replicas are those of one release.
-    fn await_version(&mut self, number: u128) {
+    /// Waits until all replicas of each service have the same one of these releases.
+    fn await_version(&mut self, numbers: &RangeInclusive<u128>) {
         let counts = [(WEB, self.replicas as usize), (WORKER, 1)];
         self.run_until(|cluster| {
             for (service, count) in counts {
                 let running: Vec<_> =
                     programs::running(cluster, service).iter().map(|it| it.release).collect();
                 require!(
-                    running == vec![number; count],
-                    "{service} runs {running:?}, not {count} of {number}"
+                    running
+                        .first()
+                        .is_some_and(|first| numbers.contains(first) && running == vec![*first; count]),
+                    "{service} runs {running:?}, not {count} of {numbers:?}"
                 );
             }
             Ok(())

@@ -162,9 +162,8 @@ pub(super) struct StackProgress<'a> {
 
 /// What the tasks of the awaited services show.
 pub(super) enum Convergence {
+    /// A replica does not run yet, or the monitor period has not ended.
     Incomplete,
-    /// All replicas run, but the monitor period has not ended.
-    Monitored,
     Stable,
     Impossible(String),
 }
@@ -203,18 +202,27 @@ impl<'a> StackProgress<'a> {
                 return Ok(Convergence::Stable);
             }
             self.display.show_stabilizing(&mut context.console, remaining)?;
-            return Ok(Convergence::Monitored);
         }
         Ok(Convergence::Incomplete)
     }
 
-    /// Returns `true` if all replicas run, and none has just been restarted.
-    pub(super) fn is_settled(&self, now: Time) -> bool {
-        self.services.iter().all(|service| {
-            let own: Vec<Task> =
-                self.tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
-            is_settled(service, &own, &self.active_nodes, now)
-        })
+    /// Lets the result name each service that lacks replicas.
+    pub(super) fn warn_of_missing_replicas(&mut self) {
+        let Self { services, tasks, active_nodes, .. } = self;
+        let warning = |service: &Service| {
+            let own: Vec<Task> = tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
+            let Progress { overall, is_converged, .. } = service_progress(service, &own, active_nodes, false);
+            if is_converged {
+                return None;
+            }
+            let (name, counts) = (&service.spec.name, counts(&overall));
+            let warning = waiting_replicas_warning(service, tasks, active_nodes);
+            Some(
+                warning
+                    .unwrap_or_else(|| format!("WARNING: {name}: {counts}; see `drover service why {name}`")),
+            )
+        };
+        self.warnings = services.iter().filter_map(warning).collect();
     }
 
     /// Leaves out global services for which no node is eligible, since they get no task to wait for. For a job, that is
@@ -245,6 +253,11 @@ impl<'a> StackProgress<'a> {
         wait_for_copies(context, &names, self.is_quiet).await;
         Ok(())
     }
+}
+
+/// Returns the part of a summary that follows its label, such as `1 out of 3 tasks`.
+fn counts(overall: &str) -> &str {
+    overall.split_once(": ").map_or("", |(_, counts)| counts)
 }
 
 /// Returns the progress of all services, with one line for each. `waiting_count` of them are updated, and lack only room.
@@ -278,8 +291,7 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>, waiti
             _ if is_converged && service.job_status.is_some() => LineStatus::InState("complete".into()),
             _ => LineStatus::InState(if is_converged { "running" } else { "starting" }.into()),
         };
-        let counts = overall.split_once(": ").map_or("", |(_, counts)| counts);
-        lines.push(TaskLine { label: format!("{}: {counts}", service.spec.name), stage });
+        lines.push(TaskLine { label: format!("{}: {}", service.spec.name, counts(&overall)), stage });
     }
     Progress {
         overall: format!("overall progress: {converged} out of {} services", services.len()),

@@ -10,11 +10,10 @@ use client::Context;
 use engine_json::{Release, ReleaseAction, ReleaseService, ReleaseState, Revision, Service};
 
 use super::prepare::DeploymentPlan;
-use super::progress::{self, Awaited, Convergence, Expectation, POLL, StackProgress};
+use super::progress::{self, Awaited, Expectation, POLL, StackProgress};
 use super::release;
 use crate::revision;
-use crate::service::converge::failure::Failures;
-use crate::service::converge::{ProgressDisplay, is_rolling_back, last_output, poll, until_interrupted};
+use crate::service::converge::{ProgressDisplay, is_rolling_back, poll, until_interrupted};
 use crate::service::verdict;
 
 /// Arguments of `stack wait`.
@@ -158,7 +157,7 @@ impl<'a> ReleaseWait<'a> {
         let (stack, name) = (self.stack, release::name(&release));
         match release.state {
             ReleaseState::Succeeded if stage == AwaitedStage::Ended => {
-                self.until_replicas_run(context, &release).await
+                self.report_success(context, &release).await
             }
             ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(()),
             ReleaseState::Failed => bail!(self.explain_failure(context, &release).await?),
@@ -223,33 +222,16 @@ impl<'a> ReleaseWait<'a> {
         Ok(())
     }
 
-    /// Waits for the replicas that a release has only added, or that had no node: scaling is no part of its outcome.
-    async fn until_replicas_run(&mut self, context: &mut Context, release: &Release) -> Result<()> {
+    /// Reports a success, and warns of the services that lack replicas nevertheless.
+    async fn report_success(&mut self, context: &mut Context, release: &Release) -> Result<()> {
         if self.awaited.0.is_empty() && self.plan.is_some() {
             return Ok(());
         }
-        let mut failures = Failures::default();
-        loop {
-            self.poll_own_services(context, release).await?;
-            // Such an update is that of another command.
-            self.progress.services.retain(|service| !progress::has_unfinished_update(service));
-            for service in self.progress.services.iter().filter(|service| service.job_status.is_none()) {
-                if let Some(failure) = failures.record(service, &self.progress.tasks) {
-                    last_output::print(context, &service.spec.name, failure.task).await;
-                    bail!("the release is deployed, but {}", failure.describe(service));
-                }
-            }
-            match self.progress.draw(context, &self.awaited).await? {
-                Convergence::Stable => break,
-                Convergence::Monitored
-                    if self.plan.is_none() && self.progress.is_settled(context.console.now()) =>
-                {
-                    break;
-                }
-                Convergence::Incomplete | Convergence::Monitored => tokio::time::sleep(POLL).await,
-                Convergence::Impossible(failure) => bail!("the release is deployed, but {failure}"),
-            }
-        }
+        self.poll_own_services(context, release).await?;
+        // Such an update is that of another command.
+        self.progress.services.retain(|service| !progress::has_unfinished_update(service));
+        self.progress.draw(context, &self.awaited).await?;
+        self.progress.warn_of_missing_replicas();
         self.progress.finish(context, &self.awaited).await
     }
 

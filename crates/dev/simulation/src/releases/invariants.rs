@@ -60,7 +60,15 @@ fn check_nothing_starts_after_failure(before: &View, after: &View) {
     for service in after.services().filter(|service| has_failed(&service.spec.task)) {
         let (name, index) = (&service.spec.name, after.index());
         let was_active = before.service(service.id).is_some_and(|old| old.spec.task == service.spec.task);
-        assert!(was_active, "the update of {name} starts at {index}, after the end of its release");
+        let has_served = || {
+            before
+                .revisions_of_service(service.id)
+                .any(|it| it.spec.task == service.spec.task && it.state == RevisionState::Succeeded)
+        };
+        assert!(
+            was_active || has_served(),
+            "the update of {name} starts at {index}, after the end of its release"
+        );
         let has_new_task = after.tasks_of_service(service.id).any(|task| before.task(task.id).is_none());
         assert!(
             !(service.spec.mode.is_job() && has_new_task),

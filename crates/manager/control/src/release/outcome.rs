@@ -1,15 +1,19 @@
 //! The outcome of a release, which follows from the states of its revisions and from its takeovers.
 
+use std::time::Duration;
+
 use authorization::Principal;
 use model::{
-    FailureCause, Release, ReleaseFailure, ReleaseKind, ReleaseState, RevisionState, StepAction, StepResult,
-    Takeover, Timestamp,
+    FailureCause, Release, ReleaseFailure, ReleaseFailureAction, ReleaseKind, ReleaseState, RevisionState,
+    StepAction, StepResult, Takeover, Timestamp,
 };
 use orchestrator::revision;
 use store::View;
 
 use super::queue;
 
+/// It exceeds the time that an update gives a task to listen or to get a place, whose failure names the cause.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 const CHANGED: &str = "another command has changed the service";
 const REMOVED: &str = "the service was removed";
 
@@ -19,11 +23,20 @@ pub(super) fn decide(
     release: &Release,
     now: Timestamp,
 ) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
-    of_revisions(view, release, now).or_else(|| {
+    of_revisions(view, release, now).or_else(|| stall(view, release, now)).or_else(|| {
         let is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
         (!is_automatic && is_user_removed(view, release))
             .then(|| (ReleaseState::Failed, Some(because("", "its user was removed"))))
     })
+}
+
+/// Fails a release that can be rolled back once it has made no progress for too long.
+fn stall(view: &View, release: &Release, now: Timestamp) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
+    let is_stalled = release.failure_action == ReleaseFailureAction::Rollback
+        && queue::is_stalled(view, release, now, PROGRESS_TIMEOUT)
+        && !queue::has_working_task(view, release);
+    let reason = format!("it has made no progress for {} minutes", PROGRESS_TIMEOUT.as_secs() / 60);
+    is_stalled.then(|| (ReleaseState::Failed, Some(because("", &reason))))
 }
 
 pub(super) fn principal(release: &Release) -> Option<Principal> {
@@ -95,7 +108,14 @@ pub(super) fn loss(service: &str, takeover: Takeover) -> Option<ReleaseFailure> 
 fn state(view: &View, release: &Release, service: &StepResult, now: Timestamp) -> Option<RevisionState> {
     let state = match service.action {
         StepAction::Create | StepAction::Update => {
-            revision::state(view, service.revision, now).unwrap_or(RevisionState::Superseded)
+            let state = revision::state(view, service.revision, now).unwrap_or(RevisionState::Superseded);
+            let present = view.service(service.revision.service);
+            match present.filter(|it| revision::requested(view, it) == service.revision) {
+                Some(present) if state == RevisionState::Succeeded => {
+                    revision::replica_state(view, present, release.meta.created_at, now)
+                }
+                Some(_) | None => state,
+            }
         }
         StepAction::Keep => revision::state(view, service.revision, now)?,
         StepAction::Remove | StepAction::Cancel => return None,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{
     Condition, Release, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, RevisionAction,
-    RevisionState, Service, ServiceSpec, TaskState, Timestamp,
+    RevisionState, Service, ServiceSpec, Task, TaskState, Timestamp,
 };
 use orchestrator::revision;
 use store::{Draft, Env, Touched, View};
@@ -15,7 +15,7 @@ use super::step;
 
 /// The time for the leader to plan a write: to create the tasks of a job, or to release a port.
 const PLANNING_TIMEOUT: Duration = Duration::from_secs(10);
-/// The time without a change of a task, beyond `monitor` and `delay`, after which a queued release supersedes a running one.
+/// The time without progress after which a queued release supersedes a running one.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest expected pause between two removals of `docker stack rm`.
 const REMOVAL_PAUSE_MAX: Duration = Duration::from_secs(3);
@@ -54,7 +54,7 @@ pub(super) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> O
         ReleaseState::Queued => other.sequence < release.sequence,
         ReleaseState::Running => {
             (has_queued || matches!(other.kind, ReleaseKind::AutomaticRollback { .. }))
-                && !is_stalled(view, other, now)
+                && !is_stalled(view, other, now, STALL_TIMEOUT)
         }
         ReleaseState::Succeeded
         | ReleaseState::Failed
@@ -103,19 +103,37 @@ fn is_being_planned(service: &Service, now: Timestamp) -> bool {
     now < service.meta.updated_at.plus(PLANNING_TIMEOUT)
 }
 
-fn is_stalled(view: &View, release: &Release, now: Timestamp) -> bool {
+/// Returns `true` if neither a release nor a task for which it waits has changed for this time, beyond `monitor` and `delay`.
+pub(super) fn is_stalled(view: &View, release: &Release, now: Timestamp, timeout: Duration) -> bool {
     let has_progress = |service: &Arc<Service>| {
         let configs = service.spec.update.iter().chain(&service.spec.rollback);
         let pause = configs.map(|it| it.delay.saturating_add(it.monitor.unwrap_or_default())).max();
-        let timeout = STALL_TIMEOUT.saturating_add(pause.unwrap_or_default());
+        let timeout = timeout.saturating_add(pause.unwrap_or_default());
         view.tasks_of_service(service.id).any(|task| now.duration_since(task.meta.updated_at) < timeout)
     };
-    let is_unfinished =
-        |service: &&Arc<Service>| state_of(view, service, now).is_some_and(|it| !it.is_final());
+    let is_unfinished = |service: &&Arc<Service>| {
+        state_of(view, service, now).is_some_and(|it| !it.is_final())
+            || !revision::replica_state(view, service, release.meta.created_at, now).is_final()
+    };
     // The dependents of a job that has just ended have no changed task yet.
     let mut observed =
         services_of(view, release).filter(|it| is_unscheduled_job(&it.spec) || is_unfinished(it));
-    now.duration_since(release.meta.updated_at) >= STALL_TIMEOUT && !observed.any(has_progress)
+    now.duration_since(release.meta.updated_at) >= timeout && !observed.any(has_progress)
+}
+
+/// Returns `true` while a job of a release runs, or a node pulls an image, waits for a health check or stops a task. These
+/// write no status.
+pub(super) fn has_working_task(view: &View, release: &Release) -> bool {
+    let is_working = |task: &Arc<Task>| {
+        let is_starting = matches!(task.status.state, TaskState::Preparing | TaskState::Starting);
+        let is_stopping = task.is_stopping() && task.may_be_running();
+        (is_starting || is_stopping) && task.node.is_some_and(|node| view.is_node_up(node))
+    };
+    services_of(view, release).any(|service| {
+        is_running_job(view, service)
+            || orchestrator::awaited_image(view, service).is_some_and(|image| image.failure.is_none())
+            || view.tasks_of_service(service.id).any(is_working)
+    })
 }
 
 /// Returns a job that has to succeed before the next step.

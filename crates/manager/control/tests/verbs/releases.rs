@@ -67,6 +67,99 @@ async fn release_of_an_unchanged_paused_service_names_the_command_that_retries()
     }
 }
 
+/// Commits a release with the failure action `rollback`.
+async fn guarded_release(cluster: &PlannedCluster, services: &str) -> ReleaseId {
+    let request =
+        ReleaseRequest { failure_action: Some(ReleaseFailureAction::Rollback), ..request(services) };
+    cluster.manager.control.create_release(request).await.unwrap().id
+}
+
+#[tokio::test]
+async fn past_crash_of_an_unchanged_service_fails_no_hotfix() {
+    let mut cluster = deployed("web image=v1 | worker image=v1").await;
+    let second = release(&cluster, "web image=v2 | worker image=v2").await;
+    cluster.run(2).await;
+    cluster.crash("worker").await;
+    cluster.run(20).await;
+
+    let hotfix = guarded_release(&cluster, "web image=v3 | worker image=v2").await;
+    cluster.run(20).await;
+
+    assert_eq!(states(&cluster, [second, hotfix]), [Failed, Succeeded]);
+    assert_eq!([cluster.running("web"), cluster.running("worker")], ["v3", "v2"]);
+}
+
+#[tokio::test]
+async fn automatic_rollback_restores_what_has_served_just_before() {
+    let mut cluster = deployed("web image=v1 | worker image=v1").await;
+    release(&cluster, "web image=v2 | worker image=late-crash monitor=20s").await;
+    cluster.run(30).await;
+
+    guarded_release(&cluster, "web image=bad | worker image=v3").await;
+    cluster.run(40).await;
+
+    assert_eq!([cluster.running("web"), cluster.running("worker")], ["v2", "v1"]);
+}
+
+#[tokio::test]
+async fn release_that_only_scales_ends_when_its_replicas_have_stayed_up() {
+    let mut cluster = deployed("web image=v1").await;
+
+    let id = release(&cluster, "web x3 image=v1").await;
+
+    cluster.run(4).await;
+    assert_eq!(states(&cluster, [id]), [Running]);
+    cluster.run(3).await;
+    assert_eq!(states(&cluster, [id]), [Succeeded]);
+}
+
+#[tokio::test]
+async fn mistyped_constraint_stops_no_replica_and_is_rolled_back() {
+    let mut cluster = deployed("web image=v1").await;
+
+    let id = guarded_release(&cluster, "web image=v1 where=node.hostname==typo").await;
+
+    cluster.run(590).await;
+    assert_eq!((states(&cluster, [id]), cluster.running("web").as_str()), ([Running], "v1"));
+    cluster.run(30).await;
+    assert_eq!((states(&cluster, [id]), cluster.running("web").as_str()), ([Failed], "v1"));
+    assert_eq!(constraint_count(&cluster), 0);
+}
+
+/// Returns the number of constraints with which new tasks of `web` are placed.
+fn constraint_count(cluster: &PlannedCluster) -> usize {
+    let view = cluster.manager.view();
+    let template = view.template(cluster.manager.service("web").template_id()).unwrap();
+    template.task.placement.iter().flat_map(|it| &it.constraints).count()
+}
+
+#[tokio::test]
+async fn automatic_rollback_of_a_service_restores_the_constraints_of_its_tasks() {
+    let mut cluster = deployed("web image=v1").await;
+    cluster.update("web image=v1 where=node.hostname==typo on-failure=rollback").await;
+    cluster.run(1).await;
+    // This cluster has no scheduler.
+    let view = cluster.manager.view();
+    let mut successor = model::Task::clone(view.pending_tasks().next().unwrap());
+    successor.status.err = "no suitable node".into();
+    cluster.manager.put(vec![store::Change::Put(successor.into())]).await;
+
+    cluster.run(310).await;
+
+    assert!(cluster.status("web").starts_with("rollback completed"), "{}", cluster.status("web"));
+    assert_eq!((constraint_count(&cluster), cluster.running("web").as_str()), (0, "v1"));
+}
+
+#[tokio::test]
+async fn task_in_its_start_period_is_progress() {
+    let mut cluster = deployed("web image=v1").await;
+
+    let id = guarded_release(&cluster, "web image=unhealthy").await;
+    cluster.run(620).await;
+
+    assert_eq!(states(&cluster, [id]), [Running]);
+}
+
 #[tokio::test]
 async fn refused_release_changes_nothing() {
     let cluster = deployed("db image=v1 | web image=v1").await;

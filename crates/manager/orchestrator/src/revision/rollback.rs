@@ -138,10 +138,12 @@ impl Rollback {
         Stack::new(view, name, Scope::Images, now).plan(to)
     }
 
-    /// Plans the return to the last success before a failed revision of a stack, if there is one.
+    /// Plans the return to what has served before a failed revision of a stack: each service gets its last good revision.
+    /// A release that was superseded has never served as a whole.
     pub fn automatic(view: &View, name: &str, failed: u32, now: Timestamp) -> Option<Self> {
         let stack = Stack::new(view, name, Scope::Unattended, now);
-        let to = stack.kept().into_iter().rfind(|number| *number < failed && stack.has_succeeded(*number))?;
+        let has_served = |number: u32| stack.has_succeeded(number) || stack.has_partly_succeeded(number);
+        let to = stack.kept().into_iter().rfind(|number| *number < failed && has_served(*number))?;
         stack.plan(Some(to)).ok()
     }
 }
@@ -293,6 +295,24 @@ impl<'a> Stack<'a> {
         steps.iter().filter_map(|step| step.action.target()).all(|it| is_good_target(self.view, it))
     }
 
+    /// Returns `true` if a revision has a good change, and its release has left that in effect although it has failed.
+    fn has_partly_succeeded(&self, number: u32) -> bool {
+        self.introduced_by(number).any(|revision| {
+            let release = self.view.release_of(revision);
+            let is_superseded = release.is_some_and(|it| it.state == ReleaseState::Superseded);
+            !is_superseded
+                && !history::is_unscheduled_job(&revision.spec)
+                && is_good_target(self.view, revision)
+        })
+    }
+
+    /// Returns the last good revision of a service up to this one, or else this one.
+    fn last_good<'r>(&'r self, revision: &'r Arc<Revision>) -> &'r Arc<Revision> {
+        let is_earlier =
+            |it: &Revision| it.id.service == revision.id.service && it.id.number <= revision.id.number;
+        self.revisions.iter().rfind(|it| is_earlier(it) && is_good_target(self.view, it)).unwrap_or(revision)
+    }
+
     /// Returns the services that existed in a revision, by name.
     fn services_at(&self, number: u32) -> BTreeMap<&str, &Arc<Revision>> {
         let mut by_id = BTreeMap::new();
@@ -317,6 +337,7 @@ impl<'a> Stack<'a> {
         let awaited = awaited_to_complete(specs.chain(targets.values().map(|target| &target.spec)));
         let mut steps = Vec::new();
         for (name, target) in targets {
+            let target = if self.scope == Scope::Unattended { self.last_good(target) } else { target };
             let current = present.remove(name);
             let runs_once =
                 runs_once(&target.spec, &awaited) || current.is_some_and(|it| self.has_finished(it));

@@ -68,7 +68,7 @@ async fn until_converged(
             )?;
         }
         match progress.draw(context, awaited).await? {
-            Convergence::Incomplete | Convergence::Monitored => tokio::time::sleep(POLL).await,
+            Convergence::Incomplete => tokio::time::sleep(POLL).await,
             Convergence::Stable => return progress.finish(context, awaited).await,
             Convergence::Impossible(failure) => bail!(failure),
         }

@@ -76,6 +76,8 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
             "stack {0} was not rolled back, since {reason}; see `drover stack rollback --dry-run {0}`",
             release.stack
         ));
+    } else if release.revision.is_some_and(|number| number > 1) {
+        lines.push(format!("`drover stack rollback {}` restores the last successful release", release.stack));
     }
     lines.join("\n")
 }
