@@ -33,7 +33,12 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
     let paused = status();
     docker.run("service scale -d web_a=1").success();
     docker.run("service update -d --replicas 3 web_a").success();
-    drover.run("service scale web_a=2").fails_with(&["update paused", "The change is applied"]);
+    let scaling = drover.run("service scale web_a=2");
+    assert!(
+        scaling.is_success() && scaling.stderr.contains("WARNING: web_a: update paused"),
+        "{}",
+        scaling.stderr
+    );
     assert_eq!(status(), paused);
     for command in ["update -d web_a", "update -d web_a", "scale -d web_a=4"] {
         drover.run(&format!("service {command}")).success();

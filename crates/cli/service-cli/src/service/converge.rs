@@ -8,6 +8,7 @@ pub(crate) mod last_output;
 pub(crate) mod poll;
 pub(crate) mod readiness;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::time::{Duration, Instant};
 
@@ -37,12 +38,14 @@ enum UpdateState {
 
 /// The spec that the user waits for.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum TargetSpec {
+enum TargetSpec<'a> {
     /// The submitted one, so that a rollback is a failure.
     New,
     Previous,
     /// The one in effect while an update waits for dependencies.
     Running,
+    /// Any, in the slots other than these. Those may fail because of an unfinished update.
+    AddedTo(&'a BTreeSet<u32>),
 }
 
 /// Whether a command waits for replicas that have no room. None does after a completed update or rollback.
@@ -124,11 +127,37 @@ pub(super) async fn wait_for_running_version(
     wait_for(context, name, options, TargetSpec::Running, replicas).await
 }
 
+/// Returns the slots of a service whose update is running or paused; `None` for any other service.
+pub(super) async fn slots_under_update(
+    context: &Context,
+    service: &Service,
+) -> Result<Option<BTreeSet<u32>>> {
+    let is_updating = service.update_status.as_ref().is_some_and(|status| status.state == "updating");
+    if service.pending_update.is_some() || !is_updating && !is_paused(service) {
+        return Ok(None);
+    }
+    let tasks = poll::tasks(context, poll::service_filter(service)).await?;
+    Ok(Some(super::progress::slots(service, &tasks).into_keys().map(|(slot, _node)| slot).collect()))
+}
+
+/// Waits for the replicas that a scaling has added to these slots, whatever becomes of the update of their service.
+pub(super) async fn wait_for_added_replicas(
+    context: &mut Context,
+    service: &Service,
+    options: &ConvergeOptions,
+    slots: &BTreeSet<u32>,
+) -> Result<()> {
+    let name = &service.spec.name;
+    let status = service.update_status.as_ref().map_or("", |status| &status.message);
+    context.console.write_error_line(&format!("WARNING: {name}: {status}; see `drover service why {name}`"));
+    wait_for(context, name, options, TargetSpec::AddedTo(slots), WaitingReplicas::Awaited).await
+}
+
 async fn wait_for(
     context: &mut Context,
     name: &str,
     options: &ConvergeOptions,
-    target: TargetSpec,
+    target: TargetSpec<'_>,
     replicas: WaitingReplicas<'_>,
 ) -> Result<()> {
     let status_command = format!("drover service ps {name}");
@@ -160,7 +189,7 @@ async fn until_converged(
     context: &mut Context,
     name: &str,
     is_quiet: bool,
-    target: TargetSpec,
+    target: TargetSpec<'_>,
     replicas: WaitingReplicas<'_>,
 ) -> Result<()> {
     let mut display = ProgressDisplay::new(is_quiet);
@@ -235,7 +264,7 @@ async fn until_converged(
 }
 
 /// Returns a service and the tasks that count for the awaited spec.
-async fn fetch_target(context: &Context, name: &str, target: TargetSpec) -> Result<(Service, Vec<Task>)> {
+async fn fetch_target(context: &Context, name: &str, target: TargetSpec<'_>) -> Result<(Service, Vec<Task>)> {
     let service = poll::service(context, name).await?;
     let filters = poll::service_filter(&service);
     Ok(match target {
@@ -244,14 +273,23 @@ async fn fetch_target(context: &Context, name: &str, target: TargetSpec) -> Resu
             Service { pending_update: None, update_status: None, ..service },
             poll::tasks(context, filters).await?,
         ),
+        TargetSpec::AddedTo(slots) => {
+            let mut tasks = poll::tasks(context, filters).await?;
+            tasks.retain(|task| !slots.contains(&task.slot));
+            let mut service = Service { pending_update: None, update_status: None, verdict: None, ..service };
+            if let Some(Replicated { replicas: Some(count) }) = &mut service.spec.mode.replicated {
+                *count = count.saturating_sub(slots.len() as u64);
+            }
+            (service, tasks)
+        }
     })
 }
 
 /// Returns `true` if the failure of one slot fails a command on a service. As in Docker, a new spec is awaited as long
 /// as its tasks are retried. Jobs and updates have an outcome of their own.
-fn ends_waiting(failure: &Failure<'_>, service: &Service, target: TargetSpec) -> bool {
+fn ends_waiting(failure: &Failure<'_>, service: &Service, target: TargetSpec<'_>) -> bool {
     match failure.is_retried {
-        true => target == TargetSpec::Previous,
+        true => matches!(target, TargetSpec::Previous | TargetSpec::AddedTo(_)),
         false => {
             service.job_status.is_none()
                 && service.update_status.as_ref().is_none_or(|status| status.state != "updating")
@@ -323,7 +361,7 @@ pub(crate) fn with_reason(subject: &str, reason: &str) -> String {
     }
 }
 
-fn update_state(service: &Service, target: TargetSpec) -> Result<UpdateState> {
+fn update_state(service: &Service, target: TargetSpec<'_>) -> Result<UpdateState> {
     let Some(status) = &service.update_status else { return Ok(UpdateState::InProgress) };
     match status.state.as_str() {
         "completed" => Ok(UpdateState::Completed),

@@ -1,5 +1,7 @@
 //! `service scale`
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use client::{Context, ExitError, combine_failures, retry_on_conflict};
@@ -20,6 +22,13 @@ pub struct Arguments {
     risks: RiskOptions,
 }
 
+/// A service before its scaling.
+struct Before {
+    service: Service,
+    /// Absent unless it has an unfinished update.
+    updated_slots: Option<BTreeSet<u32>>,
+}
+
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let scales = arguments.scales.iter().map(|text| parse_scale(text)).collect::<Result<Vec<_>>>()?;
     if arguments.risks.refuse_risks {
@@ -31,7 +40,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         arguments.risks.check(context, &specs, Direction::Update).await?;
     }
     let mut failures: Vec<String> = Vec::new();
-    let mut scaled: Vec<(&str, Service)> = Vec::new();
+    let mut scaled: Vec<(&str, Before)> = Vec::new();
     for (name, replicas) in scales {
         let outcome = match parse_replicas(replicas) {
             Ok(replicas) => {
@@ -45,17 +54,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
     }
     if !arguments.waiting.is_detached() {
-        let replicas = converge::WaitingReplicas::Awaited;
         for (name, before) in scaled {
-            let result = match before.pending_update.is_some() && before.job_status.is_none() {
-                true => {
-                    converge::wait_for_running_version(context, &before, &arguments.waiting, replicas).await
-                }
-                false => {
-                    converge::wait_after_change(context, name, &before, &arguments.waiting, replicas).await
-                }
-            };
-            if let Err(error) = result {
+            if let Err(error) = wait(context, name, &before, &arguments.waiting).await {
                 if error.is::<ExitError>() {
                     failures.iter().for_each(|failure| context.console.write_error_line(failure));
                     return Err(error);
@@ -65,6 +65,17 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         }
     }
     combine_failures(&failures)
+}
+
+async fn wait(context: &mut Context, name: &str, before: &Before, options: &ConvergeOptions) -> Result<()> {
+    let (service, replicas) = (&before.service, converge::WaitingReplicas::Awaited);
+    if let Some(slots) = &before.updated_slots {
+        converge::wait_for_added_replicas(context, service, options, slots).await
+    } else if service.pending_update.is_some() && service.job_status.is_none() {
+        converge::wait_for_running_version(context, service, options, replicas).await
+    } else {
+        converge::wait_after_change(context, name, service, options, replicas).await
+    }
 }
 
 fn parse_scale(text: &str) -> Result<(&str, &str)> {
@@ -87,10 +98,10 @@ fn scaled_spec(service: &Service, replicas: u64, risks: &RiskOptions) -> Result<
     Ok(spec)
 }
 
-/// Returns the service as it was before.
-async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOptions) -> Result<Service> {
+async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOptions) -> Result<Before> {
     let service = fetch_existing(context, name).await?;
     let spec = scaled_spec(&service, replicas, risks)?;
+    let updated_slots = converge::slots_under_update(context, &service).await?;
     // An update without a change would resume a paused one. A pending spec may have another count than the running one.
     if spec != service.spec || service.pending_update.is_some() || !converge::is_paused(&service) {
         submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Allowed).await?;
@@ -102,5 +113,5 @@ async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOpt
              `drover service update --autoscale none {name}`, which starts one replica, and scale it to 0 again"
         ));
     }
-    Ok(service)
+    Ok(Before { service, updated_slots })
 }

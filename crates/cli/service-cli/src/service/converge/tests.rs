@@ -146,15 +146,26 @@ fn status_with_start(state: &str) -> Value {
 }
 
 #[tokio::test]
-async fn scaling_reports_that_an_update_stays_paused() {
-    for (command, is_sent) in
-        [("scale web=3", true), ("update --replicas 3 web", true), ("scale web=2", false)]
-    {
-        let outcome = fake::run(&format!("service {command}"), cluster(status_with_start("paused"))).await;
+async fn update_that_only_scales_reports_that_an_earlier_one_stays_paused() {
+    let outcome = fake::run("service update --replicas 3 web", cluster(status_with_start("paused"))).await;
 
-        assert_eq!(outcome.code, 1);
-        assert!(outcome.err.contains("The change is applied"), "{}", outcome.err);
-        assert_eq!(outcome.requests.iter().any(|(route, _)| route.starts_with("POST")), is_sent, "{command}");
+    assert_eq!(outcome.code, 1);
+    assert!(outcome.err.contains("The change is applied"), "{}", outcome.err);
+}
+
+#[tokio::test]
+async fn status_of_a_scaling_ignores_the_replicas_of_an_unfinished_update() {
+    for (state, count, is_sent) in [("paused", 3, true), ("updating", 3, true), ("paused", 2, false)] {
+        let mut fake_responses = cluster(status_with_start(state));
+        let mut failed = task(1);
+        failed["Status"]["State"] = "failed".into();
+        fake_responses.extend(fake::responses([("GET /tasks", json!([failed, task(2)]))]));
+
+        let outcome = fake::run(&format!("service scale web={count}"), fake_responses).await;
+
+        assert_eq!(outcome.code, 0, "{}", outcome.err);
+        assert!(outcome.err.starts_with("WARNING: web: "), "{}", outcome.err);
+        assert_eq!(outcome.requests.iter().any(|(route, _)| route.starts_with("POST")), is_sent, "{state}");
     }
 }
 
