@@ -36,7 +36,7 @@ pub use pebble::{Pebble, add_name, create_certificate};
 pub use s3_target::S3Target;
 pub use service::{Service, Task};
 pub use site::Site;
-pub use size::repetitions;
+pub use size::{is_full_size, repetitions};
 pub use ssh_servers::SshServers;
 pub use terminal::Terminal;
 pub use wait::{WAIT_SECONDS_MAX, eventually, eventually_prints, eventually_within, format_duration};

@@ -16,7 +16,11 @@ type Handler = fn(&str) -> io::Result<String>;
 
 /// Answers requests until `stop`, and then completes those that have begun.
 pub async fn serve(handler: Handler, stop: impl Future) -> io::Result<()> {
-    let listener = TcpListener::bind(("0.0.0.0", PORT))?;
+    serve_on("0.0.0.0", handler, stop).await
+}
+
+pub async fn serve_on(address: &str, handler: Handler, stop: impl Future) -> io::Result<()> {
+    let listener = TcpListener::bind((address, PORT))?;
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             thread::spawn(move || answer(stream, handler));
@@ -36,7 +40,7 @@ fn answer(mut stream: TcpStream, handler: Handler) -> io::Result<()> {
     let _request = REQUESTS.read();
     let (status, body) = match handler(request) {
         Ok(body) => ("200 OK", body),
-        Err(error) => ("503 Service Unavailable", format!("stand-in: {error}")),
+        Err(error) => ("500 Internal Server Error", format!("stand-in: {error}")),
     };
     let head = format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {}", body.len());
     stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes())

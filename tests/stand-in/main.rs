@@ -19,6 +19,8 @@ const UPLOADS_DIR: &str = "/uploads";
 const CHECKPOINT_TIME: Duration = Duration::from_secs(1);
 /// The time that a stopping worker needs for its job.
 const JOB_TIME: Duration = Duration::from_secs(3);
+/// It exceeds the monitor period of one replica, but not those of two.
+const TIME_TO_CRASH: Duration = Duration::from_secs(7);
 /// The longest wait for another service. It exceeds the gap that the model allows.
 const WAIT_MAX: Duration = Duration::from_secs(22);
 
@@ -27,7 +29,7 @@ async fn main() -> io::Result<()> {
     let mut termination = signal(SignalKind::terminate())?;
     let stop = termination.recv();
     match env::args().nth(1).unwrap_or_default().as_str() {
-        "web" => http::serve(web, stop).await,
+        "web" => run_web(stop).await,
         "proxy" => http::serve(proxy, stop).await,
         "cache" => http::serve(|request| store("keys", "/data", request), stop).await,
         "database" => {
@@ -43,9 +45,35 @@ async fn main() -> io::Result<()> {
             // machine explains, while a correct release stays short.
             wait_for("WEB", |error| error.kind() == ErrorKind::ConnectionRefused)
         }
+        "migrate" if defect() == "MigrationFails" => Err(io::Error::other("syntax error")),
         "migrate" => wait_for("DATABASE", |_| true),
         "check" => http::send("127.0.0.1", "GET /").map(drop),
         other => Err(io::Error::other(format!("no program {other:?}"))),
+    }
+}
+
+/// Returns the name of what is wrong with this version, if anything.
+fn defect() -> String {
+    env::var("DEFECT").unwrap_or_default()
+}
+
+async fn run_web(stop: impl Future) -> io::Result<()> {
+    match defect().as_str() {
+        "ExitsAtOnce" => Err(io::Error::other("a setting is missing")),
+        "ExitsDuringRollout" => {
+            thread::spawn(|| {
+                thread::sleep(TIME_TO_CRASH);
+                std::process::exit(1)
+            });
+            http::serve(web, stop).await
+        }
+        "ListensOnLoopback" => http::serve_on("127.0.0.1", web, stop).await,
+        "DoesNotListen" => {
+            stop.await;
+            Ok(())
+        }
+        "Answers500" => http::serve(|_| Err(io::Error::other("a template is missing")), stop).await,
+        _ => http::serve(web, stop).await,
     }
 }
 

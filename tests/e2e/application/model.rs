@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::project::{Project, Storage, Version};
-use super::step::{Edit, Step};
+use super::step::{Defect, Edit, Recovery, Step};
 use super::visitors::{Item, ReplicaState, Store, Visit};
 
 /// The longest gap that counts as the stop and start of one replica, on a busy machine.
@@ -18,6 +18,10 @@ pub const WITHDRAWAL_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub enum Violation {
     NotServed(String),
+    MissingReplicas { expected: usize, serving: usize },
+    BadReleaseSucceeded,
+    CommandDidNotEnd,
+    WrongHistory { outcomes: String },
     WrongVersion { file: &'static str, expected: u32, served: Option<u32> },
     LostData { view: String, ids: Vec<u32> },
     NotRestored(Store),
@@ -72,7 +76,21 @@ impl Model {
             next.edit(*edit)?;
         }
         match step {
-            Step::FirstDeployment | Step::Deploy(_) | Step::RenameDatabaseWithoutPrune => next.deploy(self),
+            Step::FirstDeployment
+            | Step::Deploy(_)
+            | Step::InterruptDeployment
+            | Step::RenameDatabaseWithoutPrune => next.deploy(self),
+            Step::ScaleDuringRelease(count) => {
+                next.deploy(self);
+                next.replicas = count;
+            }
+            Step::BadRelease(defect, recovery) => {
+                next.edit_count = self.with_defect(defect)?.version.code;
+                if recovery == Recovery::Hotfix {
+                    next.deploy(self);
+                }
+                next.previous = None;
+            }
             Step::UseAnotherCheckout => {
                 next.checkout += 1;
                 next.deploy(self);
@@ -97,6 +115,18 @@ impl Model {
             }
         }
         Some(next)
+    }
+
+    /// Returns the state that a bad release asks for, or `None` if the project cannot have or show that defect.
+    pub fn with_defect(&self, defect: Defect) -> Option<Self> {
+        let mut bad = self.clone();
+        // The hotfix has the next number.
+        bad.version = Version { code: self.edit_count + 2, defect: Some(defect), ..self.version };
+        // The release of a single replica has ended by then, with any orchestrator.
+        let is_single = self.replicas.min(self.project.replicas.unwrap_or(self.replicas)) == 1;
+        let is_impossible = (defect == Defect::ExitsDuringRollout && is_single)
+            || (defect == Defect::MigrationFails && !self.project.has_migration);
+        (!is_impossible).then_some(bad)
     }
 
     fn edit(&mut self, edit: Edit) -> Option<()> {
@@ -184,6 +214,9 @@ impl Model {
         if matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy | Step::Restore) {
             return Vec::new();
         }
+        if matches!(step, Step::BadRelease(defect, _) if !defect.prevents_start()) {
+            return Vec::new();
+        }
         let is_excused = |visit: &&Visit| visit.item.is_some_and(|item| self.restarts(before, item.store));
         let visits = Vec::from_iter(visits.iter().filter(|visit| !is_excused(visit)));
         let mut violations = Vec::new();
@@ -191,7 +224,7 @@ impl Model {
         let longest = gaps.filter_map(|gap| Some(gap.last()?.time - gap.first()?.time)).max();
         violations.extend(longest.filter(|gap| *gap > GAP_MAX).map(Violation::LongGap));
         let errors = Vec::from_iter(visits.iter().filter_map(|visit| visit.error.as_ref()));
-        if !errors.is_empty() && !self.may_stop_only_replica(before) {
+        if !errors.is_empty() && !self.may_stop_only_replica(before, step) {
             violations.push(Violation::LostRequests { count: errors.len(), first: errors[0].clone() });
         }
         violations
@@ -209,7 +242,7 @@ impl Model {
         }
     }
 
-    fn may_stop_only_replica(&self, before: &Self) -> bool {
+    fn may_stop_only_replica(&self, before: &Self, step: Step) -> bool {
         // Another checkout has other paths, for which Compose replaces containers too.
         let inputs_of_web = |model: &Self| {
             let Version { code, configuration, secret, web_name, database_name, .. } = model.version;
@@ -217,7 +250,8 @@ impl Model {
         };
         let replaces_web = inputs_of_web(self) != inputs_of_web(before);
         let replaces_proxy = self.project.has_proxy && self.version.web_name != before.version.web_name;
-        let is_single = self.replicas.min(before.replicas) == 1;
+        let is_single = self.replicas.min(before.replicas) == 1
+            || (matches!(step, Step::ScaleDuringRelease(_)) && self.project.replicas == Some(1));
         !self.project.starts_first && (replaces_proxy || (replaces_web && is_single))
     }
 }

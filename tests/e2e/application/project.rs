@@ -4,6 +4,7 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 
 use super::cluster::REGISTRY;
+use super::step::Defect;
 
 /// The choices that no step changes. Most are plain, since users write few options.
 #[derive(Debug, Clone, Copy)]
@@ -51,6 +52,7 @@ pub struct Version {
     pub web_name: &'static str,
     pub database_name: &'static str,
     pub has_worker: bool,
+    pub defect: Option<Defect>,
 }
 
 /// What distinguishes a project from the others in its lab.
@@ -94,6 +96,7 @@ impl Project {
             web_name: "web",
             database_name: "db",
             has_worker: self.begins_with_worker,
+            defect: None,
         }
     }
 
@@ -150,6 +153,7 @@ impl ComposeFile<'_> {
         let variables = [
             project.database.map(|_| format!("DATABASE: {database}")),
             project.has_cache.then(|| "CACHE: cache".into()),
+            self.defect(),
         ];
         let dependencies = [
             project.database.map(|_| format!("{database}: {{condition: service_started}}")),
@@ -165,7 +169,9 @@ impl ComposeFile<'_> {
             lines.push("healthcheck: {test: [CMD, /stand-in, check], interval: 5s}".into());
         }
         let replicas = project.replicas.map(|count| format!("replicas: {count}"));
-        lines.extend(mapping("deploy", [replicas, self.order()]));
+        let fits_no_node = self.version.defect == Some(Defect::FitsNoNode);
+        let placement = fits_no_node.then(|| "placement: {constraints: [node.labels.disk == sdd]}".into());
+        lines.extend(mapping("deploy", [replicas, self.order(), placement]));
         lines
     }
 
@@ -179,7 +185,10 @@ impl ComposeFile<'_> {
 
     fn migration(&self) -> Vec<String> {
         let mut lines = self.application("migrate");
-        lines.push(format!("environment: {{DATABASE: {}}}", self.version.database_name));
+        lines.extend(mapping(
+            "environment",
+            [Some(format!("DATABASE: {}", self.version.database_name)), self.defect()],
+        ));
         lines.push(format!("depends_on: [{}]", self.version.database_name));
         lines
     }
@@ -220,6 +229,10 @@ impl ComposeFile<'_> {
         } else {
             format!("ports: ['{}:8000']", self.stack.port)
         }
+    }
+
+    fn defect(&self) -> Option<String> {
+        self.version.defect.map(|defect| format!("DEFECT: {defect:?}"))
     }
 
     fn order(&self) -> Option<String> {

@@ -75,6 +75,14 @@ impl Display for Violation {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotServed(error) => write!(f, "clause 1: the application does not serve: {error}"),
+            Self::MissingReplicas { expected, serving } => {
+                write!(f, "clause 1: only {serving} of {expected} replicas answer")
+            }
+            Self::BadReleaseSucceeded => write!(f, "clause 2: a version that does not serve got status 0"),
+            Self::CommandDidNotEnd => write!(f, "clause 6: a command did not end"),
+            Self::WrongHistory { outcomes } => {
+                write!(f, "clause 6: the status disagrees with the history: {outcomes}")
+            }
             Self::WrongVersion { file, expected, served } => {
                 write!(f, "clause 1: a replica serves the {file} {served:?} instead of {expected}")
             }

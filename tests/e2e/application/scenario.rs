@@ -83,8 +83,8 @@ fn run_step(
     team: &mut Team,
     visitors: &mut Visitors,
 ) -> Result<(), Violation> {
-    let (result, mut visits) = visitors.during(|| team.perform(step, model));
-    result?;
+    let (result, mut visits) = visitors.during(|| team.perform(step, before, model));
+    let mut violations = result?;
     model.record(step, &visits);
     for visit in visitors.until_served()? {
         if let (Some(item), None) = (visit.item, &visit.error) {
@@ -93,8 +93,13 @@ fn run_step(
         visits.push(visit);
     }
 
-    let violations = judge_replicas(step, model, visitors)?.into_iter();
-    for violation in violations.chain(model.judge_visits(before, step, &visits)) {
+    violations.extend(judge_replicas(step, model, visitors).unwrap_or_else(|violation| vec![violation]));
+    violations.extend(model.judge_visits(before, step, &visits));
+    for violation in violations {
+        if let Violation::MissingReplicas { serving, .. } = violation {
+            // If this is tolerated, the next steps must not be blamed for it.
+            model.replicas = serving;
+        }
         let defect = known_defects::find(model, step, &violation).ok_or(violation)?;
         team.note_tolerated(defect.description);
     }

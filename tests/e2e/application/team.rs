@@ -8,11 +8,17 @@ use super::checkout;
 use super::cluster::{Cluster, MANAGER};
 use super::model::{Model, Violation};
 use super::project::{Project, Stack};
-use super::step::{Edit, Step};
-use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover};
+use super::step::{Defect, Edit, Recovery, Step};
+use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover, is_full_size};
 
 /// The time after which the team interrupts a command that may wait for ever.
 const PATIENCE_SECONDS: u64 = 20;
+/// The time within which a release ends that only a timeout can fail. The team waits that long only in a full-size run.
+const TIMEOUT_SECONDS_MAX: u64 = 15 * 60;
+/// The time after which the team presses Ctrl-C. The deployment is then in any of its stages.
+const INTERRUPT_SECONDS: u64 = 2;
+/// The exit status of `timeout` for a command that it has interrupted.
+const TIMED_OUT: i32 = 124;
 
 pub struct Team<'a> {
     cluster: &'a Cluster,
@@ -47,20 +53,102 @@ impl<'a> Team<'a> {
         }
     }
 
-    /// Carries out a step that leads to the state of `model`. Its commands have to succeed: clause 4.
-    pub fn perform(&mut self, step: Step, model: &Model) -> Result<(), Violation> {
-        self.dir = checkout::write(self.cluster, self.stack, model);
+    /// Carries out a step that leads to the state of `model`. Its harmless commands have to succeed: clause 4. Returns the
+    /// violations after which it could continue.
+    pub fn perform(
+        &mut self,
+        step: Step,
+        before: &Model,
+        model: &Model,
+    ) -> Result<Vec<Violation>, Violation> {
+        let mut violations = Vec::new();
+        if let Step::BadRelease(defect, recovery) = step {
+            let bad = before.with_defect(defect).expect("the model has accepted the step");
+            violations.extend(self.release_bad_version(&bad, defect, recovery)?);
+        }
+        self.check_out(model, step == Step::FirstDeployment || step.edits().contains(&Edit::Code))?;
         if step == Step::RenameDatabaseWithoutPrune {
             // This may be refused, or wait. The database notices if it runs twice.
-            let _ = self.run(User::Developer, &self.deploy_command(""), PATIENCE_SECONDS);
+            self.execute(User::Developer, &self.deploy_command(""), PATIENCE_SECONDS);
+        } else if step == Step::InterruptDeployment {
+            self.execute(User::Developer, &self.deploy_command(""), INTERRUPT_SECONDS);
         }
         for (user, line) in self.commands(step, model) {
-            self.run(user, &line, WAIT_SECONDS_MAX)?;
+            self.run(user, &line)?;
+        }
+        if matches!(step, Step::Deploy(_) | Step::InterruptDeployment | Step::BadRelease(..) | Step::RollBack)
+        {
+            self.check_history(1, "succeeded")?;
         }
         if step == Step::BackUp {
             self.backup_time = CommandOutput::run(Command::new("date").args(["-u", "+%FT%T.%NZ"])).success();
         }
+        Ok(violations)
+    }
+
+    /// Deploys a version with a defect, and rolls it back unless a hotfix follows: clauses 2 and 6.
+    fn release_bad_version(
+        &mut self,
+        bad: &Model,
+        defect: Defect,
+        recovery: Recovery,
+    ) -> Result<Option<Violation>, Violation> {
+        self.check_out(bad, true)?;
+        let flags = if recovery == Recovery::AutomaticRollback { " --failure-action rollback" } else { "" };
+        let is_silent = defect.is_silent(&self.project);
+        let gives_up = is_silent && !is_full_size();
+        let seconds_max = match (gives_up, is_silent) {
+            (true, _) => PATIENCE_SECONDS,
+            (false, true) => TIMEOUT_SECONDS_MAX,
+            (false, false) => WAIT_SECONDS_MAX,
+        };
+        let revisions = self.history("Revision");
+        let output = self.execute(User::Developer, &self.deploy_command(flags), seconds_max);
+        let is_interrupted = output.code == Some(TIMED_OUT);
+        let has_failed = !output.is_success() && !is_interrupted;
+        if is_interrupted && !gives_up {
+            return Err(Violation::CommandDidNotEnd);
+        }
+        if has_failed && self.history("Revision") == revisions {
+            // The deployment was refused, and has changed nothing.
+            return Ok(None);
+        }
+        if has_failed {
+            // A service and the stack may have been rolled back since.
+            self.check_history(3, "failed")?;
+        }
+        let is_rolled_back = has_failed && recovery == Recovery::AutomaticRollback;
+        if recovery != Recovery::Hotfix && !is_rolled_back {
+            self.run(User::Developer, &self.rollback_command())?;
+        }
+        Ok(output.is_success().then_some(Violation::BadReleaseSucceeded))
+    }
+
+    /// Edits the checkout, and pushes the image of new code.
+    fn check_out(&mut self, model: &Model, has_new_code: bool) -> Result<(), Violation> {
+        self.dir = checkout::write(self.cluster, self.stack, model);
+        if has_new_code && !self.project.is_built {
+            self.run(
+                User::Administrator,
+                &format!("drover build --push -t {} .", self.stack.image(&model.version)),
+            )?;
+        }
         Ok(())
+    }
+
+    /// Checks that one of the latest entries of the history has an outcome: clause 6.
+    fn check_history(&self, entry_count: usize, outcome: &str) -> Result<(), Violation> {
+        let outcomes = self.history("Outcome");
+        if outcomes.iter().rev().take(entry_count).any(|entry| entry == outcome) {
+            return Ok(());
+        }
+        Err(Violation::WrongHistory { outcomes: outcomes.join(", ") })
+    }
+
+    /// Returns a column of the history, oldest first.
+    fn history(&self, column: &str) -> Vec<String> {
+        let command = format!("stack history --format '{{{{.{column}}}}}' {}", self.stack.name);
+        self.cluster.administer(&command).success().lines().map(str::to_owned).collect()
     }
 
     pub fn note_tolerated(&mut self, defect: &str) {
@@ -79,24 +167,26 @@ impl<'a> Team<'a> {
             |edit: &Edit| matches!(edit, Edit::AddOrRemoveWorker | Edit::RenameWeb | Edit::RenameDatabase);
         let flags = if step.edits().iter().any(removes_service) { " --prune" } else { "" };
         let mut commands = Vec::new();
-        if !self.project.is_built && (step == Step::FirstDeployment || step.edits().contains(&Edit::Code)) {
-            commands.push((
-                Administrator,
-                format!("drover build --push -t {} .", self.stack.image(&model.version)),
-            ));
-        }
         if step == Step::RemoveAndDeploy {
             commands.push((Developer, format!("drover stack rm --detach=false {stack}")));
         }
+        if let Step::ScaleDuringRelease(count) = step {
+            commands.push((Developer, self.deploy_command("").replace("--detach=false", "--detach=true")));
+            commands.push((Developer, format!("drover {}", scale(count))));
+        }
         commands.push(match step {
+            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback) => return commands,
+            Step::ScaleDuringRelease(_) => (Developer, format!("drover stack wait {stack}")),
             Step::FirstDeployment
             | Step::Deploy(_)
+            | Step::InterruptDeployment
+            | Step::BadRelease(_, Recovery::Hotfix)
             | Step::RenameDatabaseWithoutPrune
             | Step::UseAnotherCheckout
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
             Step::Scale(count) => (Developer, format!("drover {}", scale(count))),
             Step::ScaleWithDocker(count) => (Administrator, format!("docker {}", scale(count))),
-            Step::RollBack => (Developer, format!("drover stack rollback --detach=false {stack}")),
+            Step::RollBack => (Developer, self.rollback_command()),
             Step::BackUp => (Administrator, format!("drover backup run {stack}")),
             Step::Restore => {
                 (Administrator, format!("drover backup restore --at {} {stack}", self.backup_time))
@@ -110,22 +200,34 @@ impl<'a> Team<'a> {
         format!("drover stack deploy --detach=false{build}{flags} -c compose.yaml {}", self.stack.name)
     }
 
-    fn run(&mut self, user: User, line: &str, seconds_max: u64) -> Result<(), Violation> {
+    fn rollback_command(&self) -> String {
+        format!("drover stack rollback --detach=false {}", self.stack.name)
+    }
+
+    fn run(&mut self, user: User, line: &str) -> Result<(), Violation> {
+        let output = self.execute(user, line, WAIT_SECONDS_MAX);
+        if output.is_success() {
+            Ok(())
+        } else {
+            Err(Violation::CommandFailed { stderr: last_lines(&output.stderr) })
+        }
+    }
+
+    /// Runs a command, and presses Ctrl-C after a time.
+    fn execute(&mut self, user: User, line: &str, seconds_max: u64) -> CommandOutput {
         let (program, args) = line.split_once(' ').unwrap();
         let mut command = self.environment(user);
-        command.args(["timeout", "--verbose", "--kill-after=5", &seconds_max.to_string()]);
+        command.args(["timeout", "--verbose", "--signal=INT", "--kill-after=5", &seconds_max.to_string()]);
         command.arg(if program == "drover" { drover().canonicalize().unwrap() } else { program.into() });
         let started = Instant::now();
         let output = CommandOutput::run(command.args(args.split(' ')));
         let (status, seconds) = (output.code.unwrap_or(-1), started.elapsed().as_secs());
         self.transcript.push(format!("  $ {line}    # status {status} after {seconds} s"));
-        if output.is_success() {
-            return Ok(());
+        if !output.is_success() {
+            let printed = format!("{}\n{}", last_lines(&output.stdout), last_lines(&output.stderr));
+            self.transcript.extend(printed.trim().lines().map(|line| format!("    {line}")));
         }
-        let stderr = last_lines(&output.stderr);
-        let printed = format!("{}\n{stderr}", last_lines(&output.stdout));
-        self.transcript.extend(printed.trim().lines().map(|line| format!("    {line}")));
-        Err(Violation::CommandFailed { stderr })
+        output
     }
 
     /// Returns an `env` that runs its further arguments in the checkout, connected to the lab and to no other cluster.

@@ -133,7 +133,7 @@ impl Visitors {
             }
             thread::sleep(INTERVAL);
         }
-        Err(Violation::NotServed(format!("only {} of {count} replicas answer", states.len())))
+        Err(Violation::MissingReplicas { expected: count, serving: states.len() })
     }
 
     fn visit(&mut self) -> Visit {
