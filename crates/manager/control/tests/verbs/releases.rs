@@ -114,6 +114,18 @@ async fn release_that_only_scales_ends_when_its_replicas_have_stayed_up() {
 }
 
 #[tokio::test]
+async fn release_does_not_wait_for_workers_that_end_in_turns_to_run_at_once() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+
+    let id = release(&cluster, "worker image=once restart=any monitor=2s").await;
+    cluster.run(1).await;
+    cluster.update("worker x2 image=once restart=any monitor=2s").await;
+    cluster.run(20).await;
+
+    assert_eq!(states(&cluster, [id]), [Succeeded]);
+}
+
+#[tokio::test]
 async fn mistyped_constraint_stops_no_replica_and_is_rolled_back() {
     let mut cluster = deployed("web image=v1").await;
 

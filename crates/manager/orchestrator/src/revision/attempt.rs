@@ -10,7 +10,7 @@ use store::{Change, View};
 
 use crate::revision::{failure, history, outcome, references};
 use crate::scope::Scope;
-use crate::slots::Slots;
+use crate::slots::{Slot, Slots};
 use crate::{dependencies, rollout};
 
 /// Returns the state by which a release judges a revision: the stored one, or a failure while it waits for a dependency
@@ -48,11 +48,17 @@ pub fn replica_state(view: &View, service: &Service, since: Timestamp, now: Time
     let slots = Slots::of(view, service, Scope::All);
     let is_planned = service.spec.replicas().is_none_or(|replicas| slots.iter().count() as u64 >= replicas);
     let monitor = outcome::monitor(service);
-    let is_unproven = |task: &Arc<Task>| {
-        let has_stayed_up = task.is_in_service() && rollout::running_since(task).plus(monitor) <= now;
-        task.meta.created_at >= since && !task.is_unschedulable() && !has_stayed_up
+    let is_new = |task: &&Arc<Task>| task.meta.created_at >= since;
+    // A worker may end after each batch, so that not all of its replicas ever run at once.
+    let has_stayed_up = |task: &Arc<Task>| match task.is_in_service() {
+        true => task.is_live() && rollout::running_since(task).plus(monitor) <= now,
+        false => task.status.state == TaskState::Complete && task.final_uptime() >= monitor,
     };
-    if is_planned && !slots.iter().flat_map(|(_, slot)| slot.desired_tasks()).any(is_unproven) {
+    let is_unproven = |slot: &Slot| {
+        slot.desired_tasks().filter(is_new).any(|task| !task.is_unschedulable())
+            && !slot.tasks().iter().filter(is_new).any(has_stayed_up)
+    };
+    if is_planned && !slots.iter().any(|(_, slot)| is_unproven(slot)) {
         RevisionState::Succeeded
     } else {
         RevisionState::RollingOut
