@@ -178,8 +178,12 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
             parts.extend(spec.task.placement.iter().flat_map(|placement| placement.constraints.clone()));
             parts.push(spec.labels.extensions().has_volumes_per_node.to_string());
         }
-        Risk::OutdatedImage
-        | Risk::MountOptions
+        // Clients of format 5 report it, and read it back.
+        Risk::OutdatedImage => {
+            parts = spec.task.images().map(str::to_owned).collect();
+            parts.push(spec.task.force_update.to_string());
+        }
+        Risk::MountOptions
         | Risk::ReplacedSecret
         | Risk::ChangedEnvironment
         | Risk::MissingDirectory

@@ -71,10 +71,11 @@ async fn risk_of_a_client_stays_until_its_settings_change() {
         .map(|risk| model::RiskFinding::new(risk, "text", "remedy"));
 
     cluster.control.report_risks("db", &found, &[]).await.unwrap();
+    assert!(open(&cluster).contains(&Risk::OutdatedImage));
     update(&cluster, spec("db image=other")).await.unwrap();
     assert_eq!(open(&cluster), [Risk::AbandonedData]);
 
-    update(&cluster, spec("db volume=data")).await.unwrap();
+    update(&cluster, spec("db image=other volume=data")).await.unwrap();
     assert!(open(&cluster).is_empty());
 }
 
