@@ -45,11 +45,11 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
     }
     let scaled = std::fs::read_to_string(file.path())
         .unwrap()
-        .replace(JOB, &SERVICE.replace("replicas: 2", "replicas: 3"));
+        .replace(JOB, &SERVICE.replace("replicas: 2", "replicas: 5"));
     std::fs::write(file.path(), scaled).unwrap();
     drover.run(&format!("stack deploy -d --resolve-image never -c {} web", file.path().display())).success();
     drover.run("service rollback web_a").success();
 
     drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Args}} web_a").prints(&["sleep 999"]);
-    drover.run("service ls").prints(&["3/3"]);
+    drover.run("service ls").prints(&["5/5"]);
 }

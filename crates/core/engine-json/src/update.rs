@@ -102,8 +102,8 @@ pub struct PendingUpdate {
     pub failed: Vec<String>,
 }
 
-impl From<&model::PendingUpdate> for PendingUpdate {
-    fn from(pending: &model::PendingUpdate) -> Self {
+impl From<&model::Wait> for PendingUpdate {
+    fn from(pending: &model::Wait) -> Self {
         let name = |blocker: &model::Blocker| blocker.service.clone();
         let waiting = pending.blockers.iter().filter(|blocker| !blocker.reason.is_failure());
         Self { waits_for: waiting.map(name).collect(), failed: pending.failures().map(name).collect() }

@@ -28,7 +28,7 @@ pub struct RequestVerdict {
 impl RequestVerdict {
     /// Returns the verdict of the latest update of a service, or that which has caused its rollback.
     pub fn of_service(service: &model::Service) -> Option<Self> {
-        let status = service.update_status.as_ref().filter(|_| service.pending.is_none())?;
+        let status = service.update_status.as_ref().filter(|_| !service.has_pending_update())?;
         let verdict = match status.state {
             UpdateState::Updating | UpdateState::Paused | UpdateState::Completed => service.current_verdict(),
             UpdateState::RollbackStarted | UpdateState::RollbackPaused | UpdateState::RollbackCompleted => {

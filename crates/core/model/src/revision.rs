@@ -45,29 +45,6 @@ impl Revision {
     }
 }
 
-/// The revisions that hold the specs of a service. A number is absent if the service has no such spec, or stores it
-/// itself, as in format 4.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct RevisionNumbers {
-    /// That of the spec in effect.
-    pub active: Option<u32>,
-    pub pending: Option<u32>,
-    pub previous: Option<u32>,
-    pub fallback: Option<u32>,
-}
-
-impl RevisionNumbers {
-    /// Returns the revision of the spec that clients read and edit.
-    pub fn requested(self) -> Option<u32> {
-        self.pending.or(self.active)
-    }
-
-    /// Returns `true` if one of the specs has this revision.
-    pub fn contains(self, number: u32) -> bool {
-        [self.active, self.pending, self.previous, self.fallback].contains(&Some(number))
-    }
-}
-
 /// The change that led to a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RevisionAction {

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    ForwardingMode, Invalid, LoadSignal, LoadTarget, Mode, Protocol, ReplicaBounds, Service, ServiceSpec,
-    SpecVersion, Timestamp, Version,
+    EndpointMode, ForwardingMode, Invalid, LoadSignal, LoadTarget, Mode, PredefinedNetwork, Protocol,
+    ReplicaBounds, Service, ServiceSpec, Timestamp, Version,
 };
 
-/// The number of decisions that a service keeps, for [`Service::replicas_at`].
-const DECISIONS_MAX: usize = 8;
+/// The settings with which proxies forward single HTTP requests, for messages.
+pub const HTTP_PROXY_OPTIONS: &str =
+    "a route, a published port with app_protocol=http, or --balance-requests";
 /// The default target as a share of the concurrency limit, so that most requests do not wait.
 const CONCURRENCY_SHARE: f64 = 7.0 / 8.0;
 const CPU_TARGET_DEFAULT: LoadTarget = LoadTarget::Percent(70.0);
@@ -26,25 +27,15 @@ pub struct ScalingDecision {
     pub idle_slots: BTreeSet<u32>,
 }
 
+impl ScalingDecision {
+    /// The number of decisions that a service keeps, for [`Service::replicas_at`].
+    pub const KEPT_MAX: usize = 8;
+}
+
 impl Service {
     /// Returns `true` if an update or a rollback is running or paused.
     pub fn is_rolling_out(&self) -> bool {
         self.update_status.as_ref().is_some_and(|status| !status.state.is_completed())
-    }
-
-    /// Sets the number of replicas as the autoscaler does. This is no update: it conflicts with none, and changes neither
-    /// the target of a rollback nor the update status.
-    pub fn autoscale(&mut self, to: u64, reason: String, idle_slots: BTreeSet<u32>, at: Timestamp) {
-        let Mode::Replicated { replicas } = &mut self.spec.mode else { return };
-        let from = std::mem::replace(replicas, to);
-        self.scaling_decisions.iter_mut().for_each(|decision| decision.idle_slots.clear());
-        self.scaling_decisions
-            .insert(0, ScalingDecision { based_on: self.meta.version, at, from, to, reason, idle_slots });
-        self.scaling_decisions.truncate(DECISIONS_MAX);
-        if let Some(pending) = &mut self.pending {
-            // A new version starts with a replica, which shows whether it works.
-            pending.spec.keep_autoscaled_replicas(Some(to.max(1)));
-        }
     }
 
     /// Returns the decision of the autoscaler that has set the number of replicas, unless a user has written the spec since.
@@ -57,34 +48,62 @@ impl Service {
     pub fn replicas_at(&self, version: Version) -> Option<u64> {
         match self.scaling_decisions.iter().take_while(|decision| decision.based_on >= version).count() {
             0 => self.requested_spec().replicas(),
-            DECISIONS_MAX => None,
+            ScalingDecision::KEPT_MAX => None,
             later_count => Some(self.scaling_decisions[later_count - 1].from),
         }
-    }
-
-    /// Returns the spec to which a rollback leads. An autoscaled one keeps the present number of replicas.
-    pub fn rollback_target(&self) -> Option<(ServiceSpec, SpecVersion)> {
-        self.previous_spec().map(|target| self.with_present_replicas(target))
-    }
-
-    /// Returns the spec to which a failed update returns.
-    pub fn automatic_rollback_target(&self) -> Option<(ServiceSpec, SpecVersion)> {
-        let (spec, version) = self.fallback.as_deref().or(self.previous.as_deref())?;
-        Some(self.with_present_replicas((spec, *version)))
-    }
-
-    fn with_present_replicas(
-        &self,
-        (spec, version): (&ServiceSpec, SpecVersion),
-    ) -> (ServiceSpec, SpecVersion) {
-        let mut spec = spec.clone();
-        spec.keep_autoscaled_replicas(self.spec.replicas());
-        (spec, version)
     }
 }
 
 impl ServiceSpec {
-    fn keep_autoscaled_replicas(&mut self, replicas: Option<u64>) {
+    /// Refuses settings for autoscaling and load balancing that cannot work.
+    pub fn validate_scaling(&self) -> Result<(), Invalid> {
+        let refuse = |text: &str| Err(Invalid::because(text));
+        let extensions = self.labels.extensions();
+        if !extensions.traffic.balanced_ports.is_empty() && !self.has_virtual_ip() {
+            return refuse(
+                "--balance-requests needs a virtual IP: use an overlay network, and --endpoint-mode vip",
+            );
+        }
+        let Some(bounds) = extensions.autoscale.bounds else { return Ok(()) };
+        if self.replicas().is_none() {
+            return refuse(
+                "only replicated services can be autoscaled: use --mode replicated, or remove --autoscale",
+            );
+        }
+        let targets = self.load_targets()?;
+        if targets.is_empty() && bounds.max > bounds.min.max(1) {
+            return refuse(&format!(
+                "autoscaling needs a target: set --autoscale-target to requests=N, connections=N, cpu=CPUS or memory=SIZE; \
+                 or set --reserve-cpu; or set --max-concurrency with {HTTP_PROXY_OPTIONS}"
+            ));
+        }
+        if targets.contains_key(&LoadSignal::Requests) && !self.has_proxied_requests() {
+            return refuse(&format!(
+                "no proxy counts the requests of this service: add {HTTP_PROXY_OPTIONS}, or use another target"
+            ));
+        }
+        let mut networks = self.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
+        if targets.contains_key(&LoadSignal::Connections)
+            && networks.any(|it| it == Some(PredefinedNetwork::Host))
+        {
+            return refuse("connections are not counted on the host network: use a target for cpu or memory");
+        }
+        if bounds.min == 0 && !self.is_proxied() && !self.has_virtual_ip() {
+            return refuse(
+                "nothing would start this service from 0 replicas: add a route, a tcp port published with ingress mode, or \
+                 a network with a virtual IP, or use a minimum of 1",
+            );
+        }
+        Ok(())
+    }
+
+    fn has_virtual_ip(&self) -> bool {
+        self.endpoint.mode == EndpointMode::Vip
+            && self.task.networks.iter().any(|network| PredefinedNetwork::find(&network.target).is_none())
+    }
+
+    /// Sets the number of replicas of an autoscaled spec, within its bounds.
+    pub fn keep_autoscaled_replicas(&mut self, replicas: Option<u64>) {
         if let (Some(bounds), Some(replicas)) = (self.autoscale_bounds(), replicas) {
             self.mode = Mode::Replicated { replicas: replicas.clamp(bounds.min, bounds.max) };
         }

@@ -3,12 +3,14 @@
 use crate::extension::{dependency, fencing, host_ip, job_schedule, port};
 use crate::{
     ContainerSpec, Endpoint, EndpointSpec, Invalid, Labels, LogDriver, Meta, MiddlewareBindings, Mount,
-    MountKind, PendingUpdate, Placement, PredefinedNetwork, Rebalance, Reservations, Resources,
-    RestartPolicy, ScalingDecision, ScheduleStatus, ServiceId, ServiceLabels, SpecVersion, TaskTemplateId,
-    UpdateConfig, UpdateStatus, Version, check_name,
+    MountKind, Placement, PredefinedNetwork, Rebalance, Reservations, Resources, RestartPolicy,
+    ScalingDecision, ScheduleStatus, ServiceId, ServiceLabels, ServiceRevisions, SpecVersion, TaskTemplateId,
+    Tuning, UpdateConfig, UpdateStatus, Version, check_name,
 };
 
-/// A service of the cluster.
+/// A service of the cluster: its revisions and its tuning, and what the managers have derived from them.
+///
+/// `revision` is the module of `orchestrator` whose function `transition` changes an existing service for all callers.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Service {
     /// Written by: `control`.
@@ -16,47 +18,34 @@ pub struct Service {
     pub meta: Meta,
     /// The user who created the service; empty if unknown. Written by: `revision`.
     pub created_by: String,
-    /// The revisions of `spec`, `pending`, `previous` and `fallback`. Written as `spec`.
-    pub revisions: crate::RevisionNumbers,
-    /// The spec in effect. Written by: `control` and `orchestrator`; the number of replicas also by `autoscaler`.
+    /// Written by: `revision`.
+    pub revisions: ServiceRevisions,
+    /// Written by: `revision`.
+    pub tuning: Tuning,
+    /// The spec in effect: that of the active revision, with the tuning. Written by: `revision`.
     pub spec: ServiceSpec,
     /// The version of this object that was current when `spec` was written: whoever has read a later version has read
-    /// this spec. Written as `spec`.
+    /// this spec. Written by: `revision`.
     pub spec_based_on: Version,
-    /// The version of the task template in `spec`. Written as `spec`.
+    /// The version of the task template in `spec`. Written by: `revision`.
     pub spec_version: SpecVersion,
-    /// The spec before the last update, for a rollback. Written as `spec`.
-    pub previous: Option<Box<(ServiceSpec, SpecVersion)>>,
-    /// The spec before a series of updates of which none has completed, from the second one on. Automatic rollbacks return
-    /// to it, since `previous` may never have worked. Written as `spec`.
-    pub fallback: Option<Box<(ServiceSpec, SpecVersion)>>,
-    /// The update that waits for dependencies. Written by: `control`; `orchestrator` keeps its blockers current, and
-    /// moves it to `spec`.
-    pub pending: Option<Box<PendingUpdate>>,
-    /// The highest spec version ever assigned. Written by: `control`.
+    /// The highest spec version ever assigned. Written by: `revision`.
     pub spec_version_max: SpecVersion,
+    /// The progress of the rollout of the active revision. Written by: `revision`.
+    pub update_status: Option<UpdateStatus>,
+    /// The decisions of the autoscaler since a user has set the number of replicas, newest first. Written by: `revision`.
+    pub scaling_decisions: Vec<ScalingDecision>,
     /// The allocated ports and virtual IPs. Written by: `allocator`.
     pub endpoint: Endpoint,
-    /// The progress of the last update. Written by: `orchestrator`; cleared by `control` on update.
-    pub update_status: Option<UpdateStatus>,
-    /// Prepares the tasks but does not start them yet, since the service depends on others that are not ready. Set by
-    /// `control` when the service is created; cleared for good by `orchestrator`.
-    pub is_awaiting_dependencies: bool,
-    /// Delays the first start or the pending update. Written by: `control`; cleared by `orchestrator`.
-    pub hold: Option<Box<crate::DeploymentHold>>,
-    /// The latest decisions, newest first. Written by: `autoscaler`; cleared by `control` when a user sets the number of
-    /// replicas.
-    pub scaling_decisions: Vec<ScalingDecision>,
     /// The verdicts on the requests of its updates.
     pub request_check: crate::RequestCheck,
     /// The latest rebalancing. Written by: `orchestrator`; started also by `control`.
     pub rebalance: Option<Box<Rebalance>>,
     /// The runs of a scheduled job. Written by: `orchestrator`; manual runs are queued by `control`.
     pub schedule_status: Option<Box<ScheduleStatus>>,
-    /// Not part of the spec, so that a rollback keeps them. Written by: `control`; `route-resolution` adds those of
-    /// later definitions.
+    /// Not part of the spec, so that a rollback keeps them. Written by: `route-resolution`.
     pub middleware_bindings: MiddlewareBindings,
-    /// The risks of past changes that were not accepted. Written by: `control`.
+    /// The risks of past changes that were not accepted. Written by: `control`; `orchestrator` adds a skipped migration.
     pub recorded_risks: Vec<crate::RecordedRisk>,
 }
 
@@ -69,29 +58,6 @@ impl Service {
     /// Returns `true` while an update or a rollback replaces tasks.
     pub fn has_update_in_progress(&self) -> bool {
         self.update_status.as_ref().is_some_and(|status| status.state.is_in_progress())
-    }
-
-    /// Replaces the spec in effect, which becomes the previous one.
-    pub fn replace_spec(&mut self, spec: ServiceSpec) {
-        self.previous = Some(Box::new((std::mem::replace(&mut self.spec, spec), self.spec_version)));
-        self.revisions.previous = self.revisions.active;
-    }
-
-    /// Returns `true` if the spec was written during an unfinished update, and no update has completed since.
-    pub fn follows_unfinished_update(&self) -> bool {
-        self.fallback.is_some()
-    }
-
-    /// Keeps the present target of automatic rollbacks, even if the previous spec changes.
-    pub fn keep_fallback(&mut self) {
-        if self.fallback.is_none() {
-            (self.fallback, self.revisions.fallback) = (self.previous.clone(), self.revisions.previous);
-        }
-    }
-
-    /// Makes the previous spec the target of automatic rollbacks.
-    pub fn clear_fallback(&mut self) {
-        (self.fallback, self.revisions.fallback) = (None, None);
     }
 
     /// Returns the key of the current task template.

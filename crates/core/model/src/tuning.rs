@@ -1,110 +1,88 @@
-//! Tuning: the changes of a service that are no release. They replace no task, and are carried over to its other specs.
+//! Tuning: the changes of a service that are no release, such as scaling. They replace no task, and outlast a rollback.
 
+mod change;
 mod restriction;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::{Mode, ServiceSpec};
-use restriction::Restriction;
+use crate::{ReleaseId, ServiceSpec};
+pub use change::TuningChange;
 
-/// The labels of which each change is tuning.
-const LABELS: [&label::Label; 16] = [
-    &label::AUTOSCALE,
-    &label::AUTOSCALE_TARGET,
-    &label::AUTOSCALE_DOWN_DELAY,
-    &label::AUTOSCALE_WARM_UP,
-    &label::MAX_CONCURRENCY,
-    &label::QUEUE_LENGTH,
-    &label::QUEUE_TIMEOUT,
-    &label::RETRIES,
-    &label::OUTLIER_ERRORS,
-    &label::BALANCE_REQUESTS,
-    &label::REBALANCE,
-    &label::DRAIN_TIMEOUT,
-    &label::DRAIN_IDLE_TIMEOUT,
-    &label::SCHEDULE_PAUSED,
-    &label::ACCEPT_RISKS,
-    &label::SILENCE,
-];
-
-/// A change of the number of replicas, of how the load is distributed, or of the restrictions of routes. The removal of
-/// a restriction is no tuning.
+/// What was tuned since the active revision took effect. The tuned values are only in the spec in effect, from which
+/// [`Tuning::apply`] derives the target of a rollback.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tuning {
-    replicas: Option<u64>,
-    /// `None` removes the label.
-    labels: BTreeMap<&'static str, Option<String>>,
-    restrictions: Vec<Restriction>,
+    /// The tuned labels with their values before; `None` for an added label.
+    pub original_labels: BTreeMap<String, Option<String>>,
+    /// Set if the number of replicas was tuned.
+    pub has_replicas: bool,
+    /// Set from the scaling by a user until a deployment changes the number of replicas.
+    pub is_scaled_manually: bool,
+    pub deferred_scale_down: Option<DeferredScaleDown>,
+}
+
+/// A lower number of replicas that applies once its deployment has succeeded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DeferredScaleDown {
+    pub replicas: u64,
+    /// Absent for `docker stack deploy`, which makes no release. The update of the service then has to succeed.
+    pub release: Option<ReleaseId>,
 }
 
 impl Tuning {
-    /// Returns the part of a change that is tuning.
-    pub fn between(before: &ServiceSpec, after: &ServiceSpec) -> Self {
-        let names = LABELS.iter().map(|label| label.name);
-        let changed = names.filter(|name| before.labels.get(*name) != after.labels.get(*name));
-        Self {
-            replicas: after.replicas().filter(|_| before.mode != after.mode),
-            labels: changed.map(|name| (name, after.labels.get(name).cloned())).collect(),
-            restrictions: Restriction::between(&before.labels, &after.labels),
+    /// Records a change of the spec in effect.
+    pub fn record(&mut self, before: &ServiceSpec, after: &ServiceSpec) {
+        let change = TuningChange::between(before, after);
+        self.has_replicas |= change.replicas.is_some();
+        for name in change.label_names() {
+            self.original_labels.entry(name.to_owned()).or_insert_with(|| before.labels.get(name).cloned());
         }
+        self.original_labels.retain(|name, original| after.labels.get(name) != original.as_ref());
     }
 
-    /// Returns `true` if the specs differ in nothing but tuning.
-    pub fn is_whole_change(before: &ServiceSpec, after: &ServiceSpec) -> bool {
-        if before.task.container != after.task.container {
-            return false;
+    /// Returns an earlier spec with the tuning of the one in effect, as far as that is valid for it.
+    pub fn apply(&self, running: &ServiceSpec, earlier: &Arc<ServiceSpec>) -> Arc<ServiceSpec> {
+        if self.original_labels.is_empty() && !self.has_replicas {
+            return Arc::clone(earlier);
         }
-        let mut tuned = Self::between(before, after).apply(before);
-        if let Some(replicas) = tuned.replicas().and(after.replicas()) {
-            tuned.mode = Mode::Replicated { replicas };
+        let change = self.change(running);
+        let is_valid = |spec: &ServiceSpec| spec.validate().is_ok() && spec.validate_scaling().is_ok();
+        let tuned = change.apply(earlier);
+        if is_valid(&tuned) {
+            return Arc::new(tuned);
         }
-        // Managers derive it from the labels.
-        tuned.endpoint.shares_middlewares = after.endpoint.shares_middlewares;
-        // The docker client rewrites an absent window as 0.
-        if let (Some(policy), Some(sent)) = (&mut tuned.task.restart, &after.task.restart)
-            && policy.finite_window() == sent.finite_window()
-        {
-            policy.window = sent.window;
+        // One label that does not suit the earlier version must not cost it a restriction or its replicas.
+        let with_label = |spec: &ServiceSpec, selected: Option<&str>| {
+            let mut part = change.clone();
+            part.retain_labels(|name| Some(name) == selected);
+            part.apply(spec)
+        };
+        let mut tuned = with_label(earlier, None);
+        for name in change.label_names() {
+            let next = with_label(&tuned, Some(name));
+            if is_valid(&next) {
+                tuned = next;
+            }
         }
-        tuned == *after
+        Arc::new(tuned)
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.replicas.is_none() && self.labels.is_empty() && !self.restricts_routes()
-    }
-
-    pub fn restricts_routes(&self) -> bool {
-        !self.restrictions.is_empty()
-    }
-
-    /// Leaves out the changes of all labels but the selected ones.
-    pub fn retain_labels(&mut self, is_selected: impl Fn(&str) -> bool) {
-        self.labels.retain(|name, _| is_selected(name));
-        self.restrictions.retain(|restriction| is_selected(&restriction.label));
-    }
-
-    /// Returns a spec with this change, as far as the spec has the replicas, the schedule and the routes.
-    pub fn apply(&self, other: &ServiceSpec) -> ServiceSpec {
-        let mut spec = other.clone();
-        if self.is_empty() {
-            return spec;
-        }
-        spec.labels.edit(|labels| {
-            for (name, text) in &self.labels {
+    fn change(&self, running: &ServiceSpec) -> TuningChange {
+        let mut original = running.clone();
+        original.labels.edit(|labels| {
+            for (name, text) in &self.original_labels {
                 match text {
-                    Some(_) if *name == label::SCHEDULE_PAUSED.name && other.schedule().is_none() => None,
-                    Some(text) => labels.insert((*name).to_owned(), text.clone()),
-                    None => labels.remove(*name),
+                    Some(text) => labels.insert(name.clone(), text.clone()),
+                    None => labels.remove(name),
                 };
             }
-            self.restrictions.iter().for_each(|restriction| restriction.apply(labels));
         });
-        if let Some(own) = spec.replicas() {
-            let count = self.replicas.unwrap_or(own);
-            let replicas =
-                spec.autoscale_bounds().map_or(count, |bounds| count.clamp(bounds.min, bounds.max));
-            spec.mode = Mode::Replicated { replicas };
+        let mut change = TuningChange::between(&original, running);
+        if self.has_replicas {
+            change.replicas = running.replicas();
         }
-        spec
+        change
     }
 }
 

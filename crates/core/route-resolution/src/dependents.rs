@@ -29,7 +29,7 @@ pub fn changed_definitions<'o>(
     let has_other_chains = old_chains != new_chains;
     let pending = [before, after].map(|object| {
         let Some(Object::Service(service)) = object else { return None };
-        service.pending.as_ref().map(|update| (update.spec.middlewares(), update.spec.stack()))
+        service.revisions.pending().map(|update| (update.spec.middlewares(), update.spec.stack()))
     });
     let pending = pending.into_iter().flatten().filter(move |_| pending[0] != pending[1]);
     let current = sides.into_iter().flatten().flat_map(|(all, ..)| all.keys()).filter(move |name| {

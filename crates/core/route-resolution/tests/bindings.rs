@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{LabelFormat, PendingUpdate, STACK_LABEL, Service};
+use model::{LabelFormat, STACK_LABEL, Service};
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use route::{Middleware, Reference};
@@ -50,11 +50,11 @@ fn apply(cluster: &mut TestCluster, step: &str) {
         _ if words.is_empty() => draft.delete(Key::Service(next.id)),
         Some(current) if pending_step.is_some() => {
             let Service { spec, spec_version, .. } = next;
-            let update =
-                PendingUpdate { spec, spec_version, since: Default::default(), blockers: Vec::new() };
-            draft.put(Service { pending: Some(update.into()), ..Service::clone(current) });
+            draft.put(notation::with_pending_update(Service::clone(current), spec, spec_version));
         }
-        Some(current) => draft.put(Service { spec: next.spec, pending: None, ..Service::clone(current) }),
+        Some(current) => {
+            draft.put(Service { spec: next.spec, revisions: Default::default(), ..Service::clone(current) })
+        }
         None => draft.put(next),
     });
     let planned = cluster.plan_incremental(plan, &Touched::between(&before, &cluster.view));

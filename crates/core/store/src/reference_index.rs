@@ -40,12 +40,12 @@ impl ReferenceIndex {
     }
 }
 
-fn entries(Service { id, spec, pending, .. }: &Service) -> BTreeSet<Entry> {
+fn entries(Service { id, spec, revisions, .. }: &Service) -> BTreeSet<Entry> {
     let defined = spec.middlewares().keys().flat_map(|name| {
         [Relation::Defines, Relation::DefinesIn(MiddlewareOrigin::of(spec))]
             .map(|relation| (relation, name.clone(), *id))
     });
-    let pending = pending.iter().flat_map(|update| {
+    let pending = revisions.pending().into_iter().flat_map(|update| {
         let names = update.spec.middlewares().keys();
         names.map(|name| (Relation::WillDefineIn(MiddlewareOrigin::of(&update.spec)), name.clone(), *id))
     });

@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn dangling_reference_from_the_previous_spec_does_not_block_a_write() {
         let mut before = on(&[]);
-        before.previous = Some(Box::new((on(&[9]).spec, SpecVersion(1))));
+        before.revisions.previous = Some(model::RevisionRef::new(on(&[9]).spec, SpecVersion(1)));
         let mut view = view_of_objects(vec![before.into()]);
         let mut back = on(&[9]);
         back.meta.version = Version(5);

@@ -91,11 +91,8 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         },
         spec_based_on: Version(0),
         spec_version: SpecVersion(1),
-        previous: None,
-        fallback: None,
-        pending: None,
-        revisions: model::RevisionNumbers::default(),
-        hold: None,
+        revisions: Default::default(),
+        tuning: Default::default(),
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,
@@ -106,7 +103,6 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
-        is_awaiting_dependencies: false,
     }
 }
 

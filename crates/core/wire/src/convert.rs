@@ -53,6 +53,7 @@ mod routes;
 mod run;
 mod secret;
 mod service;
+pub(crate) mod service_revisions;
 mod stack_record;
 mod task;
 mod task_template;

@@ -8,7 +8,8 @@ use model::{FormatVersion, Revision, Timestamp};
 use prost::Message;
 use store::{Change, Object, View};
 
-use crate::field::{convert_list, convert_message, to_messages};
+use crate::convert::service_revisions::for_format_5;
+use crate::field::{convert_list, convert_message};
 use crate::{Error, pb, spec_reference};
 
 /// A batch of changes, which every manager applies deterministically.
@@ -94,7 +95,15 @@ fn written_objects(entry: &mut pb::LogEntry) -> impl Iterator<Item = &mut pb::Ob
 impl From<&LogEntry> for pb::LogEntry {
     fn from(entry: &LogEntry) -> Self {
         let LogEntry { at, format, changes } = entry;
-        Self { at: at.0, changes: to_messages(changes), format_version: format.number() }
+        let to_message = |change: &Change| {
+            if let Change::Put(Object::Service(service)) = change
+                && *format < FormatVersion::V6
+            {
+                return pb::Change::from(&Change::Put(for_format_5(service).into()));
+            }
+            change.into()
+        };
+        Self { at: at.0, changes: changes.iter().map(to_message).collect(), format_version: format.number() }
     }
 }
 

@@ -117,7 +117,7 @@ impl StackDeploy {
     pub async fn advance(&self, step: Step, status: StatusCode, backend: &dyn Backend) {
         let advanced = self.lock().advance(step, status);
         if let Some((writes, progress)) = advanced {
-            Box::pin(end_holds(backend, writes, progress)).await;
+            Box::pin(end_client_waits(backend, writes, progress)).await;
             self.lock().is_writing = false;
         }
     }
@@ -126,7 +126,7 @@ impl StackDeploy {
     pub async fn end(&self, backend: &dyn Backend) {
         let closed = self.lock().close();
         if let Some((writes, progress)) = closed {
-            Box::pin(end_holds(backend, writes, progress)).await;
+            Box::pin(end_client_waits(backend, writes, progress)).await;
         }
     }
 
@@ -140,9 +140,9 @@ impl StackDeploy {
     }
 }
 
-async fn end_holds(backend: &dyn Backend, writes: StackWrites, progress: WriteProgress) {
+async fn end_client_waits(backend: &dyn Backend, writes: StackWrites, progress: WriteProgress) {
     let Some(control) = backend.control() else { return };
-    if let Err(error) = control.end_holds(&writes, progress).await {
+    if let Err(error) = control.end_client_waits(&writes, progress).await {
         tracing::warn!(%error, "updates of `docker stack deploy` may wait until their timeout");
     }
 }

@@ -140,7 +140,7 @@ impl Names<'_> {
         {
             line += &format!(" {}", update_word(status.state));
         }
-        if before.is_awaiting_dependencies && !after.is_awaiting_dependencies {
+        if before.is_awaiting_dependencies() && !after.is_awaiting_dependencies() {
             line += " released";
         }
         if before.endpoint != after.endpoint {

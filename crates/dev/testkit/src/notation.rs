@@ -120,7 +120,7 @@ impl Parser {
         let (head, tasks) = clause.split_once(" : ").unwrap_or((clause.trim_end_matches(" :"), ""));
         let service = service(head);
         let mut versions = vec![service.spec_version];
-        versions.extend(service.previous.iter().map(|previous| previous.1));
+        versions.extend(service.revisions.earlier().map(|earlier| earlier.version));
         for text in tasks.split(',').map(str::trim).filter(|text| !text.is_empty()) {
             self.tasks += 1;
             let task = task(text, &service, TaskId::from_bits((1 << 64) + self.tasks));
@@ -312,13 +312,25 @@ pub fn service(words: &str) -> Service {
         apply_service_word(&mut service, word);
     }
     service.spec_version_max = service.spec_version;
-    if let Some(previous) = &mut service.previous {
-        let version = previous.1;
-        let task = spec_at(&Service { previous: None, ..service.clone() }, version).task;
-        service.previous = Some(Box::new((ServiceSpec { task, ..service.spec.clone() }, version)));
+    if let Some(RevisionRef { version, .. }) = service.revisions.previous {
+        let task = spec_at(&service, version).task;
+        service.revisions.previous =
+            Some(RevisionRef::new(ServiceSpec { task, ..service.spec.clone() }, version));
     }
     service.spec.task = spec_at(&service, service.spec_version).task;
     service
+}
+
+/// Returns a service whose update to this spec waits.
+pub fn with_pending_update(mut service: Service, spec: ServiceSpec, version: SpecVersion) -> Service {
+    service.revisions.wait =
+        Some(Wait { revision: Some(RevisionRef::new(spec, version)), ..Wait::default() });
+    service
+}
+
+/// Returns the previous spec of a service, for a test to change.
+pub fn previous_spec_mut(service: &mut Service) -> &mut ServiceSpec {
+    std::sync::Arc::make_mut(&mut service.revisions.previous.as_mut().expect("it has a previous spec").spec)
 }
 
 /// Returns a service with one replica and no requirements.
@@ -347,11 +359,8 @@ pub fn empty_service(name: &str) -> Service {
         },
         spec_based_on: Version(0),
         spec_version: SpecVersion(1),
-        previous: None,
-        fallback: None,
-        pending: None,
-        revisions: model::RevisionNumbers::default(),
-        hold: None,
+        revisions: Default::default(),
+        tuning: Default::default(),
         spec_version_max: SpecVersion(1),
         endpoint: Endpoint::default(),
         update_status: None,
@@ -362,7 +371,6 @@ pub fn empty_service(name: &str) -> Service {
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
-        is_awaiting_dependencies: false,
     }
 }
 
@@ -371,12 +379,12 @@ fn apply_service_word(service: &mut Service, word: &str) {
     match key {
         "previous" => {
             let version = SpecVersion(number(&value[1..]));
-            service.previous = Some(Box::new((service.spec.clone(), version)));
+            service.revisions.previous = Some(RevisionRef::new(service.spec.clone(), version));
         }
         "status" => service.update_status = Some(update_status(value)),
         "after" => {
             service.spec.labels.insert(label::DEPENDS_ON.name.into(), value.into());
-            service.is_awaiting_dependencies = true;
+            service.revisions.wait = Some(Wait::default());
         }
         "stack" => drop(service.spec.labels.insert("com.docker.stack.namespace".into(), value.into())),
         "per-node" => drop(service.spec.labels.insert(label::VOLUMES.name.into(), key.into())),

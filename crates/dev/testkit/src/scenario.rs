@@ -68,10 +68,10 @@ fn update_service(cluster: &mut TestCluster, words: &str) {
     if let Some(before) = before {
         max_version = before.spec_version_max;
         service.endpoint = before.endpoint.clone();
-        service.previous = before.previous.clone();
-        service.is_awaiting_dependencies = before.is_awaiting_dependencies;
+        service.revisions = before.revisions.clone();
         if before.spec_version != service.spec_version {
-            service.previous = Some(Box::new((before.spec.clone(), before.spec_version)));
+            service.revisions.previous =
+                Some(model::RevisionRef::new(before.spec.clone(), before.spec_version));
         } else {
             service.update_status = before.update_status.clone();
         }

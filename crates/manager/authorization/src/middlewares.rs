@@ -29,7 +29,7 @@ pub(crate) fn check_later_specs(
 ) -> Result<(), Denied> {
     service.active_specs().try_for_each(|spec| check_sharing(scope, spec, running))?;
     let mut configs = service.active_specs().filter_map(|spec| spec.update.as_ref());
-    let is_finished = service.fallback.is_none()
+    let is_finished = !service.follows_unfinished_update()
         && service.update_status.as_ref().is_some_and(|status| status.state.is_completed());
     if !is_finished
         && configs.any(|config| config.failure_action == FailureAction::Rollback)

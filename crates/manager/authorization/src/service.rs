@@ -17,7 +17,7 @@ use crate::{
 pub(crate) fn check_service(scope: Scope<'_>, service: &Service) -> Result<(), Denied> {
     let current = scope.view.service(service.id);
     let running = current.map(|current| &current.spec);
-    if service.pending.is_some() && running != Some(&service.spec) {
+    if service.has_pending_update() && running != Some(&service.spec) {
         check_spec(scope, service.id, &service.spec, running)?;
     }
     let requested = current.map(|current| current.requested_spec());

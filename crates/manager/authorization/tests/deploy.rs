@@ -464,8 +464,7 @@ fn router_of_traefik_needs_a_host() {
 #[test]
 fn pending_specs_are_checked_and_hold_their_routes() {
     let with_pending = |service: Service, Service { spec, spec_version, .. }: Service| {
-        let pending = model::PendingUpdate { spec, spec_version, since: Timestamp(0), blockers: Vec::new() };
-        Service { pending: Some(pending.into()), ..service }
+        notation::with_pending_update(service, spec, spec_version)
     };
     let mut view = notation::parse("node a | shop_web stack=shop");
     let bank = || notation::service("bank stack=bank");
@@ -507,9 +506,10 @@ fn middlewares_that_other_stacks_use_are_neither_changed_nor_removed() {
         (definer("::/0", true), "automatic rollback"),
         (web(), "automatic rollback"),
     ] {
-        let target = Some(Box::new((target.spec, target.spec_version)));
-        for (previous, fallback) in [(target.clone(), None), (None, target)] {
-            let mut service = Service { previous, fallback, ..definer("::1", true) };
+        let target = Some(model::RevisionRef::new(target.spec, target.spec_version));
+        for (previous, last_good) in [(target.clone(), None), (None, target)] {
+            let revisions = model::ServiceRevisions { previous, last_good, ..Default::default() };
+            let mut service = Service { revisions, ..definer("::1", true) };
             check(&view, service.clone(), "");
             service.spec.update.get_or_insert_default().failure_action = model::FailureAction::Rollback;
             check(&view, service, expected);
@@ -517,8 +517,7 @@ fn middlewares_that_other_stacks_use_are_neither_changed_nor_removed() {
     }
 
     let Service { spec, spec_version, .. } = web();
-    let pending = model::PendingUpdate { spec, spec_version, since: Timestamp(0), blockers: Vec::new() };
-    put(&mut view, Service { pending: Some(pending.into()), ..definer("::1", true) });
+    put(&mut view, notation::with_pending_update(definer("::1", true), spec, spec_version));
     check(&view, web(), "the service bank uses");
 }
 

@@ -8,6 +8,7 @@ use consensus::Proposer;
 use engine_json::extension::{LoadQuery, LoadReport};
 use model::{NodeId, Service, ServiceId, Version};
 use node_client::NodeClient;
+use orchestrator::revision::{Event, transition};
 use store::{Change, View};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -134,8 +135,8 @@ impl Services {
             if let Some(Decision { replicas, reason }) = decision.and_then(|it| tracked.fit(it, observer))
                 && let Some(idle_slots) = tracked.idle_slots(replicas, query, observer, client)
             {
-                let mut service = Service::clone(&tracked.service);
-                service.autoscale(replicas, reason, idle_slots, observer.log_time);
+                let event = Event::Autoscale { replicas, reason, idle_slots };
+                let service = transition(observer.view, &tracked.service, event, observer.log_time);
                 changes.push(Change::Put(service.into()));
             }
             tracked.update_saturation();

@@ -77,7 +77,8 @@ pub(crate) fn sources(service: &Service) -> LoadSources {
 /// Returns `true` if tasks may have run before the lower bound became 0. Connections to the virtual IP from that time do
 /// not pass the proxy.
 fn may_have_earlier_connections(service: &Service) -> bool {
-    let has_kept_tasks = service.previous.as_ref().is_some_and(|previous| previous.1 == service.spec_version);
+    let has_kept_tasks =
+        service.revisions.previous.as_ref().is_some_and(|previous| previous.version == service.spec_version);
     let mut decisions = service.scaling_decisions.iter();
     let was_at_zero = decisions.any(|it| it.from == 0 && it.based_on > service.spec_based_on);
     !service.spec.task.networks.is_empty() && has_kept_tasks && !was_at_zero

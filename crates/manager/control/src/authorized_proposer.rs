@@ -43,7 +43,7 @@ impl AuthorizedProposer {
             changes.truncate(count);
             for index in 0..count {
                 if let Change::Put(Object::Service(service)) = &mut changes[index] {
-                    Arc::make_mut(service).revisions = Default::default();
+                    Arc::make_mut(service).revisions.clear_numbers();
                 }
                 if let Key::Service(id) = changes[index].key() {
                     changes.extend(orchestrator::revision::discard(view, id));

@@ -3,7 +3,6 @@
 use model::{RevisionState, Service, ServiceSpec};
 use store::View;
 
-use crate::service::has_same_tasks;
 use crate::{Error, ErrorKind};
 
 /// Returns `true` if the requested version has ended, and this spec does not ask for it.
@@ -15,7 +14,7 @@ pub(crate) fn stays_ended(view: &View, service: &Service, spec: &ServiceSpec) ->
     let mut unforced = spec.clone();
     unforced.task.force_update = before.task.force_update;
     let placement = |spec: &ServiceSpec| spec.task.placement.clone().unwrap_or_default();
-    if !has_same_tasks(before, &unforced) || placement(before) != placement(spec) {
+    if !before.has_same_tasks(&unforced) || placement(before) != placement(spec) {
         return Ok(false);
     }
     let is_forced = spec.task.force_update != before.task.force_update;
@@ -27,7 +26,7 @@ pub(crate) fn stays_ended(view: &View, service: &Service, spec: &ServiceSpec) ->
     if is_forced {
         return Ok(false);
     }
-    if let Some(pending) = &service.pending {
+    if let Some(pending) = service.pending_update() {
         let kept = &spec.labels.extensions().dependencies;
         return Ok(
             pending.has_ended() && before.labels.extensions().dependencies.iter().all(|it| kept.contains(it))
@@ -43,7 +42,7 @@ pub(crate) fn stays_ended(view: &View, service: &Service, spec: &ServiceSpec) ->
 
 fn refusal(service: &Service) -> Error {
     let name = &service.spec.name;
-    let alternative = match service.is_awaiting_dependencies {
+    let alternative = match service.is_awaiting_dependencies() {
         true => String::new(),
         false => format!(", or first discard it with `drover service rollback {name}`"),
     };

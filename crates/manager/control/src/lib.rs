@@ -128,6 +128,7 @@ pub use route_problem::{CertificateFault, RouteFault, RouteProblem};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
 pub use routes::label_format;
 pub use service::spec_warnings;
+pub use spec_change::scale_down_warning;
 pub use stack_record::{abandon_paths, record_paths, stack_record};
 pub use stack_writes::{StackWrites, WriteProgress};
 pub use user::{NewUserCredentials, UserRenewal};

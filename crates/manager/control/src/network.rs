@@ -174,11 +174,10 @@ fn service_uses(service: &Service, network: &Network) -> bool {
         UpdateState::Completed | UpdateState::RollbackPaused | UpdateState::RollbackCompleted => false,
     });
     let previous = service
-        .previous
-        .iter()
-        .chain(&service.fallback)
+        .revisions
+        .earlier()
         .filter(|_| may_roll_back && former_specs_count(service, network))
-        .map(|previous| &previous.0);
+        .map(|previous| &*previous.spec);
     let names = |spec: &ServiceSpec| uses_network(&spec.task, &spec.endpoint, network);
     service.active_specs().any(names) || previous.into_iter().any(names)
 }

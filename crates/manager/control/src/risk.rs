@@ -25,7 +25,6 @@ use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 pub use deployment::deployment_report;
-pub(crate) use enforcement::with_acceptance;
 pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};
 pub use note::notes;
@@ -123,8 +122,7 @@ fn current_spec<'v>(view: &'v View, spec: &ServiceSpec) -> Option<&'v ServiceSpe
 fn replaces_tasks(view: &View, spec: &ServiceSpec) -> bool {
     current_spec(view, spec).is_some_and(|current| {
         let mut next = with_format(view, spec).into_owned();
-        crate::network_references::resolve(view, &mut next).is_err()
-            || !crate::service::has_same_tasks(current, &next)
+        crate::network_references::resolve(view, &mut next).is_err() || !current.has_same_tasks(&next)
     })
 }
 

@@ -8,7 +8,7 @@ use model::{FormatVersion, Release, Revision, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
 use store::{Change, View};
 
-use crate::step_order::{apply_dry_run, order_by_dry_run, written_services};
+use crate::step_order::{apply_dry_run, order_by_dry_run};
 use crate::{Control, Error, ErrorKind, find, registry_auth, version_check};
 
 /// The time for the leader to release a port that moves to another service.
@@ -163,10 +163,7 @@ impl Control {
         match action {
             Action::Create { target } => {
                 let id = ServiceId::from_bits(rand::random());
-                let mut changes = with_credentials(target).create_changes(view, id, target.spec.clone())?;
-                // It would wait for a job that the rollback leaves in its failed state.
-                written_services(&mut changes).for_each(|service| service.is_awaiting_dependencies = false);
-                Ok(changes)
+                with_credentials(target).create_changes(view, id, target.spec.clone())
             }
             Action::Update { current, target } => with_credentials(target).restore_changes(
                 view,
@@ -179,8 +176,8 @@ impl Control {
             }
             Action::Cancel { current } => {
                 let service = unchanged(current)?;
-                Ok(match service.pending {
-                    Some(_) => self.roll_back_spec(view, service, service.spec.clone(), None),
+                Ok(match service.pending_update() {
+                    Some(_) => self.roll_back_spec(view, service, &service.spec, None),
                     // The cancellation is recorded in the revision of the job.
                     None => vec![Change::Put(Arc::clone(service).into())],
                 })

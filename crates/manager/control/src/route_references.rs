@@ -38,7 +38,8 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         return Vec::new();
     }
     // `service rollback` restores the stored spec, whereas an equal one from a client or a revision is admitted again.
-    let is_stored = current.and_then(Service::previous_spec).is_some_and(|it| std::ptr::eq(it.0, spec));
+    let is_stored =
+        current.and_then(Service::previous_spec).is_some_and(|(previous, _)| std::ptr::eq(&*previous, spec));
     let mut spec = spec.clone();
     spec.endpoint.route_format = route_format;
     if !is_stored {

@@ -1,62 +1,13 @@
-//! The checks of the settings for autoscaling and load balancing, and the number of replicas after a write of a user.
+//! The warnings about the settings for autoscaling and load balancing, and the number of replicas after a write of a user.
 
 use model::{
-    AutoscaleSettings, EndpointMode, LoadSignal, Mode, PredefinedNetwork, STACK_LABEL, Service, ServiceSpec,
-    Version,
+    AutoscaleSettings, HTTP_PROXY_OPTIONS, LoadSignal, Mode, STACK_LABEL, Service, ServiceSpec, Version,
 };
 use store::View;
 
 use crate::{Error, ErrorKind, routes};
 
 const PROXY_OPTIONS: &str = "a route, a tcp port published with ingress mode, or --balance-requests";
-const HTTP_PROXY_OPTIONS: &str = "a route, a published port with app_protocol=http, or --balance-requests";
-
-/// Refuses settings that cannot work.
-pub(crate) fn check(spec: &ServiceSpec) -> Result<(), Error> {
-    let refuse = |text: &str| Err(Error::new(ErrorKind::Invalid, text));
-    let extensions = spec.labels.extensions();
-    if !extensions.traffic.balanced_ports.is_empty() && !has_virtual_ip(spec) {
-        return refuse(
-            "--balance-requests needs a virtual IP: use an overlay network, and --endpoint-mode vip",
-        );
-    }
-    let Some(bounds) = extensions.autoscale.bounds else { return Ok(()) };
-    if spec.replicas().is_none() {
-        return refuse(
-            "only replicated services can be autoscaled: use --mode replicated, or remove --autoscale",
-        );
-    }
-    let targets = spec.load_targets()?;
-    if targets.is_empty() && bounds.max > bounds.min.max(1) {
-        return refuse(&format!(
-            "autoscaling needs a target: set --autoscale-target to requests=N, connections=N, cpu=CPUS or memory=SIZE; \
-             or set --reserve-cpu; or set --max-concurrency with {HTTP_PROXY_OPTIONS}"
-        ));
-    }
-    if targets.contains_key(&LoadSignal::Requests) && !spec.has_proxied_requests() {
-        return refuse(&format!(
-            "no proxy counts the requests of this service: add {HTTP_PROXY_OPTIONS}, or use another target"
-        ));
-    }
-    let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
-    if targets.contains_key(&LoadSignal::Connections)
-        && networks.any(|it| it == Some(PredefinedNetwork::Host))
-    {
-        return refuse("connections are not counted on the host network: use a target for cpu or memory");
-    }
-    if bounds.min == 0 && !spec.is_proxied() && !has_virtual_ip(spec) {
-        return refuse(
-            "nothing would start this service from 0 replicas: add a route, a tcp port published with ingress mode, or \
-             a network with a virtual IP, or use a minimum of 1",
-        );
-    }
-    Ok(())
-}
-
-fn has_virtual_ip(spec: &ServiceSpec) -> bool {
-    spec.endpoint.mode == EndpointMode::Vip
-        && spec.task.networks.iter().any(|network| PredefinedNetwork::find(&network.target).is_none())
-}
 
 /// Returns the warnings about settings without effect, or with one that may surprise.
 pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
@@ -122,7 +73,7 @@ fn unreachable_target(view: &View, spec: &ServiceSpec, signal: LoadSignal, targe
 /// whether that version works.
 pub(crate) fn clamp(spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
     if let (Some(bounds), Some(replicas)) = (spec.autoscale_bounds(), spec.replicas()) {
-        let is_new = current.is_none_or(|current| !crate::service::has_same_tasks(current, spec));
+        let is_new = current.is_none_or(|current| !current.has_same_tasks(spec));
         spec.mode = Mode::Replicated { replicas: replicas.max(is_new.into()).clamp(bounds.min, bounds.max) };
     }
 }

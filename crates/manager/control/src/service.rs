@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use authorization::Operation;
 use model::{
-    Endpoint, Meta, Mode, Service, ServiceId, ServiceSpec, SpecVersion, TaskSpec, TaskTemplate,
-    TaskTemplateId, Version,
+    Endpoint, Meta, Mode, Service, ServiceId, ServiceRevisions, ServiceSpec, SpecVersion, TaskTemplate,
+    TaskTemplateId, Version, Wait,
 };
+use orchestrator::revision::{Event, TunedSpecs};
 use route::LabelFormat;
 use store::{Change, Key, View};
 
@@ -98,7 +99,7 @@ impl Control {
                 )
             })?;
             let service = self.check_rollback_risks(view, service, &mut spec)?;
-            Ok(self.roll_back_spec(view, &service, spec, Some(spec_version)))
+            Ok(self.roll_back_spec(view, &service, &spec, Some(spec_version)))
         });
         result.await.map(|_| ())
     }
@@ -146,7 +147,13 @@ impl Control {
         volume_options::check(view, &spec, None)?;
         let recorded_risks = self.check_risks(view, &mut spec)?;
         let mut service = Service { recorded_risks, ..new_service(view, id, spec) };
-        service.hold = self.hold(view, &service, &service.spec).filter(|hold| hold.until.is_some());
+        if let Some(wait) = self.client_wait(view, &service, &service.spec) {
+            service.revisions.wait = Some(wait);
+        }
+        // It would wait for a job that the rollback leaves in its failed state.
+        if self.proposer.author.is_rollback {
+            service.revisions.wait = None;
+        }
         route_resolution::bind(view, &mut service);
         let template = self.template(view, &service, &service.spec, service.spec_version);
         Ok(vec![Change::Put(template.into()), Change::Put(service.into())])
@@ -164,12 +171,12 @@ impl Control {
         let accepts_once = !model::Risk::accepted_once_in(&spec.labels).is_empty();
         let service = Service { recorded_risks: self.check_risks(view, &mut spec)?, ..service.clone() };
         if accepts_once && *service.requested_spec() == spec {
-            return Ok(vec![Change::Put(Service { spec_based_on: service.meta.version, ..service }.into())]);
+            let unchanged = TunedSpecs { running: &service.spec, requested: &spec };
+            return Ok(vec![Change::Put(
+                self.transition(view, &service, Event::TuneEarly(unchanged)).into(),
+            )]);
         }
-        match crate::risk::with_acceptance(&service, &spec) {
-            Some(next) => Ok(self.accept_risks_changes(view, &service, next)),
-            None => self.update_spec(view, &service, spec),
-        }
+        self.update_spec(view, &service, &spec)
     }
 
     /// Returns the changes that roll a service back to any earlier spec. Replicas that still run it stay.
@@ -183,8 +190,8 @@ impl Control {
         let mut spec = self.check_update(view, service, read_version, spec)?;
         let service = &self.check_rollback_risks(view, service, &mut spec)?;
         let mut stored = service.stored_specs().zip(service.stored_versions());
-        let version = stored.find(|(stored, _)| has_same_tasks(stored, &spec)).map(|(_, version)| version);
-        Ok(self.roll_back_spec(view, service, spec, version))
+        let version = stored.find(|(stored, _)| stored.has_same_tasks(&spec)).map(|(_, version)| version);
+        Ok(self.roll_back_spec(view, service, &spec, version))
     }
 
     /// Validates the new spec of a service, and returns it as it is stored.
@@ -277,15 +284,14 @@ fn excludes_other_servers(view: &View, service: &Service, spec: &ServiceSpec) ->
 
 pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Service {
     let version = SpecVersion(1);
+    let has_dependencies = !spec.labels.extensions().dependencies.is_empty();
     Service {
         id,
         meta: Meta::default(),
         spec_based_on: Version(view.index()),
         spec_version: version,
-        revisions: Default::default(),
-        previous: None,
-        fallback: None,
-        pending: None,
+        revisions: ServiceRevisions { wait: has_dependencies.then(Wait::default), ..Default::default() },
+        tuning: Default::default(),
         spec_version_max: version,
         endpoint: Endpoint::default(),
         update_status: None,
@@ -296,38 +302,8 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
-        hold: None,
-        is_awaiting_dependencies: !spec.labels.extensions().dependencies.is_empty(),
         spec,
     }
-}
-
-/// Returns `true` if both specs result in the same tasks. The placement is not compared: tasks on nodes that still
-/// match may stay, and the orchestrator moves the others.
-pub(crate) fn has_same_tasks(a: &ServiceSpec, b: &ServiceSpec) -> bool {
-    let normalized = |spec: &ServiceSpec| {
-        let mut task = TaskSpec { placement: None, ..spec.task.clone() };
-        // Clients that read a spec with `insertDefaults`, as the SDK for Python does, send the defaults back.
-        task.container.stop_grace_period.get_or_insert(model::ContainerSpec::STOP_GRACE_DEFAULT);
-        task.container.dns.get_or_insert_default();
-        // Only the default is valid.
-        task.container.isolation.clear();
-        task.resources.get_or_insert_default();
-        if !spec.mode.is_job() {
-            task.restart.get_or_insert_default();
-        }
-        if let Some(policy) = &mut task.restart {
-            policy.window = policy.finite_window();
-            policy.delay.get_or_insert(model::RestartPolicy::DELAY_DEFAULT);
-        }
-        task
-    };
-    let (one, other) = (&a.endpoint, &b.endpoint);
-    // Routes concern tasks only through the ingress network.
-    (one.mode, &one.ports, one.needs_ingress_network())
-        == (other.mode, &other.ports, other.needs_ingress_network())
-        && normalized(a) == normalized(b)
-        && !a.labels.change_replaces_tasks(&b.labels)
 }
 
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.
@@ -357,7 +333,7 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     secret::check_references(view, &spec)?;
     crate::reserved_ports::check(view, &spec, previous.map(|service| &service.spec))?;
     check_ports(view, &spec, previous)?;
-    scaling::check(&spec)?;
+    spec.validate_scaling()?;
     scaling::clamp(&mut spec, previous.map(|service| &service.spec));
     Ok(spec)
 }
@@ -442,9 +418,7 @@ mod tests {
             spec_based_on: Version(0),
             spec_version: SpecVersion(1),
             revisions: Default::default(),
-            previous: None,
-            fallback: None,
-            pending: None,
+            tuning: Default::default(),
             spec_version_max: SpecVersion(1),
             endpoint: Endpoint::default(),
             update_status: None,
@@ -455,8 +429,6 @@ mod tests {
             schedule_status: None,
             middleware_bindings: Default::default(),
             recorded_risks: Vec::new(),
-            hold: None,
-            is_awaiting_dependencies: false,
         };
         let mut view = View::default();
         let objects: [Object; 2] = [network.into(), service.into()];

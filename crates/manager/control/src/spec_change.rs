@@ -1,89 +1,106 @@
-//! The effect of a valid spec on its service: versions, revisions, rollback targets, and whether the update has to wait.
+//! The classification of a valid spec as an event of its service, and the writes that follow from that event.
 
-use model::{
-    Mode, PendingUpdate, RevisionState, Service, ServiceSpec, SpecVersion, TaskSpec, Timestamp, Tuning,
-    UpdateState, UpdateStatus,
-};
-use orchestrator::revision;
+use model::{Risk, Service, ServiceSpec, SpecVersion, TuningChange};
+use orchestrator::revision::{self, Event, TunedSpecs, Update};
 use store::{Change, View};
 
-use crate::service::has_same_tasks;
 use crate::{Control, Error, ended_version, route_references, scaling};
 
-/// The meaning of a write for the requested revision.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum WriteKind {
-    /// A revision that waits, rolls out or has failed keeps its state.
-    Tuning,
-    /// After a failure, it is a new revision even if the spec is the same.
-    Attempt,
+/// Returns the warning about a deployed spec that undoes the scaling by a user.
+pub fn scale_down_warning(service: &Service, deployed: &ServiceSpec) -> Option<String> {
+    let (from, to) = service.spec.replicas().zip(deployed.replicas())?;
+    if !service.tuning.is_scaled_manually || to >= from || deployed.autoscale_bounds().is_some() {
+        return None;
+    }
+    let time = match revision::deferred_replicas(service, deployed) {
+        Some(_) => "once it has succeeded",
+        None => "with its new volume",
+    };
+    Some(format!(
+        "service {0} was scaled to {from} replicas, and this deployment lowers that to {to} {time}: to keep them, run \
+         `drover service scale {0}={from}`, and deploy with `drover stack deploy --keep-replicas`",
+        deployed.name
+    ))
 }
 
 impl Control {
+    /// Returns `true` if the writes are part of the deployment of a stack.
+    pub fn is_deployment(&self) -> bool {
+        self.proposer.author.is_deployment
+    }
+
     /// Returns the changes of an update.
     pub(crate) fn update_spec(
         &self,
         view: &View,
         service: &Service,
-        spec: ServiceSpec,
+        spec: &ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
-        let mut next = successor(view, service, &spec);
-        let stays_ended =
-            !self.proposer.author.is_deployment && ended_version::stays_ended(view, service, &spec)?;
-        let kind = if stays_ended { WriteKind::Tuning } else { self.write_kind(service, &spec) };
-        if stays_ended && service.pending.is_none() {
-            set_running(&mut next, spec);
-            return Ok(self.changes(view, service, next, kind));
+        if let Some(running) = &self.running_spec_after_tuning(view, service, spec)? {
+            let next = self.transition(view, service, Event::Tune(TunedSpecs { running, requested: spec }));
+            return Ok(self.changes(view, service, next));
         }
-        // A dry run shows the state after the update.
-        if let Some(pending) =
-            service.pending.as_deref().filter(|_| kind == WriteKind::Tuning && !self.is_dry_run)
-        {
-            set_running(&mut next, self.tuned_running_spec(view, service, &spec)?);
-            next.pending = Some(Box::new(PendingUpdate { spec, ..pending.clone() }));
-            return Ok(self.changes(view, service, next, kind));
-        }
-        next.hold = self.hold(view, service, &spec);
-        let mut blockers = orchestrator::hold_blockers(view, &next, &spec);
-        next.hold.take_if(|_| blockers.is_empty());
-        // Each update of a job runs it again, and each run has its own version.
-        if !spec.mode.is_job() && has_same_tasks(&spec, &service.spec) {
-            keep_version(view, &mut next, spec, kind, self.proposer.now());
-            return Ok(self.changes(view, service, next, kind));
-        }
-        // The time of the log, with which those of tasks and templates are compared.
-        let now = self.proposer().now();
-        let author = &self.proposer.author;
-        let deployment = author.is_deployment.then_some(author.deployment.as_str());
-        let edited = service.pending.as_ref().filter(|pending| has_same_tasks(&pending.spec, &spec));
-        let spec_version = edited.map_or_else(|| new_version(&mut next), |pending| pending.spec_version);
-        let only_reschedules = spec.schedule().is_some() && has_same_tasks(&spec, &service.spec);
-        let may_wait = !self.is_dry_run && !service.is_awaiting_dependencies && !only_reschedules;
-        if blockers.is_empty() {
-            blockers = orchestrator::update_blockers(view, service, &spec, deployment);
-        }
-        if blockers.is_empty() || !may_wait {
-            orchestrator::start_version(view, &mut next, (spec, spec_version), now);
-            return Ok(self.changes(view, service, next, kind));
-        }
+        let (author, client_wait) = (&self.proposer.author, self.client_wait(view, service, spec));
+        let update = Update { spec, author, client_wait, is_dry_run: self.is_dry_run };
+        let mut next = self.transition(view, service, Event::Update(update));
+        let requested = next.requested_spec();
         // The settings of a release may suit only its own version, and so may those that are invalid for the running one.
-        if (deployment.is_none() || is_tuning(service.requested_spec(), &spec))
-            && let Ok(running) = self.tuned_running_spec(view, service, &spec)
+        if next.has_pending_update()
+            && (!author.is_deployment || requested.is_tuning_of(service.requested_spec()))
+            && let Ok(running) = &self.tuned_running_spec(view, service, requested)
         {
-            set_running(&mut next, running);
+            next = self.transition(view, &next, Event::TuneEarly(TunedSpecs { running, requested }));
         }
-        next.pending = Some(Box::new(PendingUpdate { spec, spec_version, since: now, blockers }));
-        Ok(self.changes(view, service, next, kind))
+        Ok(self.changes(view, service, next))
     }
 
-    fn write_kind(&self, service: &Service, spec: &ServiceSpec) -> WriteKind {
-        let (before, is_job) = (service.requested_spec(), spec.mode.is_job());
-        let only_tunes = match service.pending {
-            // `service scale` to the count of the pending spec changes nothing in that spec.
-            Some(_) => is_tuning(before, spec) || !is_job && with_tasks_of(before, spec) == *before,
-            None => is_tuning(before, spec) && !is_job,
+    /// Returns the changes of a rollback, which waits for no dependency. `version` is that of a stored template.
+    pub(crate) fn roll_back_spec(
+        &self,
+        view: &View,
+        service: &Service,
+        spec: &ServiceSpec,
+        version: Option<SpecVersion>,
+    ) -> Vec<Change> {
+        let event = Event::Rollback { spec, version, author: &self.proposer.author };
+        self.changes(view, service, self.transition(view, service, event))
+    }
+
+    pub(crate) fn transition(&self, view: &View, service: &Service, event: Event<'_>) -> Service {
+        // The time of the log, with which those of tasks and templates are compared.
+        revision::transition(view, service, event, self.proposer.now())
+    }
+
+    /// Returns the new spec in effect if a write is [`Event::Tune`].
+    fn running_spec_after_tuning(
+        &self,
+        view: &View,
+        service: &Service,
+        spec: &ServiceSpec,
+    ) -> Result<Option<ServiceSpec>, Error> {
+        let requested = service.requested_spec();
+        let with_acceptances = |mut stored: ServiceSpec| {
+            stored.labels.edit(|labels| Risk::copy_acceptances(&spec.labels, labels));
+            stored
         };
-        if only_tunes && !self.proposer.author.is_deployment { WriteKind::Tuning } else { WriteKind::Attempt }
+        let accepts_risks =
+            spec.labels.extensions().accepted_risks.is_some() && spec.labels != requested.labels;
+        if accepts_risks && with_acceptances(requested.clone()) == *spec {
+            return Ok(Some(with_acceptances(service.spec.clone())));
+        }
+        if self.is_deployment() {
+            return Ok(None);
+        }
+        let stays_ended = ended_version::stays_ended(view, service, spec)?;
+        if !service.has_pending_update() {
+            return Ok(stays_ended.then(|| spec.clone()));
+        }
+        let only_tunes = stays_ended || spec.is_tuning_of(requested) || repeats_count(requested, spec);
+        // A dry run shows the state after the update.
+        if !only_tunes || self.is_dry_run {
+            return Ok(None);
+        }
+        self.tuned_running_spec(view, service, spec).map(Some)
     }
 
     /// Returns the running spec with the tuning that a write applies to the requested one.
@@ -93,84 +110,26 @@ impl Control {
         service: &Service,
         spec: &ServiceSpec,
     ) -> Result<ServiceSpec, Error> {
-        let before = service.requested_spec();
-        let tuning = Tuning::between(before, spec);
-        let mut running = tuning.apply(&service.spec);
-        if !spec.mode.is_job() && with_tasks_of(before, spec) == *before {
+        let requested = service.requested_spec();
+        let change = TuningChange::between(requested, spec);
+        let mut running = change.apply(&service.spec);
+        if repeats_count(requested, spec) {
             running.mode = spec.mode.clone();
         }
-        if tuning.restricts_routes() {
+        if change.restricts_routes() {
             running.validate()?;
             running.endpoint.shares_middlewares =
                 route_references::shares_middlewares(view, &running, Some(service));
             self.check_routes(view, &running, Some(service))?;
         }
-        scaling::check(&running)?;
+        running.validate_scaling()?;
         scaling::clamp(&mut running, Some(&service.spec));
         Ok(running)
     }
 
-    /// Returns the changes of an update that only accepts risks.
-    pub(crate) fn accept_risks_changes(&self, view: &View, service: &Service, next: Service) -> Vec<Change> {
-        let next = Service { revisions: revision::numbers(view, service), ..next };
-        self.changes(view, service, next, WriteKind::Tuning)
-    }
-
-    /// Returns the changes of a rollback, which waits for no dependency. `version` is that of a stored template.
-    pub(crate) fn roll_back_spec(
-        &self,
-        view: &View,
-        service: &Service,
-        spec: ServiceSpec,
-        version: Option<SpecVersion>,
-    ) -> Vec<Change> {
-        let mut next = successor(view, service, &spec);
-        // A cancelled spec does not become the previous one, to which a second rollback would go without waiting.
-        let only_cancels = service.pending.is_some() && spec == service.spec;
-        if only_cancels && service.is_rolling_out() {
-            return self.changes(view, service, next, WriteKind::Attempt);
-        }
-        let is_job = spec.mode.is_job();
-        if !only_cancels {
-            next.replace_spec(spec);
-            next.spec_version = version.filter(|_| !is_job).unwrap_or_else(|| new_version(&mut next));
-        }
-        next.clear_fallback();
-        next.update_status = (!is_job).then(|| UpdateStatus {
-            state: UpdateState::RollbackStarted,
-            started_at: Some((self.clock)()),
-            completed_at: None,
-            message: "manually requested rollback".into(),
-            image_error: None,
-        });
-        self.changes(view, service, next, WriteKind::Attempt)
-    }
-
-    /// Returns `true` if a write appends a revision.
-    fn is_new_revision(&self, view: &View, service: &Service, next: &Service, kind: WriteKind) -> bool {
-        let spec = next.requested_spec();
-        let is_changed = !revision::is_same_revision(service.requested_spec(), spec);
-        let state = || revision::latest(view, service, self.proposer.now()).state.clone();
-        match kind {
-            WriteKind::Tuning => is_changed && next.pending.is_none() && state() == RevisionState::Succeeded,
-            WriteKind::Attempt => {
-                let starts_tasks = next.pending.is_some() || next.spec_version != service.spec_version;
-                let stops_job = matches!(spec.mode, Mode::ReplicatedJob { total_completions: 0, .. });
-                is_changed
-                    || !stops_job
-                        && (self.proposer.author.is_deployment && starts_tasks || state().is_failure())
-            }
-        }
-    }
-
     /// Returns the writes of a service and of the template of its requested spec. The proposer stores the revision to
     /// which the service then refers.
-    fn changes(&self, view: &View, service: &Service, mut next: Service, kind: WriteKind) -> Vec<Change> {
-        let is_new = self.is_new_revision(view, service, &next, kind);
-        revision::refer_to(&mut next, revision::requested(view, service).number + u32::from(is_new));
-        if !next.is_blocked() {
-            next.hold = None;
-        }
+    fn changes(&self, view: &View, service: &Service, mut next: Service) -> Vec<Change> {
         route_resolution::bind(view, &mut next);
         let version = next.requested_version();
         let template = match version > service.spec_version_max {
@@ -181,68 +140,7 @@ impl Control {
     }
 }
 
-/// Returns the service with the effects that every write of a spec has.
-fn successor(view: &View, service: &Service, spec: &ServiceSpec) -> Service {
-    let mut next = Service { spec_based_on: service.meta.version, pending: None, ..service.clone() };
-    next.revisions = revision::numbers(view, service);
-    if spec.mode != service.spec.mode || spec.autoscale_bounds().is_none() {
-        next.scaling_decisions.clear();
-    }
-    next
-}
-
-fn new_version(service: &mut Service) -> SpecVersion {
-    service.spec_version_max.0 += 1;
-    service.spec_version_max
-}
-
-/// Returns `true` if the specs differ, and only in tuning.
-fn is_tuning(before: &ServiceSpec, after: &ServiceSpec) -> bool {
-    (&before.mode, &before.labels) != (&after.mode, &after.labels)
-        && has_same_tasks(before, after)
-        && Tuning::is_whole_change(before, &with_tasks_of(before, after))
-}
-
-/// Returns `after` without the defaults that a client has inserted into the task template.
-fn with_tasks_of(before: &ServiceSpec, after: &ServiceSpec) -> ServiceSpec {
-    let mut spec = after.clone();
-    if has_same_tasks(before, after) {
-        spec.task = TaskSpec { placement: spec.task.placement, ..before.task.clone() };
-    }
-    spec
-}
-
-/// Applies a spec that replaces no tasks.
-fn keep_version(view: &View, service: &mut Service, spec: ServiceSpec, kind: WriteKind, now: Timestamp) {
-    let is_updating =
-        service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating);
-    let is_retry = kind == WriteKind::Attempt && revision::needs_retry(view, service, now);
-    // Scaling is the first reaction to a version that misbehaves, and must not resume its update.
-    let keeps_status = service.is_rolling_out() && is_tuning(&service.spec, &spec) && !is_retry
-        || is_updating && spec.update == service.spec.update;
-    // The version that is being rolled out may be broken, and must not become the target of a rollback.
-    if keeps_status {
-        return set_running(service, spec);
-    }
-    if orchestrator::has_unfinished_update(view, service) {
-        set_running(service, spec);
-        service.keep_fallback();
-    } else if !is_retry || spec != service.spec {
-        service.replace_spec(spec);
-    }
-    service.update_status = None;
-}
-
-/// Replaces the spec in effect. The targets of rollbacks stay, and get its tuning.
-pub(crate) fn set_running(service: &mut Service, spec: ServiceSpec) {
-    let tuning = Tuning::between(&service.spec, &spec);
-    for target in service.previous.iter_mut().chain(&mut service.fallback) {
-        let tuned = tuning.apply(&target.0);
-        if tuned.validate().is_ok() && scaling::check(&tuned).is_ok() {
-            target.0 = tuned;
-        } else if spec.mode != service.spec.mode {
-            target.0.mode = spec.mode.clone();
-        }
-    }
-    service.spec = spec;
+/// Returns `true` for `service scale` to the count of the requested spec, which changes nothing in that spec.
+fn repeats_count(requested: &ServiceSpec, spec: &ServiceSpec) -> bool {
+    !spec.mode.is_job() && spec.is_unchanged_from(requested)
 }

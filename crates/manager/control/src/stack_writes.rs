@@ -1,11 +1,11 @@
-//! The separate writes of `docker stack deploy`. A spec is held until that client has written its dependencies.
+//! The separate writes of `docker stack deploy`. A spec waits until that client has written its dependencies.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{DeploymentHold, FormatVersion, Service, ServiceId, ServiceSpec};
-use orchestrator::revision;
+use model::{Blocker, FormatVersion, Service, ServiceId, ServiceSpec, Wait};
+use orchestrator::revision::{self, Event};
 use store::{Change, View};
 
 use crate::{Control, Error};
@@ -30,7 +30,7 @@ pub enum WriteProgress {
 }
 
 impl StackWrites {
-    /// The longest wait for the client, which cancels a held spec even if the manager of that client has failed.
+    /// The longest wait for the client, which cancels a waiting spec even if the manager of that client has failed.
     pub const TIMEOUT: Duration = Duration::from_secs(300);
 
     /// Creates the progress before the first write.
@@ -60,10 +60,8 @@ impl StackWrites {
     }
 
     fn is_awaited_by(&self, service: &Service) -> bool {
-        service
-            .hold
-            .as_ref()
-            .is_some_and(|it| it.until.is_some() && Some(&it.deployment) == self.deployment.as_ref())
+        let wait = service.revisions.wait.as_ref();
+        wait.is_some_and(|wait| wait.deadline().is_some() && wait.deployment == self.deployment)
     }
 }
 
@@ -77,37 +75,37 @@ fn deployment_id(view: &View, stack: &str, client: &str) -> String {
 }
 
 impl Control {
-    /// Returns the hold of a service after a write of this spec. An edit keeps waiting for the client of a deployment,
-    /// but not for a running job, which it can therefore stop.
-    pub(crate) fn hold(
-        &self,
-        view: &View,
-        service: &Service,
-        spec: &ServiceSpec,
-    ) -> Option<Box<DeploymentHold>> {
-        let author = &self.proposer.author;
-        let Some(writes) = &self.stack_writes else {
-            if author.is_deployment || view.format() < FormatVersion::V5 {
-                return None;
-            }
-            // Only a deployment changes this label. A proxy may have sent its other requests on other connections.
-            let [old, new] =
-                [service.requested_spec(), spec].map(|it| it.labels.get(revision::STACK_IMAGE_LABEL));
-            let unrecognized = (new.is_some() && old != new).then(|| {
-                Box::new(DeploymentHold { deployment: format!("write at {}", view.index()), until: None })
-            });
-            return service.hold.clone().or(unrecognized).filter(|hold| {
-                hold.until.is_some()
-                    || orchestrator::skipped_migration(view, service, spec, &hold.deployment).is_some()
-            });
+    /// Returns the wait of this spec for further writes. An edit keeps waiting for the client of a deployment, but not for
+    /// a running job, which it can therefore stop.
+    pub(crate) fn client_wait(&self, view: &View, service: &Service, spec: &ServiceSpec) -> Option<Wait> {
+        let wait_for = |deployment: String, deadline| {
+            let blockers = orchestrator::client_blockers(view, service, spec, &deployment, deadline);
+            (!blockers.is_empty()).then(|| Wait { blockers, deployment: Some(deployment), ..Wait::default() })
         };
-        let deadline = self.proposer.now().plus(StackWrites::TIMEOUT);
-        let until = writes.lacks_dependency(view, service.id, spec).then_some(deadline);
-        Some(Box::new(DeploymentHold { deployment: author.deployment.clone(), until }))
+        if let Some(writes) = &self.stack_writes {
+            let deadline = self.proposer.now().plus(StackWrites::TIMEOUT);
+            let deadline = writes.lacks_dependency(view, service.id, spec).then_some(deadline);
+            return wait_for(self.proposer.author.deployment.clone(), deadline);
+        }
+        if self.is_deployment() || view.format() < FormatVersion::V5 {
+            return None;
+        }
+        let [old, new] =
+            [service.requested_spec(), spec].map(|it| it.labels.get(revision::STACK_IMAGE_LABEL));
+        let (deployment, deadline) = match &service.revisions.wait {
+            Some(wait @ Wait { deployment: Some(deployment), .. }) => (deployment.clone(), wait.deadline()),
+            // Only a deployment changes this label. A proxy may have sent its other requests on other connections.
+            Some(_) | None if new.is_some() && old != new => (format!("write at {}", view.index()), None),
+            Some(_) | None => return None,
+        };
+        if deadline.is_none() && orchestrator::skipped_migration(view, service, spec, &deployment).is_none() {
+            return None;
+        }
+        wait_for(deployment, deadline)
     }
 
-    /// Ends the holds that need no further write of the client. After a failure, their specs never start.
-    pub async fn end_holds(&self, writes: &StackWrites, progress: WriteProgress) -> Result<(), Error> {
+    /// Ends the waits that need no further write of the client. After a failure, their specs never start.
+    pub async fn end_client_waits(&self, writes: &StackWrites, progress: WriteProgress) -> Result<(), Error> {
         let view = self.view();
         let is_due = |service: &&Arc<Service>| {
             writes.is_awaited_by(service)
@@ -116,7 +114,7 @@ impl Control {
         };
         let due: Vec<ServiceId> =
             view.services_of_stack(&writes.stack).filter(is_due).map(|it| it.id).collect();
-        // The writes that have begun the holds were authorized.
+        // The writes that have begun the waits were authorized.
         let proposer = self.proposer();
         for id in due {
             let decide = |view: &View| -> Result<Vec<Change>, Error> {
@@ -126,8 +124,11 @@ impl Control {
                 if progress == WriteProgress::Failed {
                     return Ok(revision::cancel(view, revision::requested(view, service), proposer.now()));
                 }
-                let hold = service.hold.clone().map(|hold| Box::new(DeploymentHold { until: None, ..*hold }));
-                Ok(vec![Change::Put(Service { hold, ..Service::clone(service) }.into())])
+                // Without their deadline, the next plan replaces them.
+                let blockers = service.revisions.wait.iter().flat_map(|wait| wait.blockers.clone());
+                let event =
+                    Event::Blocked(blockers.map(|blocker| Blocker { deadline: None, ..blocker }).collect());
+                Ok(vec![Change::Put(self.transition(view, service, event).into())])
             };
             proposer.update(decide).await?;
         }

@@ -146,8 +146,8 @@ fn reported_services(view: &View, reports: &Reports) -> BTreeSet<ServiceId> {
 
 /// Returns `true` if neither a later time nor another object can make [`examine`] find a first problem.
 fn is_steady(replicas: &Replicas<'_>) -> bool {
-    replicas.service.pending.is_none()
-        && !replicas.service.is_awaiting_dependencies
+    !replicas.service.has_pending_update()
+        && !replicas.service.is_awaiting_dependencies()
         && (replicas.service.spec.mode.has_slots() || !replicas.tasks.is_empty())
         && replicas.all_slots().all(|slot| slot[0].is_live())
         && replicas.live().all(|task| task.status.state == TaskState::Running)

@@ -137,7 +137,7 @@ pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
     }
     let spec = &service.requested_spec().task;
     let images = spec.images().filter(|name| !view.has_filled_volumes(spec, name));
-    let version = service.pending.as_ref().map_or(service.spec_version, |pending| pending.spec_version);
+    let version = service.requested_version();
     let expanded = view.expanded_images(service.id).filter(|(other, _)| *other == version);
     let names = images.chain(expanded.map(|(_, image)| image.name.as_str()));
     names.filter_map(|name| missing_copy(view, service, name)).collect()

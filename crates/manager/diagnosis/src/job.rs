@@ -124,7 +124,8 @@ mod tests {
     fn dependency_is_named_after_later_runs_were_skipped() {
         let mut cluster = TestCluster::parse("cluster | db | dump job drover.schedule=@hourly after=db");
         let dump = |view: &View| Service::clone(view.service_by_name("dump").unwrap());
-        cluster.edit(|draft| draft.put(Service { is_awaiting_dependencies: true, ..dump(draft.view()) }));
+        let revisions = model::ServiceRevisions { wait: Some(Default::default()), ..Default::default() };
+        cluster.edit(|draft| draft.put(Service { revisions, ..dump(draft.view()) }));
         for _ in 0..3 {
             let touched = store::Touched::between(&View::default(), &cluster.view);
             let plan = cluster.plan_stages(&[orchestrator::plan], &touched);

@@ -92,10 +92,10 @@ fn exit_status(view: &View, service: &Service) -> Option<String> {
 }
 
 /// Returns the last spec that is known to have worked, with its revision unless the cluster stores none.
-fn target<'a>(replicas: &Replicas<'a>) -> Option<(&'a ServiceSpec, Option<u32>)> {
+fn target(replicas: &Replicas<'_>) -> Option<(ServiceSpec, Option<u32>)> {
     let (view, service, origin) = (replicas.view, replicas.service, regression(replicas));
     let Some(latest) = service.revisions.requested() else {
-        let (spec, version) = service.previous_spec()?;
+        let (spec, version) = service.rollback_target()?;
         return origin.is_none_or(|it| it.baseline == version).then_some((spec, None));
     };
     let verdicts = &service.request_check.verdicts;
@@ -110,7 +110,7 @@ fn target<'a>(replicas: &Replicas<'a>) -> Option<(&'a ServiceSpec, Option<u32>)>
             && it.state == RevisionState::Succeeded
             && failed.iter().all(|other| other.spec.task != it.spec.task)
     })?;
-    Some((&revision.spec, Some(revision.id.number)))
+    Some((revision.spec.clone(), Some(revision.id.number)))
 }
 
 /// Returns advice, followed by the rollback to the [`target`]. That is a command only without a [`risk`].
@@ -122,7 +122,7 @@ pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
         return change.remedy(advice);
     }
     let has_failed_before = origin.is_none() && verdict.is_some_and(|it| it.old.errors > 0);
-    let Some((spec, number)) = target(replicas).filter(|_| !has_failed_before) else {
+    let Some((ref spec, number)) = target(replicas).filter(|_| !has_failed_before) else {
         return Remedy::advice(format!(
             "{advice}; `drover service history {name}` lists the revisions for a rollback"
         ));

@@ -130,7 +130,7 @@ fn service_state(replicas: &Replicas<'_>) -> ServiceState {
     {
         ServiceState::Degraded
     } else if service.is_rolling_out()
-        || service.pending.as_ref().is_some_and(|pending| !pending.has_failed())
+        || service.pending_update().is_some_and(|pending| !pending.has_failed())
     {
         ServiceState::Deploying
     } else if missing().any(is_refused) || missing().any(Task::is_out_of_service) {
@@ -177,7 +177,7 @@ fn job_state(replicas: &Replicas<'_>) -> ServiceState {
 
 /// Returns `true` if no task can start.
 fn is_waiting(replicas: &Replicas<'_>) -> bool {
-    replicas.service.is_awaiting_dependencies
+    replicas.service.is_awaiting_dependencies()
         || !replicas.service.spec.mode.has_slots() && replicas.slots().next().is_none()
         || replicas.live().next().is_some()
             && replicas

@@ -56,7 +56,7 @@ fn progress(replicas: &Replicas<'_>, paused: Option<&Detected>) -> Option<Findin
 }
 
 fn pending(replicas: &Replicas<'_>) -> Option<Finding> {
-    let (name, pending) = (replicas.name(), replicas.service.pending.as_ref()?);
+    let (name, pending) = (replicas.name(), replicas.service.pending_update()?);
     let state = if pending.has_failed() { "update paused" } else { "update pending" };
     // The most distant dependency is the one that the others wait for.
     let blocker = pending.failures().next().or(pending.blockers.last());
@@ -133,21 +133,21 @@ fn has_images(replicas: &Replicas<'_>) -> bool {
 /// Returns `true` if a rollback restores a different spec that may have worked.
 fn may_rollback_help(service: &Service) -> bool {
     let Some((previous, version)) = service.previous_spec() else { return false };
-    let mut forced = previous.clone();
+    let mut forced = model::ServiceSpec::clone(&previous);
     forced.task.force_update = service.spec.task.force_update;
     // With another fallback, the previous version has not completed its update either.
     forced != service.spec
-        && service.fallback.as_ref().is_none_or(|fallback| fallback.1 == version)
+        && service.revisions.last_good.as_ref().is_none_or(|last_good| last_good.version == version)
         && !service.is_version_rejected(version)
-        && service.pending.is_none()
+        && !service.has_pending_update()
 }
 
 /// Returns the problem of a service that waits for a dependency which has failed or does not exist.
 fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
     let service = replicas.service;
-    let (subject, mut blockers) = match &service.pending {
+    let (subject, mut blockers) = match service.pending_update() {
         Some(pending) => ("its update", pending.blockers.clone()),
-        None if service.is_awaiting_dependencies => {
+        None if service.is_awaiting_dependencies() => {
             ("it", orchestrator::start_blockers(replicas.view, service, now))
         }
         None => return None,
@@ -163,7 +163,7 @@ fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
     )
 }
 
-fn dependency_advice(view: &View, Blocker { service, reason, revision: _ }: &Blocker) -> String {
+fn dependency_advice(view: &View, Blocker { service, reason, revision: _, deadline: _ }: &Blocker) -> String {
     let job = view.service_by_name(service).filter(|job| job.spec.mode.is_job());
     let outcome = job.and_then(|job| view.latest_revision(job.id)).map(|revision| revision.outcome());
     match reason {

@@ -115,7 +115,7 @@ fn update_that_has_paused_for_its_image_says_how_to_continue() {
     {
         let mut view = cluster("node a | node b | web v2 previous=v1 status=paused : 1→a running v1", states);
         let mut service = model::Service::clone(view.service_by_name("web").unwrap());
-        service.previous.as_mut().unwrap().0.task.container.image = "old".into();
+        testkit::notation::previous_spec_mut(&mut service).task.container.image = "old".into();
         service.update_status.as_mut().unwrap().image_error = Some("node a cannot get image".into());
         view.apply_unchecked(&Change::Put(service.into()));
 

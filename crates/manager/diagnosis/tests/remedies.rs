@@ -208,7 +208,7 @@ fn rollback_is_a_command_only_without_a_risk() {
         let mut view = parse(&format!("node a | web v3 {words}"));
         let mut web = service(&view, "web");
         // The notation gives both versions the same labels and ports.
-        let previous = &mut web.previous.as_mut().unwrap().0;
+        let previous = testkit::notation::previous_spec_mut(&mut web);
         previous.labels.edit(|labels| labels.retain(|name, _| name != "drover.route.allow"));
         previous.endpoint.ports.clear();
         web.request_check.verdicts.push(Verdict {
@@ -442,7 +442,7 @@ fn rollback_to_a_replaced_secret_is_no_command() {
         let mut view = parse("node a | web v3 previous=v1");
         let mut web = service(&view, "web");
         web.spec.task.container.secrets.push(mount("key2"));
-        web.previous.as_mut().unwrap().0.task.container.secrets.push(mount(earlier));
+        testkit::notation::previous_spec_mut(&mut web).task.container.secrets.push(mount(earlier));
         web.request_check.verdicts.push(Verdict {
             version: web.spec_version,
             baseline: SpecVersion(1),

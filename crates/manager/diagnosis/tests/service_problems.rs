@@ -325,7 +325,7 @@ fn rollback_is_no_remedy_for_a_forced_update() {
     assert_eq!(command(&view), "drover service rollback --detach web");
 
     let mut service = web(&view).clone();
-    service.previous.as_mut().unwrap().0 = service.spec.clone();
+    *testkit::notation::previous_spec_mut(&mut service) = service.spec.clone();
     service.spec.task.force_update += 1;
     view.apply_unchecked(&Change::Put(service.into()));
 

@@ -126,7 +126,7 @@ fn new_task_count(view: &View, service: &Service) -> u64 {
             && !task.desired_state.is_stop()
             && !task.node.is_some_and(is_drained)
     });
-    let pending = service.pending.as_ref().map_or(0, |pending| desired(&pending.spec.mode));
+    let pending = service.revisions.pending().map_or(0, |pending| desired(&pending.spec.mode));
     desired(&service.spec.mode).saturating_sub(kept.count() as u64) + pending
 }
 
@@ -196,11 +196,16 @@ fn pass_request_checks(view: &mut View) -> bool {
     has_checked
 }
 
+fn active_specs_mut(service: &mut Service) -> impl Iterator<Item = &mut model::ServiceSpec> {
+    let pending = service.revisions.pending_mut().map(|pending| std::sync::Arc::make_mut(&mut pending.spec));
+    pending.into_iter().chain([&mut service.spec])
+}
+
 /// Changes the settings of all updates and rollbacks, including those that wait for dependencies.
 fn edit_update_configs(view: &mut View, edit: fn(&mut UpdateConfig)) {
     let services = view.services().filter(|service| !service.spec.mode.is_job());
     for mut service in services.map(|service| Service::clone(service)).collect::<Vec<_>>() {
-        for spec in service.pending.iter_mut().map(|pending| &mut pending.spec).chain([&mut service.spec]) {
+        for spec in active_specs_mut(&mut service) {
             spec.rollback = Some(orchestrator::rollback_config(spec));
             spec.update.get_or_insert_default();
             spec.update.iter_mut().chain(&mut spec.rollback).for_each(edit);
@@ -214,7 +219,7 @@ fn pause_schedules(view: &mut View) {
     let scheduled =
         view.services().filter(|service| service.active_specs().any(|spec| spec.schedule().is_some()));
     for mut service in scheduled.map(|service| Service::clone(service)).collect::<Vec<_>>() {
-        for spec in service.pending.iter_mut().map(|pending| &mut pending.spec).chain([&mut service.spec]) {
+        for spec in active_specs_mut(&mut service) {
             spec.labels.insert(label::SCHEDULE_PAUSED.name.to_owned(), true.to_string());
         }
         view.apply_unchecked(&Change::Put(service.into()));

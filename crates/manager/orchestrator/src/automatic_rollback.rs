@@ -55,9 +55,8 @@ fn view_with(view: &View, specs: &Specs) -> View {
     for (name, spec) in specs {
         let Some(service) = view.service_by_name(name) else { continue };
         if let Some(spec) = spec {
-            let mut next = Service { spec: spec.clone(), pending: None, ..Service::clone(service) };
-            // References to revisions would resolve to the failed spec.
-            next.revisions = model::RevisionNumbers::default();
+            let mut next =
+                Service { spec: spec.clone(), revisions: Default::default(), ..Service::clone(service) };
             route_resolution::bind(draft.view(), &mut next);
             draft.put(next);
         } else {

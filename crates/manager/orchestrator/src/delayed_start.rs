@@ -15,7 +15,7 @@ use crate::{node_loss, restart, rollout};
 
 /// Starts tasks whose delay is over and whose predecessors have stopped, unless their service waits for dependencies.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
-    if service_plan.service.is_awaiting_dependencies {
+    if service_plan.service.is_awaiting_dependencies() {
         return;
     }
     for task in delayed_tasks(&service_plan.slots) {

@@ -1,12 +1,12 @@
 //! The order in which services start and are updated.
 //!
 //! Before the first start, tasks are created, scheduled and prepared, and start once all dependencies satisfy their
-//! conditions. An update stays [pending](model::PendingUpdate) until those that have changed do. Restarts, scaling and
+//! conditions. An update stays [pending](model::Wait) until those that have changed do. Restarts, scaling and
 //! rollbacks never wait, so that the failure of a dependency does not spread.
 
 mod awaited;
+mod client_writes;
 mod graph;
-mod hold;
 mod skipped_migration;
 mod state;
 
@@ -15,15 +15,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    BlockReason, Blocker, Condition, FormatVersion, PendingUpdate, RevisionState, Service, ServiceId,
-    ServiceSpec, TaskState, Timestamp,
+    BlockReason, Blocker, Condition, FormatVersion, RevisionState, Service, ServiceId, ServiceSpec,
+    TaskState, Timestamp, Wait,
 };
 use store::{Draft, ServiceExtent, Touched, View};
 
-use crate::{revision, rollout};
+use crate::revision::{self, Event, transition};
+pub use client_writes::{client_blockers, dependencies_in_stack};
 use graph::Edge;
 pub(crate) use graph::depends_on;
-pub use hold::{dependencies_in_stack, hold_blockers};
 pub use skipped_migration::{has_migration_with_image, skipped_migration};
 pub(crate) use state::{has_failed, is_given_up};
 
@@ -34,38 +34,32 @@ const MISSING_SERVICE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Lets a waiting service or update start if its dependencies are ready.
 pub(crate) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) {
-    hold::plan(draft, id, now);
-    let Some(mut service) = draft.view().service(id).cloned() else { return };
-    if let Some(pending) = &service.pending {
-        return plan_update(draft, &service, pending, now);
-    }
-    let blockers = start_blockers(draft.view(), &service, now);
+    client_writes::plan(draft, id, now);
+    let view = draft.view();
+    let Some(service) = view.service(id) else { return };
+    let blockers = match service.pending_update() {
+        Some(pending) => pending_blockers(view, service, pending),
+        None => start_blockers(view, service, now),
+    };
+    let deadline = missing_service_deadline(service);
     if blockers.is_empty() {
-        if has_failed_release(draft.view(), service.id) {
-            return;
+        if !has_failed_release(view, id) {
+            apply(draft, id, Event::Unblocked, now);
         }
-        Arc::make_mut(&mut service).is_awaiting_dependencies = false;
-        draft.put(service);
-    } else if now < missing_service_deadline(&service)
-        && blockers.iter().any(|blocker| blocker.reason == BlockReason::Missing)
-    {
-        draft.wake_at(missing_service_deadline(&service), Touched::for_service(id, ServiceExtent::Whole));
+    } else if let Some(pending) = service.pending_update() {
+        if blockers != pending.blockers {
+            apply(draft, id, Event::Blocked(blockers), now);
+        }
+    } else if now < deadline && blockers.iter().any(|blocker| blocker.reason == BlockReason::Missing) {
+        draft.wake_at(deadline, Touched::for_service(id, ServiceExtent::Whole));
     }
 }
 
-fn plan_update(draft: &mut Draft, service: &Service, pending: &PendingUpdate, now: Timestamp) {
-    let view = draft.view();
-    let blockers = pending_blockers(view, service, pending);
-    if blockers.is_empty() {
-        if has_failed_release(draft.view(), service.id) {
-            return;
-        }
-        let mut next = Service { pending: None, ..service.clone() };
-        rollout::start_version(view, &mut next, (pending.spec.clone(), pending.spec_version), now);
+fn apply(draft: &mut Draft, id: ServiceId, event: Event<'_>, now: Timestamp) {
+    let Some(service) = draft.view().service(id) else { return };
+    let next = transition(draft.view(), service, event, now);
+    if next != **service {
         draft.put(next);
-    } else if blockers != pending.blockers {
-        let pending = Some(Box::new(PendingUpdate { blockers, ..pending.clone() }));
-        draft.put(Service { pending, ..service.clone() });
     }
 }
 
@@ -80,11 +74,11 @@ fn has_failed_release(view: &View, id: ServiceId) -> bool {
 }
 
 /// Returns the present blockers of a pending update. Once one of them is final, one always is.
-pub(crate) fn pending_blockers(view: &View, service: &Service, pending: &PendingUpdate) -> Vec<Blocker> {
-    if service.hold.is_some() {
+pub(crate) fn pending_blockers(view: &View, service: &Service, pending: &Wait) -> Vec<Blocker> {
+    if pending.deployment.is_some() {
         return pending.blockers.clone();
     }
-    let mut present = blockers(view, service.id, &pending.spec, Some(pending), &[], |edge, _| {
+    let mut present = blockers(view, service.id, service.requested_spec(), Some(pending), &[], |edge, _| {
         listed(pending, edge).is_some() || has_changed_since(view, edge, pending.since)
     });
     let is_same = |a: &Blocker, b: &Blocker| a.service.eq_ignore_ascii_case(&b.service);
@@ -103,7 +97,7 @@ pub(crate) fn pending_blockers(view: &View, service: &Service, pending: &Pending
 
 /// Returns the blocker of a service whose release has ended.
 pub(crate) fn cancellation(service: &Service) -> Blocker {
-    Blocker { service: service.spec.name.clone(), reason: BlockReason::Cancelled, revision: None }
+    Blocker::new(&service.spec.name, BlockReason::Cancelled)
 }
 
 /// Returns the waiting services that are in the given set, or depend on one of its members.
@@ -128,7 +122,7 @@ pub fn interrupted_dependency<'a>(view: &'a View, job: &Service) -> Option<&'a A
         view.service_by_name(&dependency.service).filter(|service| {
             let live = || view.tasks_of_service(service.id).filter(|task| task.is_live());
             !service.spec.mode.is_job()
-                && !service.is_awaiting_dependencies
+                && !service.is_awaiting_dependencies()
                 && live().all(|task| task.status.state < required)
                 && live().any(|task| task.restarts.consecutive == 0)
         })
@@ -145,10 +139,8 @@ pub(crate) fn is_awaited(view: &View, job: ServiceId) -> bool {
 
 /// Returns the dependencies that the first start of a service waits for.
 pub fn start_blockers(view: &View, service: &Service, now: Timestamp) -> Vec<Blocker> {
-    if !service.is_awaiting_dependencies {
-        return Vec::new();
-    }
-    let mut blockers = hold_blockers(view, service, &service.spec);
+    let Some(wait @ Wait { revision: None, .. }) = &service.revisions.wait else { return Vec::new() };
+    let mut blockers = wait.blockers.clone();
     if blockers.is_empty() {
         let revisions = view.revisions_of_service(service.id);
         let of_version = revisions.filter(|it| it.spec.task.container == service.spec.task.container);
@@ -190,7 +182,7 @@ pub fn update_blockers(
     deployment: Option<&str>,
 ) -> Vec<Blocker> {
     let known = &service.spec.labels.extensions().dependencies;
-    let edited = service.pending.as_deref().filter(|_| deployment.is_none());
+    let edited = service.pending_update().filter(|_| deployment.is_none());
     blockers(view, service.id, spec, edited, deployment.as_slice(), |edge, reason| {
         let is_added = edge.is_direct && !known.iter().any(|known| edge.has_name(&known.service));
         let is_awaited = match deployment {
@@ -211,13 +203,13 @@ fn blockers(
     view: &View,
     id: ServiceId,
     spec: &ServiceSpec,
-    pending: Option<&PendingUpdate>,
+    pending: Option<&Wait>,
     deployments: &[&str],
     counts: impl Fn(&Edge<'_>, BlockReason) -> bool,
 ) -> Vec<Blocker> {
     let edges = graph::edges(view, id, spec);
     let has_cycle = edges.iter().any(|edge| edge.leads_to(id));
-    let is_first_start = view.service(id).is_some_and(|service| service.is_awaiting_dependencies);
+    let is_first_start = view.service(id).is_some_and(|service| service.is_awaiting_dependencies());
     // Updates in a cycle would wait for each other forever.
     let is_deadlock = |target: &Service| {
         has_cycle && !is_first_start && target.is_blocked() && graph::depends_on(view, target, id)
@@ -242,7 +234,7 @@ fn blockers(
         let name = edge.target.map_or(&edge.dependency.service, |target| &target.spec.name);
         let numbered = edge.target.filter(|_| view.format() >= FormatVersion::V5);
         let revision = numbered.map(|target| revision::requested(view, target).number);
-        named.insert(name).then(|| Blocker { service: name.clone(), reason, revision })
+        named.insert(name).then(|| Blocker { revision, ..Blocker::new(name, reason) })
     });
     blockers.collect()
 }
@@ -262,7 +254,7 @@ fn is_unfinished(edge: &Edge<'_>, reason: BlockReason) -> bool {
     }
 }
 
-fn listed<'a>(pending: &'a PendingUpdate, edge: &Edge<'_>) -> Option<&'a Blocker> {
+fn listed<'a>(pending: &'a Wait, edge: &Edge<'_>) -> Option<&'a Blocker> {
     pending.blockers.iter().find(|blocker| edge.has_name(&blocker.service))
 }
 

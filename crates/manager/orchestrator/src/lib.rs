@@ -7,7 +7,6 @@
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
 //! * [`awaited_image`]: returns the image that an update waits for.
 //! * [`users_of`]: returns the services for which a replica stays on a drained node.
-//! * [`start_version`]: puts a new spec into effect.
 //! * [`revision`]: the revisions of services and stacks, and the steps that restore one.
 //!
 //! It never chooses an address, and never writes observed states. `scheduler` chooses nodes, also for rebalancing. All
@@ -54,14 +53,14 @@ use store::{Draft, Env, Touched, View};
 pub use crate::automatic_rollback::AutomaticRollback;
 pub use crate::delayed_start::{DelayedStart, delayed_starts};
 pub use crate::dependencies::{
-    dependencies_in_stack, has_migration_with_image, hold_blockers, interrupted_dependency,
+    client_blockers, dependencies_in_stack, has_migration_with_image, interrupted_dependency,
     skipped_migration, start_blockers, update_blockers,
 };
 pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
-    needs_verdict, rollback_config, running_since, start_version,
+    needs_verdict, rollback_config, running_since,
 };
 use crate::scope::Scope;
 

@@ -115,7 +115,7 @@ fn reason_to_wait(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
         Some("waiting for the update in progress")
     } else if service_plan.slots.iter().any(|(_, slot)| overload::replacement(service_plan, slot).is_some()) {
         Some("waiting for the replacement of an overloaded task")
-    } else if service_plan.service.is_awaiting_dependencies {
+    } else if service_plan.service.is_awaiting_dependencies() {
         Some("waiting for the services that it depends on")
     } else {
         evicted.any(|task| task.is_live()).then_some("waiting for tasks that have to leave their nodes")

@@ -1,5 +1,6 @@
 //! The revisions of services and stacks.
 //!
+//! * [`transition`]: returns a service after an [`Event`], such as an update or a rollback.
 //! * [`record`]: stores the revisions to which the changes of a user refer.
 //! * [`plan`]: the planning stage that stores the states of revisions, and deletes expired ones.
 //! * [`state`], [`replica_state`], [`cancel`] and [`needs_retry`]: a revision as part of a release.
@@ -19,16 +20,19 @@ mod retention;
 mod rollback;
 pub(crate) mod served_ports;
 mod stage;
+mod transition;
 
 pub use attempt::{cancel, needs_retry, replica_state, state};
 pub(crate) use failure::FAILURES_MAX;
 pub use history::{is_same_revision, latest, of_service, of_stack};
 pub use recording::{Author, discard, record};
 pub(crate) use recording::{apply, record_automatic_rollback};
-pub use references::{numbers, refer_to, requested};
+pub(crate) use references::numbered;
+pub use references::requested;
 pub use restored_spec::{STACK_IMAGE_LABEL, replaced_mounts, replaced_secrets};
 pub use retention::{KeptNumbers, stack_numbers};
 pub use rollback::{
     Action, Rollback, RollbackError, Step, is_abandoned, target_after_scaling, worse_verdict,
 };
 pub use stage::plan;
+pub use transition::{Event, TunedSpecs, Update, deferred_replicas, transition};

@@ -23,6 +23,7 @@ use model::{
 };
 use store::Env;
 
+use crate::revision::{Event, transition};
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
@@ -38,7 +39,8 @@ pub(crate) use progress::{monitor, monitor_end};
 pub(crate) use stuck_drain::is_left_to_update;
 pub(crate) use verdict::has_request_check;
 pub use verdict::{enforces_verdict, needs_verdict};
-pub use version::{has_unfinished_update, start_version};
+pub use version::has_unfinished_update;
+pub(crate) use version::is_version_unproven;
 
 /// The shortest duration of a rollback for a missing image. The docker client polls every 200 ms, and does not report a
 /// rollback that it first sees as completed after its tasks have converged.
@@ -159,7 +161,7 @@ pub(crate) fn config_of(service: &Service) -> UpdateConfig {
         service.spec.update.clone().unwrap_or_default()
     };
     // Before the first start there are no running tasks that have to stay available.
-    if service.is_awaiting_dependencies {
+    if service.is_awaiting_dependencies() {
         UpdateConfig { parallelism: 0, order: UpdateOrder::StopFirst, ..config }
     } else {
         config
@@ -196,7 +198,7 @@ pub(crate) fn keeps_old_version(service: &Service) -> bool {
 /// stopped early there: for a lock, or to make room. It also does if only a rejected version is left.
 fn restore_old_version(service_plan: &mut ServicePlan<'_, '_>) {
     let ServicePlan { service, slots, env, .. } = &*service_plan;
-    if !keeps_old_version(service) || service.previous.is_none() {
+    if !keeps_old_version(service) || service.revisions.previous.is_none() {
         return;
     }
     let is_only_rejected = service.is_version_rejected(service.spec_version)
@@ -248,13 +250,13 @@ fn is_in_progress(service_plan: &mut ServicePlan<'_, '_>) -> bool {
 /// Starts an update that has no task to replace, so that the first tasks of its version are monitored. Call it before
 /// these are created.
 pub(crate) fn start_from_zero(service_plan: &mut ServicePlan<'_, '_>) {
-    let Service { id, spec_version, previous, update_status, .. } = &*service_plan.service;
+    let Service { id, spec_version, revisions, update_status, .. } = &*service_plan.service;
     let is_history = |task: &Arc<Task>| {
         task.spec_version != *spec_version
             && (task.desired_state.is_stop() || task.status.state.is_terminal())
     };
     if update_status.is_none()
-        && previous.as_ref().is_some_and(|previous| previous.1 != *spec_version)
+        && revisions.previous.as_ref().is_some_and(|previous| previous.version != *spec_version)
         && service_plan.view().tasks_of_service(*id).all(is_history)
     {
         start(service_plan);
@@ -429,7 +431,7 @@ fn set_completed(service_plan: &mut ServicePlan<'_, '_>, detail: &str) {
 /// tasks or for this status.
 pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let service = &service_plan.service;
-    let is_awaited = service.previous.is_some() && service.update_status.is_none();
+    let is_awaited = service.revisions.previous.is_some() && service.update_status.is_none();
     // Tasks on paused nodes are not among the slots, and need a rolling update later.
     if is_awaited
         && service_plan.slots.iter().next().is_none()
@@ -448,10 +450,8 @@ pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 }
 
 fn set_status(service_plan: &mut ServicePlan<'_, '_>, status: UpdateStatus) {
-    let service = Arc::make_mut(&mut service_plan.service);
-    if !matches!(status.state, UpdateState::Updating | UpdateState::Paused) {
-        service.clear_fallback();
-    }
-    service.update_status = Some(status);
+    let next =
+        transition(service_plan.view(), &service_plan.service, Event::Progress(status), service_plan.env.now);
+    service_plan.service = Arc::new(next);
     service_plan.draft.put(Arc::clone(&service_plan.service));
 }

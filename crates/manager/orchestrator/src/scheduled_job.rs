@@ -99,7 +99,7 @@ impl JobPlan<'_, '_> {
     /// A task outside of the active run can be one from before the schedule, or one whose node has returned.
     fn can_start_run(&mut self) -> bool {
         let tasks: Vec<_> = self.draft.view().tasks_of_service(self.service.id).cloned().collect();
-        !self.service.is_awaiting_dependencies && attempts::have_stopped(self.draft, &tasks, self.env.now)
+        !self.service.is_awaiting_dependencies() && attempts::have_stopped(self.draft, &tasks, self.env.now)
     }
 
     fn is_late(&mut self, run: &Run) -> bool {

@@ -142,7 +142,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
 
     /// Creates a task. While the service waits for dependencies, it is only prepared.
     pub(crate) fn create_version(&mut self, key: SlotKey, desired: TaskState, spec_version: SpecVersion) {
-        let desired = if self.service.is_awaiting_dependencies { TaskState::Ready } else { desired };
+        let desired = if self.service.is_awaiting_dependencies() { TaskState::Ready } else { desired };
         let earlier = self.slots.get(key).map_or(&[][..], Slot::tasks);
         let is_replacement = !earlier.is_empty();
         let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);

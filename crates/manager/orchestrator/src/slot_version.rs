@@ -46,7 +46,7 @@ impl ServicePlan<'_, '_> {
                 let was_running = |task: &Task| {
                     !task.status.state.is_terminal() || Some(task.meta.updated_at) >= started_at
                 };
-                !service.is_awaiting_dependencies
+                !service.is_awaiting_dependencies()
                     && rollout::config_of(service).failure_action != FailureAction::Continue
                     && service.current_verdict().is_none_or(|it| it.state.is_pending() || it.fails_update)
                     && old().any(|task| {
@@ -74,7 +74,7 @@ impl ServicePlan<'_, '_> {
         let is_good = |version: &SpecVersion| {
             *version != service.spec_version && !service.is_version_rejected(*version)
         };
-        let target = service.fallback.as_ref().or(service.previous.as_ref()).map(|target| target.1);
+        let target = service.revisions.before_update().map(|target| target.version);
         target.filter(is_good).or_else(|| self.serving_version(UpdateState::Paused).filter(is_good))
     }
 
@@ -145,7 +145,7 @@ impl ServicePlan<'_, '_> {
 
     /// Returns the version of the oldest ready task, since the previous version may have failed too.
     fn serving_version(&self, state: UpdateState) -> Option<SpecVersion> {
-        let Service { id, spec_version, previous, fallback, .. } = &*self.service;
+        let Service { id, spec_version, revisions, .. } = &*self.service;
         let ready = self.view().tasks_of_service(*id).filter(|task| task.is_live() && task.is_ready());
         let accepted = ready.filter(|task| !self.service.is_version_rejected(task.spec_version));
         let oldest = accepted.min_by_key(|task| task.meta.created_at).map(|task| task.spec_version);
@@ -154,6 +154,6 @@ impl ServicePlan<'_, '_> {
         }
         oldest
             .filter(|version| version != spec_version)
-            .or(fallback.as_ref().or(previous.as_ref()).map(|target| target.1))
+            .or(revisions.before_update().map(|target| target.version))
     }
 }

@@ -15,7 +15,7 @@ pub(crate) fn plan(draft: &mut Draft, id: ServiceId) {
         let service_labels = template.service_labels.updated_from(&service.spec.labels)?;
         Some(TaskTemplate { service_labels, ..template.clone() })
     };
-    let pending = service.pending.as_ref().map(|pending| pending.spec_version);
+    let pending = service.revisions.pending().map(|pending| pending.version);
     let started =
         draft.view().templates_of_service(id).filter(|template| Some(template.id.version) != pending);
     let templates: Vec<_> = started.filter_map(|template| updated(template)).collect();

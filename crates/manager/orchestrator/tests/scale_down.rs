@@ -1,6 +1,7 @@
 //! The replicas that a decision of the autoscaler removes, and their extended drains.
 
 use model::{Service, StopCause, Task, TaskState, Version};
+use orchestrator::revision::{Event, transition};
 use store::Change;
 use testkit::TestCluster;
 use testkit::notation::NOW;
@@ -27,7 +28,9 @@ fn idle_replicas_go_first_unless_they_are_the_last_of_their_node() {
             tasks.join(", ")
         ));
         let mut service = Service::clone(cluster.view.service_by_name("web").unwrap());
-        service.autoscale(replicas, String::new(), idle.iter().copied().collect(), NOW);
+        let event =
+            Event::Autoscale { replicas, reason: String::new(), idle_slots: idle.iter().copied().collect() };
+        service = transition(&cluster.view, &service, event, NOW);
         service.scaling_decisions[0].based_on = Version(service.spec_based_on.0 + 1);
         cluster.edit(|draft| draft.put(service));
 
@@ -90,7 +93,8 @@ fn replica_that_the_autoscaler_adds_waits_for_an_extended_drain() {
         task.request_stop(TaskState::Remove, StopCause::Autoscaler);
         cluster.view.apply_unchecked(&Change::Put(task.into()));
         let mut service = Service::clone(cluster.view.service_by_name(name).unwrap());
-        service.autoscale(2, String::new(), [].into(), NOW);
+        let event = Event::Autoscale { replicas: 2, reason: String::new(), idle_slots: [].into() };
+        service = transition(&cluster.view, &service, event, NOW);
         service.scaling_decisions[0].based_on = Version(service.spec_based_on.0 + 1);
         cluster.view.apply_unchecked(&Change::Put(service.into()));
 

@@ -21,7 +21,7 @@ pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option
     let status = service.update_status.as_ref();
     let stored = service.request_check.of_version(service.spec_version).copied();
     if orchestrator::needs_verdict(view, service) && service.current_verdict().is_none() {
-        let target = service.fallback.as_ref().or(service.previous.as_ref()).map(|target| target.1);
+        let target = service.revisions.before_update().map(|target| target.version);
         let baseline = target.filter(|version| *version != service.spec_version);
         let latest = view.latest_revision(service.id).map_or(1, |revision| revision.id.number);
         return Some(Verdict {

@@ -120,7 +120,7 @@ fn group_by_spec<'v, 't>(
 /// could prevent these from running.
 fn must_wait(view: &View, spec: &TaskTemplate) -> bool {
     spec.task.reservations().is_some()
-        && view.service(spec.id.service).is_some_and(|service| service.is_awaiting_dependencies)
+        && view.service(spec.id.service).is_some_and(|service| service.is_awaiting_dependencies())
 }
 
 /// The state of a pass, in which each decision sees the previous ones.

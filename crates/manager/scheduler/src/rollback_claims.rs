@@ -43,7 +43,7 @@ fn rollback_version(view: &View, task: &Task) -> Option<SpecVersion> {
     let service = view.service(task.service)?;
     match service.update_status.as_ref()?.state {
         UpdateState::Updating | UpdateState::Paused => {
-            service.fallback.as_ref().or(service.previous.as_ref()).map(|target| target.1)
+            service.revisions.before_update().map(|target| target.version)
         }
         UpdateState::RollbackStarted => Some(service.spec_version),
         UpdateState::Completed | UpdateState::RollbackPaused | UpdateState::RollbackCompleted => None,

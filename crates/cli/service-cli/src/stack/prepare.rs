@@ -47,6 +47,9 @@ pub(super) struct DeployOptions {
     /// Remove services, networks, secrets and configs that are no longer in the files
     #[arg(long)]
     prune: bool,
+    /// Keep the present number of replicas of existing services, whatever the files say
+    #[arg(long)]
+    keep_replicas: bool,
     /// Query the registry to resolve image digests and supported platforms
     #[arg(long, value_name = "WHEN", default_value = "always")]
     resolve_image: ResolveImage,
@@ -152,6 +155,13 @@ impl DeployOptions {
         let mut project =
             BuiltProject { stack, info, built: BTreeMap::new(), host_path_warnings: Vec::new() };
         let state = state?;
+        if self.keep_replicas {
+            let services = project.stack.services.iter_mut();
+            let existing = services.filter(|service| state.service(&service.spec.name).is_some());
+            for mode in existing.filter_map(|service| service.spec.mode.replicated.as_mut()) {
+                mode.replicas = None;
+            }
+        }
         let Some(placement) = placement else {
             project.host_path_warnings =
                 missing_paths::warnings(context, &project.stack, &project.info).await;

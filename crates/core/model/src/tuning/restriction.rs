@@ -18,6 +18,7 @@ const OPTIONS: [&str; 9] = [
 const TRAEFIK_TYPES: [&str; 5] = ["basicauth", "forwardauth", "ipallowlist", "ipwhitelist", "ratelimit"];
 
 /// An added or changed restriction.
+#[derive(Clone)]
 pub(super) struct Restriction {
     pub label: String,
     location: Location,
@@ -25,6 +26,7 @@ pub(super) struct Restriction {
     after: String,
 }
 
+#[derive(Clone)]
 enum Location {
     /// An option of the routes in the label `group`. `urls` are those that no other label has.
     Route { group: String, option: String, urls: Vec<String> },

@@ -1,4 +1,5 @@
 use super::*;
+use crate::Mode;
 
 /// Parses labels, in which `d.` and `t.` stand for the prefixes of Drover and Traefik.
 fn spec(words: &str) -> ServiceSpec {
@@ -27,7 +28,7 @@ fn spec(words: &str) -> ServiceSpec {
 }
 
 #[test]
-fn tuning_is_carried_over_to_another_spec() {
+fn change_applies_to_another_spec() {
     let office = "t.routers.a.rule=x t.routers.a.middlewares=o t.middlewares.o.ipAllowList.sourceRange=::1";
     let gzip = "t.routers.a.rule=x t.routers.a.middlewares=z t.middlewares.z.compress=true";
     for (before, after, is_whole, other, expected) in [
@@ -56,7 +57,30 @@ fn tuning_is_carried_over_to_another_spec() {
     ] {
         let (from, to) = (spec(before), spec(after));
 
-        assert_eq!(Tuning::is_whole_change(&from, &to), is_whole, "{after}");
-        assert_eq!(Tuning::between(&from, &to).apply(&spec(other)), spec(expected), "{after}");
+        assert_eq!(TuningChange::is_whole_change(&from, &to), is_whole, "{after}");
+        assert_eq!(TuningChange::between(&from, &to).apply(&spec(other)), spec(expected), "{after}");
+    }
+}
+
+#[test]
+fn earlier_spec_gets_the_tuning_that_is_valid_for_it() {
+    let valid = |words: &str| {
+        let mut spec = spec(words);
+        spec.task.container.image = "web".into();
+        spec
+    };
+    for (running, earlier, expected) in [
+        (["2 d.retries=1", "2 d.retries=1", "2 d.retries=1"], "3", "3"),
+        (["2", "5", "2"], "3", "2"),
+        (["d.retries=1", "d.retries=0", ""], "d.retries=0", ""),
+        (["", "d.retries=1", ""], "d.retries=0", "d.retries=0"),
+        // The earlier version has no reservation from which autoscaling could derive a target.
+        (["", "4 d.retries=0", "4 d.retries=0 d.autoscale=1..9"], "", "4 d.retries=0"),
+    ] {
+        let (specs, mut tuning) = (running.map(valid), Tuning::default());
+
+        specs.windows(2).for_each(|pair| tuning.record(&pair[0], &pair[1]));
+
+        assert_eq!(*tuning.apply(&specs[2], &valid(earlier).into()), valid(expected), "{running:?}");
     }
 }

@@ -63,6 +63,6 @@ fn earlier_specs<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v ServiceSpec>
     revisions.extend(service.into_iter().flat_map(|it| view.revisions_of_service(it.id).rev()));
     revisions.sort_by_key(|it| Reverse(it.at));
     // Format 4 has no revisions.
-    let previous = service.and_then(|it| it.previous.as_ref()).map(|it| &it.0);
+    let previous = service.and_then(|it| it.revisions.previous.as_ref()).map(|it| &*it.spec);
     revisions.into_iter().map(|it| &it.spec).chain(previous).collect()
 }

@@ -1,6 +1,6 @@
 //! Conversion of revisions.
 
-use model::{Failure, Revision, RevisionId, RevisionNumbers, RevisionOutcome, RevisionState, Timestamp};
+use model::{Failure, Revision, RevisionId, RevisionOutcome, RevisionState, Timestamp};
 
 use super::task::{port_numbers, port_set};
 use crate::field::{convert_enum, convert_optional, convert_required, to_optional_message};
@@ -17,18 +17,6 @@ impl TryFrom<pb::RevisionId> for RevisionId {
 
     fn try_from(pb::RevisionId { service, number }: pb::RevisionId) -> Result<Self, Error> {
         Ok(Self { service: convert_required(service, "service")?, number })
-    }
-}
-
-impl From<RevisionNumbers> for pb::RevisionNumbers {
-    fn from(RevisionNumbers { active, pending, previous, fallback }: RevisionNumbers) -> Self {
-        Self { active, pending, previous, fallback }
-    }
-}
-
-impl From<pb::RevisionNumbers> for RevisionNumbers {
-    fn from(pb::RevisionNumbers { active, pending, previous, fallback }: pb::RevisionNumbers) -> Self {
-        Self { active, pending, previous, fallback }
     }
 }
 

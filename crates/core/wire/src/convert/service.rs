@@ -2,9 +2,10 @@
 
 use model::{
     MiddlewareOrigin, MiddlewareUse, Mode, RecordedRisk, RiskFinding, ScalingDecision, Service, ServiceSpec,
-    SpecVersion, TaskSpec, Timestamp, Version,
+    SpecVersion, TaskSpec, Timestamp, Tuning, Version,
 };
 
+use super::service_revisions::RevisionFields;
 use crate::field::{
     convert_list, convert_optional, convert_required, required, to_messages, to_optional_message,
 };
@@ -18,15 +19,11 @@ impl From<&Service> for pb::Service {
             spec,
             spec_based_on,
             spec_version,
-            previous,
-            fallback,
-            pending,
             revisions,
-            hold,
+            tuning,
             spec_version_max,
             endpoint,
             update_status,
-            is_awaiting_dependencies,
             scaling_decisions,
             created_by,
             request_check,
@@ -35,21 +32,24 @@ impl From<&Service> for pb::Service {
             middleware_bindings,
             recorded_risks,
         } = service;
+        let RevisionFields { numbers, previous, fallback, pending, hold, is_awaiting_dependencies } =
+            revisions.into();
         Self {
             id: Some((*id).into()),
             meta: Some(meta.into()),
             spec: Some(spec.into()),
             spec_based_on: spec_based_on.0,
             spec_version: spec_version.0,
-            previous: previous.as_deref().map(|previous| Box::new(previous.into())),
-            fallback: fallback.as_deref().map(|fallback| Box::new(fallback.into())),
-            pending: pending.as_deref().map(|pending| Box::new(pending.into())),
-            revisions: (*revisions != model::RevisionNumbers::default()).then(|| (*revisions).into()),
-            hold: hold.as_deref().map(Into::into),
+            previous,
+            fallback,
+            pending,
+            revisions: numbers,
+            hold,
+            tuning: (*tuning != Tuning::default()).then(|| tuning.into()),
             spec_version_max: spec_version_max.0,
             endpoint: Some(endpoint.into()),
             update_status: to_optional_message(update_status),
-            is_awaiting_dependencies: *is_awaiting_dependencies,
+            is_awaiting_dependencies,
             created_by: created_by.clone(),
             recorded_risks: to_messages(recorded_risks),
             scaling_decisions: to_messages(scaling_decisions),
@@ -74,8 +74,9 @@ impl TryFrom<pb::Service> for Service {
             previous,
             fallback,
             pending,
-            revisions,
+            revisions: numbers,
             hold,
+            tuning,
             spec_version_max,
             endpoint,
             update_status,
@@ -88,17 +89,16 @@ impl TryFrom<pb::Service> for Service {
             middleware_bindings,
             recorded_risks,
         } = service;
+        let spec = convert_required(spec, "spec")?;
+        let fields = RevisionFields { numbers, previous, fallback, pending, hold, is_awaiting_dependencies };
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
-            spec: convert_required(spec, "spec")?,
+            revisions: fields.decode(&spec)?,
+            tuning: tuning.unwrap_or_default().into(),
+            spec,
             spec_based_on: Version(spec_based_on),
             spec_version: SpecVersion(spec_version),
-            previous: convert_optional(previous.map(|previous| *previous), "previous")?.map(Box::new),
-            fallback: convert_optional(fallback.map(|fallback| *fallback), "fallback")?.map(Box::new),
-            pending: convert_optional(pending.map(|pending| *pending), "pending")?.map(Box::new),
-            revisions: revisions.unwrap_or_default().into(),
-            hold: hold.map(|hold| Box::new(hold.into())),
             spec_version_max: SpecVersion(spec_version_max),
             endpoint: convert_required(endpoint, "endpoint")?,
             update_status: convert_optional(update_status, "update_status")?,
@@ -111,7 +111,6 @@ impl TryFrom<pb::Service> for Service {
             created_by,
             recorded_risks: recorded_risks.into_iter().filter_map(known_risk).collect(),
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
-            is_awaiting_dependencies,
         })
     }
 }
@@ -187,21 +186,6 @@ impl From<pb::ScalingDecision> for ScalingDecision {
             reason,
             idle_slots: idle_slots.into_iter().collect(),
         }
-    }
-}
-
-impl From<&(ServiceSpec, SpecVersion)> for pb::PreviousSpec {
-    fn from((spec, version): &(ServiceSpec, SpecVersion)) -> Self {
-        Self { spec: Some(spec.into()), version: version.0 }
-    }
-}
-
-impl TryFrom<pb::PreviousSpec> for (ServiceSpec, SpecVersion) {
-    type Error = Error;
-
-    fn try_from(previous: pb::PreviousSpec) -> Result<Self, Error> {
-        let pb::PreviousSpec { spec, version } = previous;
-        Ok((convert_required(spec, "spec")?, SpecVersion(version)))
     }
 }
 

@@ -138,7 +138,7 @@ fn rebalance() -> BoxedStrategy<model::Rebalance> {
         .boxed()
 }
 
-fn pending_update() -> BoxedStrategy<model::PendingUpdate> {
+fn pending_update() -> BoxedStrategy<Wait> {
     use model::BlockReason::*;
     let reason = proptest::sample::select(vec![
         NotStarted,
@@ -154,11 +154,11 @@ fn pending_update() -> BoxedStrategy<model::PendingUpdate> {
         StillRunning,
     ]);
     let blocker = ("[a-z]{1,8}", reason, any::<Option<u32>>())
-        .prop_map(|(service, reason, revision)| model::Blocker { service, reason, revision });
+        .prop_map(|(service, reason, revision)| model::Blocker { service, reason, revision, deadline: None });
     (service_spec(), spec_version(), any::<i64>().prop_map(model::Timestamp), vec(blocker, 0..3))
-        .prop_map(|(spec, spec_version, since, blockers)| model::PendingUpdate {
-            spec,
-            spec_version,
+        .prop_map(|(spec, spec_version, since, blockers)| Wait {
+            revision: Some(RevisionRef::new(spec, spec_version)),
+            deployment: None,
             since,
             blockers,
         })
@@ -166,7 +166,9 @@ fn pending_update() -> BoxedStrategy<model::PendingUpdate> {
 }
 
 pub(super) fn service() -> BoxedStrategy<Service> {
-    let target = || maybe((service_spec(), spec_version()).prop_map(Box::new));
+    let target = || {
+        maybe((service_spec(), spec_version()).prop_map(|(spec, version)| RevisionRef::new(spec, version)))
+    };
     let versions = (spec_version(), spec_version());
     (
         service_id(),
@@ -189,15 +191,18 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                 meta,
                 (spec, spec_based_on),
                 (spec_version, spec_version_max),
-                (previous, fallback, pending),
+                (previous, last_good, pending),
                 endpoint,
                 (update_status, held, scaling_decisions, rebalance, schedule_status),
             )| {
                 Service {
-                    revisions: RevisionNumbers { active: held.then_some(2), ..Default::default() },
-                    hold: held.then(|| {
-                        Box::new(DeploymentHold { deployment: "7".into(), until: Some(meta.updated_at) })
-                    }),
+                    revisions: ServiceRevisions {
+                        active: held.then_some(2),
+                        wait: if held { Some(with_client(pending)) } else { pending },
+                        previous,
+                        last_good,
+                    },
+                    tuning: Tuning::default(),
                     created_by: spec.name.to_uppercase(),
                     middleware_bindings: middleware_bindings(&spec),
                     id,
@@ -205,14 +210,10 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     spec,
                     spec_based_on,
                     spec_version,
-                    previous,
-                    fallback,
-                    pending: pending.map(Box::new),
                     spec_version_max,
                     endpoint,
                     update_status,
                     recorded_risks: Vec::from_iter(held.then(recorded_risk)),
-                    is_awaiting_dependencies: held,
                     scaling_decisions,
                     request_check: if held { request_check() } else { model::RequestCheck::default() },
                     rebalance: rebalance.map(Box::new),
@@ -221,6 +222,16 @@ pub(super) fn service() -> BoxedStrategy<Service> {
             },
         )
         .boxed()
+}
+
+/// Lets a pending update also wait for its client. Without one, returns the wait of a first start.
+fn with_client(pending: Option<Wait>) -> Wait {
+    let Some(mut wait) = pending else { return Wait::default() };
+    wait.deployment = Some("7".into());
+    for blocker in wait.blockers.iter_mut().filter(|blocker| blocker.reason == BlockReason::NotDeployed) {
+        blocker.deadline = Some(wait.since);
+    }
+    wait
 }
 
 fn middleware_bindings(spec: &ServiceSpec) -> model::MiddlewareBindings {
@@ -295,9 +306,10 @@ fn recorded_risk() -> model::RecordedRisk {
 
 /// Returns a service with four specs, and after it their revisions, which differ in the values of a reference.
 pub(crate) fn service_with_revisions() -> BoxedStrategy<Vec<store::Object>> {
-    let related = |(mut service, pending, mut revisions): (Service, model::PendingUpdate, Vec<Revision>)| {
+    let related = |(mut service, wait, mut revisions): (Service, Wait, Vec<Revision>)| {
+        let pending = wait.revision.clone().expect("it is that of an update");
         let id = service.id;
-        let [active, waiting, previous, fallback] = [1, 2, 3, 4].map(|number| {
+        let [active, waiting, previous, last_good] = [1, 2, 3, 4].map(|number| {
             let revision = &mut revisions[number as usize - 1];
             revision.id = RevisionId { service: id, number };
             revision.spec.task.container.image = "long-name-of-an-image".repeat(50);
@@ -306,14 +318,15 @@ pub(crate) fn service_with_revisions() -> BoxedStrategy<Vec<store::Object>> {
             spec.task.force_update = pending.spec.task.force_update;
             spec.endpoint.route_format = pending.spec.endpoint.route_format;
             spec.endpoint.shares_middlewares = pending.spec.endpoint.shares_middlewares;
-            spec
+            RevisionRef { number: Some(number), ..RevisionRef::new(spec, pending.version) }
         });
-        service.revisions =
-            RevisionNumbers { active: Some(1), pending: Some(2), previous: Some(3), fallback: Some(4) };
-        service.spec = active;
-        service.previous = Some(Box::new((previous, pending.spec_version)));
-        service.fallback = Some(Box::new((fallback, pending.spec_version)));
-        service.pending = Some(Box::new(model::PendingUpdate { spec: waiting, ..pending }));
+        service.spec = ServiceSpec::clone(&active.spec);
+        service.revisions = ServiceRevisions {
+            active: active.number,
+            wait: Some(Wait { revision: Some(waiting), ..wait }),
+            previous: Some(previous),
+            last_good: Some(last_good),
+        };
         std::iter::once(store::Object::from(service))
             .chain(revisions.into_iter().map(store::Object::from))
             .collect::<Vec<_>>()

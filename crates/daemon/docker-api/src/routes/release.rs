@@ -153,6 +153,11 @@ async fn prepare(
     if let Some((current, credentials)) = current.zip(credentials.as_ref()) {
         warnings.extend(service_image::resolve_again(app, view, current, &mut spec, credentials).await);
     }
+    if let Some(current) = current
+        && !keep_replicas
+    {
+        warnings.extend(control::scale_down_warning(current, &spec));
+    }
     let facts = risk::facts(app, view, &spec, credentials.as_ref()).await;
     Ok(PreparedStep { step: step(spec), facts: Some(facts), warnings })
 }

@@ -73,7 +73,7 @@ fn mode(mode: &Mode) -> &'static str {
 /// except for those on nodes that are down or removed. Only the current iteration of a job counts.
 fn status(view: &View, service: &model::Service) -> json::ServiceStatus {
     let is_run_pending =
-        service.pending.is_some() && service.spec.mode.is_job() && service.spec.schedule().is_none();
+        service.has_pending_update() && service.spec.mode.is_job() && service.spec.schedule().is_none();
     let counts = |task: &model::Task| !is_run_pending && service.is_current_task(task);
     let count = |predicate: &dyn Fn(&model::Task) -> bool| {
         view.tasks_of_service(service.id).filter(|task| counts(task) && predicate(task)).count() as u64
@@ -193,6 +193,9 @@ async fn update(
             let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
             warnings.extend(control::risk_warnings(&view, &spec, &facts));
             let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
+            if control.is_deployment() {
+                warnings.extend(control::scale_down_warning(service, &spec));
+            }
             control.update_service(id, based_on, spec).await?;
             if let Some(updated) = control.view().service(id) {
                 warnings.extend(control::waiting_edit_warning(&control, service, updated));
@@ -211,7 +214,7 @@ async fn update(
             service
                 .previous_spec()
                 .iter()
-                .flat_map(|previous| super::risk::rollback_warnings(&view, previous.0))
+                .flat_map(|previous| super::risk::rollback_warnings(&view, &previous.0))
                 .collect()
         }
         other => return Err(ApiError::bad_request(format!("unrecognized rollback option {other}"))),

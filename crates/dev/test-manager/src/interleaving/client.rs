@@ -78,7 +78,7 @@ impl Client {
                     Some(service) => control.update_service(service.id, service.meta.version, spec).await?,
                     None => control.create_service(spec).await.map(drop)?,
                 }
-                control.end_holds(writes, WriteProgress::Continues).await
+                control.end_client_waits(writes, WriteProgress::Continues).await
             }
             Operation::DockerEnd(progress) => self.end_docker(control, *progress).await,
         }
@@ -86,7 +86,7 @@ impl Client {
 
     async fn end_docker(&mut self, control: &Control, progress: WriteProgress) -> Result<(), Error> {
         let Some(writes) = self.docker.take() else { return Ok(()) };
-        control.end_holds(&writes, progress).await
+        control.end_client_waits(&writes, progress).await
     }
 
     fn spec(&mut self, name: Name, file: &StackFile, dependency: &str) -> ServiceSpec {

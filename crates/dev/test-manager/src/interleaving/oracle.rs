@@ -154,7 +154,7 @@ impl Oracle {
             self.written.retain(|key, _| key.0 != name || key.1 == Part::Version);
             return;
         };
-        if !service.is_awaiting_dependencies {
+        if !service.is_awaiting_dependencies() {
             self.check_start(name, version_of(&service.spec.task));
         }
         for task in view.tasks_of_service(service.id).filter(|it| it.running_since.is_some()) {

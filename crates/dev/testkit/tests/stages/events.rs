@@ -153,7 +153,7 @@ fn update_service(cluster: &mut TestCluster, number: usize) {
     let mut after = (*before).clone();
     after.spec_version = SpecVersion(before.spec_version_max.0 + 1);
     after.spec_version_max = after.spec_version;
-    after.previous = Some(Box::new((before.spec.clone(), before.spec_version)));
+    after.revisions.previous = Some(model::RevisionRef::new(before.spec.clone(), before.spec_version));
     after.update_status = None;
     let spec = notation::spec_at(&after, after.spec_version);
     after.spec.task = spec.task.clone();
@@ -185,10 +185,10 @@ pub fn roll_back(service: &mut Service, now: Timestamp) {
     if service.spec.mode.is_job() {
         return;
     }
-    let Some(previous) = service.previous.take() else { return };
-    let (spec, version) = *previous;
+    let Some(previous) = service.revisions.previous.take() else { return };
+    let (spec, version) = (model::ServiceSpec::clone(&previous.spec), previous.version);
     let newer = std::mem::replace(&mut service.spec, spec);
-    service.previous = Some(Box::new((newer, service.spec_version)));
+    service.revisions.previous = Some(model::RevisionRef::new(newer, service.spec_version));
     service.spec_version = version;
     service.update_status = Some(UpdateStatus {
         state: UpdateState::RollbackStarted,

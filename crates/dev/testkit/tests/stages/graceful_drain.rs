@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::*;
+use orchestrator::revision;
 use proptest::prelude::*;
 use proptest::sample::{select, subsequence};
 use proptest::test_runner::{RngAlgorithm, TestRng, TestRunner};
@@ -97,7 +98,7 @@ impl Cluster {
             }
             Event::RollBack(number) => {
                 let Some(mut service) = self.service_to_change(number) else { return };
-                if service.pending.take().is_none() {
+                if service.revisions.wait.take_if(|wait| wait.revision.is_some()).is_none() {
                     events::roll_back(&mut service, self.state.now);
                 }
                 self.state.edit(|draft| draft.put(service));
@@ -123,19 +124,15 @@ impl Cluster {
 
     /// Writes a new version, as `control` does for a deployment.
     fn update(&mut self, number: usize) -> Option<TaskTemplateId> {
-        let mut service = self.service_to_change(number)?;
+        let service = self.service_to_change(number)?;
         let (view, now) = (&self.state.view, self.state.now);
-        service.spec_version_max.0 += 1;
-        let spec_version = service.spec_version_max;
+        let spec_version = SpecVersion(service.spec_version_max.0 + 1);
         let template = notation::spec_at(&service, spec_version);
         let (id, spec) = (template.id, ServiceSpec { task: template.task.clone(), ..service.spec.clone() });
-        let blockers = orchestrator::update_blockers(view, &service, &spec, Some("release"));
-        if blockers.is_empty() {
-            service.pending = None;
-            orchestrator::start_version(view, &mut service, (spec, spec_version), now);
-        } else {
-            service.pending = Some(Box::new(PendingUpdate { spec, spec_version, since: now, blockers }));
-        }
+        let author =
+            &revision::Author { deployment: "release".into(), is_deployment: true, ..Default::default() };
+        let update = revision::Update { spec: &spec, author, client_wait: None, is_dry_run: false };
+        let service = revision::transition(view, &service, revision::Event::Update(update), now);
         self.state.edit(|draft| {
             draft.put(template);
             draft.put(service);
@@ -209,7 +206,7 @@ impl Cluster {
         let mut lines = Vec::new();
         for service in self.state.view.services() {
             let update = service.update_status.as_ref().map(|status| status.state);
-            let blockers = service.pending.as_ref().map(|pending| &pending.blockers);
+            let blockers = service.pending_update().map(|pending| &pending.blockers);
             lines.push(format!("{} v{} {update:?} {blockers:?}", service.spec.name, service.spec_version.0));
             for task in self.state.view.tasks_of_service(service.id) {
                 let Task { slot, spec_version: SpecVersion(version), desired_state, status, .. } = &**task;

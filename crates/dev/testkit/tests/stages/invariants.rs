@@ -22,7 +22,7 @@ pub fn check(before: &View, view: &View, now: Timestamp) {
         view.nodes().map(|node| node.number.expect("every node is numbered")).collect();
     assert_eq!(numbers.len(), view.node_count());
     for task in view.pending_tasks() {
-        let is_waiting = view.service(task.service).is_some_and(|service| service.is_awaiting_dependencies);
+        let is_waiting = view.service(task.service).is_some_and(|service| service.is_awaiting_dependencies());
         assert!(is_waiting || !task.status.err.is_empty(), "{} waits and does not say why", task.id);
     }
 }
@@ -46,7 +46,7 @@ fn check_slots(view: &View, service: &Service) {
     let slots = slots(view, service);
     let may_run =
         view.tasks_of_service(service.id).any(|task| task.is_live() && task.desired_state > TaskState::Ready);
-    assert!(!service.is_awaiting_dependencies || !may_run, "{name} is held and runs");
+    assert!(!service.is_awaiting_dependencies() || !may_run, "{name} is held and runs");
     let mut active = 0;
     for (slot, tasks) in &slots {
         let live: Vec<_> = tasks.iter().filter(|task| task.is_live()).collect();

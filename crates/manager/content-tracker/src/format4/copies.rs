@@ -91,8 +91,9 @@ fn plan(view: &View, tracker: &Tracker, service: &Service) -> BTreeSet<ImageCopy
 
 fn images_by_owner(service: &Service) -> impl Iterator<Item = (String, &str)> {
     let pending = service
-        .pending
-        .iter()
+        .revisions
+        .pending()
+        .into_iter()
         .flat_map(|pending| images_of(format!("{}-pending", service.id), &pending.spec));
     images_of(service.id.to_string(), &service.spec).chain(pending)
 }
@@ -203,14 +204,9 @@ mod tests {
     #[test]
     fn image_of_a_pending_update_is_kept_beside_the_running_one() {
         let service = |words| Service::clone(notation::parse(words).services().next().unwrap());
-        let (mut web, Service { spec, spec_version, .. }) =
+        let (web, Service { spec, spec_version, .. }) =
             (service("web image=shop:1"), service("web image=shop:2"));
-        web.pending = Some(Box::new(model::PendingUpdate {
-            spec,
-            spec_version,
-            since: notation::NOW,
-            blockers: Vec::new(),
-        }));
+        let web = notation::with_pending_update(web, spec, spec_version);
 
         let images: std::collections::BTreeMap<_, _> = images_by_owner(&web).collect();
 

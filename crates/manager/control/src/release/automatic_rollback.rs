@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Release, ReleaseState, Service, ServiceSpec, SpecPart, StepAction};
+use model::{FormatVersion, Release, ReleaseState, Revision, Service, ServiceSpec, SpecPart, StepAction};
 use orchestrator::AutomaticRollback;
-use orchestrator::revision::{Action, Rollback};
+use orchestrator::revision::{Action, Rollback, Step};
 use store::View;
 
 use super::edit::is_valid;
@@ -33,6 +33,7 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
     let mut specs = BTreeMap::new();
     rollback.steps.retain_mut(|step| {
         let Some(release) = last_writers.get(step.name.as_str()) else { return false };
+        restore_capacity(view, step);
         let spec = match &step.action {
             Action::Create { target } => Some(target.spec.clone()),
             Action::Update { current, target } => Some(with_edits(view, release, current, &target.spec)),
@@ -47,6 +48,29 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
         true
     });
     AutomaticRollback::decide(view, &specs)
+}
+
+/// Gives a service back the replicas that the failed release has removed, unless a user has scaled it since.
+fn restore_capacity(view: &View, step: &mut Step) {
+    let Some(current) = view.service_by_name(&step.name) else { return };
+    // Format 5 does not store who has scaled.
+    let is_set_by_release = view.format() >= FormatVersion::V6
+        && !current.tuning.is_scaled_manually
+        && !current.has_pending_update();
+    let Some((before, _)) = current.automatic_rollback_target() else { return };
+    if !is_set_by_release || step.runs_once || before.replicas() <= current.spec.replicas() {
+        return;
+    }
+    if let (Action::Keep, Some(latest)) = (&step.action, view.latest_revision(current.id)) {
+        let target = Revision { spec: current.spec.clone(), ..Revision::clone(latest) };
+        step.action = Action::Update { current: Arc::clone(current), target: target.into() };
+    }
+    // The earlier number was checked only for the earlier volumes.
+    if let Action::Update { target, .. } = &mut step.action
+        && target.spec.has_same_tasks(&before)
+    {
+        Arc::make_mut(target).spec.mode = before.mode;
+    }
 }
 
 /// Returns a restored spec with the later edits that are valid for it.

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use model::{Service, ServiceSpec, SpecPart, Tuning};
+use model::{Service, ServiceSpec, SpecPart, TuningChange};
 use store::View;
 
-use crate::service::has_same_tasks;
-use crate::{routes, scaling};
+use crate::routes;
 
 /// An update of the requested spec of a service.
 #[derive(Clone, Copy)]
@@ -24,7 +23,7 @@ impl SpecEdit<'_> {
     pub fn keeps_tasks(self) -> bool {
         let (before, mut after) = (self.service.requested_spec(), self.after.clone());
         after.task.force_update = before.task.force_update;
-        has_same_tasks(before, &after)
+        before.has_same_tasks(&after)
     }
 
     /// Returns `true` for tuning, labels and forced updates.
@@ -41,7 +40,7 @@ impl SpecEdit<'_> {
     /// Returns the spec of a step with a mergeable edit, unless the edit makes it invalid.
     pub fn merged_into(self, view: &View, spec: &ServiceSpec) -> Option<ServiceSpec> {
         let before = self.service.requested_spec();
-        let tuning = Tuning::between(before, self.after);
+        let tuning = TuningChange::between(before, self.after);
         let mut merged = tuning.apply(spec);
         for part in SpecPart::between(&tuning.apply(before), self.after) {
             part.copy(self.after, &mut merged);
@@ -59,5 +58,5 @@ impl SpecEdit<'_> {
 pub(super) fn is_valid(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
     let mut spec = spec.clone();
     spec.endpoint.route_format = routes::label_format(view, &spec, Some(service));
-    spec.validate().is_ok() && scaling::check(&spec).is_ok()
+    spec.validate().is_ok() && spec.validate_scaling().is_ok()
 }

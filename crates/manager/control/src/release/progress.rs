@@ -127,8 +127,8 @@ impl Transaction {
             for id in own_revisions(&view, other) {
                 let Some(service) = view.service(id.service) else { continue };
                 let is_repeated = || successor.steps.iter().any(|step| step.name == service.spec.name);
-                if service.pending.is_some()
-                    || (service.is_awaiting_dependencies
+                if service.has_pending_update()
+                    || (service.is_awaiting_dependencies()
                         && successor.kind == ReleaseKind::Deploy
                         && is_repeated())
                 {
@@ -175,6 +175,9 @@ impl Transaction {
             Some((ReleaseState::Failed, Some(failure))) => return self.fail(release, failure),
             Some((state, failure)) => outcome::end(release, state, failure),
             None => {}
+        }
+        if release.state == ReleaseState::Succeeded {
+            self.scale_down(release)?;
         }
         Ok(())
     }

@@ -173,7 +173,7 @@ pub(super) fn may_get_resources(view: &View, release: &Release, now: Timestamp) 
     let wanted =
         release.steps.first().and_then(ReleaseStep::spec).into_iter().flat_map(|it| &it.endpoint.ports);
     let wanted: BTreeSet<u16> = wanted.map(|port| port.published).collect();
-    services_of(view, release).any(|service| match &service.pending {
+    services_of(view, release).any(|service| match service.pending_update() {
         Some(pending) => !pending.has_failed(),
         None => {
             service.endpoint.ports.iter().any(|port| wanted.contains(&port.published))

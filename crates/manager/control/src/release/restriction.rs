@@ -2,14 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use model::{Release, ReleaseOperation, Service, ServiceSpec, Tuning};
+use model::{Release, ReleaseOperation, Service, ServiceSpec, Timestamp, TuningChange};
+use orchestrator::revision::{Event, TunedSpecs, transition};
 use route::{AuthServer, Route};
 use store::{Change, View};
 
 use super::step;
 use super::transaction::Transaction;
 use crate::risk::is_restriction;
-use crate::{Error, route_auth, route_references, routes, spec_change};
+use crate::{Error, route_auth, route_references, routes};
 
 impl Transaction {
     /// Adds the restrictions in the specs of a submitted release to all specs that are in effect before them.
@@ -17,13 +18,13 @@ impl Transaction {
         let view = self.view.clone();
         let written = release.services.iter().filter(|it| it.action.writes_spec()).filter_map(|it| {
             let service = view.service(it.revision.service)?;
-            Some((service, &service.pending.as_ref()?.spec))
+            Some((service, &*service.revisions.pending()?.spec))
         });
         let remaining =
             release.steps.iter().filter_map(|it| step::current(&view, &release.stack, it).zip(it.spec()));
         for (service, wanted) in written.chain(remaining).filter(|(it, _)| !it.spec.mode.is_job()) {
             let added = AddedRestrictions { view: &self.view, release, service, wanted };
-            let mut changes = Vec::from_iter(added.service_change());
+            let mut changes = Vec::from_iter(added.service_change(self.now));
             if self.control_of(release).proposer.authorize_changes(&self.view, &changes).is_ok() {
                 changes.extend(added.step_changes());
                 self.apply(changes)?;
@@ -43,20 +44,18 @@ struct AddedRestrictions<'a> {
 
 impl AddedRestrictions<'_> {
     /// Returns a write that makes no revision: the restrictions belong to that of the release.
-    fn service_change(&self) -> Option<Change> {
-        let mut next = self.service.clone();
-        if let Some(running) = self.restricted(&next.spec) {
-            spec_change::set_running(&mut next, running);
-        }
-        if let Some(pending) = &mut next.pending
-            && let Some(spec) = self.restricted(&pending.spec)
-        {
-            pending.spec = spec;
-        }
-        if next == *self.service {
+    fn service_change(&self, now: Timestamp) -> Option<Change> {
+        let service = self.service;
+        let [running, requested] =
+            [&service.spec, service.requested_spec()].map(|spec| self.restricted(spec));
+        if running.is_none() && requested.is_none() {
             return None;
         }
-        next.spec_based_on = self.service.meta.version;
+        let specs = TunedSpecs {
+            running: running.as_ref().unwrap_or(&service.spec),
+            requested: requested.as_ref().unwrap_or(service.requested_spec()),
+        };
+        let mut next = transition(self.view, service, Event::TuneEarly(specs), now);
         route_resolution::bind(self.view, &mut next);
         Some(Change::Put(next.into()))
     }
@@ -83,7 +82,7 @@ impl AddedRestrictions<'_> {
         let groups: BTreeSet<&str> = changed.map(|label| group_of(label)).collect();
         let mut spec = earlier.clone();
         for group in groups {
-            let mut tuning = Tuning::between(earlier, self.wanted);
+            let mut tuning = TuningChange::between(earlier, self.wanted);
             tuning.retain_labels(|label| group_of(label) == group);
             if !tuning.restricts_routes() {
                 continue;
@@ -131,7 +130,7 @@ impl AddedRestrictions<'_> {
         let Self { view, release, .. } = *self;
         release.services.iter().any(|it| it.name == *name && it.action.writes_spec())
             || release.steps.iter().any(|it| it.name == *name && step::is_change(view, release, it))
-            || view.service_by_name(name).is_some_and(|it| it.pending.is_some() || it.is_rolling_out())
+            || view.service_by_name(name).is_some_and(|it| it.has_pending_update() || it.is_rolling_out())
     }
 }
 

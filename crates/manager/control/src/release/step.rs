@@ -154,8 +154,8 @@ impl Control {
             (ReleaseOperation::Remove, Some(service)) => {
                 (StepAction::Remove, vec![Change::Delete(service.id.into(), service.meta.version)])
             }
-            (ReleaseOperation::Cancel, Some(service)) if service.pending.is_some() => {
-                (StepAction::Cancel, self.roll_back_spec(view, service, service.spec.clone(), None))
+            (ReleaseOperation::Cancel, Some(service)) if service.has_pending_update() => {
+                (StepAction::Cancel, self.roll_back_spec(view, service, &service.spec, None))
             }
             // The cancellation is recorded in the revision of the job.
             (ReleaseOperation::Cancel, Some(service)) => {
@@ -166,10 +166,6 @@ impl Control {
         for service in written_services(&mut changes) {
             if release.skips_request_check {
                 service.skip_request_check();
-            }
-            // It would wait for a job that the rollback leaves in its failed state.
-            if is_rollback && action == StepAction::Create {
-                service.is_awaiting_dependencies = false;
             }
         }
         self.proposer.authorize_changes(view, &changes)?;

@@ -71,6 +71,7 @@ impl Transaction {
             user: release.user.clone(),
             deployment: release.id.to_string(),
             is_deployment: true,
+            release: Some(release.id),
             is_rollback: release.kind.restored_number().is_some(),
             restored_stack_number: release.kind.restored_number(),
             stack_number: release.number,

@@ -1,8 +1,8 @@
-//! Releases that only tune services, and therefore apply at once.
+//! The tuning in releases: what applies at once, and the numbers of replicas that apply after their success.
 
-use model::{Release, ReleaseStep, ServiceId, Tuning};
-use orchestrator::revision::{self, Author};
-use store::View;
+use model::{Release, ReleaseStep, ServiceId, TuningChange};
+use orchestrator::revision::{self, Author, Event};
+use store::{Change, View};
 
 use super::transaction::Transaction;
 use super::{adjusted_releases, queue, step};
@@ -19,7 +19,10 @@ impl Transaction {
         for (id, tuning) in tunings.into_iter().flatten() {
             let view = &self.view;
             let Some(service) = view.service(id) else { continue };
-            let spec = tuning.apply(service.requested_spec());
+            let mut spec = tuning.apply(service.requested_spec());
+            if revision::deferred_replicas(service, &spec).is_some() {
+                spec.mode = service.requested_spec().mode.clone();
+            }
             // Each write of a job would run it again.
             if spec == *service.requested_spec() || queue::is_unscheduled_job(&spec) {
                 continue;
@@ -35,10 +38,23 @@ impl Transaction {
         }
         Ok(())
     }
+
+    /// Applies the lower numbers of replicas that have waited for the success of a release.
+    pub(super) fn scale_down(&mut self, release: &Release) -> Result<(), Error> {
+        let mut changes = Vec::new();
+        for service in self.view.services_of_stack(&release.stack) {
+            if service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release == Some(release.id))
+            {
+                let scaled = revision::transition(&self.view, service, Event::DeploymentSucceeded, self.now);
+                changes.push(Change::Put(scaled.into()));
+            }
+        }
+        self.apply(changes)
+    }
 }
 
 /// Returns the difference between a step and the last spec that was submitted for its service, if all of it is tuning.
-fn tuning_of(view: &View, stack: &str, step: &ReleaseStep) -> Option<(ServiceId, Tuning)> {
+fn tuning_of(view: &View, stack: &str, step: &ReleaseStep) -> Option<(ServiceId, TuningChange)> {
     let service = step::current(view, stack, step)?;
     let spec_of = |it: &ReleaseStep| it.spec().map(|spec| step::with_present_values(it, spec, service));
     let before = match view.releases_of_stack(stack).flat_map(|it| &it.steps).rfind(|it| it.name == step.name)
@@ -47,5 +63,6 @@ fn tuning_of(view: &View, stack: &str, step: &ReleaseStep) -> Option<(ServiceId,
         None => service.requested_spec().clone(),
     };
     let after = spec_of(step)?;
-    Tuning::is_whole_change(&before, &after).then(|| (service.id, Tuning::between(&before, &after)))
+    TuningChange::is_whole_change(&before, &after)
+        .then(|| (service.id, TuningChange::between(&before, &after)))
 }

@@ -92,19 +92,6 @@ impl Control {
     }
 }
 
-/// Returns the service after an update that changes only its acceptances, or `None` for any other update. It runs no
-/// job, resumes no update, and keeps the target of a rollback.
-pub(crate) fn with_acceptance(service: &Service, spec: &ServiceSpec) -> Option<Service> {
-    spec.labels.extensions().accepted_risks.as_ref()?;
-    let mut next = Service { spec_based_on: service.meta.version, ..service.clone() };
-    let pending = next.pending.iter_mut().map(|pending| &mut pending.spec);
-    let targets = next.previous.iter_mut().chain(&mut next.fallback).map(|target| &mut target.0);
-    for stored in pending.chain(targets).chain([&mut next.spec]) {
-        stored.labels.edit(|labels| model::Risk::copy_acceptances(&spec.labels, labels));
-    }
-    (service.requested_spec() != spec && next.requested_spec() == spec).then_some(next)
-}
-
 fn keep_accepted(spec: &mut ServiceSpec, current: &ServiceSpec) {
     for risk in current.labels.extensions().accepted_risks.iter().flatten() {
         spec.labels.edit(|labels| risk.accept_in(labels));

@@ -1,6 +1,6 @@
 //! The risks and notes of going back to an earlier spec.
 
-use model::{Risk, RiskFinding, Service, ServiceSpec, Tuning};
+use model::{Risk, RiskFinding, Service, ServiceSpec, TuningChange};
 use orchestrator::revision::{replaced_mounts, replaced_secrets, target_after_scaling};
 use store::View;
 
@@ -39,12 +39,12 @@ pub(super) fn unchanged_version(
     restored: &ServiceSpec,
 ) -> Option<RiskFinding> {
     let number = target_after_scaling(view, service)?;
-    let mut previous = ServiceSpec::clone(service.previous_spec()?.0);
+    let mut previous = ServiceSpec::clone(&service.previous_spec()?.0);
     // A rollback does not restore these.
     previous.labels.edit(|labels| Risk::copy_acceptances(&restored.labels, labels));
     previous.endpoint.route_format = restored.endpoint.route_format;
-    let is_previous =
-        Tuning::is_whole_change(&previous, restored) && Tuning::between(&previous, restored).is_empty();
+    let is_previous = TuningChange::is_whole_change(&previous, restored)
+        && TuningChange::between(&previous, restored).is_empty();
     is_previous.then(|| {
         let remedy = format!(
             "restore the previous version with `drover service rollback --to {number} {}`, or change the scaling with an update",

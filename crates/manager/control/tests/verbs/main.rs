@@ -7,6 +7,7 @@ mod attachments;
 mod certificates;
 mod cluster;
 mod data_path;
+mod deployed_replicas;
 mod ended_versions;
 mod exposure;
 mod failing_updates;

@@ -48,7 +48,7 @@ async fn release_is_one_entry_and_its_repetition_writes_nothing() {
     let repeated = control.create_release(second).await.unwrap();
 
     assert_eq!((control.view().index(), created.number, &repeated), (index + 1, Some(2), &created));
-    assert!(cluster.manager.service("web").pending.is_some());
+    assert!(cluster.manager.service("web").has_pending_update());
     cluster.run(20).await;
     let index = control.view().index();
     let unchanged = control.create_release(request(&shop("v2", "v2"))).await.unwrap();
@@ -68,7 +68,7 @@ async fn release_of_an_unchanged_paused_service_names_the_command_that_retries()
 }
 
 /// Commits a release with the failure action `rollback`.
-async fn guarded_release(cluster: &PlannedCluster, services: &str) -> ReleaseId {
+pub async fn guarded_release(cluster: &PlannedCluster, services: &str) -> ReleaseId {
     let request =
         ReleaseRequest { failure_action: Some(ReleaseFailureAction::Rollback), ..request(services) };
     cluster.manager.control.create_release(request).await.unwrap().id

@@ -1,6 +1,6 @@
 //! The states of revisions, their finality, and the references to them.
 
-use model::{Cluster, FailureCause, FormatVersion, RevisionNumbers, RevisionState};
+use model::{Cluster, FailureCause, FormatVersion, RevisionState};
 use orchestrator::revision;
 use store::Change;
 
@@ -45,6 +45,18 @@ async fn runs_within_a_minute(cluster: &mut PlannedCluster, name: &str) -> bool 
     false
 }
 
+/// Returns the active, pending, previous and last good revision of `web`.
+fn numbers(cluster: &PlannedCluster) -> [Option<u32>; 4] {
+    let revisions = cluster.manager.service("web").revisions;
+    let number = |revision: Option<&model::RevisionRef>| revision?.number;
+    [
+        revisions.active,
+        number(revisions.pending()),
+        number(revisions.previous.as_ref()),
+        number(revisions.last_good.as_ref()),
+    ]
+}
+
 #[tokio::test]
 async fn failed_migration_is_not_retried_and_its_dependent_never_starts_by_itself() {
     for format in [FormatVersion::V4, FormatVersion::V5] {
@@ -62,14 +74,12 @@ async fn failed_migration_is_not_retried_and_its_dependent_never_starts_by_itsel
         set_format(&cluster, FormatVersion::V5).await;
         cluster.run(20).await;
         assert_eq!(cluster.running("web"), "v1 v1");
-        let numbers = RevisionNumbers { active: Some(1), pending: Some(2), ..Default::default() };
-        assert_eq!(cluster.manager.service("web").revisions, numbers);
+        assert_eq!(numbers(&cluster), [Some(1), Some(2), None, None]);
 
         cluster.deploy(&[&web("image=v2 x2")]).await;
         cluster.run(20).await;
         assert_eq!(cluster.running("web"), "v2 v2");
-        let numbers = RevisionNumbers { active: Some(3), previous: Some(1), ..Default::default() };
-        assert_eq!(cluster.manager.service("web").revisions, numbers);
+        assert_eq!(numbers(&cluster), [Some(3), None, Some(1), None]);
     }
 }
 
@@ -113,7 +123,7 @@ async fn migration_outside_of_a_release_is_retried_while_its_dependent_waits() {
         }
 
         assert!(runs_within_a_minute(&mut cluster, "migrate").await);
-        assert!(!cluster.manager.service("web").pending.as_ref().unwrap().has_failed());
+        assert!(!cluster.manager.service("web").pending_update().unwrap().has_failed());
     }
 }
 
@@ -170,7 +180,10 @@ async fn tuning_applies_to_the_running_and_the_pending_spec_and_is_no_attempt() 
     for spec in service.active_specs() {
         assert!(spec.replicas() == Some(3) && spec.labels.contains_key("drover.route.allow"));
     }
-    assert_eq!((service.revisions.pending, state(&cluster, "web")), (Some(2), RevisionState::Waiting));
+    assert_eq!(
+        (service.revisions.pending().unwrap().number, state(&cluster, "web")),
+        (Some(2), RevisionState::Waiting)
+    );
 }
 
 #[tokio::test]

@@ -106,7 +106,7 @@ async fn middleware_of_a_deploy_user_neither_preempts_nor_shadows_that_of_others
 
 fn rollback_warnings(cluster: &Cluster, name: &str) -> String {
     let view = cluster.view();
-    control::spec_warnings(&view, view.service_by_name(name).unwrap().previous_spec().unwrap().0).concat()
+    control::spec_warnings(&view, &view.service_by_name(name).unwrap().previous_spec().unwrap().0).concat()
 }
 
 /// Updates `shop_web`, and returns the warnings.

@@ -1,4 +1,5 @@
 use model::{Mode, Service, ServiceSpec, Timestamp, UpdateState, UpdateStatus};
+use orchestrator::revision::{Event, transition};
 use store::Change;
 
 use crate::support::{Cluster, spec};
@@ -11,7 +12,8 @@ async fn cluster_with(words: &str) -> Cluster {
 
 async fn autoscale(cluster: &Cluster, replicas: u64) {
     let mut service = cluster.service("web");
-    service.autoscale(replicas, "load".into(), [].into(), Timestamp(0));
+    let event = Event::Autoscale { replicas, reason: "load".into(), idle_slots: [].into() };
+    service = transition(&cluster.view(), &service, event, Timestamp(0));
     cluster.put(vec![Change::Put(service.into())]).await;
 }
 

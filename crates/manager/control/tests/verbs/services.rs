@@ -14,7 +14,7 @@ async fn service_is_created_with_its_task_template() {
     let id = cluster.control.create_service(spec("web x3 publish=80:8080")).await.unwrap();
 
     let service = cluster.service("web");
-    assert_eq!((service.id, service.spec_version, service.previous), (id, SpecVersion(1), None));
+    assert_eq!((service.id, service.spec_version, service.previous_spec()), (id, SpecVersion(1), None));
     let view = cluster.view();
     let template = view.template(view.service(id).unwrap().template_id()).unwrap();
     assert_eq!((&template.service_name, &template.task), (&service.spec.name, &service.spec.task));
@@ -62,7 +62,7 @@ async fn template_update_increments_the_spec_version_and_scaling_does_not() {
     cluster.control.update_service(id, version(), next.clone()).await.unwrap();
     let updated = cluster.service("web");
     assert_eq!((updated.spec_version, updated.spec_version_max), (SpecVersion(2), SpecVersion(2)));
-    assert_eq!(updated.previous.as_deref(), Some(&(scaled.spec, SpecVersion(1))));
+    assert_eq!(updated.rollback_target(), Some((scaled.spec, SpecVersion(1))));
     let view = cluster.view();
     assert_eq!(view.templates_of_service(id).count(), 2, "tasks of the former version keep theirs");
     assert_eq!(view.template(updated.template_id()).unwrap().task, next.task);
@@ -111,7 +111,7 @@ async fn rollback_swaps_specs_and_spec_versions_are_never_reused() {
     let back = cluster.service("web");
     assert_eq!((back.spec_version, back.spec_version_max), (SpecVersion(1), SpecVersion(2)));
     assert_eq!(
-        (back.spec, back.previous.as_deref()),
+        (back.spec.clone(), back.rollback_target().as_ref()),
         (spec("web x1"), Some(&(next.clone(), SpecVersion(2))))
     );
     let status = back.update_status.unwrap();

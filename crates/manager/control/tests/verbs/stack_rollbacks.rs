@@ -226,7 +226,7 @@ async fn rollback_that_undoes_only_a_scaling_gets_a_note() {
 
     let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
     let warnings =
-        control::risk_warnings(&control.view(), service.previous_spec().unwrap().0, &facts).concat();
+        control::risk_warnings(&control.view(), &service.previous_spec().unwrap().0, &facts).concat();
 
     assert!(warnings.contains("undoes only the scaling"), "{warnings}");
     let advised = RollbackTarget::Service { name: "web".into(), number: 1 };

@@ -25,7 +25,7 @@ async fn resume(cluster: &mut PlannedCluster, mut writes: StackWrites, services:
     for words in services {
         let control = writes.add(&cluster.manager.control, &spec(&format!("{words} stack=shop"))).unwrap();
         write(&control, words).await;
-        control.end_holds(&writes, WriteProgress::Continues).await.unwrap();
+        control.end_client_waits(&writes, WriteProgress::Continues).await.unwrap();
         cluster.run(1).await;
     }
     writes
@@ -58,13 +58,13 @@ async fn held_update_starts_only_if_its_client_ends_normally_and_in_time() {
         cluster.update(&web("v2 x2")).await;
         assert_eq!(cluster.status("web"), "update waits for migrate to be deployed");
 
-        cluster.manager.control.end_holds(&writes, progress).await.unwrap();
+        cluster.manager.control.end_client_waits(&writes, progress).await.unwrap();
 
         for (seconds, expected) in [20, StackWrites::TIMEOUT.as_secs()].into_iter().zip(expected) {
             cluster.run(seconds).await;
             assert_eq!(cluster.running("web"), expected, "{progress:?}");
         }
-        assert_eq!(cluster.manager.service("web").hold, None);
+        assert_eq!(cluster.manager.service("web").revisions.wait.and_then(|wait| wait.deployment), None);
         assert_eq!(
             cluster.status("web").contains("its deployment stopped"),
             progress != WriteProgress::Ended
@@ -171,7 +171,7 @@ async fn new_image_waits_for_the_write_of_its_migration_on_any_connection_and_th
         let mut writes = StackWrites::new("shop".into());
         let recognized = writes.add(&control, &spec("web stack=shop")).filter(|_| is_recognized);
         write_labeled(recognized.as_ref().unwrap_or(&control), &web("v2")).await;
-        control.end_holds(&writes, WriteProgress::Ended).await.unwrap();
+        control.end_client_waits(&writes, WriteProgress::Ended).await.unwrap();
         cluster.run(50).await;
         assert_eq!(cluster.status("web"), "update waits for migrate to be deployed");
         if let Some(image) = migration {

@@ -1,7 +1,7 @@
 //! Specs in the log and in snapshots, and updates that were stored in format 4.
 
 use consensus::Proposer;
-use model::{Cluster, FormatVersion, Revision, RevisionNumbers, Service, Timestamp};
+use model::{Cluster, FormatVersion, Revision, Service, Timestamp};
 use store::{Change, Draft};
 
 use crate::planned_cluster::PlannedCluster;
@@ -13,7 +13,7 @@ fn web(image: &str) -> String {
 /// Raises the format, and checks the snapshots before and afterwards.
 async fn upgrade(cluster: &mut PlannedCluster) {
     let before = cluster.manager.view();
-    assert!(before.services().all(|service| service.revisions == RevisionNumbers::default()));
+    assert!(before.services().all(|service| service.revisions.requested().is_none()));
     let raised = Cluster { format: FormatVersion::V5, ..Cluster::clone(before.cluster().unwrap()) };
     cluster.manager.put(vec![Change::Put(raised.into())]).await;
     cluster.run(1).await;
@@ -62,13 +62,14 @@ async fn paused_update_of_format_4_keeps_its_rollback_target_and_stores_each_spe
         cluster.run(20).await;
     }
     let before = cluster.manager.service("web");
-    assert!(before.fallback.is_some() && cluster.status("web").starts_with("update paused"));
+    assert!(before.follows_unfinished_update() && cluster.status("web").starts_with("update paused"));
 
     upgrade(&mut cluster).await;
     cluster.run(20).await;
 
-    let after = cluster.manager.service("web");
-    assert_eq!(Service { revisions: before.revisions, meta: before.meta, ..after }, before);
+    let mut after = cluster.manager.service("web");
+    after.revisions.clear_numbers();
+    assert_eq!(Service { meta: before.meta, ..after }, before);
     for image in ["good-image", "bad-first", "bad-second"] {
         assert_eq!(copies_in_snapshot(&cluster, image), 2, "the revision and the task template of {image}");
     }
@@ -105,4 +106,26 @@ async fn plan_is_not_split_between_a_service_and_its_revision() {
     let view = manager.view();
     assert!(view.services().all(|it| it.meta.version == view.latest_revision(it.id).unwrap().meta.version));
     assert_ne!(manager.service("a").meta.version, manager.service("b").meta.version);
+}
+
+#[tokio::test]
+async fn rollback_keeps_the_tuning_of_unfinished_updates_in_each_format() {
+    for format in [FormatVersion::V5, FormatVersion::V6] {
+        let mut cluster = PlannedCluster::with_format(format, &["web x2 image=v1"]).await;
+        let tuned = "x3 drover.drain.timeout=7s";
+        for words in ["image=bad x2", &format!("image=bad {tuned}"), &format!("image=bad-too {tuned}")] {
+            cluster.update(&format!("web {words}")).await;
+            cluster.run(20).await;
+        }
+        cluster.update(&format!("web image=bad-too {tuned} drover.retries=0")).await;
+
+        let service = cluster.manager.service("web");
+
+        let (target, _) = service.automatic_rollback_target().unwrap();
+        assert_eq!(
+            target,
+            crate::support::spec(&format!("web image=v1 {tuned} drover.retries=0 stack=shop"))
+        );
+        assert_eq!(service.tuning == model::Tuning::default(), format == FormatVersion::V5);
+    }
 }

@@ -1,6 +1,7 @@
 //! Updates that wait for dependencies.
 
 use model::{NodeState, RevisionOutcome, Timestamp};
+use orchestrator::revision::{Event, transition};
 use store::Change;
 
 use crate::planned_cluster::{PlannedCluster, write};
@@ -66,7 +67,8 @@ async fn restarts_and_scaling_use_the_old_version_after_a_failure() {
         .update(&web("image=v2 publish=82:90 x2 drover.autoscale=1..5 drover.autoscale.target=cpu=1"))
         .await;
     let mut scaled = cluster.manager.service("web");
-    scaled.autoscale(3, String::new(), [].into(), Timestamp(0));
+    let event = Event::Autoscale { replicas: 3, reason: String::new(), idle_slots: [].into() };
+    scaled = transition(&cluster.manager.view(), &scaled, event, Timestamp(0));
     cluster.manager.put(vec![Change::Put(scaled.into())]).await;
     cluster.run(1).await;
     assert_eq!(cluster.running("web"), "v1 v1 v1");
@@ -131,7 +133,7 @@ async fn rollback_cancels_a_pending_update_and_allows_a_hotfix_but_no_deployment
     cluster.roll_back("web").await;
     cluster.run(1).await;
     assert_eq!(cluster.status("web"), "rollback completed");
-    assert_eq!(cluster.manager.service("web").previous, None);
+    assert_eq!(cluster.manager.service("web").previous_spec(), None);
 
     cluster.update(&web("image=hotfix")).await;
     cluster.run(10).await;

@@ -52,9 +52,9 @@ pub fn has_migration_with_image(view: &View, id: ServiceId, spec: &ServiceSpec) 
 pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) -> Option<Timestamp> {
     let view = draft.view();
     let service = view.service(id)?;
-    let hold = service.hold.as_ref().filter(|hold| hold.until.is_none())?;
-    let pending = service.pending.as_ref().filter(|pending| !pending.has_ended())?;
-    let job = &skipped_migration(view, service, &pending.spec, &hold.deployment)?.spec.name;
+    let pending = service.pending_update().filter(|pending| !pending.has_ended())?;
+    let job =
+        &skipped_migration(view, service, service.requested_spec(), pending.deployment.as_ref()?)?.spec.name;
     let deadline = pending.since.plus(WRITE_TIMEOUT);
     if now < deadline {
         draft.wake_at(deadline, Touched::for_service(id, ServiceExtent::Whole));
@@ -62,7 +62,7 @@ pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) -> Option<T
     }
     let text = format!("it was deployed with a new image, but its migration {job} has the previous one");
     let finding = RiskFinding::new(Risk::SkippedMigration, text, "deploy the stack with both services");
-    let record = RecordedRisk { finding, settings: pending.spec.task.container.image.clone() };
+    let record = RecordedRisk { finding, settings: service.requested_spec().task.container.image.clone() };
     let refuses = view.cluster().is_some_and(|it| it.spec.labels.extensions().refuses_risks);
     let (requested, mut next) = (revision::requested(view, service), Service::clone(service));
     next.recorded_risks.retain(|it| *it != record);

@@ -14,7 +14,7 @@ use crate::{restart, rollout};
 
 /// Returns the reason why the latest change of a service has not succeeded.
 pub(super) fn unfinished_change(view: &View, service: &Service) -> Option<BlockReason> {
-    if service.pending.is_some() {
+    if service.has_pending_update() {
         return Some(BlockReason::NotUpdated);
     }
     if service.spec.mode.is_job() {

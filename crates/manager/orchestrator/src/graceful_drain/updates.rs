@@ -10,12 +10,12 @@ use crate::dependencies;
 /// Returns `true` if a service has an update that can end while this replica stays: nothing in its wait-for graph has failed,
 /// is stalled, or is the service of that replica.
 pub(super) fn is_progressing<'a>(view: &'a View, service: &'a Service, replica: &Task) -> bool {
-    if !service.has_update_in_progress() && service.pending.is_none() {
+    if !service.has_update_in_progress() && !service.has_pending_update() {
         return false;
     }
     let (mut open, mut visited) = (vec![service], BTreeSet::from([service.id]));
     while let Some(service) = open.pop() {
-        let blockers = match &service.pending {
+        let blockers = match service.pending_update() {
             Some(pending) => pending.blockers.clone(),
             None if is_stalled(view, service) => return false,
             None => dependencies::start_blockers(view, service, service.meta.updated_at),

@@ -119,7 +119,7 @@ fn unstarted_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
     {
         return Step::Withdraw;
     }
-    if task.status.state < TaskState::Ready || run.service.is_awaiting_dependencies {
+    if task.status.state < TaskState::Ready || run.service.is_awaiting_dependencies() {
         return Step::Keep;
     }
     if dependencies::interrupted_dependency(run.view(), &run.service).is_some() {

@@ -13,7 +13,7 @@ pub(crate) fn is_cancelled(view: &View, service: &Service) -> bool {
     if !service.spec.mode.is_job() || service.spec.schedule().is_some() {
         return false;
     }
-    let number = revision::numbers(view, service).active;
+    let number = revision::numbered(view, service).active;
     let active = number.and_then(|number| view.revision(RevisionId { service: service.id, number }));
     active.is_some_and(|revision| revision.state.stops_job()) && !mutant::is_active("failed-job-retried")
 }

@@ -8,7 +8,7 @@ use model::{
 };
 use store::{Change, View};
 
-use crate::revision::{failure, history, outcome, references};
+use crate::revision::{Event, failure, history, outcome, references, transition};
 use crate::scope::Scope;
 use crate::slots::{Slot, Slots};
 use crate::{dependencies, rollout};
@@ -70,22 +70,35 @@ pub fn replica_state(view: &View, service: &Service, since: Timestamp, now: Time
 pub fn cancel(view: &View, id: RevisionId, now: Timestamp) -> Vec<Change> {
     let Some(service) = requesting_service(view, id) else { return Vec::new() };
     let revision = view.revision(id).cloned().unwrap_or_else(|| history::latest(view, service, now));
-    let is_rolling_back = service.pending.is_none()
+    let is_rolling_back = !service.has_pending_update()
         && service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
     if revision.state == RevisionState::Succeeded || is_rolling_back {
         return Vec::new();
     }
     let mut next = Service::clone(service);
-    if let Some(pending) = &mut next.pending {
-        pending.blockers = dependencies::pending_blockers(view, service, pending);
+    if let Some(pending) = service.pending_update() {
+        next = transition(
+            view,
+            service,
+            Event::Blocked(dependencies::pending_blockers(view, service, pending)),
+            now,
+        );
     }
     let failed = failure::of_update(view, &next).map(RevisionEvent::Failed);
     let ended = if next.spec.mode.is_job() { RevisionEvent::JobStopped } else { RevisionEvent::Cancelled };
     let state = failed.into_iter().chain([ended]).fold(revision.state.clone(), RevisionState::after);
-    match &mut next.pending {
-        Some(pending) if pending.has_ended() => {}
-        Some(pending) => pending.blockers.push(dependencies::cancellation(service)),
-        None => pause(view, &mut next, now),
+    let event = match next.pending_update() {
+        Some(pending) if pending.has_ended() => None,
+        Some(pending) => {
+            let mut blockers = pending.blockers.clone();
+            blockers.push(dependencies::cancellation(service));
+            Some(Event::Blocked(blockers))
+        }
+        None if next.is_awaiting_dependencies() => Some(Event::Blocked(Vec::new())),
+        None => paused_status(view, service, now).map(Event::Progress),
+    };
+    if let Some(event) = event {
+        next = transition(view, &next, event, now);
     }
     if state == revision.state && next == **service {
         return Vec::new();
@@ -94,27 +107,26 @@ pub fn cancel(view: &View, id: RevisionId, now: Timestamp) -> Vec<Change> {
     vec![Change::Put(Revision { state, ..Revision::clone(&revision) }.into()), Change::Put(next.into())]
 }
 
-fn pause(view: &View, service: &mut Service, now: Timestamp) {
+/// Returns the status of a cancelled update, unless it would not continue anyway.
+fn paused_status(view: &View, service: &Service, now: Timestamp) -> Option<UpdateStatus> {
     let status = service.update_status.as_ref();
     let may_continue = match failure::of_update(view, service) {
         Some(failure) => failure.cause == FailureCause::Image,
         None => rollout::has_unfinished_update(view, service),
     };
-    if may_continue && !service.is_awaiting_dependencies {
-        service.update_status = Some(UpdateStatus {
-            state: UpdateState::Paused,
-            started_at: status.and_then(|status| status.started_at).or(Some(now)),
-            completed_at: None,
-            message: "it was cancelled when its release ended".into(),
-            image_error: status.and_then(|status| status.image_error.clone()),
-        });
-    }
+    may_continue.then(|| UpdateStatus {
+        state: UpdateState::Paused,
+        started_at: status.and_then(|status| status.started_at).or(Some(now)),
+        completed_at: None,
+        message: "it was cancelled when its release ended".into(),
+        image_error: status.and_then(|status| status.image_error.clone()),
+    })
 }
 
 /// Returns `true` if a deployment has to write an unchanged service again, as a new attempt. A paused update is resumed
 /// only if all its replicas are replaced and have recovered, and a job that may still be running is not repeated.
 pub fn needs_retry(view: &View, service: &Service, now: Timestamp) -> bool {
-    if let Some(pending) = &service.pending {
+    if let Some(pending) = service.pending_update() {
         return pending.has_failed();
     }
     let failed = view.latest_revision(service.id).map(|it| &it.state).filter(|state| state.is_failure());

@@ -21,7 +21,7 @@ const UPTIME_MIN: Duration = Duration::from_secs(5);
 
 /// Returns the failure that the status of an update shows.
 pub(super) fn of_update(view: &View, service: &Service) -> Option<Failure> {
-    if let Some(pending) = &service.pending {
+    if let Some(pending) = service.pending_update() {
         return of_blockers(&pending.blockers).filter(|_| pending.has_ended());
     }
     let status = service.update_status.as_ref()?;
@@ -46,7 +46,7 @@ pub(super) fn task_of_update(view: &View, service: &Service) -> Option<TaskId> {
 
 /// Returns the failure of a dependency for which a service waits, even if that may pass.
 pub(super) fn of_dependencies(view: &View, service: &Service, now: Timestamp) -> Option<Failure> {
-    if let Some(pending) = &service.pending {
+    if let Some(pending) = service.pending_update() {
         return of_blockers(&pending.blockers);
     }
     let mut blockers = dependencies::start_blockers(view, service, now);
@@ -77,7 +77,7 @@ pub(super) fn of_tasks(
     // A restored version may have failed tasks from its first time. A rollback that fails is paused.
     let is_rolling_back =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
-    if service.pending.is_some() || is_rolling_back {
+    if service.has_pending_update() || is_rolling_back {
         return None;
     }
     if lacks_nodes(view, service) {

@@ -45,7 +45,7 @@ pub(super) fn stored(view: &View, state: RevisionState) -> RevisionState {
 /// Returns the time from which the spec counts as a success, unless a task changes before.
 pub(crate) fn succeeds_at(view: &View, service: &Service, now: Timestamp) -> Option<Timestamp> {
     let spec = &service.spec;
-    if service.pending.is_some() || service.is_rolling_out() {
+    if service.has_pending_update() || service.is_rolling_out() {
         return None;
     }
     let is_complete = |task: &&Arc<Task>| task.status.state == TaskState::Complete;

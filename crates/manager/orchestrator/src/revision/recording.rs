@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Failure, FailureCause, Meta, PortSet, Revision, RevisionAction, RevisionEvent, RevisionId,
-    RevisionNumbers, RevisionState, Service, ServiceId, Timestamp,
+    Failure, FailureCause, Meta, PortSet, ReleaseId, Revision, RevisionAction, RevisionEvent, RevisionId,
+    RevisionState, Service, ServiceId, Timestamp,
 };
 use store::{Change, Draft, Key, Object, View};
 
-use crate::revision::{failure, history, outcome, references, retention};
+use crate::revision::{Event, failure, history, outcome, references, retention, transition};
 
 /// The longest pause between two writes of a deployment that is known only by its client.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -23,6 +23,8 @@ pub struct Author {
     pub deployment: String,
     /// Set if the client has named a deployment.
     pub is_deployment: bool,
+    /// The release of which the changes are a step.
+    pub release: Option<ReleaseId>,
     pub is_rollback: bool,
     /// The revision of the stack to which the changes belong, if it is assigned already.
     pub stack_number: Option<u32>,
@@ -46,7 +48,7 @@ pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Ch
             if !references::are_stored(view)
                 || revisions.is_empty() && view.latest_revision(service.id).is_none()
             {
-                service.revisions = RevisionNumbers::default();
+                service.revisions.clear_numbers();
             }
             added.extend(revisions);
         } else if let Change::Delete(Key::Service(id), _) = change {
@@ -56,25 +58,26 @@ pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Ch
     changes.append(&mut added);
 }
 
-/// Fails the revision of an update, and appends one for the spec that the service has returned to.
+/// Returns a service after its automatic rollback. It fails the revision of the update, and appends one for the restored spec.
 pub(crate) fn record_automatic_rollback(
     draft: &mut Draft,
     failed: &Service,
-    service: &mut Service,
     message: &str,
     now: Timestamp,
-) {
+) -> Service {
     let view = draft.view().clone();
-    let Some(latest) = view.latest_revision(service.id) else { return };
-    let before = references::numbers(&view, failed);
-    let target = if failed.fallback.is_some() { before.fallback } else { before.previous };
-    service.revisions = RevisionNumbers { active: target, previous: None, fallback: None, ..before };
+    let Some(latest) = view.latest_revision(failed.id) else {
+        return transition(&view, failed, Event::AutomaticRollback, now);
+    };
+    let failed = &Service { revisions: references::numbered(&view, failed), ..failed.clone() };
+    let mut service = transition(&view, failed, Event::AutomaticRollback, now);
     if latest.spec.stack() != service.requested_spec().stack() {
-        service.revisions = RevisionNumbers::default();
-        return apply(draft, discard(&view, service.id));
+        service.revisions.clear_numbers();
+        apply(draft, discard(&view, service.id));
+        return service;
     }
     // A pending update remains the requested revision, and a forced update has made none.
-    if service.pending.is_none() && target != before.active {
+    if !service.has_pending_update() && service.revisions.active != failed.revisions.active {
         // The rollbacks of one deployment share a revision of the stack.
         let deployment = format!("rollback of {}", latest.stack_number);
         let author = &Author { deployment, is_deployment: true, ..Author::default() };
@@ -82,13 +85,14 @@ pub(crate) fn record_automatic_rollback(
         let failure = Failure { cause: FailureCause::RolledBack, message: message.to_owned(), task };
         let state = latest.state.clone().after(RevisionEvent::Failed(failure));
         let ended = Revision { state, ..Revision::clone(latest) };
-        references::refer_to(service, latest.id.number + 1);
+        references::refer_to(&mut service, latest.id.number + 1);
         let recorder = Recorder { view: &view, author, now };
-        apply(draft, recorder.append(service, ended, RevisionAction::AutomaticRollback));
+        apply(draft, recorder.append(&service, ended, RevisionAction::AutomaticRollback));
     }
     if !references::are_stored(&view) {
-        service.revisions = RevisionNumbers::default();
+        service.revisions.clear_numbers();
     }
+    service
 }
 
 pub(crate) fn apply(draft: &mut Draft, changes: impl IntoIterator<Item = Change>) {
@@ -145,7 +149,7 @@ impl Recorder<'_> {
 
     /// Returns the changes that make the spec of a service its first and only revision.
     fn begin(&self, service: &mut Service, action: RevisionAction) -> Vec<Change> {
-        service.revisions = RevisionNumbers::default();
+        service.revisions.clear_numbers();
         references::refer_to(service, 1);
         discard(self.view, service.id).chain([self.put(self.new_revision(service, None, action))]).collect()
     }
@@ -154,7 +158,7 @@ impl Recorder<'_> {
     fn record_cancellation(&self, current: &Service, job: &mut Service) -> Vec<Change> {
         let has_completed = outcome::succeeds_at(self.view, job, self.now).is_some();
         let event = if has_completed { RevisionEvent::JobCompleted } else { RevisionEvent::JobStopped };
-        if current.pending.is_none() {
+        if !current.has_pending_update() {
             let latest = Arc::unwrap_or_clone(history::latest(self.view, current, self.now));
             references::refer_to(job, latest.id.number);
             return vec![self.put(Revision { state: latest.state.after(event), ..latest })];
@@ -196,9 +200,9 @@ impl Recorder<'_> {
 
     fn replace_latest(&self, ended: Revision, next: Revision) -> Vec<Change> {
         // After the change, the service refers only to some of these, and to `next`.
-        let used = self.view.service(next.id.service).map(|service| references::numbers(self.view, service));
+        let used = self.view.service(next.id.service).map(|service| references::numbered(self.view, service));
         let mut expired = retention::expired(self.view, &ended, &next);
-        expired.retain(|revision| !used.is_some_and(|used| used.contains(revision.id.number)));
+        expired.retain(|revision| !used.as_ref().is_some_and(|used| used.contains(revision.id.number)));
         let mut changes: Vec<_> = expired.into_iter().map(delete).collect();
         changes.push(self.put(next));
         if self.view.revision(ended.id).is_none_or(|stored| **stored != ended) {

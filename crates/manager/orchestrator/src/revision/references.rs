@@ -1,6 +1,6 @@
 //! The revisions to which a service refers.
 
-use model::{FormatVersion, RevisionId, RevisionNumbers, Service, ServiceSpec};
+use model::{FormatVersion, RevisionId, Service, ServiceRevisions, ServiceSpec};
 use store::View;
 
 use crate::revision::history::is_same_revision;
@@ -10,33 +10,35 @@ pub fn requested(view: &View, service: &Service) -> RevisionId {
     view.latest_revision(service.id).map_or(RevisionId { service: service.id, number: 1 }, |latest| latest.id)
 }
 
-/// Returns the revisions of the specs of a service. Format 4 stores no numbers, so there they are found by the specs.
-pub fn numbers(view: &View, service: &Service) -> RevisionNumbers {
-    if service.revisions.requested().is_some() {
-        return service.revisions;
+/// Returns the revisions of a service with their numbers. Format 4 stores none, so there they are found by the specs.
+pub(crate) fn numbered(view: &View, service: &Service) -> ServiceRevisions {
+    let mut revisions = service.revisions.clone();
+    if revisions.requested().is_some() {
+        return revisions;
     }
     let latest = Some(requested(view, service).number);
-    let started = || view.revisions_of_service(service.id).rev().skip(service.pending.iter().count());
+    let started = || view.revisions_of_service(service.id).rev().skip(service.has_pending_update().into());
     let find = |spec: &ServiceSpec| started().find(|it| is_same_revision(&it.spec, spec));
     // The running spec may have been tuned while an update was pending.
     let running = || {
         let tuned = || started().find(|it| it.spec.task.container == service.spec.task.container);
         find(&service.spec).or_else(tuned).map(|it| it.id.number)
     };
-    RevisionNumbers {
-        active: if service.pending.is_some() { running() } else { latest },
-        pending: service.pending.as_ref().and(latest),
-        previous: service.previous.as_ref().and_then(|target| find(&target.0)).map(|it| it.id.number),
-        fallback: service.fallback.as_ref().and_then(|target| find(&target.0)).map(|it| it.id.number),
+    revisions.active = if service.has_pending_update() { running() } else { latest };
+    if let Some(pending) = revisions.pending_mut() {
+        pending.number = latest;
     }
+    for earlier in revisions.previous.iter_mut().chain(&mut revisions.last_good) {
+        earlier.number = find(&earlier.spec).map(|revision| revision.id.number);
+    }
+    revisions
 }
 
 /// Lets the requested spec of a service refer to a revision.
-pub fn refer_to(service: &mut Service, number: u32) {
-    let numbers = &mut service.revisions;
-    match service.pending {
-        Some(_) => numbers.pending = Some(number),
-        None => (numbers.active, numbers.pending) = (Some(number), None),
+pub(super) fn refer_to(service: &mut Service, number: u32) {
+    match service.revisions.pending_mut() {
+        Some(pending) => pending.number = Some(number),
+        None => service.revisions.active = Some(number),
     }
 }
 

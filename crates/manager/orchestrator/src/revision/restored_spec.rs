@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use model::{
     LoadSignal, Mount, MountKind, Revision, RevisionAction, RevisionOutcome, SecretKind, SecretMount,
-    Service, ServiceSpec, Tuning,
+    Service, ServiceSpec, TuningChange,
 };
 use store::View;
 
@@ -35,7 +35,7 @@ pub(crate) fn is_stack_tuning(view: &View, stack: &str, number: u32) -> bool {
 
 pub(super) fn is_same_release(before: &ServiceSpec, after: &ServiceSpec) -> bool {
     before.task.container == after.task.container
-        && is_same_revision(&Tuning::between(before, after).apply(before), after)
+        && is_same_revision(&TuningChange::between(before, after).apply(before), after)
 }
 
 /// Returns the spec of a revision with the present capacity, and with the tuning that was no part of a later release.
@@ -45,7 +45,7 @@ pub(super) fn with_tuning(view: &View, target: &Revision, service: &Service) -> 
     if target.spec.autoscale_bounds().and(service.spec.autoscale_bounds()).is_some() {
         released.remove(label::AUTOSCALE.name);
     }
-    let mut tuning = Tuning::between(&target.spec, &service.spec);
+    let mut tuning = TuningChange::between(&target.spec, &service.spec);
     tuning.retain_labels(|name| !released.contains(name));
     let mut spec = tuning.apply(&target.spec);
     if lacks_load_target(&spec) {

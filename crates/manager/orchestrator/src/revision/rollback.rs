@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use model::{
     Condition, FormatVersion, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction,
-    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, Tuning, Verdict, VerdictState,
+    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict,
+    VerdictState,
 };
 use store::View;
 
@@ -151,12 +152,12 @@ impl Rollback {
 /// Returns the last revision that has succeeded before the present release of a service, if a return to the previous spec
 /// would only undo a scaling.
 pub fn target_after_scaling(view: &View, service: &Service) -> Option<u32> {
-    let (previous, _) = service.previous_spec().filter(|_| service.pending.is_none())?;
-    let tuning = Tuning::between(previous, &service.spec);
+    let (previous, _) = service.previous_spec().filter(|_| !service.has_pending_update())?;
+    let tuning = TuningChange::between(&previous, &service.spec);
     let is_scaled = !service.spec.mode.is_job()
         && !tuning.is_empty()
         && !tuning.restricts_routes()
-        && Tuning::is_whole_change(previous, &service.spec);
+        && TuningChange::is_whole_change(&previous, &service.spec);
     let mut revisions =
         view.revisions_of_service(service.id).rev().skip_while(|it| restored_spec::is_tuning(view, it));
     // The revision before a rollback is the one that was rejected.
@@ -358,7 +359,7 @@ impl<'a> Stack<'a> {
         // Waiting updates and jobs end before the rollback of a dependency could let them start.
         steps.sort_by_key(|step| {
             let is_pending =
-                matches!(&step.action, Action::Update { current, .. } if current.pending.is_some());
+                matches!(&step.action, Action::Update { current, .. } if current.has_pending_update());
             let ends_job = step.runs_once && step.action.is_change();
             (!is_pending, !ends_job)
         });
@@ -445,7 +446,7 @@ impl<'a> Stack<'a> {
         // A rollback without any other step is stored only for this one, and ends the problem of the job.
         let is_settled = history::is_cancelled(self.view, service)
             && (self.view.format() < FormatVersion::V5 || is_abandoned(self.view, service));
-        service.pending.is_some()
+        service.has_pending_update()
             || history::is_unscheduled_job(&service.spec)
                 && !is_settled
                 && latest.is_some_and(|revision| revision.outcome() != RevisionOutcome::Succeeded)
@@ -462,7 +463,7 @@ fn restore(view: &View, current: &Arc<Service>, target: &Revision, spec: &Servic
     let later = view.latest_revision(current.id).filter(|latest| latest.id != target.id);
     let Some(latest) = later else { return Action::Keep };
     // A later deployment of the same spec may still be waiting or failing.
-    let is_unfinished = current.pending.is_some()
+    let is_unfinished = current.has_pending_update()
         || history::is_unscheduled_job(&current.spec) && latest.outcome() == RevisionOutcome::Pending;
     if !is_unfinished && is_same_revision(spec, &current.spec) {
         return Action::Keep;

@@ -7,7 +7,7 @@ use model::{FailureCause, Revision, RevisionAction, RevisionState, Service, Serv
 use store::{Draft, Env, ServiceExtent, Touched, View, changed_services};
 
 use crate::revision::recording::{apply, discard};
-use crate::revision::{outcome, references, retention, served_ports};
+use crate::revision::{Event, outcome, references, retention, served_ports, transition};
 use crate::scope::Scope;
 
 /// The time for which a stack keeps its revisions after a deployment has removed all its services, to create others.
@@ -23,6 +23,7 @@ pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
         let scope = touched.only_slots(id).map_or(Scope::All, Scope::Changed);
         served_ports::record(draft, id, scope);
         advance(draft, id, scope, env);
+        scale_down(draft, id, env.now);
     }
     let view = draft.view().clone();
     for stack in view.stacks_with_removals() {
@@ -44,7 +45,7 @@ fn add_references(draft: &mut Draft, id: ServiceId) {
         && references::are_stored(view)
         && view.latest_revision(id).is_some()
     {
-        let service = Service { revisions: references::numbers(view, service), ..Service::clone(service) };
+        let service = Service { revisions: references::numbered(view, service), ..Service::clone(service) };
         draft.put(service);
     }
 }
@@ -77,6 +78,20 @@ fn advance(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
     }
     if let Some(time) = wakeup {
         draft.wake_at(time, without_tasks(id));
+    }
+}
+
+/// Applies the number of replicas of a deployment without a release, once the update of the service has succeeded.
+fn scale_down(draft: &mut Draft, id: ServiceId, now: Timestamp) {
+    let view = draft.view();
+    if let Some(service) = view.service(id)
+        && service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release.is_none())
+        && view.latest_revision(id).is_some_and(|revision| revision.state == RevisionState::Succeeded)
+    {
+        let scaled = transition(view, service, Event::DeploymentSucceeded, now);
+        draft.put(scaled);
+        // The tasks were planned before this stage.
+        draft.wake_at(now.plus(Duration::from_millis(1)), Touched::for_service(id, ServiceExtent::Whole));
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskState, TaskTemplate,
-    Timestamp, UpdateState, UpdateStatus,
+    FailureAction, RestartCondition, Service, Task, TaskState, TaskTemplate, Timestamp, UpdateState,
+    UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
@@ -98,13 +98,12 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
             UpdateStatus { state: UpdateState::RollbackPaused, message, image_error: None, ..status },
         );
     } else if config.failure_action == FailureAction::Rollback
-        && service_plan.service.previous.is_some()
-        && let Some((earlier, version)) = service_plan.service.automatic_rollback_target()
+        && let Some((earlier, _)) = service_plan.service.automatic_rollback_target()
     {
-        let specs = [(earlier.name.clone(), Some(earlier.clone()))].into();
+        let specs = [(earlier.name.clone(), Some(earlier))].into();
         let AutomaticRollback { is_refused, note } = AutomaticRollback::decide(service_plan.view(), &specs);
         if !is_refused {
-            roll_back(service_plan, (earlier, version), format!("update rolled back {due_to}{note}"));
+            roll_back(service_plan, format!("update rolled back {due_to}{note}"));
         } else {
             let message = format!("update paused {due_to}{note}");
             set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
@@ -155,20 +154,15 @@ fn overdue<'a>(
     })
 }
 
-fn roll_back(service_plan: &mut ServicePlan<'_, '_>, target: (ServiceSpec, SpecVersion), message: String) {
+fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
     let started_at = Some(service_plan.env.now);
-    let service = Arc::make_mut(&mut service_plan.service);
-    let failed = service.clone();
-    (service.spec, service.spec_version) = target;
-    service.previous = None;
-    service.spec_based_on = service.meta.version;
-    crate::revision::record_automatic_rollback(
+    let restored = crate::revision::record_automatic_rollback(
         service_plan.draft,
-        &failed,
-        service,
+        &service_plan.service,
         &message,
         service_plan.env.now,
     );
+    service_plan.service = Arc::new(restored);
     restore_placement(service_plan);
     let state = UpdateState::RollbackStarted;
     set_status(

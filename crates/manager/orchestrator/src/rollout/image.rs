@@ -212,7 +212,7 @@ fn runs_without(view: &View, service: &Service, task: &Task, image: &KeptImage) 
 
 /// Returns `true` if the version of a task may get its images, and is not the one that a rollback abandons.
 fn can_start(view: &View, service: &Service, task: &Task) -> bool {
-    !service.is_awaiting_dependencies
+    !service.is_awaiting_dependencies()
         && service.update_status.as_ref().is_none_or(|status| status.state != UpdateState::RollbackStarted)
         && view.template(task.template_id()).is_some_and(|template| {
             view.kept_images_of(template.id, &template.task).all(|(_, image)| !image.has_failed())

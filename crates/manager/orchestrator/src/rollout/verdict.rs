@@ -18,7 +18,7 @@ pub fn needs_verdict(view: &View, service: &Service) -> bool {
     service.is_updating()
         && service.update_status.as_ref().is_some_and(|status| status.started_at.is_some())
         && service.spec.has_proxied_requests()
-        && !service.is_awaiting_dependencies
+        && !service.is_awaiting_dependencies()
         && view.format() >= FormatVersion::V5
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn has_request_check(view: &View, service: &Service) -> bool {
     let of_cluster = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().checks_requests);
     service.spec.labels.extensions().checks_requests.unwrap_or(of_cluster)
         && service.spec.has_proxied_requests()
-        && !service.is_awaiting_dependencies
+        && !service.is_awaiting_dependencies()
         && view.format() >= FormatVersion::V5
         && service.request_check.skipped_version != Some(service.spec_version)
         && config_of(service).failure_action != FailureAction::Continue

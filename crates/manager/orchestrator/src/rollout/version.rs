@@ -1,32 +1,19 @@
-//! The change to a new version, and the version to which it returns if it fails.
+//! Whether the version in effect has been rolled out.
 
-use model::{Service, ServiceSpec, SpecVersion, Task, TaskState, Timestamp, UpdateState};
+use model::{Service, Task, TaskState, Timestamp, UpdateState};
 use store::View;
 
 use super::{config_of, progress};
 
-/// Makes a new version the one in effect. The next plan of the service starts its update.
-pub fn start_version(
-    view: &View,
-    service: &mut Service,
-    (spec, version): (ServiceSpec, SpecVersion),
-    now: Timestamp,
-) {
+/// Returns `true` if the version in effect must not become the target of automatic rollbacks.
+pub(crate) fn is_version_unproven(view: &View, service: &Service, now: Timestamp) -> bool {
     let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
     let has_worked = || {
         let monitor = progress::monitor(&config_of(service));
         view.tasks_of_service(service.id)
             .any(|task| progress::has_passed_monitor(task, service, monitor, now))
     };
-    let is_unproven = has_unfinished_update(view, service) && (is_paused || !has_worked());
-    match is_unproven {
-        true => service.keep_fallback(),
-        false => service.clear_fallback(),
-    }
-    service.replace_spec(spec);
-    service.revisions.active = service.revisions.pending.take();
-    service.spec_version = version;
-    service.update_status = None;
+    has_unfinished_update(view, service) && (is_paused || !has_worked())
 }
 
 /// Returns `true` if an update is running, paused, or about to be started.
@@ -36,7 +23,8 @@ pub fn has_unfinished_update(view: &View, service: &Service) -> bool {
     if let Some(status) = &service.update_status {
         return matches!(status.state, UpdateState::Updating | UpdateState::Paused);
     }
-    let is_newer = service.previous.as_ref().is_some_and(|previous| previous.1 < service.spec_version);
+    let is_newer =
+        service.revisions.previous.as_ref().is_some_and(|previous| previous.version < service.spec_version);
     let is_updated =
         |task: &Task| task.spec_version == service.spec_version && task.status.state == TaskState::Running;
     service.follows_unfinished_update()

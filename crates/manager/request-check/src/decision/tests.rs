@@ -160,7 +160,7 @@ fn resumed_update_monitors_a_rejected_task_again() {
     let reports = reports(cluster, 9, 9);
     assert_eq!(settle(cluster, &reports), (Some(Worse), Paused));
     let mut service = Service { update_status: None, ..web(cluster) };
-    service.keep_fallback();
+    service.revisions.last_good = service.revisions.previous.clone();
 
     cluster.edit(|draft| draft.put(service));
 

@@ -128,7 +128,8 @@ fn earlier_image_is_kept_for_a_rollback_or_if_only_the_cluster_has_it() {
             registry_auth: None,
             served_ports: Default::default(),
         };
-        service.previous = is_previous.then(|| Box::new((service.spec.clone(), SpecVersion(1))));
+        service.revisions.previous =
+            is_previous.then(|| model::RevisionRef::new(service.spec.clone(), SpecVersion(1)));
         service.spec.task.container.image = "next".into();
         cluster.edit(|draft| {
             draft.put(service);
@@ -187,8 +188,8 @@ fn pin(cluster: &mut TestCluster, version: u32) -> String {
     let (mut service, name) = (web(cluster), format!("img:latest@sha256:{}", "1".repeat(64)));
     let mut template = notation::spec_at(&service, SpecVersion(version));
     template.task.container.image.clone_from(&name);
-    match service.previous.as_mut().filter(|previous| previous.1 == SpecVersion(version)) {
-        Some(previous) => previous.0.task.container.image.clone_from(&name),
+    match service.revisions.previous.as_mut().filter(|previous| previous.version == SpecVersion(version)) {
+        Some(previous) => std::sync::Arc::make_mut(&mut previous.spec).task.container.image.clone_from(&name),
         None => service.spec.task.container.image.clone_from(&name),
     }
     let image = KeptImage {
@@ -230,7 +231,8 @@ fn automatic_rollback_stops_no_task_before_a_holder_has_confirmed_its_copy() {
     );
     let roll_back: testkit::Stage = |draft, _, _| {
         let mut service = Service::clone(draft.view().service_by_name("web").unwrap());
-        (service.spec, service.spec_version) = *service.previous.take().unwrap();
+        (service.spec, service.spec_version) = service.rollback_target().unwrap();
+        service.revisions.previous = None;
         service.update_status.as_mut().unwrap().state = model::UpdateState::RollbackStarted;
         draft.put(service);
     };

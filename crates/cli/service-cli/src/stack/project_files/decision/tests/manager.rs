@@ -133,8 +133,10 @@ impl Manager {
     fn service(&self, spec: &ServiceSpec) -> model::Service {
         let mut service = notation::service(&format!("s{}", &Digest::of(spec.name.as_bytes()).hex()[..8]));
         service.spec = parsed(spec);
-        service.previous =
-            self.previous.get(&spec.name).map(|old| Box::new((parsed(old), model::SpecVersion(1))));
+        service.revisions.previous = self
+            .previous
+            .get(&spec.name)
+            .map(|old| model::RevisionRef::new(parsed(old), model::SpecVersion(1)));
         service
     }
 

@@ -1,33 +1,26 @@
-//! Updates that wait for the dependencies of their service.
+//! What the first start or an update of a service waits for.
 //!
-//! The new spec is kept apart until its update starts. Everything that reads [`Service::spec`], such as restarts, ports
-//! and routes, therefore continues with the running version.
+//! The revision of a *pending update* takes effect when its wait ends. Everything that reads
+//! [`Service::spec`](crate::Service::spec), such as restarts, ports and routes, continues with the running version.
 
 use std::fmt;
 
-use crate::{Service, ServiceSpec, SpecVersion, TaskTemplateId, Timestamp, UpdateState, UpdateStatus};
+use crate::{RevisionRef, Timestamp, UpdateState, UpdateStatus};
 
 /// The number of dependencies that a status message names.
 const NAMED_MAX: usize = 5;
 
-/// An update that was accepted, and has not started.
-#[derive(Debug, Clone, PartialEq)]
-pub struct PendingUpdate {
-    pub spec: ServiceSpec,
-    /// The version of its task template, which is stored already.
-    pub spec_version: SpecVersion,
+/// The wait of the requested revision of a service.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Wait {
+    /// That of a pending update. It is absent for a first start, whose tasks are prepared meanwhile.
+    pub revision: Option<RevisionRef>,
+    /// The time at which a pending update was written.
     pub since: Timestamp,
-    /// The direct and indirect dependencies that it waits for.
+    /// A first start stores only those with a deadline. The others follow from the present state of its dependencies.
     pub blockers: Vec<Blocker>,
-}
-
-/// The delay of a spec whose client writes the services of a stack one by one, in any order.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct DeploymentHold {
-    /// The id of these writes, as in [`Revision::deployment`](crate::Revision::deployment).
-    pub deployment: String,
-    /// The deadline for the writes of the dependencies; absent once none is expected.
-    pub until: Option<Timestamp>,
+    /// The run of `docker stack deploy` that the blockers concern, as in [`Revision::deployment`](crate::Revision::deployment).
+    pub deployment: Option<String>,
 }
 
 /// A dependency that delays the first start or an update of a service.
@@ -38,6 +31,8 @@ pub struct Blocker {
     pub reason: BlockReason,
     /// The revision of the dependency that is awaited. Absent if the dependency has never existed, and in format 4.
     pub revision: Option<u32>,
+    /// The time until which a connected client has to write the dependency.
+    pub deadline: Option<Timestamp>,
 }
 
 /// The state of a [`Blocker`].
@@ -55,7 +50,7 @@ pub enum BlockReason {
     Missing,
     /// The release of the waiting service has ended. The blocker names that service itself.
     Cancelled,
-    /// The client of a [`DeploymentHold`] may still write it, or one of its dependencies.
+    /// `docker stack deploy` may still write it, or one of its dependencies.
     NotDeployed,
     /// The previous version of the waiting job runs. The blocker names that job itself.
     StillRunning,
@@ -97,6 +92,10 @@ impl fmt::Display for Blocker {
 }
 
 impl Blocker {
+    pub fn new(service: &str, reason: BlockReason) -> Self {
+        Self { service: service.to_owned(), reason, revision: None, deadline: None }
+    }
+
     /// Returns `true` if the update never starts. A dependency that has never existed may still be created.
     pub fn is_final(&self) -> bool {
         self.reason.is_failure() && (self.reason != BlockReason::Missing || self.revision.is_some())
@@ -113,7 +112,12 @@ impl Blocker {
     }
 }
 
-impl PendingUpdate {
+impl Wait {
+    /// Returns the time at which the revision is cancelled, unless its client has written the dependencies by then.
+    pub fn deadline(&self) -> Option<Timestamp> {
+        self.blockers.iter().find_map(|blocker| blocker.deadline)
+    }
+
     /// Returns the dependencies that have failed.
     pub fn failures(&self) -> impl Iterator<Item = &Blocker> {
         self.blockers.iter().filter(|blocker| blocker.reason.is_failure())
@@ -142,63 +146,5 @@ impl PendingUpdate {
             false => (UpdateState::Updating, format!("update {}", Blocker::describe(&self.blockers))),
         };
         UpdateStatus { state, started_at: Some(self.since), completed_at: None, message, image_error: None }
-    }
-}
-
-impl Service {
-    /// Returns the spec that clients read and edit: the pending one, or else the running one.
-    pub fn requested_spec(&self) -> &ServiceSpec {
-        self.pending.as_ref().map_or(&self.spec, |pending| &pending.spec)
-    }
-
-    /// Returns the version of the [requested spec](Self::requested_spec).
-    pub fn requested_version(&self) -> SpecVersion {
-        self.pending.as_ref().map_or(self.spec_version, |pending| pending.spec_version)
-    }
-
-    /// Returns the key of the template of the [requested spec](Self::requested_spec).
-    pub fn requested_template_id(&self) -> TaskTemplateId {
-        TaskTemplateId { service: self.id, version: self.requested_version() }
-    }
-
-    /// Returns the running and the pending spec. The service holds the ports, routes, networks and secrets of both.
-    pub fn active_specs(&self) -> impl Iterator<Item = &ServiceSpec> {
-        std::iter::once(&self.spec).chain(self.pending.iter().map(|pending| &pending.spec))
-    }
-
-    /// Returns the active specs, and those to which a rollback may return.
-    pub fn stored_specs(&self) -> impl Iterator<Item = &ServiceSpec> {
-        self.active_specs().chain(self.previous.iter().chain(&self.fallback).map(|target| &target.0))
-    }
-
-    /// Returns the versions of the [stored specs](Self::stored_specs), in the same order.
-    pub fn stored_versions(&self) -> impl Iterator<Item = SpecVersion> {
-        let pending = self.pending.iter().map(|pending| pending.spec_version);
-        let targets = self.previous.iter().chain(&self.fallback).map(|target| target.1);
-        std::iter::once(self.spec_version).chain(pending).chain(targets)
-    }
-
-    /// Returns the spec before the requested one, with its version.
-    pub fn previous_spec(&self) -> Option<(&ServiceSpec, SpecVersion)> {
-        match self.pending {
-            Some(_) => Some((&self.spec, self.spec_version)),
-            None => {
-                // A version that a request check has rejected is passed over.
-                let previous = self.previous.as_deref()?;
-                let fallback = self.fallback.as_deref().filter(|_| self.is_version_rejected(previous.1));
-                let (spec, version) = fallback.unwrap_or(previous);
-                Some((spec, *version))
-            }
-        }
-    }
-
-    /// Returns the status of the update to the requested spec.
-    pub fn reported_update_status(&self) -> Option<UpdateStatus> {
-        self.pending.as_ref().map(|pending| pending.status()).or_else(|| self.update_status.clone())
-    }
-
-    /// Returns `true` if the first start or an update waits for dependencies.
-    pub fn is_blocked(&self) -> bool {
-        self.is_awaiting_dependencies || self.pending.is_some()
     }
 }
