@@ -100,3 +100,44 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
         runs(name, 3);
     }
 }
+
+/// In release 2, the job runs until it finds a file.
+const RUNNING: &str = "
+  job:
+    image: busybox
+    command: [sh, -c, 'while test RELEASE = 2 -a ! -e /done; do sleep 1; done']
+    deploy: {restart_policy: {condition: none}}
+  app:
+    <<: *app
+    depends_on: {job: {condition: service_completed_successfully}}
+";
+
+#[test]
+fn queued_release_continues_after_an_upgrade_and_keeps_a_scaling() {
+    let release = PreviousRelease::from_environment();
+    let lab = start_lab("previous-queue", 1, 0, &release.binary);
+    let previous = Client { lab: &lab, host: "m1", program: release.binary.to_str().unwrap() };
+    let current = Client { program: "drover", ..previous };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let deploy = |version: &str, flag: &str| {
+        std::fs::write(file.path(), [HEADER, RUNNING].concat().replace("RELEASE", version)).unwrap();
+        let path = file.path().display();
+        previous.run(&format!("stack deploy {flag} --resolve-image never -c {path} shop")).success();
+    };
+    previous.load("busybox");
+    deploy("1", "--detach=false");
+    deploy("2", "--detach");
+    previous.wait_for_output("service ps shop_job", "Running");
+    deploy("3", "--detach");
+    previous.run("service scale --detach shop_app=2").success();
+    previous.wait_for_output("stack history shop", "queued");
+
+    upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
+
+    current.wait_for_output("stack history shop", "queued");
+    current.wait_for_output("exec shop_app.2 env", "VERSION=1");
+    let job = current.run("ps --quiet --filter name=shop_job").success();
+    current.run(&format!("exec --detach {} touch /done", job.trim())).success();
+    previous.run("stack wait shop").success();
+    current.wait_for_output("exec shop_app.2 env", "VERSION=3");
+}
