@@ -21,10 +21,10 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     for task in delayed_tasks(&service_plan.slots) {
         let key = service_plan.slots.key_of(&task);
         let slot = service_plan.slots.get(key).expect("the task is in this slot");
-        let is_held =
-            |old: &Arc<Task>| rollout::awaits_held_task(service_plan, Replacement { old, new: &task });
+        let must_stop_first =
+            |old: &Arc<Task>| rollout::awaits_stop(service_plan, Replacement { old, new: &task });
         if awaited_predecessor(service_plan.view(), &service_plan.service, slot, &task).is_some()
-            || slot.before(task.id).iter().any(is_held)
+            || slot.before(task.id).iter().any(must_stop_first)
         {
             continue;
         }

@@ -68,7 +68,7 @@ use crate::scope::Scope;
 pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     // These are planned with all their slots, whatever has changed.
     let mut whole = cutover::plan(draft, env);
-    whole.extend(rollout::services_with_held_tasks(draft.view()));
+    whole.extend(rollout::services_awaiting_placement(draft.view()));
     let excess_tasks = overcommit::find_excess_tasks(draft.view(), touched);
     let mut services = affected_services(draft.view(), touched);
     services.extend(&whole);

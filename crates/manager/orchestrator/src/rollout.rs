@@ -6,7 +6,7 @@
 mod failure_check;
 mod image;
 mod overlap;
-mod place;
+mod placement;
 mod progress;
 mod stuck_drain;
 mod verdict;
@@ -32,7 +32,7 @@ pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 pub(crate) use image::{lacks_image_for, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
-pub(crate) use place::services_with_held_tasks;
+pub(crate) use placement::services_awaiting_placement;
 use progress::UpdateProgress;
 pub use progress::running_since;
 pub(crate) use progress::{monitor, monitor_end};
@@ -81,9 +81,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         service_plan.wake_at(time);
     }
     let next_slots = progress.next_slots(config.parallelism);
-    let held = place::held_tasks(service_plan, &next_slots);
+    let awaiting_placement = placement::tasks_awaiting_placement(service_plan, &next_slots);
     for key in next_slots {
-        advance_slot(service_plan, key, config.order, &held);
+        advance_slot(service_plan, key, config.order, &awaiting_placement);
     }
     if let (false, Some(time)) = (progress.dirty.is_empty(), progress.delay_end) {
         service_plan.wake_at(time);
@@ -95,7 +95,7 @@ fn advance_slot(
     service_plan: &mut ServicePlan<'_, '_>,
     key: SlotKey,
     order: UpdateOrder,
-    held: &BTreeSet<TaskId>,
+    awaiting_placement: &BTreeSet<TaskId>,
 ) {
     let old = || service_plan.slots.get(key).into_iter().flat_map(Slot::desired_tasks);
     let is_protected = service_plan.protected_version().is_some();
@@ -110,7 +110,7 @@ fn advance_slot(
     {
         return;
     }
-    let desired = stop_for_replacement(service_plan, key, order, held);
+    let desired = stop_for_replacement(service_plan, key, order, awaiting_placement);
     let version =
         if is_protected { service_plan.service.spec_version } else { service_plan.version_for(key) };
     service_plan.create_version(key, desired, version);
@@ -232,9 +232,9 @@ pub(crate) fn needs_update(service_plan: &ServicePlan<'_, '_>) -> bool {
         || slots.any(|(_, slot)| progress::is_dirty(slot, &service_plan.service))
 }
 
-/// Starts an update for [unmet constraints](place::has_unmet_constraints). Call it before their tasks are evicted.
+/// Starts an update for [unmet constraints](placement::has_unmet_constraints). Call it before their tasks are evicted.
 pub(crate) fn start_for_constraints(service_plan: &mut ServicePlan<'_, '_>) {
-    if service_plan.service.update_status.is_none() && place::has_unmet_constraints(service_plan) {
+    if service_plan.service.update_status.is_none() && placement::has_unmet_constraints(service_plan) {
         start(service_plan);
     }
 }
@@ -295,7 +295,7 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
     let mut outdated: Vec<Arc<Task>> = Vec::new();
     let mut next_end: Option<Timestamp> = None;
     let protected = service_plan.protected_version();
-    let held = place::still_held_tasks(service_plan);
+    let awaiting_placement = placement::tasks_still_awaiting_placement(service_plan);
     for (_, slot) in service_plan.slots.iter() {
         // A slot that moves with the protected version keeps that one.
         let newest = slot.desired_tasks().next().map(|task| task.spec_version);
@@ -309,7 +309,10 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
         {
             continue;
         }
-        for task in slot.desired_tasks().filter(|task| task.id != current.id && !held.contains(&task.id)) {
+        for task in slot
+            .desired_tasks()
+            .filter(|task| task.id != current.id && !awaiting_placement.contains(&task.id))
+        {
             match overlap::remaining(service_plan, config, slot, Replacement { old: task, new: current }) {
                 Overlap::Open => {}
                 Overlap::Until(time) => next_end = Some(next_end.map_or(time, |earlier| earlier.min(time))),
@@ -333,18 +336,18 @@ pub(crate) fn most_advanced<'a>(newest_first: impl Iterator<Item = &'a Arc<Task>
 
 /// Replaces the tasks of a slot by one of the [version for it](ServicePlan::version_for).
 pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, order: UpdateOrder) {
-    let held = place::held_tasks(service_plan, &[key]);
-    let desired = stop_for_replacement(service_plan, key, order, &held);
+    let awaiting_placement = placement::tasks_awaiting_placement(service_plan, &[key]);
+    let desired = stop_for_replacement(service_plan, key, order, &awaiting_placement);
     service_plan.create(key, desired);
 }
 
 /// Stops the tasks of a slot that do not wait for their replacement, and returns the desired state of that.
-/// A task that is [held](place::held_tasks) waits whatever the order.
+/// A task that [awaits placement](placement::tasks_awaiting_placement) waits whatever the order.
 fn stop_for_replacement(
     service_plan: &mut ServicePlan<'_, '_>,
     key: SlotKey,
     order: UpdateOrder,
-    held: &BTreeSet<TaskId>,
+    awaiting_placement: &BTreeSet<TaskId>,
 ) -> TaskState {
     let protected = service_plan.protected_version();
     let primary = service_plan.slots.get(key).and_then(|slot| most_advanced(slot.primary_tasks(protected)));
@@ -354,7 +357,7 @@ fn stop_for_replacement(
         order == UpdateOrder::StopFirst || primary.is_some_and(|task| blocks_successor(service_plan, task));
     let desired = if stops_first { TaskState::Ready } else { TaskState::Running };
     // At most one old task continues to run. Others are left from an update that was replaced by this one.
-    let kept_task = primary.map(|task| task.id).filter(|id| !stops_first || held.contains(id));
+    let kept_task = primary.map(|task| task.id).filter(|id| !stops_first || awaiting_placement.contains(id));
     for task in old.iter().filter(|task| Some(task.id) != kept_task) {
         service_plan.stop(task);
     }
@@ -368,8 +371,8 @@ fn blocks_successor(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
     view.is_exclusive_server(task) || stays && crate::inheritance::blocks_successor(view, spec, task)
 }
 
-/// Returns `true` if a prepared task must not start yet, since it replaces one that was [held](place::held_tasks).
-pub(crate) fn awaits_held_task(
+/// Returns `true` if a prepared task must not start yet, since it replaces one that has [awaited placement](placement::tasks_awaiting_placement).
+pub(crate) fn awaits_stop(
     service_plan: &ServicePlan<'_, '_>,
     Replacement { old, new }: Replacement<'_>,
 ) -> bool {

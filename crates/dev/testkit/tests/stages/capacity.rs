@@ -265,7 +265,7 @@ fn versions_that_fit_nowhere_stop_no_replica_and_fail_after_five_minutes() {
 }
 
 #[test]
-fn held_replica_stops_once_its_successor_has_a_place() {
+fn replica_stops_once_its_successor_has_a_place() {
     for (mode, room) in [("x1", "node b cpu=2"), ("x1", "node a cpu=2"), ("global", "node a cpu=2")] {
         let mut cluster = Cluster::new(&format!("node a cpu=1 | api {mode} cpu=1"));
         assert_eq!(cluster.after(&format!("service api {mode} v2 cpu=2")).settle(), "api");
@@ -279,7 +279,7 @@ fn held_replica_stops_once_its_successor_has_a_place() {
 }
 
 #[test]
-fn room_does_not_stop_the_held_replica_of_a_paused_update() {
+fn room_does_not_stop_the_replica_awaiting_placement_in_a_paused_update() {
     let mut cluster = Cluster::new("node a cpu=1 | api cpu=1");
     cluster.after("service api v2 cpu=2, pass 300s");
 
@@ -289,7 +289,7 @@ fn room_does_not_stop_the_held_replica_of_a_paused_update() {
 }
 
 #[test]
-fn held_replica_of_a_paused_update_restarts_with_its_version() {
+fn replica_awaiting_placement_in_a_paused_update_restarts_with_its_version() {
     let mut cluster = Cluster::new("node a cpu=1 | api cpu=1");
     cluster.after("service api v2 cpu=2, pass 300s");
 

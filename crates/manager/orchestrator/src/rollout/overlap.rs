@@ -77,9 +77,7 @@ pub(super) fn remaining(
     // The node has found a database after the update began, and does not start the new task beside the old one.
     let is_exclusive =
         old.node == new.node && [old, new].iter().any(|it| service_plan.view().is_exclusive_server(it));
-    if config.order == UpdateOrder::StopFirst
-        || is_exclusive
-        || super::awaits_held_task(service_plan, replacement)
+    if config.order == UpdateOrder::StopFirst || is_exclusive || super::awaits_stop(service_plan, replacement)
     {
         return Overlap::Over;
     }

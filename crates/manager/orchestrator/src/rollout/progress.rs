@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{LISTEN_TIMEOUT, Service, Task, TaskState, Timestamp, UpdateConfig};
 
-use super::{place, waiting_slots};
+use super::{placement, waiting_slots};
 use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey, Slots};
@@ -154,7 +154,7 @@ pub(crate) fn monitor_end(task: &Task, service: &Service, monitor: Duration) -> 
 
 /// Returns the time at which a new task that waits for its ports or for a place has failed.
 pub(super) fn deadline(service: &Service, slot: &Slot, task: &Task, now: Timestamp) -> Option<Timestamp> {
-    listen_deadline(service, slot, task, now).or_else(|| place::deadline(service, slot, task))
+    listen_deadline(service, slot, task, now).or_else(|| placement::deadline(service, slot, task))
 }
 
 /// Returns the time until which an update waits for the ports of a new task, if it does. A time that has passed means

@@ -1,6 +1,6 @@
-//! The place for which an update waits, so that it stops no serving replica whose successor could run nowhere.
+//! The placement for which an update waits, so that it stops no serving replica whose successor could run nowhere.
 //!
-//! Such a successor is created beside the replica, so that its status shows the reason.
+//! Such a successor is created beside the replica, so that its status shows the reason. The replica *awaits placement*.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,10 +15,13 @@ use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 
 /// The time for which a successor waits. Another update of the same release may still free its place.
-const PLACE_TIMEOUT: Duration = Duration::from_secs(5 * 60);
+const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
 /// Returns the serving tasks of these slots that an update must not stop yet.
-pub(super) fn held_tasks(service_plan: &ServicePlan<'_, '_>, keys: &[SlotKey]) -> BTreeSet<TaskId> {
+pub(super) fn tasks_awaiting_placement(
+    service_plan: &ServicePlan<'_, '_>,
+    keys: &[SlotKey],
+) -> BTreeSet<TaskId> {
     let service = &service_plan.service;
     let is_serving_target = |task: &Arc<Task>| task.spec_version == service.spec_version && task.is_ready();
     // A rollback that has begun to serve removes the rejected version, even if it then lacks room for some replicas.
@@ -32,14 +35,14 @@ pub(super) fn held_tasks(service_plan: &ServicePlan<'_, '_>, keys: &[SlotKey]) -
     irreplaceable(service_plan, keys)
 }
 
-/// Returns the held tasks that continue to run: their successors still lack a place, or their update is paused.
-pub(super) fn still_held_tasks(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<TaskId> {
+/// Returns the tasks that continue to run: their successors still lack a place, or their update is paused.
+pub(super) fn tasks_still_awaiting_placement(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<TaskId> {
     let (mut paused, mut waiting) = (BTreeSet::new(), Vec::new());
     let is_paused =
         service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
     for (key, slot) in service_plan.slots.iter() {
         let Some(new) = slot.desired_tasks().next() else { continue };
-        let is_awaited = |old: &&Arc<Task>| super::awaits_held_task(service_plan, Replacement { old, new });
+        let is_awaited = |old: &&Arc<Task>| super::awaits_stop(service_plan, Replacement { old, new });
         let Some(old) = slot.desired_tasks().find(is_awaited) else { continue };
         if is_paused && may_stay(service_plan, old) {
             paused.insert(old.id);
@@ -47,12 +50,12 @@ pub(super) fn still_held_tasks(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<T
             waiting.push(key);
         }
     }
-    &paused | &held_tasks(service_plan, &waiting)
+    &paused | &tasks_awaiting_placement(service_plan, &waiting)
 }
 
 /// Returns the services whose running update has a successor that waits beside a replica. Any change in the cluster may
 /// make room for it.
-pub(crate) fn services_with_held_tasks(view: &View) -> BTreeSet<ServiceId> {
+pub(crate) fn services_awaiting_placement(view: &View) -> BTreeSet<ServiceId> {
     let prepared = view.pending_tasks().filter(|task| task.desired_state == TaskState::Ready);
     let waiting = prepared.filter(|task| view.predecessor(task).is_some_and(|old| old.is_live()));
     let services = waiting.filter_map(|task| view.service(task.service));
@@ -77,7 +80,7 @@ pub(super) fn deadline(service: &Service, slot: &Slot, task: &Task) -> Option<Ti
     let is_waiting = task.is_unschedulable() && slot.desired_tasks().any(|old| old.is_ready());
     let resumed_at = service.update_status.as_ref()?.started_at?;
     let may_fail = !super::image::ignores_failures(service);
-    (is_waiting && may_fail).then(|| task.meta.created_at.max(resumed_at).plus(PLACE_TIMEOUT))
+    (is_waiting && may_fail).then(|| task.meta.created_at.max(resumed_at).plus(PLACEMENT_TIMEOUT))
 }
 
 /// Returns `false` if a drain, or a node without the reserved resources, stops a task in any case.
