@@ -152,6 +152,8 @@ pub struct AssignedEndpoint {
     /// Set while the task starts: its own names resolve, but it is no backend of the virtual IP. With `serving`, it runs and
     /// waits for its ports.
     pub is_waiting: bool,
+    /// It drains for an update, and still gets HTTP requests while no replica is `serving`. Only in the ingress network.
+    pub is_fallback: bool,
     /// The version of the task template; 0 from managers of format 4.
     pub spec_version: model::SpecVersion,
 }
@@ -498,6 +500,7 @@ mod tests {
                     accepts_client_address: false,
                     spec_version: model::SpecVersion(1),
                     is_waiting: true,
+                    is_fallback: false,
                 }),
                 AssignmentItem::Node(AssignedNode {
                     id: node,

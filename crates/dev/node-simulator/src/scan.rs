@@ -136,6 +136,7 @@ mod tests {
             accepts_client_address: false,
             spec_version: model::SpecVersion(1),
             is_waiting: false,
+            is_fallback: false,
         })
     }
 

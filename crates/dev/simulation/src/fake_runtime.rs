@@ -287,7 +287,7 @@ impl agent::Runtime for FakeRuntime {
     async fn apply_networks(&self, state: NetworkState) -> Result<(), RuntimeError> {
         delay(30).await;
         self.state().tunnel.iter().for_each(|tunnel| tunnel.apply(&state));
-        let tasks = state.ports.iter().flat_map(|port| &port.backends).map(|backend| backend.task);
+        let tasks = state.ports.iter().flat_map(|port| serving_tasks(&port.backends));
         self.change_backends(|backends| *backends = tasks.collect());
         Ok(())
     }
@@ -300,12 +300,11 @@ impl agent::Runtime for FakeRuntime {
                 for backend in before.ports.iter().flat_map(|port| &port.backends) {
                     backends.remove(&backend.task);
                 }
-                backends
-                    .extend(after.ports.iter().flat_map(|port| &port.backends).map(|backend| backend.task));
+                backends.extend(after.ports.iter().flat_map(|port| serving_tasks(&port.backends)));
             }
             for delta in change.ports.values() {
                 backends.retain(|task| delta.removed.iter().all(|backend| backend.task != *task));
-                backends.extend(delta.added.iter().map(|backend| backend.task));
+                backends.extend(serving_tasks(&delta.added));
             }
         });
         Ok(())
@@ -380,4 +379,9 @@ impl WorkerEnvironment for FakeHost {
     async fn remove_networks(&self) {
         self.0.change_backends(BTreeSet::clear);
     }
+}
+
+/// Returns the tasks that get TCP connections.
+fn serving_tasks(backends: &[agent::Backend]) -> impl Iterator<Item = TaskId> {
+    backends.iter().filter(|backend| !backend.is_fallback).map(|backend| backend.task)
 }

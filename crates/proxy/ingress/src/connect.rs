@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use load_balancer::{Attempts, BackendGuard, PickError, TriedBackends};
+use load_balancer::{Attempts, BackendGuard, PickError, ResponseClass, TriedBackends};
 use nix::errno::Errno;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
@@ -59,6 +59,7 @@ pub(crate) async fn connect_with_failover(
     let mut connecting = FuturesUnordered::new();
     let mut outcome = ConnectError::Refused;
     let (mut chosen, mut failed) = (Some(first), None);
+    let mut is_first_round = true;
     let began = Instant::now();
     loop {
         let next = match chosen.take() {
@@ -80,6 +81,7 @@ pub(crate) async fn connect_with_failover(
                 // still counts as demand.
                 let kept = failed.filter(|counted| is_held || counted.has_permit());
                 tokio::time::sleep(if is_held { HELD_BACKOFF } else { REFUSED_BACKOFF }).await;
+                is_first_round = false;
                 attempts.tried = TriedBackends::default();
                 chosen = kept.filter(|counted| !counted.member().is_draining());
                 chosen.iter().for_each(|counted| attempts.tried.add(counted.member().id));
@@ -90,7 +92,13 @@ pub(crate) async fn connect_with_failover(
             Some((counted, connected)) = connecting.next() => match connected {
                 Ok(server) => return Ok((counted, server)),
                 Err(ConnectError::TimedOut) => outcome = ConnectError::TimedOut,
-                Err(ConnectError::Refused | ConnectError::Busy) => failed = Some(counted),
+                Err(ConnectError::Refused | ConnectError::Busy) => {
+                    // An error of this host ejects no backend, and says nothing about its version.
+                    if is_first_round && counted.has_failed_recently() {
+                        attempts.count_for_version(counted.member(), ResponseClass::Error);
+                    }
+                    failed = Some(counted);
+                }
             },
             () = tokio::time::sleep(policy.attempt_delay), if is_next => {}
         }

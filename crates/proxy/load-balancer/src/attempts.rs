@@ -88,8 +88,11 @@ impl Attempts {
         backend.record_response(class);
     }
 
-    pub(crate) fn count_for_version(&self, member: &PoolMember, class: ResponseClass) {
-        if let Some(source) = self.source {
+    /// Counts the result of a request for the version of a backend. The errors of a fallback are part of its planned stop.
+    pub fn count_for_version(&self, member: &PoolMember, class: ResponseClass) {
+        if let Some(source) = self.source
+            && !member.backend.is_fallback
+        {
             member.responses.record(source, class);
         }
     }

@@ -29,12 +29,21 @@ pub struct Backend {
     /// The version of its task template; 0 if it is unknown.
     #[serde(default)]
     pub version: u32,
+    /// It is about to stop. It gets requests only while there is no other backend, and its connections are not reused.
+    #[serde(default)]
+    pub is_fallback: bool,
 }
 
 impl Backend {
     /// Creates a backend that sees the address of the proxy.
     pub fn new(address: SocketAddr, task: impl Into<String>) -> Backend {
-        Backend { address, task: task.into(), preserves_client_address: false, version: 0 }
+        Backend {
+            address,
+            task: task.into(),
+            preserves_client_address: false,
+            version: 0,
+            is_fallback: false,
+        }
     }
 }
 
@@ -76,7 +85,7 @@ pub struct PoolMember {
     timed_out_until_ms: AtomicU64,
     /// The detected [`HttpVersion`], as one of the constants below.
     http_version: AtomicU8,
-    /// The backend is in no table any more and gets nothing new.
+    /// The backend is a fallback, or is in no table any more.
     is_draining: AtomicBool,
     /// It is draining because its node is down.
     is_lost: AtomicBool,
@@ -117,6 +126,7 @@ impl PoolMember {
         PoolMember {
             id: MEMBERS.fetch_add(1, Ordering::Relaxed),
             responses: service.responses.get(backend.version),
+            is_draining: AtomicBool::new(backend.is_fallback),
             backend,
             service,
             replica,
@@ -129,7 +139,6 @@ impl PoolMember {
             ejected_until_ms: AtomicU64::new(0),
             timed_out_until_ms: AtomicU64::new(0),
             http_version: AtomicU8::new(UNKNOWN),
-            is_draining: AtomicBool::new(false),
             is_lost: AtomicBool::new(false),
             ended,
         }
@@ -206,8 +215,8 @@ impl PoolMember {
         Some(guard)
     }
 
-    /// Counts a request for an asset that another version lacks, even if the backend is draining.
-    pub(crate) fn begin_asset(self: &Arc<Self>) -> BackendGuard {
+    /// Counts a request even if the backend is draining: for an asset that another version lacks, or as a fallback.
+    pub(crate) fn begin_despite_drain(self: &Arc<Self>) -> BackendGuard {
         self.total.fetch_add(1, Ordering::Relaxed);
         self.guard(Unit::Request)
     }

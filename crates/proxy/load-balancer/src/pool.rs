@@ -15,6 +15,7 @@ const OTHER_VERSION_ATTEMPTS_MAX: usize = 2;
 pub(crate) struct Pool {
     pub(crate) service: Arc<Service>,
     pub(crate) members: Box<[Arc<PoolMember>]>,
+    pub(crate) fallbacks: Vec<Arc<PoolMember>>,
     pub(crate) versions: Versions,
 }
 
@@ -60,6 +61,9 @@ impl Pool {
     ) -> Result<Option<BackendGuard>, PickError> {
         let limit = self.service.max_concurrency().filter(|_| unit == Unit::Request);
         let preferred = self.preferred(preference, tried)?;
+        if self.members.is_empty() && unit == Unit::Request && !self.service.policy().holds_from_zero {
+            return self.pick_fallback(tried, limit);
+        }
         let member =
             preferred.or_else(|| self.choose(tried, limit)).ok_or_else(|| self.error(tried, limit))?;
         let would_overtake = limit.is_some() && position == Position::Last && self.service.queue.length() > 0;
@@ -67,7 +71,7 @@ impl Pool {
             return Err(PickError::Busy);
         }
         let is_asset = preferred.is_some() && matches!(preference, Preference::OtherVersion(_));
-        let guard = if is_asset { Some(member.begin_asset()) } else { member.begin(unit) };
+        let guard = if is_asset { Some(member.begin_despite_drain()) } else { member.begin(unit) };
         let Some(mut guard) = guard else { return Ok(None) };
         // An ejected replica gets its probe, and other requests only as the last resort.
         let needs_probe = unit == Unit::Request && preferred.is_none() && member.replica.outlier.is_ejected();
@@ -76,6 +80,22 @@ impl Pool {
         }
         // The permit comes last: dropping it locks the queue, which the caller may have locked.
         Ok(limit.is_none_or(|limit| guard.acquire_permit(limit)).then_some(guard))
+    }
+
+    fn pick_fallback(
+        &self,
+        tried: &TriedBackends,
+        limit: Option<NonZeroU32>,
+    ) -> Result<Option<BackendGuard>, PickError> {
+        let usable =
+            self.fallbacks.iter().filter(|member| !tried.contains(member.id) && !member.is_full(limit));
+        let member = usable.min_by_key(|member| member.active()).ok_or(PickError::NoBackend)?;
+        let mut guard = member.begin_despite_drain();
+        Ok(limit.is_none_or(|limit| guard.acquire_permit(limit)).then_some(guard))
+    }
+
+    pub(crate) fn members_and_fallbacks(&self) -> impl Iterator<Item = &Arc<PoolMember>> {
+        self.members.iter().chain(&self.fallbacks)
     }
 
     /// Returns the preferred backend, or `None` if any may be used.

@@ -53,7 +53,7 @@ impl Upstream {
         let previous = self.pool();
         let is_same_service = Arc::ptr_eq(&previous.service, &service);
         let mut previous_members: BTreeMap<&Backend, &Arc<PoolMember>> =
-            previous.members.iter().map(|member| (&member.backend, member)).collect();
+            previous.members_and_fallbacks().map(|member| (&member.backend, member)).collect();
         let member = |backend| {
             let kept = if is_same_service { previous_members.remove(&backend) } else { None };
             kept.cloned().unwrap_or_else(|| self.registry.register(backend, &service))
@@ -66,7 +66,7 @@ impl Upstream {
     pub fn apply_delta(&self, removed: &[Backend], added: &[Backend]) {
         let previous = self.pool();
         let is_removed = |member: &&Arc<PoolMember>| removed.contains(&member.backend);
-        let (removed, remaining): (Vec<_>, Vec<_>) = previous.members.iter().partition(is_removed);
+        let (removed, remaining): (Vec<_>, Vec<_>) = previous.members_and_fallbacks().partition(is_removed);
         let added = added.iter().map(|backend| self.registry.register(backend.clone(), &previous.service));
         let members = remaining.into_iter().cloned().chain(added).collect();
         self.install(previous.service.clone(), members, removed);
@@ -76,10 +76,12 @@ impl Upstream {
     fn install(
         &self,
         service: Arc<Service>,
-        members: Box<[Arc<PoolMember>]>,
+        mut members: Vec<Arc<PoolMember>>,
         removed: Vec<&Arc<PoolMember>>,
     ) {
-        let pool = Pool { versions: self.pool().versions.next(&members, &removed), service, members };
+        let fallbacks = members.extract_if(.., |member| member.backend.is_fallback).collect();
+        let versions = self.pool().versions.next(&members, &removed);
+        let pool = Pool { service, members: members.into(), fallbacks, versions };
         let previous = std::mem::replace(
             &mut *self.pool.write().unwrap_or_else(PoisonError::into_inner),
             Arc::new(pool),
@@ -193,6 +195,25 @@ mod tests {
         let upstream = Upstream::new(Arc::default());
         upstream.replace(None, backends(ports));
         upstream
+    }
+
+    #[test]
+    fn fallback_gets_only_requests_that_have_no_other_backend() {
+        let upstream = upstream(&[1, 2]);
+        let fallback = [Backend { is_fallback: true, ..backends(&[1]).remove(0) }];
+        let picked = |unit| {
+            let guard = upstream.pick(unit, Preference::Any, &TriedBackends::default()).ok()?;
+            Some(guard.backend().address.port())
+        };
+
+        upstream.apply_delta(&backends(&[1]), &fallback);
+        assert!((0..20).all(|_| picked(Unit::Request) == Some(2)));
+
+        upstream.apply_delta(&backends(&[2]), &[]);
+        assert_eq!([Unit::Request, Unit::Connection].map(picked), [Some(1), None]);
+
+        upstream.apply_delta(&fallback, &[]);
+        assert_eq!(picked(Unit::Request), None);
     }
 
     #[test]

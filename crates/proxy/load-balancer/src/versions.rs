@@ -26,6 +26,7 @@ impl Versions {
         let removed = removed.iter().map(|member| (Arc::clone(member), now + ASSET_GRACE_PERIOD));
         let draining = removed.chain(self.draining.iter().cloned()).filter(|(member, until)| {
             now < *until
+                && !member.backend.is_fallback
                 && Arc::ptr_eq(&member.service, &first.service)
                 && !versions.contains(&member.backend.version)
         });

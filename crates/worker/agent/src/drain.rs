@@ -173,6 +173,7 @@ mod tests {
             accepts_client_address: false,
             spec_version: task.spec_version,
             is_waiting: task.status.state == TaskState::Starting,
+            is_fallback: false,
         });
         let items =
             endpoints.map(AssignmentItem::Endpoint).chain(own_tasks().cloned().map(AssignmentItem::Task));

@@ -154,7 +154,8 @@ impl NetworkChange {
         overlay.peers.add(old.and_then(peer), new.and_then(peer));
         self.lost_tasks.extend(new.filter(|endpoint| endpoint.is_node_down).map(|endpoint| endpoint.task));
         let sides = [old, new].map(|side| side.filter(|it| !context.replaced.contains(&it.service)));
-        let [old, new] = sides.map(|side| side.filter(|it| it.serving || it.is_waiting && !network.ingress));
+        let [old, new] = sides
+            .map(|side| side.filter(|it| it.serving || it.is_fallback || it.is_waiting && !network.ingress));
         if network.ingress {
             if context.ingress() == Some(key) {
                 self.add_backends(context, old, new);
@@ -319,6 +320,7 @@ mod tests {
             accepts_client_address: node != 0,
             spec_version: model::SpecVersion(1),
             is_waiting: network == BACK && is_named,
+            is_fallback: network == INGRESS && is_named && !serving,
         })
     }
 

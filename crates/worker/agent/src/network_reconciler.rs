@@ -173,6 +173,7 @@ mod tests {
             accepts_client_address: false,
             spec_version: model::SpecVersion(1),
             is_waiting: false,
+            is_fallback: false,
         };
         let tasks = (2..2 + tasks).map(|task| AssignmentItem::Endpoint(endpoint(task)));
         let all_items =

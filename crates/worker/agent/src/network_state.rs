@@ -155,6 +155,8 @@ pub struct Backend {
     pub preserves_client_address: bool,
     /// The version of its task template; 0 if it is unknown, or if the port does not carry HTTP.
     pub spec_version: SpecVersion,
+    /// It gets only HTTP requests, and only while there is no other backend.
+    pub is_fallback: bool,
 }
 
 impl Backend {
@@ -170,6 +172,7 @@ impl Backend {
             task: endpoint.task,
             address: endpoint.address,
             port: 0,
+            is_fallback: endpoint.is_fallback,
             preserves_client_address: false,
             spec_version: endpoint.spec_version,
         }
@@ -366,6 +369,7 @@ impl ServiceEndpoint {
             accepts_client_address: _,
             spec_version,
             is_waiting,
+            is_fallback: _,
         } = endpoint;
         let (name, hostname) = (name.clone(), hostname.clone());
         Self {
@@ -385,7 +389,7 @@ type EndpointsByService<'e> = BTreeMap<ServiceId, Vec<&'e AssignedEndpoint>>;
 
 fn serving_by_service<'e>(endpoints: &[&'e AssignedEndpoint]) -> EndpointsByService<'e> {
     let mut serving = EndpointsByService::new();
-    for endpoint in endpoints.iter().filter(|endpoint| endpoint.serving) {
+    for endpoint in endpoints.iter().filter(|endpoint| endpoint.serving || endpoint.is_fallback) {
         serving.entry(endpoint.service).or_default().push(endpoint);
     }
     serving
@@ -488,6 +492,7 @@ mod tests {
             accepts_client_address: false,
             spec_version: SpecVersion(1),
             is_waiting: false,
+            is_fallback: false,
         })
     }
 

@@ -82,6 +82,7 @@ mod tests {
                 accepts_client_address: false,
                 spec_version: task.spec_version,
                 is_waiting: true,
+                is_fallback: false,
             });
             let key = endpoint.key();
             let items = [endpoint, AssignmentItem::Task(task.into())].map(|item| (item.key(), item));

@@ -9,18 +9,44 @@ use std::time::Duration;
 use agent::DrainScope;
 use network::Activity;
 
-/// The connections that have been idle during a drain.
+/// The time for which the last replica looks for a moment without requests, once the earlier ones have ended. Proxies
+/// send it new ones until it stops.
+const LATER_REQUESTS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The inode of a socket that the program has not accepted yet.
+const UNACCEPTED: u64 = 0;
+
+/// What a drain has observed.
 #[derive(Debug, Default)]
-pub(crate) struct DrainProgress(BTreeSet<u64>);
+pub(crate) struct DrainProgress {
+    /// The connections from before the drain.
+    earlier: BTreeSet<u64>,
+    has_accepted_earlier: bool,
+    /// The last time at which one of them was awaited.
+    awaited_at: Duration,
+    /// The connections that have been idle.
+    idle: BTreeSet<u64>,
+}
 
 impl DrainProgress {
     /// Records an observation at the time `elapsed` of the drain. Returns `true` if no connection is awaited.
     pub fn is_drained(&mut self, scope: &DrainScope, elapsed: Duration, activity: Activity) -> bool {
-        let DrainScope::Active { request_deadline: Some(deadline), .. } = scope else {
+        let DrainScope::Active { request_deadline, .. } = scope else {
             return activity.busy.is_empty();
         };
-        self.0.extend(activity.idle);
-        activity.busy.iter().all(|socket| elapsed >= *deadline && self.0.contains(socket))
+        if !self.has_accepted_earlier {
+            self.earlier.extend(activity.busy.iter().chain(&activity.idle));
+            self.has_accepted_earlier = !activity.busy.contains(&UNACCEPTED);
+        }
+        self.idle.extend(activity.idle);
+        let mut awaited = activity.busy;
+        if request_deadline.is_some_and(|deadline| elapsed >= deadline) {
+            awaited.retain(|socket| !self.idle.contains(socket));
+        }
+        // A closed socket with unsent data has no inode either.
+        if awaited.iter().any(|socket| *socket == UNACCEPTED || self.earlier.contains(socket)) {
+            self.awaited_at = elapsed;
+        }
+        awaited.is_empty() || elapsed >= self.awaited_at + LATER_REQUESTS_TIMEOUT
     }
 }
 
@@ -35,6 +61,7 @@ mod tests {
             ("pool under load", ["x.x.x.", ".x.x.x"], Some(2), Some(2)),
             ("without a deadline", ["x.x.x.", ".x.x.x"], None, None),
             ("idle moment", ["x.xxxx", "..xxxx"], Some(2), Some(1)),
+            ("requests after the start", ["xxx   ", " xxxxx"], None, Some(3)),
             ("stream beside a pool", ["xxxxx.", ".x.x.x"], Some(2), Some(5)),
         ] {
             let scope = DrainScope::Active {

@@ -125,6 +125,7 @@ fn backend(backend: &agent::Backend) -> Backend {
         task: backend.task.to_string(),
         preserves_client_address,
         version: backend.spec_version.0,
+        is_fallback: backend.is_fallback,
     }
 }
 

@@ -241,6 +241,7 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             accepts_client_address,
             spec_version,
             is_waiting,
+            is_fallback,
         } = endpoint;
         Self {
             network: Some((*network).into()),
@@ -255,6 +256,7 @@ impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
             accepts_client_address: *accepts_client_address,
             spec_version: spec_version.0,
             is_waiting: *is_waiting,
+            is_fallback: *is_fallback,
         }
     }
 }
@@ -276,6 +278,7 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             accepts_client_address,
             spec_version,
             is_waiting,
+            is_fallback,
         } = endpoint;
         Ok(Self {
             network: convert_required(network, "network")?,
@@ -290,6 +293,7 @@ impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
             accepts_client_address,
             spec_version: model::SpecVersion(spec_version),
             is_waiting,
+            is_fallback,
         })
     }
 }

@@ -5,11 +5,11 @@ use crate::assignment::{self, AssignmentItem};
 
 pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
     let ids = (network_id(), task_id(), service_id(), node_id());
-    let endpoint = (ids, address(), any::<[bool; 4]>(), text(), text()).prop_map(
+    let endpoint = (ids, address(), any::<[bool; 5]>(), text(), text()).prop_map(
         |(
             (network, task, service, node),
             address,
-            [serving, is_node_down, accepts_client_address, is_waiting],
+            [serving, is_node_down, accepts_client_address, is_waiting, is_fallback],
             name,
             hostname,
         )| assignment::AssignedEndpoint {
@@ -25,6 +25,7 @@ pub(crate) fn item() -> impl Strategy<Value = AssignmentItem> {
             accepts_client_address,
             spec_version: model::SpecVersion(u32::from(serving)),
             is_waiting,
+            is_fallback,
         },
     );
     let service = (

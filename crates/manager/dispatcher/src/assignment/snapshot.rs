@@ -2,10 +2,11 @@
 
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::{
-    EndpointMode, EndpointPhase, NetworkId, Node, NodeId, Protocol, PublishMode, ServiceId, Task, TaskState,
-    TaskTemplate,
+    EndpointMode, EndpointPhase, NetworkId, Node, NodeId, Protocol, PublishMode, ServiceId, StopCause, Task,
+    TaskState, TaskTemplate,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::View;
@@ -78,7 +79,7 @@ impl Snapshot {
             (Topic::Network(_), ItemKey::Endpoint(network, task)) => self.endpoint(network, view.task(task)?),
             (Topic::Network(_), ItemKey::Service(network, service)) => self.service(network, service),
             (Topic::Proxy { has_host_ips }, ItemKey::Port(published, protocol)) => {
-                let services = view.services_using_port(published);
+                let services = oldest_first(view.services_using_port(published));
                 services.into_iter().find_map(|service| {
                     let mut ports =
                         ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted());
@@ -192,6 +193,7 @@ impl Snapshot {
             node: host,
             serving,
             is_waiting: is_node_live && is_starting && has_names,
+            is_fallback: is_node_live && on.spec.ingress && status.is_fallback,
             name: spec.map(|spec| container_name(task, &spec.service_name)).unwrap_or_default(),
             hostname: spec.map(|spec| self.hostname(task, spec, host)).unwrap_or_default(),
             is_node_down: !is_node_live,
@@ -233,7 +235,7 @@ impl Snapshot {
     fn ports(&self, has_host_ips: bool) -> &Ports {
         self.ports[usize::from(has_host_ips)].get_or_init(|| {
             let mut ports = BTreeMap::new();
-            for service in self.view.services_with_ports() {
+            for service in oldest_first(self.view.services_with_ports()) {
                 // Other nodes would open a restricted port on all addresses.
                 for port in ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted()) {
                     ports
@@ -251,6 +253,7 @@ impl Snapshot {
 pub(super) struct EndpointStatus {
     is_running: bool,
     phase: EndpointPhase,
+    is_fallback: bool,
 }
 
 impl EndpointStatus {
@@ -259,7 +262,13 @@ impl EndpointStatus {
         let phase = task.endpoint_phase();
         let has_endpoints =
             phase != EndpointPhase::Gone || is_assigned(task) && mutant::is_active("endpoint-of-ended-task");
-        has_endpoints.then(|| Self { is_running: task.status.state == TaskState::Running, phase })
+        let is_replaced = task.desired_state == TaskState::Shutdown && task.is_stopped_for(StopCause::User);
+        let is_fallback = is_replaced && task.is_ready() && !task.is_job;
+        has_endpoints.then(|| Self {
+            is_running: task.status.state == TaskState::Running,
+            phase,
+            is_fallback,
+        })
     }
 }
 
@@ -289,6 +298,12 @@ fn find_network(view: &View, target: &str) -> Option<NetworkId> {
 
 pub(super) fn ingress_ports(service: &model::Service) -> impl Iterator<Item = &model::PortSpec> {
     service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress)
+}
+
+/// A service keeps a port that it shares with its [successor](View::replaced_service), until it is removed.
+fn oldest_first(mut services: Vec<&Arc<model::Service>>) -> Vec<&Arc<model::Service>> {
+    services.sort_by_key(|service| service.meta.created_at);
+    services
 }
 
 fn assigned_port(service: &model::Service, port: &model::PortSpec) -> AssignedPort {

@@ -90,6 +90,28 @@ fn errors_count_for_their_version_despite_ejection_and_retries() {
 }
 
 #[test]
+fn refused_request_counts_once_for_its_version() {
+    let service = Service::start(Http, Policy::default(), &[]);
+    update(&service, Policy::default(), &[(2, refusing())]);
+
+    get(service.port, "/");
+
+    assert_eq!(Vec::from_iter(responses(&service.ingress, &[]).iter().map(|version| version.errors)), [2]);
+}
+
+#[test]
+fn fallback_serves_requests_that_count_for_no_version() {
+    let service = Service::start(Http, Policy::default(), &[]);
+    let mut table = table(service.port, Http, Policy::default(), &[]);
+    let fallback = Backend { is_fallback: true, version: 1, ..Backend::new(named("old"), "old") };
+    table.ports.get_mut(&service.port).unwrap().tcp.as_mut().unwrap().backends = vec![fallback];
+    assert!(service.ingress.apply(table).is_empty());
+
+    assert_eq!(get(service.port, "/"), ["old", "old"]);
+    assert_eq!(responses(&service.ingress, &[]), []);
+}
+
+#[test]
 fn version_with_enough_samples_is_ejected() {
     let service = start(Policy::default(), named("old"), web(|_| Some(ERROR.into())));
     let mut client = Client::new(service.port);

@@ -62,6 +62,7 @@ fn item(kind: u16, service: u16, slot: u16, flags: [bool; 3]) -> AssignmentItem 
             is_node_down: false,
             accepts_client_address: false,
             is_waiting: flags[2],
+            is_fallback: false,
             spec_version: model::SpecVersion(1),
         }),
         3 | 4 => AssignmentItem::Service(AssignedService {
