@@ -4,7 +4,7 @@
 
 use super::model::{Model, Violation};
 use super::project::Storage;
-use super::step::{Defect, Edit, Step};
+use super::step::Step;
 use super::visitors::Store;
 
 pub struct KnownDefect {
@@ -28,33 +28,10 @@ const KNOWN_DEFECTS: &[KnownDefect] = &[
         },
     },
     KnownDefect {
-        description: "a renamed web service is removed before its successor serves",
-        matches: |_, step, violation| {
-            step.edits().contains(&Edit::RenameWeb) && matches!(violation, Violation::LostRequests { .. })
-        },
-    },
-    KnownDefect {
         description: "a deployment lowers the number of replicas at once, although it then fails",
         matches: |model, step, violation| {
             let Violation::MissingReplicas { serving, .. } = *violation else { return false };
             matches!(step, Step::BadRelease(..)) && model.project.replicas == Some(serving)
-        },
-    },
-    KnownDefect {
-        description: "a release is not judged by the requests of a published port or of another service's route",
-        matches: |model, step, violation| {
-            let (Step::BadRelease(defect, _), Violation::BadReleaseSucceeded) = (step, violation) else {
-                return false;
-            };
-            let project = model.project;
-            match defect {
-                Defect::Answers500 => project.has_proxy || !project.has_route,
-                Defect::ListensOnLoopback | Defect::DoesNotListen => project.has_proxy,
-                Defect::ExitsAtOnce
-                | Defect::ExitsDuringRollout
-                | Defect::FitsNoNode
-                | Defect::MigrationFails => false,
-            }
         },
     },
     KnownDefect {

@@ -126,7 +126,10 @@ impl Model {
         let is_single = self.replicas.min(self.project.replicas.unwrap_or(self.replicas)) == 1;
         let is_impossible = (defect == Defect::ExitsDuringRollout && is_single)
             || (defect == Defect::MigrationFails && !self.project.has_migration);
-        (!is_impossible).then_some(bad)
+        // A published port carries any protocol, so no orchestrator reads a status in it. A health check does.
+        let is_invisible =
+            defect == Defect::Answers500 && !self.project.has_route && !self.project.has_health_check;
+        (!is_impossible && !is_invisible).then_some(bad)
     }
 
     fn edit(&mut self, edit: Edit) -> Option<()> {

@@ -39,6 +39,18 @@ pub struct Release {
     pub edits: BTreeSet<(String, SpecPart)>,
 }
 
+impl Release {
+    /// Returns the removals at the end of a deployment. Their services serve until all others have succeeded.
+    pub fn final_removals(&self) -> &[ReleaseStep] {
+        let last_write = self.steps.iter().rposition(|step| step.operation != ReleaseOperation::Remove);
+        let has_written = self.services.iter().any(|result| result.action != StepAction::Remove);
+        if self.kind != ReleaseKind::Deploy || last_write.is_none() && !has_written {
+            return &[];
+        }
+        &self.steps[last_write.map_or(0, |index| index + 1)..]
+    }
+}
+
 /// The origin of a release. `to` is the restored revision of the stack.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReleaseKind {

@@ -88,9 +88,7 @@ impl RequestCheck {
 impl Service {
     /// Lets the update to the requested spec proceed whatever its verdict.
     pub fn skip_request_check(&mut self) {
-        if self.requested_spec().has_proxied_requests() {
-            self.request_check.skipped_version = Some(self.requested_version());
-        }
+        self.request_check.skipped_version = Some(self.requested_version());
     }
 
     /// Returns `true` while an update that is no rollback replaces tasks.

@@ -137,6 +137,27 @@ impl ServiceSpec {
             || self.endpoint.ingress_ports().any(|port| port.protocol == Protocol::Tcp)
     }
 
+    /// Returns `true` if both have a route for the same requests, or the same port in ingress mode.
+    pub fn shares_entry_point(&self, other: &Self) -> bool {
+        let other_routes = other.routes();
+        let has_route = |route| other_routes.iter().any(|other| other.conflict_with(route).is_some());
+        let has_port = |port: &crate::PortSpec| {
+            let mut others = other.endpoint.ingress_ports();
+            port.published != 0
+                && others.any(|other| (other.published, other.protocol) == (port.published, port.protocol))
+        };
+        self.routes().iter().any(has_route) || self.endpoint.ingress_ports().any(has_port)
+    }
+
+    /// Returns `true` if the service of this name is a direct dependency.
+    pub fn depends_on(&self, name: &str) -> bool {
+        self.labels
+            .extensions()
+            .dependencies
+            .iter()
+            .any(|dependency| dependency.service.eq_ignore_ascii_case(name))
+    }
+
     /// Returns the desired load of each replica in the units of the signals: the targets of the user, or else a default
     /// if the service has one.
     pub fn load_targets(&self) -> Result<BTreeMap<LoadSignal, f64>, Invalid> {

@@ -33,6 +33,7 @@ mod priority;
 mod reference_index;
 mod referential_integrity;
 mod releases;
+mod replaced_services;
 mod revisions;
 mod secrets;
 mod service_index;

@@ -23,6 +23,8 @@ pub(crate) struct PortTable {
     of_daemons: BTreeSet<(Protocol, u16)>,
     /// The ports from which nodes pull. A service that got one by chance would supply the images of others.
     of_registries: BTreeSet<u16>,
+    /// The owners that share their ports with their successors.
+    replaced: BTreeSet<ServiceId>,
 }
 
 #[derive(Debug)]
@@ -45,7 +47,10 @@ impl PortTable {
             ranges.flat_map(|range| view.services_with_ports_in(range)).map(|it| (it.id, it)).collect();
         let registries = view.registry_ports().map(|port| (Protocol::Tcp, port));
         let of_daemons = view.reserved_ports().into_keys().chain(registries).collect();
-        let mut ports = Self { owners: BTreeMap::new(), of_daemons, of_registries: registry_ports(view) };
+        let replaced =
+            owners.values().filter(|owner| view.is_being_replaced(owner)).map(|owner| owner.id).collect();
+        let mut ports =
+            Self { owners: BTreeMap::new(), of_daemons, of_registries: registry_ports(view), replaced };
         for service in owners.into_values() {
             ports.hold(service, &service.endpoint.ports);
         }
@@ -58,7 +63,9 @@ impl PortTable {
     pub(crate) fn choose(&self, service: &Service) -> Result<Vec<PublishedPort>, WaitReason> {
         let mut ports: Vec<PublishedPort> = service.spec.endpoint.ports.clone();
         for port in ports.iter().filter(|port| is_ingress(port) && port.published != 0) {
-            self.check_free(service.id, port)?;
+            if !has_ingress_port(service, port) {
+                self.check_free(service.id, port)?;
+            }
         }
         let mut before = service.endpoint.ports.clone();
         for at in 0..ports.len() {
@@ -106,7 +113,9 @@ impl PortTable {
 
     fn check_free(&self, service: ServiceId, port: &PortSpec) -> Result<(), PortConflict> {
         match self.owners.get(&(port.protocol, port.published)) {
-            Some(owner) if owner.service != service => Err(conflict_with(port, &owner.name, owner.service)),
+            Some(owner) if owner.service != service && !self.replaced.contains(&owner.service) => {
+                Err(conflict_with(port, &owner.name, owner.service))
+            }
             Some(_) | None => Ok(()),
         }
     }
@@ -126,6 +135,10 @@ pub fn check_ports(
     own_service: Option<ServiceId>,
 ) -> Result<(), PortConflict> {
     for port in ports.iter().filter(|port| port.published != 0) {
+        // After a failed release, a service and its successor both have the port, and have to remain editable.
+        if own_service.and_then(|id| view.service(id)).is_some_and(|own| has_ingress_port(own, port)) {
+            continue;
+        }
         let users = view.services_using_port(port.published).into_iter();
         for other in users.filter(|service| Some(service.id) != own_service) {
             let mut published =
@@ -149,6 +162,10 @@ fn conflicts(existing: &PortSpec, requested: &PortSpec) -> bool {
 /// Describes a port that a service has, in Swarm's words.
 fn conflict_with(port: &PortSpec, name: &str, service: ServiceId) -> PortConflict {
     PortConflict { port: port.published, mode: port.mode, name: name.to_owned(), service }
+}
+
+fn has_ingress_port(service: &Service, port: &PortSpec) -> bool {
+    is_ingress(port) && service.endpoint.ports.iter().any(|own| is_ingress(own) && conflicts(own, port))
 }
 
 fn is_ingress(port: &PortSpec) -> bool {

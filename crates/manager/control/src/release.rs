@@ -10,6 +10,7 @@ mod order;
 mod outcome;
 mod progress;
 mod queue;
+mod replacement;
 mod request;
 mod restriction;
 mod step;

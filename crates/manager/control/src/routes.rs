@@ -132,7 +132,8 @@ fn check_conflicts(by_host: &BTreeMap<&Host, Vec<&Route>>, other: &ServiceSpec) 
 pub(crate) fn describe_conflict(route: &Route, existing: &Route, name: &str) -> Option<String> {
     Some(match route.conflict_with(existing)? {
         Conflict::SameUrl => format!(
-            "route {route} is already in use by service '{name}': to split its requests, give both the option weight"
+            "route {route} is already in use by service '{name}': to replace a service of the same stack, deploy with \
+             --prune; to split its requests, give both the option weight"
         ),
         Conflict::Passthrough => format!(
             "route {route} conflicts with {existing} of service '{name}': TLS of a host is either terminated or \

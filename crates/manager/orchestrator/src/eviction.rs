@@ -46,9 +46,10 @@ pub(crate) fn find_evictions(
     let constraints = placement.map(|placement| placement.constraints.as_slice()).unwrap_or_default();
     // `control` refuses constraints that do not parse.
     let constraints: Vec<Constraint> = constraints.iter().filter_map(|text| text.parse().ok()).collect();
+    let has_constraints = !constraints.is_empty() && !rollout::is_placement_suspended(service);
     let is_misplaced = |task: &Task| {
         // Tasks of another version are replaced by the update.
-        let is_current = !constraints.is_empty() && task.spec_version == service.spec_version;
+        let is_current = has_constraints && task.spec_version == service.spec_version;
         let node = task.node.and_then(|node| view.node(node)).filter(|_| is_current);
         node.filter(|node| node.spec.availability == Availability::Active)
             .is_some_and(|node| !constraints.iter().all(|constraint| constraint.matches(node)))

@@ -29,7 +29,7 @@ pub(crate) fn plan(
     }
     unresponsive::plan(&mut service_plan);
     let mut selector = NodeSelector::new(service_plan.view(), &service_plan.service);
-    if rollout::must_wait(&mut service_plan) {
+    if rollout::must_wait(&mut service_plan) || rollout::is_placement_suspended(&service_plan.service) {
         selector.retained = nodes_matching_their_tasks(&service_plan);
     }
     exclude_nodes(&mut service_plan, &selector, excess_tasks);
@@ -79,7 +79,7 @@ fn nodes_matching_their_tasks(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<No
 /// Selects the nodes of a global service.
 struct NodeSelector {
     constraints: Vec<Constraint>,
-    /// The nodes to which the constraints do not apply yet, since the update waits for its image.
+    /// The nodes to which the constraints do not apply yet, since the update waits for its image or is paused.
     retained: BTreeSet<NodeId>,
     /// The start of a job, which only runs on nodes that existed at that time, as in Swarm.
     started_at: Option<Timestamp>,

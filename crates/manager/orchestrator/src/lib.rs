@@ -60,7 +60,7 @@ pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_unfinished_update,
-    needs_verdict, rollback_config, running_since,
+    http_frontends, needs_verdict, rollback_config, running_since,
 };
 use crate::scope::Scope;
 

@@ -39,9 +39,9 @@ pub(crate) fn expected_ports(
     service: &Service,
     is_replacement: bool,
 ) -> Option<Arc<ExpectedPorts>> {
-    let targets = service.spec.target_ports();
-    let served =
-        served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)).union(&before_update(view, service));
+    let served_before = before_update(view, service);
+    let targets = service.spec.target_ports().union(&served_before);
+    let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)).union(&served_before);
     let required = if is_held(service, &served) { targets.clone() } else { served };
     let common = match is_replacement && has_standby(view, service.id) {
         true => PortSet::default(),
@@ -64,10 +64,15 @@ pub(crate) fn lacks_target_port(spec: &ServiceSpec, slot: &Slot, task: &Task) ->
 }
 
 /// Returns `true` if a route leads to one of the ports that a task lacks, or if one is published and the task has no other
-/// published port. Files often keep publishing a port that the program has dropped.
+/// published port. Files often keep publishing a port that the program has dropped. A service behind a frontend may move
+/// to any other port, but has to open one.
 fn is_unreachable(spec: &ServiceSpec, task: &Task, missing: &PortSet) -> bool {
     let published = spec.published_targets();
+    let lacks_target = task.expected_ports.as_ref().is_some_and(|ports| missing.intersects(&ports.targets));
+    let has_no_port =
+        task.status.listeners.as_ref().is_some_and(|listeners| without_ephemeral(&listeners.open).is_empty());
     missing.intersects(&spec.routed_targets())
+        || lacks_target && has_no_port && published.is_empty()
         || missing.intersects(&published) && !has_listened(task, &published)
 }
 
@@ -222,9 +227,13 @@ fn common_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     match open.as_slice() {
         _ if mutant::is_active("undeclared-ports-ignored") => PortSet::default(),
         [] => PortSet::default(),
-        [only] => only.iter().filter(|port| *port == GRPC_PORT || !EPHEMERAL_PORTS.contains(port)).collect(),
+        [only] => without_ephemeral(only),
         [first, others @ ..] => {
             others.iter().fold(PortSet::clone(first), |common, open| common.intersection(open))
         }
     }
+}
+
+pub(crate) fn without_ephemeral(ports: &PortSet) -> PortSet {
+    ports.iter().filter(|port| *port == GRPC_PORT || !EPHEMERAL_PORTS.contains(port)).collect()
 }

@@ -25,7 +25,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     }
 }
 
-/// Stops the attempts of a paused or unproven update in slots whose old task has ended, so that the old version is restarted. With
+/// Stops the attempts of a paused or unproven update in slots whose old task has ended or has to move, so that the old version is restarted. With
 /// both versions restarting in one slot, neither would have a restart delay.
 fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let state = service_plan.service.update_status.as_ref().map(|status| status.state);
@@ -35,9 +35,11 @@ fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let (view, version) = (service_plan.view(), service_plan.service.spec_version);
     let slots = service_plan.slots.iter().map(|(_, slot)| slot).filter(|slot| {
         let mut old = slot.desired_tasks().filter(|task| task.spec_version != version);
+        let lacks_place =
+            state == Some(UpdateState::Paused) && slot.desired_tasks().any(|task| task.is_unschedulable());
         // A version that keeps crashing must not interrupt the update that fixes it.
         old.any(|task| {
-            needs_replacement(view, task)
+            (needs_replacement(view, task) || lacks_place && service_plan.evictions.contains_key(&task.id))
                 && !(service_plan.service.is_updating() && task.has_ended_by_itself())
                 && can_restart(view, slot, task)
         })

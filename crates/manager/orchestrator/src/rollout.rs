@@ -32,13 +32,13 @@ pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 pub(crate) use image::{lacks_image_for, must_wait};
 use overlap::Overlap;
 pub(crate) use overlap::Replacement;
-pub(crate) use placement::services_awaiting_placement;
+pub(crate) use placement::{is_placement_suspended, services_awaiting_placement};
 use progress::UpdateProgress;
 pub use progress::running_since;
 pub(crate) use progress::{monitor, monitor_end};
 pub(crate) use stuck_drain::is_left_to_update;
-pub(crate) use verdict::has_request_check;
-pub use verdict::{enforces_verdict, needs_verdict};
+pub use verdict::{enforces_verdict, http_frontends, needs_verdict};
+pub(crate) use verdict::{frontends, has_request_check, is_check_enabled};
 pub use version::has_unfinished_update;
 pub(crate) use version::is_version_unproven;
 
@@ -248,16 +248,18 @@ fn is_in_progress(service_plan: &mut ServicePlan<'_, '_>) -> bool {
 }
 
 /// Starts an update that has no task to replace, so that the first tasks of its version are monitored. Call it before
-/// these are created.
+/// these are created. The first start of a service that replaces another is such an update too.
 pub(crate) fn start_from_zero(service_plan: &mut ServicePlan<'_, '_>) {
     let Service { id, spec_version, revisions, update_status, .. } = &*service_plan.service;
     let is_history = |task: &Arc<Task>| {
         task.spec_version != *spec_version
             && (task.desired_state.is_stop() || task.status.state.is_terminal())
     };
+    let has_earlier_version =
+        revisions.previous.as_ref().is_some_and(|previous| previous.version != *spec_version);
     if update_status.is_none()
-        && revisions.previous.as_ref().is_some_and(|previous| previous.version != *spec_version)
         && service_plan.view().tasks_of_service(*id).all(is_history)
+        && (has_earlier_version || service_plan.view().replaced_service(&service_plan.service).is_some())
     {
         start(service_plan);
     }
@@ -297,9 +299,11 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
     let protected = service_plan.protected_version();
     let awaiting_placement = placement::tasks_still_awaiting_placement(service_plan);
     for (_, slot) in service_plan.slots.iter() {
-        // A slot that moves with the protected version keeps that one.
-        let newest = slot.desired_tasks().next().map(|task| task.spec_version);
-        let version = protected.filter(|it| Some(*it) == newest).unwrap_or(service_plan.service.spec_version);
+        // A slot that moves with the protected version, or with its only one, keeps that one.
+        let Some(newest) = slot.desired_tasks().next().map(|task| task.spec_version) else { continue };
+        let is_kept =
+            protected == Some(newest) || slot.desired_tasks().all(|task| task.spec_version == newest);
+        let version = if is_kept { newest } else { service_plan.service.spec_version };
         let is_current = |task: &&Arc<Task>| {
             task.spec_version == version && !service_plan.evictions.contains_key(&task.id)
         };

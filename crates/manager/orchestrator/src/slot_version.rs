@@ -110,8 +110,12 @@ impl ServicePlan<'_, '_> {
         let earlier = match self.service.update_status.as_ref().map(|status| status.state) {
             Some(state) if state.is_paused() => {
                 let moving = desired().filter(|task| graceful_drain::starts_first(self.view(), task));
+                let was_placed = || {
+                    let mut tasks = self.view().tasks_of_service(self.service.id);
+                    tasks.any(|task| task.spec_version == current && task.status.state >= TaskState::Assigned)
+                };
                 let needs_serving = rollout::keeps_old_version(&self.service) && desired().next().is_none()
-                    || self.service.spec.replicas().is_some() && attempt.is_none()
+                    || attempt.is_none() && (self.service.spec.replicas().is_some() || !was_placed())
                     || attempt.is_some_and(|task| {
                         task.status.state < TaskState::Assigned && task.desired_state.is_stop()
                     });

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{Timestamp, VerdictState};
+use model::{RequestCounts, Timestamp, VerdictState};
 
 /// The logarithm of the likelihood ratio that proves more errors: about 5,000 to 1.
 const THRESHOLD: f64 = 8.5;
@@ -93,6 +93,24 @@ impl Samples {
         (last_errors < CONSECUTIVE_ERRORS / 2 && error_rate(latest) <= tolerated_rate).then_some(false)
     }
 
+    /// Compares the new responses with the error rate before an update. Returns `None` if they have more errors, but that is
+    /// not proven, or the errors have ended.
+    pub fn compare_with_counts(&self, before: RequestCounts) -> Option<VerdictState> {
+        let (_, new) = self.without_repetitions(self.old.iter().chain(&self.new));
+        let tolerated_rate = tolerated((before.errors as f64 + 0.5) / (before.requests as f64 + 1.0));
+        if before.requests < BASELINE_MIN as u64 || new.is_empty() {
+            return Some(VerdictState::TooLittleEvidence);
+        }
+        if error_rate(&new) <= tolerated_rate {
+            let has_passed = new.len() - error_count(&new) >= SUCCESSES_MIN;
+            return Some(if has_passed { VerdictState::Passed } else { VerdictState::TooLittleEvidence });
+        }
+        let trial = |sample: &Sample| Trial { is_error: sample.is_error, tolerated_rate, position: 0 };
+        let trials: Vec<Trial> = new.iter().map(trial).collect();
+        let is_lasting = error_rate(last(&new, CONSECUTIVE_ERRORS)) > tolerated_rate;
+        (is_lasting && proof_length(&trials, THRESHOLD).is_some()).then_some(VerdictState::Worse)
+    }
+
     /// Keeps one error per version of each source that has no success among `known`: such a client may repeat a request
     /// that has never worked.
     fn without_repetitions<'a>(&self, known: impl Iterator<Item = &'a Sample>) -> (Vec<Sample>, Vec<Sample>) {
@@ -176,7 +194,7 @@ fn error_rate(samples: &[Sample]) -> f64 {
     error_count(samples) as f64 / samples.len().max(1) as f64
 }
 
-fn error_count(samples: &[Sample]) -> usize {
+pub(crate) fn error_count(samples: &[Sample]) -> usize {
     samples.iter().filter(|sample| sample.is_error).count()
 }
 
@@ -184,7 +202,7 @@ fn recent(samples: &[Sample], count: usize, now: Timestamp) -> &[Sample] {
     last(&samples[samples.partition_point(|it| it.at.plus(RECENT_AGE) < now)..], count)
 }
 
-fn last(samples: &[Sample], count: usize) -> &[Sample] {
+pub(crate) fn last(samples: &[Sample], count: usize) -> &[Sample] {
     &samples[samples.len().saturating_sub(count)..]
 }
 

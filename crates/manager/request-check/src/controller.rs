@@ -83,7 +83,25 @@ impl Controller<'_> {
         let nodes: Vec<_> =
             view.nodes().filter(|node| node.status.state != NodeState::Down).map(|node| node.id).collect();
         self.poll_count += 1;
-        let probing = ResponseQuery { services: observed.iter().map(query).collect() };
+        let mut probing = ResponseQuery { services: observed.iter().map(query).collect() };
+        for (service, _) in observed {
+            for other in
+                orchestrator::http_frontends(view, service).into_iter().chain(view.replaced_service(service))
+            {
+                // One that is observed itself is asked for its current version already.
+                let query = ServiceResponseQuery { versions: vec![other.spec_version.0], probes: Vec::new() };
+                probing.services.entry(other.id.to_string()).or_insert(query);
+            }
+            if let Some(replaced) = view.replaced_service(service)
+                && service.is_updating()
+            {
+                let probes = &service.spec.labels.extensions().update_probes;
+                probing
+                    .services
+                    .entry(replaced.id.to_string())
+                    .and_modify(|query| query.probes.clone_from(probes));
+            }
+        }
         let mut plain = probing.clone();
         plain.services.values_mut().for_each(|service| service.probes.clear());
         let (proposer, client, mut calls) = (self.proposer, self.client, Vec::new());

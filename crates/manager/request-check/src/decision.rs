@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use model::{Service, TaskState, Timestamp, Verdict, VerdictState};
+use model::{Service, StopCause, TaskState, Timestamp, Verdict, VerdictState};
 use store::View;
 
 use crate::evidence::{Evidence, Reports};
+use crate::frontend;
 
-/// The time after an update in which errors are reported with its revision.
+/// The time after an update in which a verdict with too little evidence may get more.
 const OBSERVATION_TIME: Duration = Duration::from_secs(30 * 60);
 /// The probes of each path that the old version gets before an update replaces tasks, and the new one before its result.
 const PROBES_MIN: usize = 10;
@@ -15,6 +16,10 @@ const PROBES_MIN: usize = 10;
 const PROBES_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for those of the old version.
 const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for which a task may refuse connections to a port that no earlier version has served.
+const NEW_PORT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time after that for which errors are collected.
+const TIME_AFTER_GAP: Duration = Duration::from_secs(5);
 
 /// Returns the verdict that needs evidence: a stored one, or a new one for an update that has started.
 pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option<Verdict> {
@@ -34,11 +39,50 @@ pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option
     }
     stored.filter(|verdict| {
         let end = service.current_verdict().and(status).and_then(|status| status.completed_at);
-        verdict.state.is_pending()
-            || verdict.state == VerdictState::Worse
-            || verdict.is_failing
-            || now < end.unwrap_or(verdict.started_at).plus(OBSERVATION_TIME)
+        let end = end.unwrap_or(verdict.started_at);
+        if !service.spec.has_proxied_requests() {
+            return verdict.state.is_pending() || verdict.is_failing;
+        }
+        verdict.is_failing
+            || match verdict.state {
+                VerdictState::Collecting | VerdictState::Due | VerdictState::Worse => true,
+                VerdictState::TooLittleEvidence => {
+                    now < end.plus(OBSERVATION_TIME) && !has_moved_task(view, service, end)
+                }
+                // Later errors have other causes, and nodes report them.
+                VerdictState::Passed => false,
+            }
     })
+}
+
+/// Returns `true` if the cluster has stopped a task of the stack after this time, as for a drain.
+fn has_moved_task(view: &View, service: &Service, since: Timestamp) -> bool {
+    let stack = service.spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
+    let mut tasks = stack.flat_map(|other| view.tasks_of_service(other.id));
+    tasks.any(|task| {
+        task.is_stopped_for(StopCause::Cluster) && !task.has_ended_by_itself() && task.meta.updated_at > since
+    })
+}
+
+/// Returns the end of the planned gap of new tasks that get requests before they listen, as after a change of the port.
+fn gap_end(view: &View, service: &Service) -> Option<Timestamp> {
+    let tasks = view
+        .tasks_of_service(service.id)
+        .filter(|task| task.spec_version == service.spec_version && task.is_live());
+    let ends = tasks.filter_map(|task| {
+        let (ports, listeners) = (task.expected_ports.as_ref()?, task.status.listeners.as_ref()?);
+        if ports.required.intersects(&ports.targets) {
+            return None;
+        }
+        let deadline = orchestrator::running_since(task).plus(NEW_PORT_TIMEOUT);
+        // The report of the open port is normally the last write of the task.
+        Some(if listeners.open.intersects(&ports.targets) {
+            task.meta.updated_at.min(deadline)
+        } else {
+            deadline
+        })
+    });
+    ends.max()
 }
 
 /// Returns the verdict to store, if it differs in more than its counts. The reports have to be later than the view.
@@ -49,13 +93,20 @@ pub(crate) fn decide(
     reports: &Reports,
     now: Timestamp,
 ) -> Option<Verdict> {
-    let evidence = Evidence::merge(reports, service.id, &verdict);
+    if !service.spec.has_proxied_requests() && verdict.state.is_pending() {
+        return frontend::decide(view, service, verdict, reports, now);
+    }
+    let mut evidence = Evidence::merge(reports, view, service, &verdict);
     if !service.request_check.verdicts.contains(&verdict) {
         let needed = PROBES_MIN * service.spec.labels.extensions().update_probes.len();
         let answered = evidence.probes.old.iter().filter(|probe| probe.at >= verdict.started_at).count();
         let is_ready = answered >= needed || now >= verdict.started_at.plus(BASELINE_TIMEOUT);
         return is_ready.then_some(verdict);
     }
+    let gap_end = gap_end(view, service).unwrap_or_default();
+    let is_refusing =
+        now < gap_end.plus(TIME_AFTER_GAP) && evidence.requests.new.last().is_some_and(|last| last.is_error);
+    evidence.requests.new.retain(|sample| sample.at >= gap_end);
     let tests = [&evidence.requests, &evidence.probes];
     let (results, failing) = (tests.map(|it| it.compare()), tests.map(|it| it.is_failing(now)));
     let has_recovered = failing == [Some(false); 2] && !reports.is_incomplete;
@@ -65,6 +116,7 @@ pub(crate) fn decide(
     };
     let is_monitored = orchestrator::needs_verdict(view, service)
         && (verdict.state == VerdictState::Collecting
+            || is_refusing && orchestrator::enforces_verdict(view, service)
             || awaits_probes(view, service, &verdict, &evidence, now));
     if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
         if results.contains(&VerdictState::Worse) || fails_all_probes(service, &verdict, &evidence) {

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use engine_json::extension::{ResponseReport, ResponseSample};
-use model::{RequestCounts, ServiceId, Timestamp, Verdict};
+use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
+use model::{RequestCounts, Service, SpecVersion, Timestamp, Verdict};
+use store::View;
 
 use crate::comparison::{Sample, Samples};
 
@@ -29,16 +30,19 @@ pub(crate) struct Evidence {
 }
 
 impl Evidence {
-    pub fn merge(reports: &Reports, service: ServiceId, verdict: &Verdict) -> Self {
-        let (mut evidence, key) = (Self::default(), service.to_string());
+    pub fn merge(reports: &Reports, view: &View, service: &Service, verdict: &Verdict) -> Self {
+        let mut evidence = Self::default();
+        let (earlier, baseline) = match view.replaced_service(service) {
+            Some(replaced) => (&**replaced, replaced.spec_version),
+            None => (service, verdict.baseline),
+        };
         for (at, report) in &reports.received {
-            let find = |version: u32| report.services.get(&key)?.iter().find(|it| it.version == version);
-            if let Some(old) = find(verdict.baseline.0) {
+            if let Some(old) = find(report, earlier, baseline) {
                 add_old(&mut evidence.requests, convert(&old.samples, *at));
                 add_old(&mut evidence.probes, convert(&old.probes, *at));
                 add_counts(&mut evidence.old, (old.requests, old.errors), &old.probes);
             }
-            if let Some(new) = find(verdict.version.0) {
+            if let Some(new) = find(report, service, verdict.version) {
                 evidence.requests.new.extend(convert(&new.samples, *at));
                 evidence.probes.new.extend(convert(&new.probes, *at));
                 add_counts(&mut evidence.new, (new.requests, new.errors), &new.probes);
@@ -52,6 +56,24 @@ impl Evidence {
         }
         evidence
     }
+}
+
+impl Reports {
+    /// Returns the samples of the current version of a service, in no order.
+    pub fn samples_of(&self, service: &Service) -> Vec<Sample> {
+        let of_nodes = self.received.iter().filter_map(|(at, report)| {
+            Some(convert(&find(report, service, service.spec_version)?.samples, *at))
+        });
+        of_nodes.flatten().collect()
+    }
+}
+
+fn find<'a>(
+    report: &'a ResponseReport,
+    service: &Service,
+    version: SpecVersion,
+) -> Option<&'a VersionResponses> {
+    report.services.get(&service.id.to_string())?.iter().find(|responses| responses.version == version.0)
 }
 
 fn convert(samples: &[ResponseSample], received_at: Timestamp) -> Vec<Sample> {

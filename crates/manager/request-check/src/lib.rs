@@ -2,6 +2,7 @@
 //!
 //! * [`run`] is the controller. While its manager is the leader, it asks all nodes for samples of responses, merges them
 //!   (`evidence`), and proposes what pure functions decide (`comparison`, `decision`).
+//! * A service without proxied requests is judged by those of its frontends (`frontend`).
 //!
 //! Proxies keep the samples, so that a new leader has the same evidence. The crate neither fails nor completes an update:
 //! the orchestrator follows the verdict.
@@ -10,5 +11,6 @@ mod comparison;
 mod controller;
 mod decision;
 mod evidence;
+mod frontend;
 
 pub use controller::run;

@@ -299,6 +299,41 @@ fn replica_awaiting_placement_in_a_paused_update_restarts_with_its_version() {
 }
 
 #[test]
+fn replica_that_is_lost_while_it_awaits_placement_is_restarted() {
+    for mistake in ["cpu=2", "cpu=2 order=start-first", "where=node.hostname==typo"] {
+        for loss in ["api.1→a failed", "node a cpu=1 drain", "node a cpu=1 down"] {
+            let mut cluster = Cluster::new("node a cpu=1 | api cpu=1");
+            cluster.after(&format!("node b cpu=1, service api v2 {mistake}"));
+
+            cluster.after(loss);
+
+            let outcome = (cluster.settle(), cluster.update_state());
+            assert_eq!(outcome, ("api".into(), UpdateState::Paused), "{mistake}, {loss}");
+        }
+    }
+}
+
+#[test]
+fn global_service_that_fits_nowhere_keeps_and_restarts_its_replicas() {
+    for mistake in ["cpu=2", "where=node.hostname==typo"] {
+        let mut cluster = Cluster::new("node a cpu=1 | node b cpu=1 | api global cpu=1");
+
+        assert_eq!(
+            cluster.after(&format!("service api global v2 {mistake}")).settle(),
+            "api api",
+            "{mistake}"
+        );
+
+        cluster.report(TaskState::Failed, |_| true);
+        assert_eq!(
+            (cluster.settle(), cluster.update_state()),
+            ("api api".into(), UpdateState::Paused),
+            "{mistake}"
+        );
+    }
+}
+
+#[test]
 fn further_room_does_not_start_the_version_of_a_paused_update() {
     let mut cluster = Cluster::full(SHORTAGES[0]);
     cluster.after("service api x6 v2 cpu=1 restart=none, api.1→a shutdown, api.1 failed");

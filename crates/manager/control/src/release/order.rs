@@ -6,6 +6,7 @@ use model::{Release, ReleaseKind, ReleaseStep, ServiceSpec};
 use store::{Change, View};
 
 use super::queue::{dependencies, is_unscheduled_job};
+use super::replacement;
 use super::step::{self, Refusal};
 use super::transaction::Transaction;
 use crate::step_order::order_by_dry_run;
@@ -20,10 +21,17 @@ impl Transaction {
             return self.try_phases(release, &[&steps[..]]);
         }
         let (puts, removals): (Vec<_>, Vec<_>) = steps.into_iter().partition(|step| step.spec().is_some());
-        match self.with_migrations_first(release, &puts, &removals) {
-            Some(ordered) => Ok(ordered),
-            None => self.try_phases(release, &[&removals[..], &puts[..]]),
-        }
+        let (last, removals): (Vec<_>, Vec<_>) =
+            removals.into_iter().partition(|step| replacement::is_removed_last(&self.view, release, step));
+        // They are tried first, since their successors may have their routes and ports.
+        let mut trial = self.clone();
+        let last = self.try_phase(&mut trial.view, release, last)?;
+        let mut ordered = match trial.with_migrations_first(release, &puts, &removals) {
+            Some(ordered) => ordered,
+            None => trial.try_phases(release, &[&removals[..], &puts[..]])?,
+        };
+        ordered.extend(last);
+        Ok(ordered)
     }
 
     /// Returns an order in which services are removed only after the migrations, for which their successors may wait.

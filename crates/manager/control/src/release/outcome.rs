@@ -10,7 +10,7 @@ use model::{
 use orchestrator::revision;
 use store::View;
 
-use super::queue;
+use super::{queue, replacement};
 
 /// It exceeds the time that an update gives a task to listen or to get a place, whose failure names the cause.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -23,11 +23,28 @@ pub(super) fn decide(
     release: &Release,
     now: Timestamp,
 ) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
-    of_revisions(view, release, now).or_else(|| stall(view, release, now)).or_else(|| {
+    let outcome = of_revisions(view, release, now);
+    if matches!(outcome, Some((ReleaseState::Succeeded, _))) && !release.steps.is_empty() {
+        // The final removals are due.
+        return None;
+    }
+    outcome.or_else(|| stall(view, release, now)).or_else(|| {
         let is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
         (!is_automatic && is_user_removed(view, release))
             .then(|| (ReleaseState::Failed, Some(because("", "its user was removed"))))
     })
+}
+
+/// Returns `true` if the next step is a final removal, whose service still has to serve.
+pub(super) fn awaits_successors(view: &View, release: &Release, now: Timestamp) -> bool {
+    if !replacement::has_only_final_removals(release) {
+        return false;
+    }
+    match of_revisions(view, release, now) {
+        Some((ReleaseState::Succeeded, _)) => replacement::has_draining_client(view, release),
+        Some(_) => true,
+        None => !replacement::needs_room(view, release, now),
+    }
 }
 
 /// Fails a release that can be rolled back once it has made no progress for too long.
@@ -57,7 +74,7 @@ fn of_revisions(
     let written =
         || states.iter().filter(|(service, _)| service.action.writes_spec()).map(|(_, state)| state);
     // The failure of an unchanged service must not cancel the changes of the others.
-    let is_written = release.steps.is_empty() && written().all(RevisionState::is_final);
+    let is_written = replacement::has_only_final_removals(release) && written().all(RevisionState::is_final);
     if is_written || written().any(RevisionState::is_failure) {
         let failed = states.iter().filter(|(_, state)| state.is_failure());
         let cause = failed.min_by_key(|(service, state)| {

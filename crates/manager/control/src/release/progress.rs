@@ -150,7 +150,9 @@ impl Transaction {
         let ids: BTreeSet<ServiceId> =
             release.steps.iter().map(|_| ServiceId::from_bits(rand::random())).collect();
         for id in ids.into_iter().take(self.step_budget) {
-            if queue::awaited_migration(&self.view, release, self.now).is_some() {
+            if queue::awaited_migration(&self.view, release, self.now).is_some()
+                || outcome::awaits_successors(&self.view, release, self.now)
+            {
                 break;
             }
             if let Some(job) = queue::removed_running_job(&self.view, &release.stack, &release.steps[0]) {

@@ -9,8 +9,8 @@ use model::{
 use orchestrator::revision;
 use store::{Change, View};
 
-use super::adjusted_releases;
 use super::transaction::Transaction;
+use super::{adjusted_releases, replacement};
 use crate::step_order::{apply_dry_run, written_services};
 use crate::{Control, Error};
 
@@ -80,7 +80,8 @@ impl Transaction {
         let step = &release.steps[0];
         let control = self.control_of_step(release, step);
         let before = current(&self.view, &release.stack, step).map(|it| revision::requested(&self.view, it));
-        let (action, mut changes) = control.release_step_changes(&self.view, release, step, id)?;
+        let view = replacement::view_for_step(&self.view, release);
+        let (action, mut changes) = control.release_step_changes(&view, release, step, id)?;
         changes.extend(crate::record_paths(&self.view, &changes));
         revision::record(&self.view, &control.proposer.author, self.now, &mut changes);
         changes.extend(adjusted_releases(&self.view, &control.proposer.author, Some(release.id), &changes));

@@ -48,6 +48,40 @@ async fn version_that_does_not_listen_fails_although_the_only_replica_has_stoppe
 }
 
 #[tokio::test]
+async fn checked_service_behind_a_frontend_has_to_listen() {
+    for (is_checked, expected) in [(true, "undeclared-port"), (false, "deaf-healthy")] {
+        let web = format!("web on-failure=rollback drover.update.check_requests={is_checked}");
+        let nginx = "nginx publish=80:80 after=web:service_started";
+        let mut cluster = PlannedCluster::with(&[&format!("{web} image=undeclared-port"), nginx]).await;
+
+        cluster.update(&format!("{web} image=deaf-healthy")).await;
+        cluster.run(302).await;
+
+        assert_eq!(cluster.running("web"), expected);
+    }
+}
+
+#[tokio::test]
+async fn mistyped_constraint_alone_keeps_a_global_service_and_the_placement_for_its_restarts() {
+    for (action, expected) in [("pause", "v1"), ("rollback", "v1"), ("continue", "")] {
+        let web = format!("web global image=v1 on-failure={action}");
+        let mut cluster = PlannedCluster::with(&[&web]).await;
+
+        for _ in 0..2 {
+            cluster.update(&format!("{web} where=node.hostname==typo")).await;
+            cluster.run(10).await;
+
+            assert_eq!(cluster.running("web"), expected, "{action}");
+            let view = cluster.manager.view();
+            let template = view.template(cluster.manager.service("web").template_id()).unwrap();
+            let has_constraint =
+                template.task.placement.iter().any(|placement| !placement.constraints.is_empty());
+            assert_eq!(has_constraint, expected.is_empty(), "{action}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn resumed_update_replaces_no_replica_while_its_first_one_fails() {
     let mut cluster = PlannedCluster::with(&["web x3 image=v1"]).await;
 

@@ -23,6 +23,7 @@ mod planned_cluster;
 mod release_interactions;
 mod release_model;
 mod releases;
+mod replaced_services;
 mod revision_states;
 mod revisions;
 mod risks;

@@ -206,6 +206,9 @@ fn image<'a>(view: &'a View, task: &Task) -> &'a str {
 
 /// Images listen on their target ports, except for `deaf`, and `deaf-healthy`, which passes a health check.
 fn listeners(task: &Task, image: &str) -> Option<Arc<Listeners>> {
+    if image == "undeclared-port" {
+        return Some(Arc::new(Listeners { open: [8000].into_iter().collect(), ..Listeners::default() }));
+    }
     let targets = task.expected_ports.as_ref()?.targets.clone();
     Some(Arc::new(match image {
         "deaf" => Listeners { closed: targets, ..Listeners::default() },

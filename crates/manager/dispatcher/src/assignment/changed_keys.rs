@@ -213,6 +213,13 @@ impl<'a> Collector<'a> {
 
     fn add_service(&mut self, service: &Service) {
         self.services.insert(service.id);
+        if let Some(stack) = service.spec.stack()
+            && service.spec.is_proxied()
+        {
+            // The failed version of a successor is withdrawn only beside this service.
+            let unfinished = self.after.view.services_of_stack(stack).filter(|other| other.is_rolling_out());
+            self.services.extend(unfinished.map(|other| other.id));
+        }
         self.add_images(service.id);
         let [old_stack, new_stack] = [self.before, self.after]
             .map(|side| side.view.service(service.id).map(|it| it.requested_spec().stack()));

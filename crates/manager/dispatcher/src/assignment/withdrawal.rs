@@ -34,7 +34,7 @@ fn of_unfinished_restores(view: &View, service: ServiceId) -> Endpoints {
     withdrawn
 }
 
-/// Returns the endpoints of failed versions whose traffic other replicas of the service take.
+/// Returns the endpoints of failed versions whose traffic other replicas take, or the service that they should replace.
 ///
 /// One such replica suffices if the version answers with errors. An update also pauses for a single crash in its last
 /// batch, which must not leave the whole load to a few old replicas.
@@ -58,11 +58,13 @@ fn of_failed_versions(view: &View, service: ServiceId) -> Endpoints {
         task.addresses.iter().for_each(|address| networks.entry(address.network).or_default().push(task));
     }
     let ports = service.spec.target_ports();
+    let has_replaced_service = service.is_rolling_out()
+        && view.replaced_service(service).is_some_and(|old| old.spec.replicas() != Some(0));
     for (network, tasks) in networks {
         let (mut failed, others): (Vec<_>, Vec<_>) =
             tasks.into_iter().partition(|task| has_failed(task.spec_version));
         let substitutes = others.into_iter().filter(|task| has_ports(task, &ports)).count();
-        if substitutes < failed.len() {
+        if substitutes < failed.len() && !has_replaced_service {
             failed.retain(|task| substitutes > 0 && service.is_version_rejected(task.spec_version));
         }
         withdrawn.extend(failed.iter().map(|task| (network, task.id)));

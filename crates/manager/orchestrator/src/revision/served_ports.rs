@@ -4,8 +4,10 @@ use model::{FormatVersion, PortSet, Revision, RevisionId, RevisionState, Service
 use store::{Draft, View};
 
 use crate::scope::Scope;
+use crate::{readiness, rollout};
 
-/// Adds the target ports on which tasks of the spec in effect listen to its revision.
+/// Adds the target ports on which tasks of the spec in effect listen to its revision. A service without any is reached
+/// through its frontends, on ports that nothing declares.
 pub(super) fn record(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     let view = draft.view();
     if view.format() < FormatVersion::V6 {
@@ -15,14 +17,16 @@ pub(super) fn record(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     let Some(number) = service.revisions.active else { return };
     let Some(revision) = view.revision(RevisionId { service: id, number }) else { return };
     let targets = service.spec.target_ports();
-    if targets.intersection(&revision.served_ports) == targets {
+    if !targets.is_empty() && targets.intersection(&revision.served_ports) == targets {
         return;
     }
     let tasks = scope.tasks(view, id).filter(|task| task.spec_version == service.spec_version);
     let listeners = tasks.filter(|task| task.is_ready()).filter_map(|task| task.status.listeners.as_ref());
     let open: PortSet = listeners.flat_map(|listeners| listeners.open.iter()).collect();
-    let served_ports = revision.served_ports.union(&open.intersection(&targets));
-    if served_ports != revision.served_ports {
+    let used =
+        if targets.is_empty() { readiness::without_ephemeral(&open) } else { open.intersection(&targets) };
+    let served_ports = revision.served_ports.union(&used);
+    if served_ports != revision.served_ports && (!targets.is_empty() || has_frontend(view, service)) {
         let revision = Revision { served_ports, ..Revision::clone(revision) };
         draft.put(revision);
     }
@@ -33,6 +37,17 @@ pub(crate) fn before_update(view: &View, service: &Service) -> PortSet {
     if !service.is_rolling_out() {
         return PortSet::default();
     }
-    let last_good = view.revisions_of_service(service.id).rfind(|it| it.state == RevisionState::Succeeded);
-    last_good.map(|it| it.served_ports.intersection(&service.spec.target_ports())).unwrap_or_default()
+    let last_good =
+        |id| view.revisions_of_service(id).rfind(|revision| revision.state == RevisionState::Succeeded);
+    let revision = last_good(service.id).or_else(|| last_good(view.replaced_service(service)?.id));
+    let served = revision.map(|revision| revision.served_ports.clone()).unwrap_or_default();
+    let targets = service.spec.target_ports();
+    if targets.is_empty() && rollout::is_check_enabled(view, service) && has_frontend(view, service) {
+        return served;
+    }
+    served.intersection(&targets)
+}
+
+fn has_frontend(view: &View, service: &Service) -> bool {
+    !rollout::frontends(view, service).is_empty()
 }

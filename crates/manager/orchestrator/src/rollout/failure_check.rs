@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, RestartCondition, Service, Task, TaskState, TaskTemplate, Timestamp, UpdateState,
-    UpdateStatus,
+    FailureAction, RestartCondition, Service, ServiceSpec, Task, TaskState, TaskTemplate, Timestamp,
+    UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
-use super::{config_of, image, set_completed, set_status, start};
+use super::{config_of, image, placement, set_completed, set_status, start};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
 use crate::{AutomaticRollback, restart};
@@ -24,6 +24,21 @@ pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
     check_tasks(service_plan);
     check_requests(service_plan);
     check_images(service_plan);
+    check_placement(service_plan);
+}
+
+fn check_placement(service_plan: &mut ServicePlan<'_, '_>) {
+    if placement::excludes_all_nodes(service_plan) {
+        start(service_plan);
+        fail(service_plan, "because no available node meets the constraints");
+    }
+    // Restarts need the earlier placement.
+    if placement::is_placement_suspended(&service_plan.service)
+        && let Some((earlier, version)) = service_plan.service.automatic_rollback_target()
+        && version == service_plan.service.spec_version
+    {
+        restore_placement(service_plan, &earlier);
+    }
 }
 
 fn check_requests(service_plan: &mut ServicePlan<'_, '_>) {
@@ -70,6 +85,7 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let mut failed = failed(service_plan, progress::monitor(&config));
     failed.retain(|task| !is_expected_end(service_plan, task));
     failed.extend(overdue(&service_plan.service, &service_plan.slots, service_plan.env.now));
+    failed.extend(placement::successors_of_lost_replicas(service_plan));
     let Some(last) = failed.last() else { return };
     let progress = UpdateProgress::of(service_plan, config.delay);
     let slot_count = progress.updated + progress.dirty.len();
@@ -162,8 +178,9 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
         &message,
         service_plan.env.now,
     );
-    service_plan.service = Arc::new(restored);
-    restore_placement(service_plan);
+    let restored = Arc::new(restored);
+    service_plan.service = Arc::clone(&restored);
+    restore_placement(service_plan, &restored.spec);
     let state = UpdateState::RollbackStarted;
     set_status(
         service_plan,
@@ -171,9 +188,9 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
     );
 }
 
-/// Gives the template the placement of the restored spec. A change of only the placement has overwritten it.
-fn restore_placement(service_plan: &mut ServicePlan<'_, '_>) {
-    let placement = &service_plan.service.spec.task.placement;
+/// Gives the template the placement of an earlier spec. A change of only the placement has overwritten it.
+fn restore_placement(service_plan: &mut ServicePlan<'_, '_>, spec: &ServiceSpec) {
+    let placement = &spec.task.placement;
     let template = service_plan.view().template(service_plan.service.template_id());
     if let Some(template) = template.filter(|template| template.task.placement != *placement) {
         let mut restored = TaskTemplate::clone(template);

@@ -6,13 +6,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{RevisionState, Service, ServiceId, Task, TaskId, TaskState, Timestamp};
+use model::{Mode, RevisionState, Service, ServiceId, Task, TaskId, TaskState, Timestamp, UpdateState};
 use store::View;
 
 use super::Replacement;
 use crate::eviction::Reason;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
+use crate::{global, node_loss};
 
 /// The time for which a successor waits. Another update of the same release may still free its place.
 const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
@@ -81,6 +82,55 @@ pub(super) fn deadline(service: &Service, slot: &Slot, task: &Task) -> Option<Ti
     let resumed_at = service.update_status.as_ref()?.started_at?;
     let may_fail = !super::image::ignores_failures(service);
     (is_waiting && may_fail).then(|| task.meta.created_at.max(resumed_at).plus(PLACEMENT_TIMEOUT))
+}
+
+/// Returns the successors without a place whose replicas have meanwhile ended or lost their nodes. They have failed, so
+/// that the last good version is restarted.
+pub(super) fn successors_of_lost_replicas<'a>(service_plan: &'a ServicePlan<'_, '_>) -> Vec<&'a Arc<Task>> {
+    let (view, now) = (service_plan.view(), service_plan.env.now);
+    let mut successors = Vec::new();
+    for (_, slot) in service_plan.slots.iter() {
+        let mut tasks = slot.desired_tasks();
+        let (Some(new), Some(old)) = (tasks.next(), tasks.next()) else { continue };
+        // The successor of a replica on a node that was drained before is part of that drain.
+        let node = old.node.and_then(|node| view.node(node));
+        let has_lost_node = node_loss::loss_of(view, old).is_some()
+            && node.is_none_or(|node| node.meta.updated_at > new.meta.created_at);
+        if new.is_unschedulable()
+            && new.spec_version == service_plan.service.spec_version
+            && (old.status.state.is_terminal() || has_lost_node)
+            && !scheduler::irreplaceable_tasks(view, new.template_id(), &[old], now).is_empty()
+        {
+            successors.push(new);
+        }
+    }
+    successors
+}
+
+/// Returns `true` if a user has just written constraints that would stop a serving global service on all nodes.
+pub(super) fn excludes_all_nodes(service_plan: &ServicePlan<'_, '_>) -> bool {
+    let (view, service) = (service_plan.view(), &service_plan.service);
+    let is_written = service.update_status.is_none()
+        && view.latest_revision(service.id).is_none_or(|revision| revision.state != RevisionState::Succeeded);
+    let mut tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
+    service.spec.mode == Mode::Global
+        && (is_written || service.is_updating())
+        && !super::image::ignores_failures(service)
+        && changes_placement(service)
+        && tasks.any(|task| task.is_ready())
+        && global::eligible_nodes(view, service).is_empty()
+}
+
+/// Returns `true` while the constraints of the spec move no replica, since their update is paused.
+pub(crate) fn is_placement_suspended(service: &Service) -> bool {
+    service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused)
+        && changes_placement(service)
+}
+
+fn changes_placement(service: &Service) -> bool {
+    service
+        .automatic_rollback_target()
+        .is_some_and(|(earlier, _)| earlier.task.placement != service.spec.task.placement)
 }
 
 /// Returns `false` if a drain, or a node without the reserved resources, stops a task in any case.

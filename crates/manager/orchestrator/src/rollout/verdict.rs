@@ -17,7 +17,7 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 pub fn needs_verdict(view: &View, service: &Service) -> bool {
     service.is_updating()
         && service.update_status.as_ref().is_some_and(|status| status.started_at.is_some())
-        && service.spec.has_proxied_requests()
+        && (service.spec.has_proxied_requests() || has_request_check(view, service))
         && !service.is_awaiting_dependencies()
         && view.format() >= FormatVersion::V5
 }
@@ -29,9 +29,35 @@ pub fn enforces_verdict(view: &View, service: &Service) -> bool {
 
 /// Returns `true` if the update to the current version depends on its verdict, whatever its state.
 pub(crate) fn has_request_check(view: &View, service: &Service) -> bool {
+    is_check_enabled(view, service)
+        && (service.spec.has_proxied_requests() || !http_frontends(view, service).is_empty())
+}
+
+/// Returns the services of the same stack through which visitors reach a service: those with a route or a published port
+/// that depend on it.
+pub(crate) fn frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Service>> {
+    let others = service.spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
+    others.filter(|other| other.spec.depends_on(&service.spec.name) && other.spec.is_proxied()).collect()
+}
+
+/// Returns the frontends whose requests judge a service that has no proxied requests of its own.
+pub fn http_frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Service>> {
+    if service.spec.has_proxied_requests() || view.format() < FormatVersion::V6 {
+        return Vec::new();
+    }
+    let mut frontends = frontends(view, service);
+    frontends.retain(|frontend| frontend.spec.has_proxied_requests() && checks_requests(view, frontend));
+    frontends
+}
+
+fn checks_requests(view: &View, service: &Service) -> bool {
     let of_cluster = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().checks_requests);
     service.spec.labels.extensions().checks_requests.unwrap_or(of_cluster)
-        && service.spec.has_proxied_requests()
+}
+
+/// Returns `true` if the settings ask for a check of the update to the current version.
+pub(crate) fn is_check_enabled(view: &View, service: &Service) -> bool {
+    checks_requests(view, service)
         && !service.is_awaiting_dependencies()
         && view.format() >= FormatVersion::V5
         && service.request_check.skipped_version != Some(service.spec_version)

@@ -205,3 +205,85 @@ fn earlier_verdict_replaces_a_lost_baseline_of_probes() {
         assert_eq!(settle(cluster, &reports).0, Some(verdict), "{state:?} {errors}");
     }
 }
+
+#[test]
+fn later_errors_do_not_change_a_verdict_that_has_passed() {
+    let cluster = &mut cluster(CHECKED, REPLACED);
+    let (good, bad) = (reports(cluster, 30, 0), reports(cluster, 30, 30));
+    settle(cluster, &good);
+    let passed = web(cluster).request_check;
+
+    settle(cluster, &bad);
+
+    assert_eq!(web(cluster).request_check, passed);
+}
+
+#[test]
+fn connections_to_a_new_port_may_be_refused_for_a_minute() {
+    for (uptime, expected) in [(9, Due), (69, Worse)] {
+        let tasks = format!(
+            "status=updating/80s : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s"
+        );
+        let cluster = &mut cluster(CHECKED, &tasks);
+        cluster.change_tasks(
+            |task| task.is_live(),
+            |task| {
+                task.expected_ports = Some(
+                    model::ExpectedPorts { targets: [80].into_iter().collect(), ..Default::default() }.into(),
+                );
+                task.status.listeners = Some(Default::default());
+            },
+        );
+        let reports = reports(cluster, 30, 30);
+
+        assert_eq!(settle(cluster, &reports).0, Some(expected), "{uptime}");
+    }
+}
+
+#[test]
+fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last() {
+    // Errors are given by their age in seconds. The update began 60 s ago.
+    for (case, uptime, errors, skipped, expected) in [
+        ("planned gap", 10, 8..60, 1, (Some(Passed), Completed)),
+        ("warming up", 10, 0..60, 1, (Some(Due), Updating)),
+        ("bad version", 31, 0..60, 1, (Some(Worse), Paused)),
+        ("maintenance page", 31, 0..60, 2, (None, Completed)),
+        ("earlier outage", 31, 0..90, 1, (Some(TooLittleEvidence), Completed)),
+    ] {
+        let cluster = &mut TestCluster::parse(&format!(
+            "cluster history=5 | node a \
+             | nginx stack=s drover.balance_requests=80 {CHECKED} drover.depends_on=web:service_started : 1→a running \
+             | web stack=s v2 previous=v1 {CHECKED} status=updating/60s \
+             : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s"
+        ));
+        edit_settings(cluster, |settings| settings.format = FormatVersion::V6);
+        let mut service = web(cluster);
+        service.request_check.skipped_version = Some(SpecVersion(skipped));
+        cluster.edit(|draft| draft.put(service));
+        let sample =
+            |age_ms| ResponseSample { age_ms, source: 0, is_error: errors.contains(&(age_ms / 1000)) };
+        let samples = (0..90_000).step_by(500).map(sample).collect();
+        let responses = VersionResponses { version: 1, requests: 0, errors: 0, samples, probes: Vec::new() };
+        let services =
+            [(cluster.view.service_by_name("nginx").unwrap().id.to_string(), vec![responses])].into();
+        let reports = Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
+
+        assert_eq!(settle(cluster, &reports), expected, "{case}");
+    }
+}
+
+#[test]
+fn renamed_service_is_compared_with_the_one_that_it_replaces() {
+    let words = "stack=s publish=80:80";
+    let cluster =
+        &mut cluster(&format!("{CHECKED} {words}"), &format!("{REPLACED} | old {words} : 1→a running"));
+    let mut old = Service::clone(cluster.view.service_by_name("old").unwrap());
+    let mut reports = reports(cluster, 9, 9);
+    let services = &mut reports.received[0].1.services;
+    let baseline = services.values_mut().next().unwrap().remove(0);
+    services.insert(old.id.to_string(), vec![baseline]);
+    old.meta.created_at.0 -= 1;
+    cluster.view.apply_unchecked(&store::Change::Put(old.into()));
+
+    assert_eq!(settle(cluster, &reports), (Some(Worse), Paused));
+}

@@ -104,3 +104,43 @@ fn replica_gets_no_traffic_until_its_dump_is_loaded() {
         }
     }
 }
+
+#[test]
+fn failed_successor_is_withdrawn_while_the_replaced_service_exists() {
+    let words = "stack=s publish=80:80";
+    let alone = cluster("ingress", &format!("{words} status=paused"), Some(1), &["a"]);
+    let (mut both, mut old) = (alone.clone(), notation::service(&format!("old {words}")));
+    old.meta.created_at = Timestamp(-1);
+    both.apply_unchecked(&Change::Put(old.into()));
+    let mut publisher = Publisher::default();
+    publisher.advance(both, ManagerAddresses::new());
+    let mut items = subscribe(&mut publisher, node_id("a"));
+    assert!(served(&items).is_empty());
+
+    let updates = publisher.advance(alone, ManagerAddresses::new());
+
+    decode(&updates[&node_id("a")]).apply(&mut items);
+    assert_eq!(served(&items), [1]);
+}
+
+#[test]
+fn only_a_task_that_an_update_stops_is_a_fallback() {
+    use model::{StopCause, TaskState};
+    for (desired, cause, expected) in [
+        (TaskState::Shutdown, StopCause::User, true),
+        (TaskState::Shutdown, StopCause::Cluster, false),
+        (TaskState::Remove, StopCause::User, false),
+    ] {
+        let mut view = cluster("ingress", "v1", None, &["a"]);
+        let mut task = (**view.tasks().next().unwrap()).clone();
+        task.request_stop(desired, cause);
+        view.apply_unchecked(&Change::Put(task.into()));
+        let mut publisher = Publisher::default();
+        publisher.advance(view, ManagerAddresses::new());
+
+        let items = subscribe(&mut publisher, node_id("a"));
+
+        let is_fallback = |item: &AssignmentItem| matches!(item, AssignmentItem::Endpoint(endpoint) if endpoint.is_fallback);
+        assert_eq!(items.values().any(is_fallback), expected, "{desired:?} {cause:?}");
+    }
+}

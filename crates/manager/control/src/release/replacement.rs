@@ -1,0 +1,90 @@
+//! Removed services whose clients move to another service, as after a change of the name. They are removed last.
+
+use std::sync::Arc;
+
+use model::{
+    FormatVersion, PredefinedNetwork, PublishMode, Release, ReleaseStep, Service, ServiceSpec, Timestamp,
+    UpdateOrder,
+};
+use store::{Change, View};
+
+use super::step;
+
+/// Returns `true` if the service of a removal has to serve until the other steps have succeeded.
+pub(super) fn is_removed_last(view: &View, release: &Release, removal: &ReleaseStep) -> bool {
+    let Some(old) = step::current(view, &release.stack, removal) else { return false };
+    let moves_clients = |spec: &ServiceSpec| {
+        let (name, spec) = (&old.spec.name, crate::risk::with_format(view, spec));
+        let was_client =
+            view.service_by_name(&spec.name).is_some_and(|present| present.spec.depends_on(name));
+        spec.shares_entry_point(&old.spec) || was_client && spec.is_proxied() && !spec.depends_on(name)
+    };
+    // The client asks for early removals by not letting them wait for migrations.
+    removal.awaits_migrations
+        && view.format() >= FormatVersion::V6
+        && release.steps.iter().filter_map(ReleaseStep::spec).any(moves_clients)
+        && may_run_beside_successor(view, old)
+}
+
+/// Returns `false` if a service may need its data or a port of its host for itself, or serves nobody.
+fn may_run_beside_successor(view: &View, service: &Service) -> bool {
+    let spec = &service.spec;
+    let tasks = || view.tasks_of_service(service.id);
+    let uses_host_ports = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host)
+        || spec
+            .task
+            .networks
+            .iter()
+            .any(|network| PredefinedNetwork::find(&network.target) == Some(PredefinedNetwork::Host));
+    let is_stateless = view.template(service.template_id()).is_some_and(|template| template.is_stateless());
+    let starts_first = spec.update.as_ref().is_some_and(|config| config.order == UpdateOrder::StartFirst);
+    let shares_data = spec.replicas() > Some(1) && spec.mounts().all(|mount| !mount.source.contains("{{"));
+    (is_stateless || starts_first || shares_data)
+        && !uses_host_ports
+        && !spec.mode.is_job()
+        && !service.is_version_rejected(service.spec_version)
+        && tasks().any(|task| task.is_ready())
+        && !tasks().any(|task| task.has_exclusive_mount())
+}
+
+/// Returns the state against which the next step is checked. Final removals have freed their routes and ports in it.
+pub(super) fn view_for_step(view: &View, release: &Release) -> View {
+    let mut after = view.clone();
+    if !has_only_final_removals(release) {
+        for service in replaced_services(view, release) {
+            after.apply_unchecked(&Change::Delete(service.id.into(), service.meta.version));
+        }
+    }
+    after
+}
+
+pub(super) fn has_only_final_removals(release: &Release) -> bool {
+    release.final_removals().len() == release.steps.len()
+}
+
+/// Returns `true` if a service of a release has no place for a task, and gets one through the final removals.
+pub(super) fn needs_room(view: &View, release: &Release, now: Timestamp) -> bool {
+    let written = release.services.iter().filter(|result| result.action.writes_spec());
+    let tasks = written.flat_map(|result| view.tasks_of_service(result.revision.service));
+    let mut waiting = tasks.filter(|task| task.is_unschedulable());
+    waiting.any(|task| {
+        let replaced = replaced_services(view, release).flat_map(|old| view.tasks_of_service(old.id));
+        let old: Vec<_> = replaced.filter(|old| old.is_ready()).collect();
+        scheduler::irreplaceable_tasks(view, task.template_id(), &old, now).len() < old.len()
+    })
+}
+
+/// Returns `true` while an earlier replica of a proxied service finishes its requests, which may need a replaced service.
+pub(super) fn has_draining_client(view: &View, release: &Release) -> bool {
+    let services = release.services.iter().filter_map(|result| view.service(result.revision.service));
+    let mut tasks = services
+        .filter(|service| service.spec.is_proxied())
+        .flat_map(|service| view.tasks_of_service(service.id));
+    tasks.any(|task| {
+        task.is_stopping() && task.is_ready() && task.node.is_some_and(|node| view.is_node_up(node))
+    })
+}
+
+fn replaced_services<'a>(view: &'a View, release: &'a Release) -> impl Iterator<Item = &'a Arc<Service>> {
+    release.final_removals().iter().filter_map(|removal| step::current(view, &release.stack, removal))
+}
