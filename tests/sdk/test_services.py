@@ -217,6 +217,7 @@ class Services(TestCase):
         cancelled = send(manager, "POST", f"{path}/{release}/cancel").json()
 
         self.assertEqual((created["Services"][0]["Action"], cancelled["State"]), ("create", "cancelled"))
+        self.assertEqual(send(manager, "POST", "/drover/stacks/released/jobs/stop").json(), [])
         eventually(
             "the list has the same release",
             lambda: send(manager, "GET", path).json() == [send(manager, "GET", f"{path}/{release}").json()],

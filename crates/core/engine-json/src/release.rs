@@ -23,6 +23,9 @@ pub struct ReleaseRequest {
     pub remove: Vec<String>,
     /// Set if they are removed without waiting for migrations.
     pub remove_first: bool,
+    /// Set if it supersedes all earlier releases, and stops the jobs that would delay it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stop_jobs: bool,
 }
 
 /// A service to create, update or keep.

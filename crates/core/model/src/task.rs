@@ -26,7 +26,8 @@ pub struct Task {
     pub slot: u32,
     /// The run of a scheduled job to which the task belongs. Written by: `orchestrator`.
     pub run: Option<RunNumber>,
-    /// Written by: `orchestrator`, and by `scheduler` when it preempts the task for its replacement.
+    /// Written by: `orchestrator`; by `scheduler` when it preempts the task for its replacement; by `control` when a user
+    /// stops its job.
     pub desired_state: TaskState,
     /// Absent until assigned. Written by: `scheduler`.
     pub node: Option<NodeId>,

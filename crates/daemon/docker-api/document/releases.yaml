@@ -40,6 +40,17 @@ paths:
           description: The release. One that had ended keeps its outcome.
           content: {application/json: {schema: {$ref: '#/components/schemas/Release'}}}
 
+  /drover/stacks/{name}/jobs/stop:
+    post:
+      operationId: stopJobs
+      summary: Stop the running jobs of a stack that have no schedule
+      description: A release that waits for one of them fails, unless it was cancelled before.
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The names of the stopped jobs.
+          content: {application/json: {schema: {type: array, items: {type: string}}}}
+
 components:
   schemas:
     ReleaseRequest:
@@ -54,6 +65,7 @@ components:
         Services: {type: array, items: {$ref: '#/components/schemas/ReleaseServiceRequest'}, description: Also the unchanged ones.}
         Remove: {type: array, items: {type: string}, description: The names of the services to remove.}
         RemoveFirst: {type: boolean, description: Remove them without waiting for migrations.}
+        StopJobs: {type: boolean, description: 'Supersede all earlier releases, and stop running migrations and the jobs that this one changes.'}
 
     ReleaseServiceRequest:
       type: object

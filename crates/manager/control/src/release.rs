@@ -5,6 +5,7 @@
 
 mod automatic_rollback;
 mod edit;
+mod job_stop;
 mod later_write;
 mod order;
 mod outcome;
@@ -29,7 +30,7 @@ use store::{Change, View};
 use crate::{Control, Error, ErrorKind, RiskFacts};
 pub(crate) use later_write::adjusted_releases;
 pub use queue::release_wait_reason;
-pub use request::ReleaseRequest;
+pub use request::{ReleaseRequest, RunningJobs};
 use transaction::Transaction;
 
 /// The longest time between two rounds, which limits the delay of timeouts and of a new leader.
@@ -61,7 +62,7 @@ impl Control {
         request.validate()?;
         let facts = std::mem::take(&mut request.risk_facts);
         let _routes = self.route_lock.lock().await;
-        self.submit_release(&facts, &|view| self.new_release(view, &request)).await
+        self.submit_release(&facts, request.running_jobs, &|view| self.new_release(view, &request)).await
     }
 
     /// Commits the rollback of a stack as a release. The caller holds the lock of routes.
@@ -75,7 +76,7 @@ impl Control {
             let request = ReleaseRequest::for_rollback(view, id, stack, rollback);
             Release { kind: ReleaseKind::Rollback { to: rollback.to }, ..self.new_release(view, &request) }
         };
-        self.submit_release(&BTreeMap::new(), &release).await
+        self.submit_release(&BTreeMap::new(), RunningJobs::Await, &release).await
     }
 
     /// Refuses a client that may not change a stack.
@@ -88,6 +89,7 @@ impl Control {
     async fn submit_release(
         &self,
         facts: &BTreeMap<String, RiskFacts>,
+        running_jobs: RunningJobs,
         release: &(dyn Fn(&View) -> Release + Sync),
     ) -> Result<Arc<Release>, Error> {
         let mut submitted = None;
@@ -95,7 +97,7 @@ impl Control {
             let release = release(&transaction.view);
             check_release_format(&transaction.view)?;
             self.authorize_release(&transaction.view, &release.stack)?;
-            submitted = Some(transaction.submit(release, facts)?);
+            submitted = Some(transaction.submit(release, facts, running_jobs)?);
             Ok(())
         };
         let view = self.commit_transaction(&mut decide).await?;

@@ -9,7 +9,7 @@ pub(crate) mod desired_slots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Service, TaskId};
+use model::{Service, StopCause, Task, TaskId, TaskState};
 use store::{Draft, Env, View};
 
 use crate::global;
@@ -47,6 +47,14 @@ pub(crate) fn plan(
         }),
     };
     attempts::plan(&mut service_plan, &desired, excess_tasks);
+}
+
+/// Returns `true` if a user has stopped this task of a job without a schedule, and has not replaced its version.
+pub fn is_stopped_by_user(task: &Task) -> bool {
+    task.is_job
+        && task.run.is_none()
+        && task.desired_state == TaskState::Shutdown
+        && task.is_stopped_for(StopCause::User)
 }
 
 /// Returns `true` during a rehearsal for a version from the restored state, which must not run again on the new nodes.

@@ -58,6 +58,7 @@ fn stop_retries_beside_ended_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 /// needs an attempt.
 pub(crate) fn can_restart(view: &View, slot: &Slot, task: &Task) -> bool {
     if task.is_stopped_for(StopCause::Abandoned)
+        || job::is_stopped_by_user(task)
         || view.service(task.service).is_some_and(|service| job::is_cancelled(view, service))
     {
         return false;

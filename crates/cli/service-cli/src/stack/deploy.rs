@@ -43,6 +43,9 @@ pub struct Arguments {
     /// Do not fail this release because of its responses, as for a maintenance page
     #[arg(long)]
     skip_request_check: bool,
+    /// Supersede all earlier releases, and stop the jobs that would delay this one; a migration may be left half applied
+    #[arg(long)]
+    stop_jobs: bool,
 }
 
 impl Arguments {
@@ -75,6 +78,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         message: arguments.message.clone().unwrap_or_default(),
         commit,
         skip_request_check: arguments.skip_request_check,
+        stop_jobs: arguments.stop_jobs,
         ..ReleaseRequest::default()
     };
     let mut known = KnownObjects::new(&arguments.options.stack, &state);

@@ -94,6 +94,12 @@ pub(super) async fn cancel(context: &Context, release: &Release) -> Result<Relea
     Ok(serde_json::from_slice(&response)?)
 }
 
+/// Stops the running jobs of a stack, and returns their names.
+pub(super) async fn stop_jobs(context: &Context, stack: &str) -> Result<Vec<String>> {
+    let route = Route::new(format!("/drover/stacks/{}/jobs/stop", percent_encode(stack)));
+    Ok(serde_json::from_slice(&context.engine.post_empty(route).await?)?)
+}
+
 /// Returns `true` if the managers have written all services of a release.
 pub(super) fn is_written(release: &Release) -> bool {
     release.state != ReleaseState::Queued

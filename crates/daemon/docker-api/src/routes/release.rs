@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::extract::Path;
-use control::{Control, ReleaseRequest, RiskFacts};
+use control::{Control, ReleaseRequest, RiskFacts, RunningJobs};
 use engine_json as json;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
@@ -26,6 +26,7 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Write, "/drover/stacks/{name}/releases", create)
         .get(Permission::Read(Content::Public), "/drover/stacks/{name}/releases/{id}", inspect)
         .post(Permission::Write, "/drover/stacks/{name}/releases/{id}/cancel", cancel)
+        .post(Permission::Write, "/drover/stacks/{name}/jobs/stop", stop_jobs)
 }
 
 async fn list(app: App, Name(stack): Name) -> RouteResult {
@@ -46,6 +47,10 @@ async fn inspect(app: App, Path((stack, id)): Path<(String, String)>) -> RouteRe
 async fn cancel(app: App, Path((stack, id)): Path<(String, String)>) -> RouteResult {
     let release = app.control()?.cancel_release(&stack, parse_id(&id)?).await?;
     Ok(respond::ok(&json::Release::from(&*release)))
+}
+
+async fn stop_jobs(app: App, Name(stack): Name) -> RouteResult {
+    Ok(respond::ok(&app.control()?.stop_jobs(&stack).await?))
 }
 
 fn parse_id(id: &str) -> Result<ReleaseId, ApiError> {
@@ -96,6 +101,7 @@ fn without_services(stack: &str, body: &json::ReleaseRequest) -> Result<ReleaseR
         services: _,
         remove_first,
         remove,
+        stop_jobs,
     } = body;
     let id = id
         .parse()
@@ -112,6 +118,7 @@ fn without_services(stack: &str, body: &json::ReleaseRequest) -> Result<ReleaseR
         failure_action: action,
         skips_request_check: *skip_request_check,
         removes_first: *remove_first,
+        running_jobs: if *stop_jobs { RunningJobs::Stop } else { RunningJobs::Await },
         ..ReleaseRequest::new(id, stack, remove.iter().cloned().map(ReleaseStep::remove).collect())
     })
 }

@@ -13,7 +13,7 @@ use store::{Change, View};
 
 use super::step::{self, Refusal};
 use super::transaction::Transaction;
-use super::{ReleaseRequest, automatic_rollback, later_write, outcome, queue};
+use super::{ReleaseRequest, RunningJobs, automatic_rollback, later_write, outcome, queue};
 use crate::{Error, ErrorKind, RiskFacts};
 
 const QUEUED_MAX: usize = 16;
@@ -28,11 +28,15 @@ impl Transaction {
         &mut self,
         mut release: Release,
         facts: &BTreeMap<String, RiskFacts>,
+        running_jobs: RunningJobs,
     ) -> Result<Release, Error> {
         if let Some(known) = self.view.release(release.id) {
             let conflict =
                 Error::new(ErrorKind::AlreadyExists, format!("another stack has the release {}", known.id));
             return if known.stack == release.stack { Ok(Release::clone(known)) } else { Err(conflict) };
+        }
+        if running_jobs == RunningJobs::Stop {
+            self.preempt(&release)?;
         }
         // Outcomes that are due come first. The steps of a rollback are those for the present state.
         if release.kind == ReleaseKind::Deploy {
@@ -124,24 +128,34 @@ impl Transaction {
     fn supersede(&mut self, successor: &Release) -> Result<(), Error> {
         let view = self.view.clone();
         for other in view.releases_of_stack(&successor.stack).filter(|it| is_replaced(&view, it, successor)) {
-            for id in own_revisions(&view, other) {
-                let Some(service) = view.service(id.service) else { continue };
-                let is_repeated = || successor.steps.iter().any(|step| step.name == service.spec.name);
-                if service.has_pending_update()
-                    || (service.is_awaiting_dependencies()
-                        && successor.kind == ReleaseKind::Deploy
-                        && is_repeated())
-                {
-                    self.cancel(id)?;
-                }
-            }
-            let mut other = Release::clone(other);
-            let reason = format!("release {} has replaced it", successor.id);
-            outcome::end(&mut other, ReleaseState::Superseded, Some(outcome::because("", &reason)));
-            self.put(other)?;
+            self.supersede_release(&view, other, successor)?;
         }
         let changes = later_write::adjusted_for_start(&self.view, successor);
         self.apply(changes)
+    }
+
+    /// Ends a release and its waiting updates. `view` is the state before the successor.
+    pub(super) fn supersede_release(
+        &mut self,
+        view: &View,
+        other: &Release,
+        successor: &Release,
+    ) -> Result<(), Error> {
+        for id in own_revisions(view, other) {
+            let Some(service) = view.service(id.service) else { continue };
+            let is_repeated = || successor.steps.iter().any(|step| step.name == service.spec.name);
+            if service.has_pending_update()
+                || (service.is_awaiting_dependencies()
+                    && successor.kind == ReleaseKind::Deploy
+                    && is_repeated())
+            {
+                self.cancel(id)?;
+            }
+        }
+        let mut other = Release::clone(other);
+        let reason = format!("release {} has replaced it", successor.id);
+        outcome::end(&mut other, ReleaseState::Superseded, Some(outcome::because("", &reason)));
+        self.put(other)
     }
 
     /// Executes steps until one has to wait.

@@ -48,6 +48,10 @@ pub(super) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> O
     if let Some(job) = running_migration(view, release, now) {
         return Some(format!("job {} to end", job.spec.name));
     }
+    // It may still complete, and must then not be repeated.
+    if let Some(job) = view.services_of_stack(&release.stack).find(|job| is_stopping_job(view, job)) {
+        return Some(format!("job {} to stop", job.spec.name));
+    }
     // After a migration, its dependents are updated before the next migration runs.
     let has_queued = view.release(release.id).is_some();
     let blocks = |other: &&Arc<Release>| match other.state {
@@ -65,7 +69,7 @@ pub(super) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> O
 }
 
 /// Returns a running job that the release would stop, or on which the services of a running release depend.
-fn running_migration<'a>(view: &'a View, release: &Release, now: Timestamp) -> Option<&'a Arc<Service>> {
+fn running_migration(view: &View, release: &Release, now: Timestamp) -> Option<Arc<Service>> {
     let services = || view.services_of_stack(&release.stack);
     let changed = || release.steps.iter().filter(|step| step::is_change(view, release, step));
     let is_awaited = |job: &Service| {
@@ -74,14 +78,31 @@ fn running_migration<'a>(view: &'a View, release: &Release, now: Timestamp) -> O
         awaited.any(|name| name == job.spec.name)
             && view.releases_of_stack(&release.stack).any(|other| other.state == ReleaseState::Running)
     };
-    let mut running = services().filter(|job| is_running_job(view, job) || is_starting_job(view, job, now));
-    let id = running
-        .find(|job| {
-            changed().any(|step| step.name == job.spec.name)
-                || (is_awaited(job) && changed().next().is_some())
-        })?
-        .id;
-    view.service(id)
+    active_jobs(view, &release.stack, now).into_iter().find(|job| {
+        changed().any(|step| step.name == job.spec.name) || (is_awaited(job) && changed().next().is_some())
+    })
+}
+
+/// Returns the jobs without a schedule that run, or are about to.
+pub(super) fn active_jobs(view: &View, stack: &str, now: Timestamp) -> Vec<Arc<Service>> {
+    let services = view.services_of_stack(stack);
+    services.filter(|job| is_running_job(view, job) || is_starting_job(view, job, now)).cloned().collect()
+}
+
+/// Returns `true` for a migration, and for a job that a remaining step changes or removes.
+pub(super) fn is_obstacle(view: &View, release: &Release, job: &Service) -> bool {
+    let name = &job.spec.name;
+    needs_completion(view, release, name)
+        || release.steps.iter().any(|step| step.name == *name && step::is_change(view, release, step))
+}
+
+/// Returns `true` during the grace period of a job that a user has stopped.
+fn is_stopping_job(view: &View, job: &Service) -> bool {
+    view.tasks_of_service(job.id).any(|task| {
+        orchestrator::is_stopped_by_user(task)
+            && task.is_stopping()
+            && task.node.is_some_and(|node| view.is_node_up(node))
+    })
 }
 
 fn is_running_job(view: &View, job: &Service) -> bool {

@@ -13,6 +13,14 @@ use crate::{Control, Error, ErrorKind, RiskFacts, network_references, registry_a
 
 const TEXT_BYTES_MAX: usize = 4096;
 
+/// What a new release does about the jobs that delay it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RunningJobs {
+    Await,
+    /// It also supersedes all earlier releases, which would otherwise start their own jobs or rollbacks.
+    Stop,
+}
+
 /// A deployment of a stack.
 #[derive(Debug, Clone)]
 pub struct ReleaseRequest {
@@ -27,6 +35,7 @@ pub struct ReleaseRequest {
     pub skips_request_check: bool,
     /// Set if removals do not wait for migrations, which may need their reservations.
     pub removes_first: bool,
+    pub running_jobs: RunningJobs,
     /// By the names of services.
     pub risk_facts: BTreeMap<String, RiskFacts>,
 }
@@ -42,6 +51,7 @@ impl ReleaseRequest {
             failure_action: None,
             skips_request_check: false,
             removes_first: false,
+            running_jobs: RunningJobs::Await,
             risk_facts: BTreeMap::new(),
         }
     }

@@ -37,6 +37,7 @@ mod service_volumes;
 mod services;
 mod stack_rollbacks;
 mod stack_writes;
+mod stopped_jobs;
 mod stored_specs;
 mod support;
 mod update_order;

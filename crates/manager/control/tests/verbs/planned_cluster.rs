@@ -218,15 +218,17 @@ fn listeners(task: &Task, image: &str) -> Option<Arc<Listeners>> {
 }
 
 /// `late-crash` fails after 8 s. After 3 s, images named `bad…` fail, and jobs and `once…` complete. `unhealthy` never runs, and `slow-stop`
-/// outlasts its removal until then.
+/// outlasts its removal until then. The job `hangs` never completes, and `ignores-stop` does so although it is stopped.
 fn next_state(task: &Task, image: &str, now: Timestamp) -> Option<TaskState> {
     let lifetime = if image == "late-crash" { 8 } else { 3 };
     let is_due = task.running_since.is_some_and(|start| now.duration_since(start).as_secs() >= lifetime);
     Some(match task.desired_state {
         TaskState::Remove if image == "slow-stop" && !is_due => return None,
+        TaskState::Shutdown if image == "ignores-stop" => return is_due.then_some(TaskState::Complete),
         desired if desired.is_stop() => TaskState::Shutdown,
         TaskState::Ready if task.is_job => TaskState::Ready,
         TaskState::Ready => return None,
+        _ if image == "hangs" => TaskState::Running,
         _ if image == "unhealthy" => TaskState::Starting,
         _ if is_due && (image.starts_with("bad") || image == "late-crash") => TaskState::Failed,
         desired if is_due && (desired == TaskState::Complete || image.starts_with("once")) => {
