@@ -75,6 +75,9 @@ pub struct Release {
     pub reason: String,
     /// What delays the start or the next step, in words that follow "waits for".
     pub waits_for: String,
+    /// The commands that end the wait for an unfinished release.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub remedy: String,
     /// The automatic rollback that followed its failure.
     #[serde(rename = "RollbackID")]
     pub rollback_id: String,
@@ -175,6 +178,7 @@ impl From<&model::Release> for Release {
             failed_task: release.failure.as_ref().and_then(|it| it.task).map(|id| id.to_string()),
             reason,
             waits_for: String::new(),
+            remedy: String::new(),
             rollback_id: release.rollback.map(|id| id.to_string()).unwrap_or_default(),
             services: release.services.iter().map(ReleaseService::from).chain(remaining).collect(),
         }

@@ -72,6 +72,7 @@ kinds! {
     PortUnavailable = "port-unavailable",
     QuorumLost = "quorum-lost",
     RegistryWritable = "registry-writable",
+    ReleaseBlocked = "release-blocked",
     ReleaseIncomplete = "release-incomplete",
     RequestsFailing = "requests-failing",
     Risk = "risk",

@@ -95,6 +95,7 @@ components:
         FailedTask: {type: string, description: The ID of the task whose log may explain the failure.}
         Reason: {type: string, description: Why it has failed or was superseded.}
         WaitsFor: {type: string, description: What delays its start or its next step.}
+        Remedy: {type: string, description: The commands that end the wait for an unfinished release.}
         RollbackID: {type: string, description: The automatic rollback that followed its failure.}
         Services: {type: array, items: {$ref: '#/components/schemas/ReleaseService'}}
 

@@ -117,7 +117,10 @@ pub use recovery::{
 };
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
-pub use release::{ReleaseRequest, RunningJobs, check_release_format, find_release, release_wait_reason};
+pub use release::{
+    ReleaseRequest, RunningJobs, blocking_job, check_release_format, find_release, release_remedy,
+    release_wait_reason,
+};
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
     OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, former_server,

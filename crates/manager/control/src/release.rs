@@ -11,6 +11,7 @@ mod order;
 mod outcome;
 mod progress;
 mod queue;
+mod remedy;
 mod replacement;
 mod request;
 mod restriction;
@@ -30,6 +31,7 @@ use store::{Change, View};
 use crate::{Control, Error, ErrorKind, RiskFacts};
 pub(crate) use later_write::adjusted_releases;
 pub use queue::release_wait_reason;
+pub use remedy::{blocking_job, release_remedy};
 pub use request::{ReleaseRequest, RunningJobs};
 use transaction::Transaction;
 

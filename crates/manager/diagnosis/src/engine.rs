@@ -48,6 +48,7 @@ const RULES: &[Rule] = &[
 const VIEW_RULES: &[ViewRule] = &[
     node::problems,
     release::problems,
+    release::blocked,
     rollback::problems,
     dependency::problems,
     network::traefik::problems,

@@ -19,6 +19,9 @@ use crate::{constraint, volume};
 /// The time in which nodes reconnect, and stopped tasks free their reservations.
 const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(5));
 const ADDRESS_ADVICE: &str = "scale down or remove what uses it, or name another network or port";
+/// A count in a file would wait for the migration or the update that lacks room.
+const ROOM_ADVICE: &str =
+    "if the cluster is full, free reserved resources with `drover service scale`, which applies at once";
 /// The number of nodes whose reasons are part of a warning.
 const NODES_NAMED_MAX: usize = 3;
 /// The number of different reasons of nodes in the evidence.
@@ -222,6 +225,9 @@ fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
     let (view, service) = (replicas.view, replicas.service);
     let (deferrals, is_blocked) =
         (Deferrals::of(view, service), waiting_reason(view, service, now).is_some());
+    let reserves = service.spec.task.reservations().is_some_and(|reserved| !reserved.is_empty());
+    let holds_up_release = service.spec.mode.is_job() || service.has_update_in_progress();
+    let help = if reserves && holds_up_release { ROOM_ADVICE } else { "" };
     // Hundreds of tasks may wait for the same reasons.
     let mut cache = BTreeMap::new();
     let describe = |task: &Task| {
@@ -240,7 +246,7 @@ fn unplaced(replicas: &Replicas<'_>, now: Timestamp) -> Vec<Finding> {
         // A task of a global service can only run on its own node.
         let own = all.iter().filter(|refusal| task.node.is_none_or(|node| node == refusal.node));
         let nodes = own.map(|refusal| node_finding(view, refusal)).collect();
-        Some(Finding { nodes, ..replicas.finding(task, reason, "") })
+        Some(Finding { nodes, ..replicas.finding(task, reason, help) })
     };
     replicas.live().filter(|task| task.status.state <= TaskState::Pending).filter_map(describe).collect()
 }

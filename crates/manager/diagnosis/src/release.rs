@@ -1,8 +1,29 @@
-//! Stacks that a failed or cancelled release has left with two versions.
+//! Releases that wait for a job, and stacks that a failed or cancelled release has left with two versions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use model::{Release, ReleaseState, RevisionAction, RevisionState, StepAction, StepResult};
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
+
+/// The time in which most migrations end.
+const JOB_DELAY: Duration = Duration::from_secs(60);
+
+/// Returns one problem for each job that holds up releases.
+pub(crate) fn blocked(view: &View) -> Vec<Detected> {
+    let mut by_job = BTreeMap::new();
+    for release in view.unfinished_releases() {
+        let Some(job) = control::blocking_job(view, release) else { continue };
+        let cause = format!("it still runs, and a release of stack {} waits for it", release.stack);
+        let text = control::release_remedy(view, release).unwrap_or_default();
+        let remedy = Remedy::new(text, "a stopped migration may be half applied");
+        let detected =
+            Detected::new(Kind::ReleaseBlocked, Severity::Warning, Object::service(job), cause, remedy);
+        by_job.insert(job.id, detected.delay(JOB_DELAY));
+    }
+    by_job.into_values().collect()
+}
 
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let latest = |stack: &str| view.releases_of_stack(stack).rfind(|release| release.number.is_some());
@@ -99,6 +120,24 @@ mod tests {
             services,
         };
         view.apply_unchecked(&Change::Put(release.into()));
+    }
+
+    #[test]
+    fn running_migration_is_one_problem_while_releases_wait() {
+        for (state, count) in
+            [(ReleaseState::Running, 1), (ReleaseState::Queued, 1), (ReleaseState::Cancelled, 0)]
+        {
+            let mut view = notation::parse(
+                "node a | migrate job stack=shop : 0→a running | web stack=shop after=migrate:service_completed_successfully",
+            );
+            add_release(&mut view, 2, state, Vec::new());
+            add_release(&mut view, 3, state, Vec::new());
+
+            let found = blocked(&view);
+
+            assert_eq!(found.len(), count, "{state:?}");
+            assert!(found.iter().all(|it| it.problem.remedy.text.contains("stack cancel --stop-jobs shop")));
+        }
     }
 
     #[test]

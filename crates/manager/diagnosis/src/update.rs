@@ -166,6 +166,15 @@ fn blocked(replicas: &Replicas<'_>, now: Timestamp) -> Option<Detected> {
 fn dependency_advice(view: &View, Blocker { service, reason, revision: _, deadline: _ }: &Blocker) -> String {
     let job = view.service_by_name(service).filter(|job| job.spec.mode.is_job());
     let outcome = job.and_then(|job| view.latest_revision(job.id)).map(|revision| revision.outcome());
+    if *reason == BlockReason::NotCompleted
+        && let Some(job) = job
+        && let Some(stack) = job.spec.stack()
+        && view.tasks_of_service(job.id).any(|task| task.is_in_service())
+    {
+        return format!(
+            "wait for {service}, or if it hangs, stop it with `drover stack cancel --stop-jobs {stack}`"
+        );
+    }
     match reason {
         BlockReason::Failed if outcome == Some(RevisionOutcome::Succeeded) => {
             format!("deploy again, since {service} has completed after all")

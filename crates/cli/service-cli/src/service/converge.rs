@@ -7,6 +7,7 @@ pub(crate) mod image;
 pub(crate) mod last_output;
 pub(crate) mod poll;
 pub(crate) mod readiness;
+pub(crate) mod remedies;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -196,6 +197,8 @@ async fn until_converged(
     let mut stability = Stability::default();
     let mut failures = Failures::default();
     let mut images = image::AwaitedImages::default();
+    let mut remedies = remedies::Remedies::new();
+    let remedy = format!("`drover service why {name}` has the reasons, and a corrected update takes over");
     loop {
         let (service, tasks) = fetch_target(context, name, target).await?;
         dependencies::check(context, std::slice::from_ref(&service), &mut failures).await?;
@@ -205,11 +208,7 @@ async fn until_converged(
         let monitor = monitor_period(&service);
         let is_verified = stability.remaining(monitor) == Some(Duration::ZERO);
         let is_done = match update_state(&service, target) {
-            Err(error) => {
-                last_output::print_cause(context, &service).await;
-                super::verdict::print(context, &service);
-                bail!("{error}; see `drover service why {name}`");
-            }
+            Err(error) => bail!("{error}; {}", report_failed_update(context, &service, name).await),
             Ok(UpdateState::Completed) => is_verified || stability.since.is_none(),
             Ok(UpdateState::InProgress) => is_verified && !is_monitored(&service),
             // The old tasks may be stable, but the outcome is that of the rollback.
@@ -259,8 +258,16 @@ async fn until_converged(
         } else if let Some(remaining) = stability.remaining(monitor) {
             display.show_stabilizing(&mut context.console, remaining)?;
         }
+        remedies.print_if_due(context, &mut display, (&[service], &tasks), &remedy).await?;
         tokio::time::sleep(POLL).await;
     }
+}
+
+/// Prints the cause of a failed update, and returns the next steps.
+async fn report_failed_update(context: &mut Context, service: &Service, name: &str) -> String {
+    last_output::print_cause(context, service).await;
+    super::verdict::print(context, service);
+    format!("see `drover service why {name}`{}", remedies::after_failure(context, service).await)
 }
 
 /// Returns a service and the tasks that count for the awaited spec.

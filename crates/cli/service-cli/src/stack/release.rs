@@ -117,11 +117,14 @@ pub(super) fn name(release: &Release) -> String {
     release.revision.map_or_else(|| release.id.clone(), |number| number.to_string())
 }
 
-/// Describes why services of a release are not written yet.
+/// Describes why services of a release are not written yet, and how to end that wait.
 pub(super) fn waiting_line(release: &Release) -> String {
-    let line = format!("The release is {}", release.state.as_str());
-    match release.waits_for.as_str() {
-        "" => line,
-        awaited => format!("{line}, and waits for {}", escape::line(awaited)),
+    let mut line = format!("The release is {}", release.state.as_str());
+    if !release.waits_for.is_empty() {
+        line = format!("{line}, and waits for {}", escape::line(&release.waits_for));
     }
+    if !release.remedy.is_empty() {
+        line = format!("{line} ({})", escape::line(&release.remedy));
+    }
+    line
 }

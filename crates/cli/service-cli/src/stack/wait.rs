@@ -13,6 +13,7 @@ use super::prepare::DeploymentPlan;
 use super::progress::{self, Awaited, Expectation, POLL, StackProgress};
 use super::release;
 use crate::revision;
+use crate::service::converge::remedies::Remedies;
 use crate::service::converge::{ProgressDisplay, is_rolling_back, poll, until_interrupted};
 use crate::service::verdict;
 
@@ -190,6 +191,8 @@ impl<'a> ReleaseWait<'a> {
         mut release: Release,
         stage: AwaitedStage,
     ) -> Result<Release> {
+        let mut remedies = Remedies::new();
+        let mut waiting_line = String::new();
         loop {
             self.report_writes(context, &release).await?;
             self.await_unfinished(context).await?;
@@ -200,8 +203,12 @@ impl<'a> ReleaseWait<'a> {
                 self.progress.poll(context, &self.awaited).await?;
                 self.progress.draw(context, &self.awaited).await?;
             }
-            if release.state == ReleaseState::Queued {
-                self.progress.display.set_footer(&mut context.console, &release::waiting_line(&release))?;
+            let StackProgress { display, services, tasks, .. } = &mut self.progress;
+            if release.state != ReleaseState::Queued {
+                remedies.print_if_due(context, display, (services, tasks), &release.remedy).await?;
+            } else if waiting_line != release::waiting_line(&release) {
+                waiting_line = release::waiting_line(&release);
+                display.print_line(&mut context.console, &waiting_line)?;
             }
             tokio::time::sleep(POLL).await;
             release = release::fetch(context, self.stack, &release.id).await?;

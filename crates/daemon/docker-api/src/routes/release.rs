@@ -59,7 +59,8 @@ fn parse_id(id: &str) -> Result<ReleaseId, ApiError> {
 
 fn release_json(control: &Control, view: &View, release: &model::Release) -> json::Release {
     let waits_for = control::release_wait_reason(view, release, control.proposer().now()).unwrap_or_default();
-    json::Release { waits_for, ..json::Release::from(release) }
+    let remedy = control::release_remedy(view, release).unwrap_or_default();
+    json::Release { waits_for, remedy, ..json::Release::from(release) }
 }
 
 async fn create(

@@ -97,7 +97,7 @@ pub(super) fn is_obstacle(view: &View, release: &Release, job: &Service) -> bool
 }
 
 /// Returns `true` during the grace period of a job that a user has stopped.
-fn is_stopping_job(view: &View, job: &Service) -> bool {
+pub(super) fn is_stopping_job(view: &View, job: &Service) -> bool {
     view.tasks_of_service(job.id).any(|task| {
         orchestrator::is_stopped_by_user(task)
             && task.is_stopping()
@@ -105,7 +105,7 @@ fn is_stopping_job(view: &View, job: &Service) -> bool {
     })
 }
 
-fn is_running_job(view: &View, job: &Service) -> bool {
+pub(super) fn is_running_job(view: &View, job: &Service) -> bool {
     is_unscheduled_job(&job.spec)
         && view
             .tasks_of_service(job.id)
@@ -211,7 +211,10 @@ fn is_allocation_due(view: &View, service: &Service, now: Timestamp) -> bool {
 }
 
 /// Returns the services of the executed steps.
-fn services_of<'a>(view: &'a View, release: &'a Release) -> impl Iterator<Item = &'a Arc<Service>> {
+pub(super) fn services_of<'a>(
+    view: &'a View,
+    release: &'a Release,
+) -> impl Iterator<Item = &'a Arc<Service>> {
     release.services.iter().filter_map(|result| view.service(result.revision.service))
 }
 

@@ -1,6 +1,6 @@
 //! The ways past a job that hangs.
 
-use control::{ErrorKind, ReleaseRequest, RunningJobs};
+use control::{ErrorKind, ReleaseRequest, RollbackTarget, RunningJobs};
 use model::ReleaseState::{Cancelled, Queued, Running, Succeeded, Superseded};
 use model::{ReleaseFailureAction, ReleaseId};
 
@@ -88,4 +88,22 @@ async fn job_of_a_cancelled_release_runs_until_it_is_stopped() {
 
     assert_eq!((stopped, states(&cluster, [stuck])), (vec!["migrate".to_owned()], [Cancelled]));
     assert_eq!([cluster.running("migrate"), cluster.running("web")], ["", "v1"]);
+}
+
+#[tokio::test]
+async fn remedy_of_a_rollback_that_waits_for_a_new_job_lets_it_succeed() {
+    let mut cluster = deployed("web image=v1").await;
+    release(&cluster, &shop("hangs", "v2")).await;
+    cluster.run(2).await;
+    let control = cluster.manager.control.clone();
+    control.roll_back(&RollbackTarget::Stack { name: "shop".into(), number: None }, None).await.unwrap();
+    cluster.run(20).await;
+    let rollback = control.view().unfinished_releases().next().unwrap().clone();
+
+    let remedy = control::release_remedy(&control.view(), &rollback).unwrap();
+    control.remove_service("migrate").await.unwrap();
+    cluster.run(10).await;
+
+    assert!(remedy.contains("`drover service rm migrate`"), "{remedy}");
+    assert_eq!(states(&cluster, [rollback.id]), [Succeeded]);
 }

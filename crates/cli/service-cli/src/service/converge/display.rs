@@ -87,6 +87,15 @@ impl ProgressDisplay {
         Ok(())
     }
 
+    /// Prints a line that stays. On a terminal, the progress continues below it.
+    pub(crate) fn print_line(&mut self, console: &mut Console, text: &str) -> Result<()> {
+        if self.is_quiet {
+            return Ok(());
+        }
+        self.drawn_lines.clear();
+        Ok(console.write_line(&format::escape::line(text))?)
+    }
+
     /// Replaces the status line below the tasks.
     pub(crate) fn set_footer(&mut self, console: &mut Console, text: &str) -> Result<()> {
         if self.is_quiet || self.footer == text {

@@ -316,3 +316,16 @@ fn state_is_not_repeated_in_its_reason() {
 
     assert_eq!(text, "service update paused due to a failure");
 }
+
+#[tokio::test]
+async fn paused_update_prints_the_advice_of_the_managers() {
+    let finding = json!({"Tasks": [], "State": "update paused", "Since": "2020-01-01T00:00:00Z", "Nodes": [],
+        "Help": "roll back"});
+    let mut fake_responses = cluster(json!({"State": "paused"}));
+    let explanation = json!({"ID": "abc", "Name": "web", "Findings": [finding]});
+    fake_responses.extend(fake::responses([("GET /drover/services/abc/why", explanation)]));
+
+    let outcome = fake::run("service update --force web", fake_responses).await;
+
+    assert!(outcome.err.ends_with("\nroll back\n"), "{}", outcome.err);
+}

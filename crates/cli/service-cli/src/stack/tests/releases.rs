@@ -142,3 +142,27 @@ async fn deployment_warns_once_of_absolute_host_paths() {
 
     assert_eq!(outcome.err.matches("absolute host paths are neither").count(), 1, "{}", outcome.err);
 }
+
+#[tokio::test]
+async fn queued_release_names_its_remedy() {
+    let mut queued = release("queued");
+    queued["Remedy"] = json!("use --stop-jobs");
+    for flag in ["--detach", "--detach=false"] {
+        let mut all = manager_with(&release("succeeded"));
+        all.insert(CREATE.into(), (200, queued.clone()));
+
+        let outcome = run(&format!("{DEPLOY} {flag}"), SHOP, all).await;
+
+        assert!(outcome.out.contains("queued (use --stop-jobs)"), "{}", outcome.out);
+    }
+}
+
+#[tokio::test]
+async fn failure_of_no_single_service_names_the_rollback() {
+    let mut failed = release("failed");
+    failed["Revision"] = json!(2);
+
+    let outcome = run("stack wait shop", SHOP, manager_with(&failed)).await;
+
+    assert!(outcome.err.contains("`drover stack rollback shop`"), "{}", outcome.err);
+}

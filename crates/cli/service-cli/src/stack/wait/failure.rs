@@ -39,7 +39,7 @@ pub(super) fn cause(release: &Release) -> String {
 pub(super) fn describe(release: &Release, services: &[Service]) -> String {
     let (name, reason) = (&release.failed_service, escape::line(&release.reason));
     let Some(service) = services.iter().find(|service| service.spec.name == *name) else {
-        return format!("the release has failed{}", cause(release));
+        return format!("the release has failed{}{}", cause(release), rollback_advice(release));
     };
     let is_rolled_back = !release.rollback_id.is_empty();
     let subject = match service.update_status.as_ref().map(|status| status.state.as_str()) {
@@ -60,7 +60,14 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
     }
     let consequences = dependencies::consequences(services);
     let further = if task.is_some() { format!(" and {logs}") } else { String::new() };
-    let mut lines = vec![format!("{summary}; see `drover service why {name}`{further}{consequences}")];
+    format!("{summary}; see `drover service why {name}`{further}{consequences}{}", rollback_advice(release))
+}
+
+/// Returns a further line for a failure that no rollback has followed.
+fn rollback_advice(release: &Release) -> String {
+    if !release.rollback_id.is_empty() {
+        return String::new();
+    }
     if release.failure_action == "rollback" {
         let reason = match release
             .services
@@ -72,12 +79,13 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
                 "no earlier success has specs that would undo the changes of this release without a refused risk"
             }
         };
-        lines.push(format!(
-            "stack {0} was not rolled back, since {reason}; see `drover stack rollback --dry-run {0}`",
+        format!(
+            "\nstack {0} was not rolled back, since {reason}; see `drover stack rollback --dry-run {0}`",
             release.stack
-        ));
+        )
     } else if release.revision.is_some_and(|number| number > 1) {
-        lines.push(format!("`drover stack rollback {}` restores the last successful release", release.stack));
+        format!("\n`drover stack rollback {}` restores the last successful release", release.stack)
+    } else {
+        String::new()
     }
-    lines.join("\n")
 }
