@@ -70,9 +70,11 @@ fn silence_and_reboots_keep_a_database_and_complete_no_migration() {
 
 /// Without a handler, a signal has no effect. An init process awaits it, and passes it on.
 fn check_signals(lab: &Lab, dir: &tempfile::TempDir) {
-    for (name, flags, script, cause) in
-        [("deaf", "", "", "exit"), ("init", "--init", "trap \"exit 0\" TERM;", "user")]
-    {
+    for (name, flags, script, cause) in [
+        ("deaf", "", "", "exit"),
+        ("shutdown", "", "", "exit"),
+        ("init", "--init", "trap \"exit 0\" TERM;", "user"),
+    ] {
         lab.sh("m1", &format!("mkfifo {}/{name}", dir.path().display())).success();
         let flags = format!(
             "--no-resolve-image --constraint node.hostname==m1 --mode replicated-job --restart-condition none {flags}"
@@ -90,7 +92,11 @@ fn check_signals(lab: &Lab, dir: &tempfile::TempDir) {
             let function = fs::read_to_string(format!("/proc/{pid}/wchan")).unwrap();
             if function == "0" { Err(function) } else { Ok(()) }
         });
-        lab.sh("m1", "drover kill --signal TERM $(drover ps --quiet)").success();
+        if name == "shutdown" {
+            announce_shutdown(&status_field(&pid, "PPid:").unwrap());
+        } else {
+            lab.sh("m1", "drover kill --signal TERM $(drover ps --quiet)").success();
+        }
         if cause == "exit" {
             fs::write(dir.path().join(name), "\n").unwrap();
         }
@@ -110,24 +116,35 @@ fn causes(lab: &Lab, service: &str) -> String {
 
 /// Follows the order of systemd: the daemon ends, the shims are asked to stop their containers, and the host goes off.
 fn reboot(lab: &Lab, host: &str) {
-    let field = |pid: &str, name: &str| {
-        let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-        status.lines().find_map(|line| Some(line.strip_prefix(name)?.trim().to_owned()))
-    };
     let pids = lab.sh(host, "drover inspect --format {{.State.Pid}} $(drover ps --quiet)").success();
     // Its shim does not learn of the shutdown, as one of an earlier version.
     let database = lab
         .sh(host, "drover inspect --format {{.State.Pid}} $(drover ps --quiet --filter name=^db)")
         .success();
-    let shims: Vec<String> = pids.lines().map(|pid| field(pid, "PPid:").unwrap()).collect();
+    let shims: Vec<String> = pids.lines().map(|pid| status_field(pid, "PPid:").unwrap()).collect();
     lab.run_lab("kill", &["--daemon", host]).success();
     for (pid, shim) in pids.lines().zip(shims) {
         let target = if pid == database { pid } else { &shim };
         CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -TERM {target}")])).success();
         eventually("the shim exits", || {
-            field(&shim, "State:").filter(|state| !state.starts_with('Z')).map_or(Ok(()), Err)
+            status_field(&shim, "State:").filter(|state| !state.starts_with('Z')).map_or(Ok(()), Err)
         });
     }
     lab.run_lab("kill", &[host]).success();
     lab.run_lab("start", &[host]).success();
+}
+
+/// Asks a shim to stop its container, and waits until it has read the signal and sleeps again.
+fn announce_shutdown(shim: &str) {
+    CommandOutput::run(Command::new("sh").args(["-c", &format!("kill -TERM {shim}")])).success();
+    eventually("the shim has handled the signal", || {
+        let [pending, state] = ["ShdPnd:", "State:"].map(|name| status_field(shim, name).unwrap());
+        let is_handled = pending.trim_matches('0').is_empty() && state.starts_with('S');
+        if is_handled { Ok(()) } else { Err(state) }
+    });
+}
+
+fn status_field(pid: &str, name: &str) -> Option<String> {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    status.lines().find_map(|line| Some(line.strip_prefix(name)?.trim().to_owned()))
 }

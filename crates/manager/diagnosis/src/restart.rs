@@ -175,6 +175,10 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[Slot
             let text = format!("{}. {}", failure.remedy(reports).text, start.text);
             (format!("{}, and it is not restarted", failure.describe()), Remedy { text, ..start })
         }
+        (None, true) if orchestrator::may_have_finished(tasks[0]) => (
+            "it exited with 0 during the shutdown of its host, and may not have finished its work".to_owned(),
+            start_again(replicas, tasks[0]),
+        ),
         (None, true) if is_result_unknown(tasks[0]) => (
             format!("its task on {} may still run, or may have completed", replicas.node_name(tasks[0])),
             start_again(replicas, tasks[0]),
@@ -216,6 +220,9 @@ fn start_again(replicas: &Replicas<'_>, last: &Task) -> Remedy {
         return Remedy::new(text, "a repetition may apply its work twice");
     }
     let text = format!("`drover service update --force {}` starts it again", replicas.name());
+    if orchestrator::may_have_finished(last) {
+        return Remedy::new(format!("check its result; {text}"), "a repetition may apply its work twice");
+    }
     match (replicas.service.spec.mode.is_job(), replicas.counts().0) {
         (_, 0) => Remedy::advice(text),
         (true, _) => Remedy::new(text, "the tasks that have completed run again too"),

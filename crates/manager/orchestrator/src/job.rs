@@ -9,7 +9,7 @@ pub(crate) mod desired_slots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Service, StopCause, Task, TaskId, TaskState};
+use model::{ContainerStatus, EndCause, Service, StopCause, Task, TaskId, TaskState};
 use store::{Draft, Env, View};
 
 use crate::global;
@@ -55,6 +55,15 @@ pub fn is_stopped_by_user(task: &Task) -> bool {
         && task.run.is_none()
         && task.desired_state == TaskState::Shutdown
         && task.is_stopped_for(StopCause::User)
+}
+
+/// Returns `true` if a job has exited with 0 on the stop signal of a host shutdown, with or without finishing its work.
+pub fn may_have_finished(task: &Task) -> bool {
+    // Nodes of format 5 also report the code 0 for a lost container. It then has a process id, or has never run.
+    task.is_job
+        && task.end_cause() == Some(EndCause::HostShutdown)
+        && task.status.container == Some(ContainerStatus { pid: 0, exit_code: 0 })
+        && task.running_since.is_some()
 }
 
 /// Returns `true` during a rehearsal for a version from the restored state, which must not run again on the new nodes.

@@ -112,8 +112,8 @@ pub(crate) fn policy_of(view: &View, task: &Task) -> RestartPolicy {
         None => policy,
     };
     match policy.condition {
-        // Clients send `on-failure` by default.
-        _ if task.run.is_some() && policy.max_attempts == 0 => {
+        // Clients send `on-failure` by default, so that only a number of attempts shows that a repetition is wanted.
+        _ if (task.run.is_some() || job::may_have_finished(task)) && policy.max_attempts == 0 => {
             RestartPolicy { condition: RestartCondition::None, ..policy }
         }
         // A completed job is not restarted.

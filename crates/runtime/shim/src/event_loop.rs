@@ -47,6 +47,7 @@ struct Shim {
     stopped_by: Option<ExitInitiator>,
     /// The last stop signal of the daemon that had no handler. It kills the program, or has no effect.
     unhandled_signal: Option<Signal>,
+    is_host_stopping: bool,
     /// The channel to the init process until the start.
     monitor: Option<SetupMonitor>,
     /// The daemon exited before it knew of this container.
@@ -80,6 +81,7 @@ pub(crate) fn run(launch: LaunchConfig, prepared: PreparedContainer, control: Un
         start_failure: None,
         stopped_by: None,
         unhandled_signal: None,
+        is_host_stopping: false,
         monitor: Some(monitor),
         is_abandoned: false,
         listener,
@@ -207,9 +209,12 @@ impl Shim {
         if self.kill_at.is_some() {
             return;
         }
-        self.stopped_by.get_or_insert(ExitInitiator::Host);
+        self.is_host_stopping = true;
         let spec = &self.launch.spec;
         let signal = self.started.map_or(Signal::KILL, |_| spec.stop_signal.unwrap_or(Signal::TERM));
+        if !signal_disposition::is_unhandled(self.pid, signal) {
+            self.stopped_by.get_or_insert(ExitInitiator::Host);
+        }
         if let Err(error) = self.process.signal(signal.number()).and_then(|()| self.cgroups.thaw()) {
             diagnostic::warn(format_args!("stop {}: {error}", spec.id));
         }
@@ -444,8 +449,13 @@ impl Shim {
             Some(Failure::NotRunning | Failure::NoExec | Failure::ExecExists) | None => (code, None),
         };
         let is_killed = self.unhandled_signal.is_some_and(|signal| code == 128 + signal.number());
-        let initiator =
-            self.stopped_by.or(Some(if is_killed { ExitInitiator::Daemon } else { ExitInitiator::Program }));
+        let initiator = Some(match self.stopped_by {
+            Some(initiator) => initiator,
+            // A program that has not noticed the signal, and exits with 0, has finished its work.
+            None if self.is_host_stopping && code != 0 => ExitInitiator::Host,
+            None if is_killed => ExitInitiator::Daemon,
+            None => ExitInitiator::Program,
+        });
         Exit { code, oom_killed, finished_at: SystemTime::now(), error, initiator }
     }
 }

@@ -35,6 +35,17 @@ pub(crate) fn outcome(exit: Result<Exit, Error>) -> Outcome {
     )
 }
 
+/// Like [`outcome`], and says if the result is unknown: a program that handles its stop signal may exit with 0 either way.
+pub(crate) fn job_outcome(exit: Result<Exit, Error>) -> Outcome {
+    let is_unknown = matches!(exit, Ok(Exit { code: 0, cause: Some(EndCause::HostShutdown) }));
+    let mut outcome = outcome(exit);
+    if is_unknown {
+        outcome.err = "result unknown: it exited with 0 on the stop signal of a host shutdown, and is repeated only if \
+                       its restart policy sets max_attempts".to_owned();
+    }
+    outcome
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

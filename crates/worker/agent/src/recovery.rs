@@ -4,6 +4,9 @@ use model::{CheckFailure, ContainerStatus, EndCause, Task, TaskState, TaskStatus
 
 use crate::runtime::{ContainerPhase, TaskContainer};
 
+/// The exit code of a container that was lost with its host, as in Docker.
+const LOST_EXIT_CODE: i32 = 255;
+
 /// Updates the status of a task to the state of its container, if there is one. Returns `true` if the change has to
 /// be reported to a manager.
 pub(crate) fn recover_status(
@@ -68,6 +71,10 @@ fn fail(status: &mut TaskStatus, err: &str, now: Timestamp) {
     status.at = now;
     status.err = err.into();
     status.cause = Some(EndCause::HostShutdown);
+    // With 0, managers would assume that a job may have finished its work.
+    if let Some(container) = &mut status.container {
+        container.exit_code = LOST_EXIT_CODE;
+    }
 }
 
 #[cfg(test)]
@@ -128,6 +135,10 @@ mod tests {
             let is_changed = recover_status(&mut status, container, Timestamp(2));
 
             assert_eq!((status.state, is_changed), (expected, expects_change), "{initial:?} {phase:?}");
+            assert_eq!(
+                status.container.is_some_and(|it| it.exit_code != 0),
+                is_changed && expected == Failed
+            );
             assert_eq!(status.at == Timestamp(2), initial != expected, "{initial:?} {phase:?}");
         }
     }

@@ -440,7 +440,9 @@ impl Runner {
             container.exit_code = exit.code;
         }
         let exit = exit.map(|exit| Exit { cause: self.recovered_cause.or(exit.cause), ..exit });
-        let Outcome { state, cause, err } = exit::outcome(exit);
+        let is_job = self.assignments.borrow().task.is_job;
+        let Outcome { state, cause, err } =
+            if is_job { exit::job_outcome(exit) } else { exit::outcome(exit) };
         self.status.cause = Some(cause);
         self.report(state, if state == TaskState::Complete { "finished" } else { "started" }, &err);
     }

@@ -1,8 +1,8 @@
-//! The ways past a job that hangs.
+//! Jobs that a user or a reboot stops.
 
 use control::{ErrorKind, ReleaseRequest, RollbackTarget, RunningJobs};
-use model::ReleaseState::{Cancelled, Queued, Running, Succeeded, Superseded};
-use model::{ReleaseFailureAction, ReleaseId};
+use model::ReleaseState::{Cancelled, Failed, Queued, Running, Succeeded, Superseded};
+use model::{ContainerStatus, EndCause, ReleaseFailureAction, ReleaseId, Task, TaskState, TaskStatus};
 
 use crate::planned_cluster::PlannedCluster;
 use crate::releases::{deployed, release, request, shop, states};
@@ -106,4 +106,28 @@ async fn remedy_of_a_rollback_that_waits_for_a_new_job_lets_it_succeed() {
 
     assert!(remedy.contains("`drover service rm migrate`"), "{remedy}");
     assert_eq!(states(&cluster, [rollback.id]), [Succeeded]);
+}
+
+#[tokio::test]
+async fn migration_that_may_have_finished_in_a_reboot_is_repeated_only_with_stated_attempts() {
+    for (job, pid, exit_code, outcome, web) in [
+        ("v2", 0, 0, Failed, "v1"),
+        ("v2 restart=failure attempts=1", 0, 0, Succeeded, "v2"),
+        ("v2", 0, 143, Succeeded, "v2"),
+        ("v2", 7, 0, Succeeded, "v2"),
+    ] {
+        let (mut cluster, id) = migrating(job).await;
+        let view = cluster.manager.view();
+        let mut task = Task::clone(view.tasks().find(|task| task.is_job && task.is_live()).unwrap());
+
+        task.apply_status(TaskStatus {
+            cause: Some(EndCause::HostShutdown),
+            container: Some(ContainerStatus { pid, exit_code }),
+            ..TaskStatus::new(TaskState::Failed, task.status.at, "")
+        });
+        cluster.manager.put(vec![store::Change::Put(task.into())]).await;
+        cluster.run(30).await;
+
+        assert_eq!((states(&cluster, [id]), &*cluster.running("web")), ([outcome], web), "{job} {exit_code}");
+    }
 }

@@ -11,7 +11,7 @@ use store::View;
 
 use crate::scope::Scope;
 use crate::slots::{Slot, Slots};
-use crate::{dependencies, global};
+use crate::{dependencies, global, job};
 
 /// The number of failed tasks of one slot at which a revision fails. A service that needs another one, which starts at
 /// the same time, fails a few times first.
@@ -114,7 +114,7 @@ fn is_in_release(view: &View, service: &Service) -> bool {
 
 fn given_up(view: &View, service: &Service, slot: &Slot) -> Option<(String, TaskId)> {
     let task = slot.newest().filter(|_| dependencies::is_given_up(view, service, slot))?;
-    if task.has_failed() {
+    if task.has_failed() || job::may_have_finished(task) {
         let error = describe_error(task);
         let message = match task.restarts.consecutive.saturating_add(1) {
             1 => format!("its task failed and is not retried ({error})"),
