@@ -112,3 +112,42 @@ fn docker_stack_deploy_updates_no_service_before_its_migration() {
     docker.run("service update -d --env-add EDITED=1 shop_a").success();
     drover.wait_for_output("exec shop_a.1 env", "EDITED=1");
 }
+
+#[test]
+fn docker_commands_exit_with_the_outcome_of_their_own_writes() {
+    let lab = Lab::start("docker-outcome", 1, 0);
+    let [drover, docker] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let project = tempfile::tempdir().unwrap();
+    let sh = |command: &str| lab.workstation("m1", project.path(), &format!("timeout 90 {command}"));
+    let deploy = |file: &str, release: &str, flag: &str| {
+        let file = file.replace("RELEASE", release).replace("  b: *app\n  c: *app\n", "");
+        std::fs::write(project.path().join("stack.yml"), file).unwrap();
+        sh(&format!("docker stack deploy {flag} --resolve-image never -c stack.yml shop"))
+    };
+    let state = || docker.run("service inspect --format {{.UpdateStatus.State}} shop_a").success();
+
+    deploy(DOCKER_FILE, "2", "--detach=false").fails_with(&["job shop_migrate", "is not retried"]);
+    deploy(DOCKER_FILE, "1", "--detach=false").success();
+    deploy(DOCKER_FILE, "2", "--detach=false").fails_with(&["job shop_migrate", "is not retried"]);
+
+    let hanging = DOCKER_FILE.replace("test RELEASE != 2", "sleep 1000\n    stop_signal: SIGKILL");
+    deploy(&hanging, "3", "-d").success();
+    drover.wait_for_output("service ps shop_migrate", "Running");
+    sh("docker service scale shop_a=2").prints(&["2 out of 2"]);
+    assert_eq!(state(), "updating");
+    drover.run("stack cancel --stop-jobs shop").prints(&["Stopping job shop_migrate"]);
+    drover.wait_for_output("service inspect --pretty shop_a", "shop_migrate, which has failed");
+
+    drover.run("service rollback shop_a").success();
+    sh("docker service update --update-monitor 1m --args false shop_a").fails_with(&["update paused"]);
+    for replicas in [3, 3, 2] {
+        sh(&format!("docker service scale shop_a={replicas}")).success();
+        assert_eq!(state(), "paused");
+    }
+    std::thread::scope(|scope| {
+        for replicas in 2..6 {
+            scope.spawn(move || sh(&format!("docker service scale -d shop_a={replicas}")).success());
+        }
+    });
+}

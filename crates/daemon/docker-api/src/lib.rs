@@ -14,6 +14,7 @@ mod audit;
 mod audit_details;
 pub mod backend;
 mod build_target;
+mod docker_command;
 mod forward;
 mod list_filter;
 mod masking;

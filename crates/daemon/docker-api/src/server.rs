@@ -34,6 +34,7 @@ use crate::access::Access;
 use crate::audit::{ApiUser, Client};
 use crate::audit_details::TokenReads;
 use crate::backend::{Backend, Connection};
+use crate::docker_command::DockerCommand;
 use crate::forward::{Forwarder, node_client};
 use crate::hijack::UpgradeTask;
 use crate::request::{App, Version};
@@ -91,6 +92,7 @@ pub async fn serve(
         access,
         principal: None,
         stack_deploy: StackDeploy::default(),
+        docker_command: DockerCommand::default(),
     };
     let (router, routes) = routes::router(app);
     let forwarder = (!matches!(access, Access::Forwarded | Access::Metrics))
@@ -293,11 +295,14 @@ async fn serve_requests(Accepted { stream, client, disconnect }: Accepted, api: 
     let handler_upgrade_task = upgrade_task.clone();
     let (stack_deploy, backend) = (StackDeploy::default(), api.backend.clone());
     let handler_stack_deploy = stack_deploy.clone();
+    let docker_command = DockerCommand::default();
     let service = hyper::service::service_fn(move |mut request: http::Request<hyper::body::Incoming>| {
         let (api, client, boundary) = (api.clone(), client.clone(), boundary.clone());
         request.extensions_mut().insert(handler_upgrade_task.clone());
         request.extensions_mut().insert(client.clone());
         request.extensions_mut().insert(handler_stack_deploy.clone());
+        let command = docker_command.of_request(&request);
+        request.extensions_mut().insert(command);
         async move {
             let (parts, body) = request.into_parts();
             let body = SharedBody::new(body);

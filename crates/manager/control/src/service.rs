@@ -120,7 +120,7 @@ impl Control {
     }
 
     /// Returns a service that the client may change, and has read in this version.
-    fn find_for_update<'a>(
+    pub(crate) fn find_for_update<'a>(
         &self,
         view: &'a View,
         id: ServiceId,

@@ -23,7 +23,7 @@ mod stage;
 mod transition;
 
 pub use attempt::{cancel, needs_retry, replica_state, state};
-pub(crate) use failure::FAILURES_MAX;
+pub use failure::{FAILURES_MAX, job_failure};
 pub use history::{is_same_revision, latest, of_service, of_stack};
 pub use recording::{Author, discard, record};
 pub(crate) use recording::{apply, record_automatic_rollback};

@@ -43,9 +43,19 @@ pub struct App {
     pub principal: Option<Principal>,
     /// That of the connection.
     pub(crate) stack_deploy: crate::stack_deploy::StackDeploy,
+    pub(crate) docker_command: crate::docker_command::DockerCommand,
 }
 
-thread_safe::declare!(App { engine, backend, nodes, deleted_tasks, access, principal, stack_deploy });
+thread_safe::declare!(App {
+    engine,
+    backend,
+    nodes,
+    deleted_tasks,
+    access,
+    principal,
+    stack_deploy,
+    docker_command
+});
 
 /// The result of a route.
 pub type RouteResult = Result<Response, ApiError>;
@@ -55,7 +65,8 @@ impl FromRequestParts<App> for App {
 
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Self::Rejection> {
         let stack_deploy = parts.extensions.get().cloned().unwrap_or_default();
-        Ok(Self { principal: parts.extensions.get().cloned(), stack_deploy, ..app.clone() })
+        let docker_command = parts.extensions.get().cloned().unwrap_or_default();
+        Ok(Self { principal: parts.extensions.get().cloned(), stack_deploy, docker_command, ..app.clone() })
     }
 }
 

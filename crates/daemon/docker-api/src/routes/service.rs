@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use control::{Control, find};
+use control::{Control, ScalingStart, find};
 use engine_json as json;
 use http::StatusCode;
 use model::{Mode, NetworkId, ServiceId, TaskState};
@@ -14,6 +14,7 @@ use super::route_table::Routes;
 use super::service_image;
 use super::service_overrides::{self, Replicas};
 use super::service_removal;
+use crate::docker_command::{self, Write};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
@@ -113,7 +114,10 @@ async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
     let mut response = service_json(&view, service);
     if query.flag("insertDefaults") {
         response.spec.insert_defaults();
+    } else if let Some(status) = app.docker_command.status(&view, service, json::Time::now().into()) {
+        response.update_status = Some(status);
     }
+    app.docker_command.record_inspection(service);
     Ok(respond::ok(&response))
 }
 
@@ -141,6 +145,9 @@ async fn create(
     warnings.extend(control::risk_warnings(&view, &spec, &facts));
     let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
+    if app.stack_deploy.is_active() {
+        app.docker_command.record_write(id, Write::Deployment);
+    }
     warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     let created =
@@ -196,7 +203,7 @@ async fn update(
             if control.is_deployment() {
                 warnings.extend(control::scale_down_warning(service, &spec));
             }
-            control.update_service(id, based_on, spec).await?;
+            warnings.extend(write_spec(&app, &control, service, (&query, &headers), spec).await?);
             if let Some(updated) = control.view().service(id) {
                 warnings.extend(control::waiting_edit_warning(&control, service, updated));
                 if !service_overrides::is_own_client(&headers) {
@@ -211,6 +218,7 @@ async fn update(
             let control =
                 control.clone().with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
             control.rollback_service(id, based_on).await?;
+            app.docker_command.record_write(id, Write::Update);
             service
                 .previous_spec()
                 .iter()
@@ -223,6 +231,33 @@ async fn update(
     warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
+}
+
+/// Updates or only scales a service. Returns a warning if a scaling leaves an update unfinished.
+async fn write_spec(
+    app: &App,
+    control: &Control,
+    service: &model::Service,
+    (query, headers): (&Query, &http::HeaderMap),
+    spec: model::ServiceSpec,
+) -> Result<Option<String>, ApiError> {
+    let (id, based_on, command) = (service.id, query.version("service")?, &app.docker_command);
+    // `docker service update` without a change resumes an update. Unlike `scale`, it names its credentials.
+    let names_credentials =
+        !query.text("registryAuthFrom").is_empty() || headers.contains_key("X-Registry-Auth");
+    if let Some(read) = command.take_inspected(id, based_on)
+        && let Some(replicas) = control::scaled_replicas(read.requested_spec(), &spec)
+        && (!names_credentials || spec.mode != read.requested_spec().mode)
+    {
+        let start = ScalingStart::new(&control.view(), service, control.proposer().now());
+        control.scale_service(id, replicas).await?;
+        command.record_write(id, Write::Scaling(start));
+        let status = docker_command::unfinished_update(service);
+        return Ok(status.map(|status| format!("service {}: {}", spec.name, status.message)));
+    }
+    control.update_service(id, based_on, spec).await?;
+    command.record_write(id, if app.stack_deploy.is_active() { Write::Deployment } else { Write::Update });
+    Ok(None)
 }
 
 /// Returns the warnings about the places of replicas after a write. The leader starts them meanwhile.

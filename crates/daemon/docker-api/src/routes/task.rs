@@ -36,7 +36,10 @@ async fn list(app: App, query: Query) -> RouteResult {
         "runtime",
         "_up-to-date",
     ])?;
-    let filter = TaskFilter::read(&view, &filters)?;
+    let mut filter = TaskFilter::read(&view, &filters)?;
+    if filter.service_ids(&view).is_some_and(|ids| ids.iter().all(|id| app.docker_command.has_scaled(*id))) {
+        filter.up_to_date = None;
+    }
     let wait_reasons = diagnosis::waiting_services(&view, json::Time::now().into());
     let is_match = |task: &&Arc<Task>| {
         view.template(task.template_id()).is_some_and(|spec| filter.matches(&view, task, spec))

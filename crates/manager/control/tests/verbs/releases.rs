@@ -163,6 +163,25 @@ async fn automatic_rollback_of_a_service_restores_the_constraints_of_its_tasks()
 }
 
 #[tokio::test]
+async fn scaling_to_the_present_count_keeps_it_and_resumes_nothing() {
+    for (image, seconds) in [("v2", 1), ("bad", 20)] {
+        let mut cluster = deployed("web image=v1").await;
+        let (control, id) = (cluster.manager.control.clone(), cluster.manager.service("web").id);
+        control.scale_service(id, 3).await.unwrap();
+        cluster.run(10).await;
+        release(&cluster, &format!("web image={image}")).await;
+        cluster.run(seconds).await;
+        let status = cluster.status("web");
+
+        control.scale_service(id, 3).await.unwrap();
+
+        assert_eq!(cluster.status("web"), status);
+        cluster.run(40).await;
+        assert_eq!(cluster.manager.service("web").spec.replicas(), Some(3), "{image}");
+    }
+}
+
+#[tokio::test]
 async fn task_in_its_start_period_is_progress() {
     let mut cluster = deployed("web image=v1").await;
 

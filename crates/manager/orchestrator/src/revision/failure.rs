@@ -15,7 +15,7 @@ use crate::{dependencies, global, job};
 
 /// The number of failed tasks of one slot at which a revision fails. A service that needs another one, which starts at
 /// the same time, fails a few times first.
-pub(crate) const FAILURES_MAX: u32 = 5;
+pub const FAILURES_MAX: u32 = 5;
 /// The uptime below which an exit with 0 is a failure, if the task is restarted only for lack of a restart policy.
 const UPTIME_MIN: Duration = Duration::from_secs(5);
 
@@ -106,6 +106,28 @@ pub(super) fn of_tasks(
         FailureCause::Tasks
     };
     Some(Failure { cause, message, task: Some(task) })
+}
+
+/// Returns the reason for which a release would fail because of this job, or of a migration that this service waits for.
+pub fn job_failure(view: &View, service: &Service) -> Option<String> {
+    if !service.is_blocked() {
+        return of_run(view, service);
+    }
+    let names = dependencies::dependencies_in_stack(view, service.id, service.requested_spec());
+    let services = names.into_iter().filter_map(|name| view.service_by_name(name));
+    services.filter(|job| is_migration(view, job)).find_map(|job| of_run(view, job))
+}
+
+fn of_run(view: &View, job: &Service) -> Option<String> {
+    // The tasks of a job that waits may be those of its previous run.
+    if job.is_blocked() || !super::history::is_unscheduled_job(&job.spec) {
+        return None;
+    }
+    let slots = Slots::of(view, job, Scope::All);
+    let (message, _) = slots
+        .iter()
+        .find_map(|(_, slot)| given_up(view, job, slot).or_else(|| crash_loop(job, slot, Timestamp(0))))?;
+    Some(format!("job {}: {message}", job.spec.name))
 }
 
 fn is_in_release(view: &View, service: &Service) -> bool {

@@ -1,0 +1,111 @@
+//! The outcome of `docker service scale` and `docker stack deploy`.
+//!
+//! After its write, the docker client inspects the service until `UpdateStatus` is `completed` or `paused`, or until all
+//! replicas are up to date. It would thus report the outcome of an earlier update for a scaling, and wait forever for a
+//! job that has failed. The command that has written therefore gets the status of its own write; all other readers get the
+//! stored one. A command uses one connection, and begins with a ping.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use control::{ScalingProgress, ScalingStart};
+use engine_json as json;
+use http::{Request, header};
+use model::{Service, ServiceId, Timestamp, Version};
+use store::View;
+
+/// What the docker client has done on one connection.
+#[derive(Clone, Default)]
+pub(crate) struct DockerCommand(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    last_inspected: Option<Arc<Service>>,
+    writes: BTreeMap<ServiceId, Write>,
+}
+
+/// The kind of the last write of a service.
+#[derive(Clone)]
+pub(crate) enum Write {
+    Scaling(ScalingStart),
+    Deployment,
+    Update,
+}
+
+impl DockerCommand {
+    /// Returns the command to which a request of this connection belongs. A proxy may use it for several clients.
+    pub fn of_request<B>(&self, request: &Request<B>) -> Self {
+        let agent = request.headers().get(header::USER_AGENT);
+        if !agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Docker-Client/")) {
+            return Self::default();
+        }
+        if request.uri().path().ends_with("/_ping") {
+            *self.lock() = State::default();
+        }
+        self.clone()
+    }
+
+    pub fn record_inspection(&self, service: &Arc<Service>) {
+        self.lock().last_inspected = Some(Arc::clone(service));
+    }
+
+    pub fn record_write(&self, id: ServiceId, write: Write) {
+        self.lock().writes.insert(id, write);
+    }
+
+    /// Returns the service on which a write is based, if the command has just inspected it.
+    pub fn take_inspected(&self, id: ServiceId, based_on: Version) -> Option<Arc<Service>> {
+        self.lock().last_inspected.take().filter(|read| (read.id, read.meta.version) == (id, based_on))
+    }
+
+    /// Returns `true` if the command waits for replicas of any version.
+    pub fn has_scaled(&self, id: ServiceId) -> bool {
+        matches!(self.lock().writes.get(&id), Some(Write::Scaling(_)))
+    }
+
+    /// Returns the status of the command's write, unless the stored status describes it.
+    pub fn status(&self, view: &View, service: &Service, now: Timestamp) -> Option<json::UpdateStatus> {
+        let (state, message) = match self.lock().writes.get(&service.id)? {
+            Write::Scaling(start) if unfinished_update(service).is_some() => {
+                match start.progress(view, service, now) {
+                    ScalingProgress::Starting => ("updating", "scaling in progress".to_owned()),
+                    ScalingProgress::Completed => ("completed", "scaling completed".to_owned()),
+                    ScalingProgress::Failed(error) => ("paused", format!("an added replica fails: {error}")),
+                }
+            }
+            Write::Deployment => ("paused", orchestrator::revision::job_failure(view, service)?),
+            Write::Scaling(_) | Write::Update => return None,
+        };
+        Some(json::UpdateStatus { state: state.to_owned(), started_at: None, completed_at: None, message })
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the status of an update or rollback that waits, runs or is paused.
+pub(crate) fn unfinished_update(service: &Service) -> Option<model::UpdateStatus> {
+    service.reported_update_status().filter(|status| !status.state.is_completed())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn scaling_concerns_neither_other_clients_nor_the_next_command_of_a_connection() {
+        let (connection, id) = (DockerCommand::default(), ServiceId::from_bits(1));
+        let service = testkit::notation::service("web");
+        connection
+            .record_write(id, Write::Scaling(ScalingStart::new(&View::default(), &service, Timestamp(0))));
+
+        let requests = [("curl/8", "/tasks"), ("Docker-Client/28", "/tasks"), ("Docker-Client/28", "/_ping")];
+        let found = requests.map(|(agent, path)| {
+            let request = Request::get(path).header(header::USER_AGENT, agent).body(()).unwrap();
+            connection.of_request(&request).has_scaled(id)
+        });
+
+        assert_eq!(found, [false, true, false]);
+    }
+}
