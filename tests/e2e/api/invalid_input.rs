@@ -235,7 +235,7 @@ fn large_plan(lab: &Lab, dir: &Path) {
         .prints(&["create service million_a", "placement is not forecast"]);
 }
 
-/// A stack above 2 MiB is not checked as a whole, so that the services before a refused one are created.
+/// A stack above 2 MiB has no dry run, and its release is refused as a whole.
 fn large_stack(lab: &Lab, dir: &Path) {
     let label = "x".repeat(450_000);
     let file = format!(
@@ -252,5 +252,5 @@ fn large_stack(lab: &Lab, dir: &Path) {
 
     limited(lab, dir, "stack deploy --detach -c large.yaml large").fails_with(&["may have 1000000"]);
 
-    assert_eq!(lab.drover("m1", "stack services -q large").success().lines().count(), 5);
+    assert_eq!(lab.drover("m1", "stack services -q large").success().lines().count(), 0);
 }

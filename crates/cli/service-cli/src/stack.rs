@@ -26,7 +26,6 @@ mod retry;
 mod risks;
 mod rm;
 mod rollback;
-mod separate_writes;
 mod services;
 mod shared_volumes;
 mod state;

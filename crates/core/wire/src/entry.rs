@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use format_version::NewerFormat;
-use model::{FormatVersion, Revision, Timestamp};
+use model::{FormatVersion, Revision, ServiceSpec, Timestamp};
 use prost::Message;
 use store::{Change, Object, View};
 
@@ -46,6 +46,11 @@ pub fn encode(entry: &LogEntry, view: &View) -> Vec<u8> {
 pub fn size_of(change: &Change) -> usize {
     // Includes the field's tag and length prefix.
     pb::Change::from(change).encoded_len() + 8
+}
+
+/// Returns the encoded size of a spec, in bytes.
+pub fn size_of_spec(spec: &ServiceSpec) -> usize {
+    pb::ServiceSpec::from(spec).encoded_len()
 }
 
 /// Returns an error if an entry requires a later release, without decoding its changes.

@@ -80,13 +80,13 @@ impl Manager {
         };
         let has_joined = consensus::has_joined(options.state_dir.file_system(), &config.dir)?;
         let log_state = if has_joined { LogState::Existing } else { LogState::New };
-        let entry_bytes_max = config.entry_bytes_max;
+        let batch_bytes_max = config.batch_bytes_max;
         let state = ClusterState::default();
         let log_clock = state.clock();
         let raft = Raft::start(config, state, options.start, options.tls.clone())
             .await
             .map_err(NodeError::StartLog)?;
-        let proposer = Proposer::new(raft, clock::now, entry_bytes_max).with_log_clock(log_clock);
+        let proposer = Proposer::new(raft, clock::now, batch_bytes_max).with_log_clock(log_clock);
         let (stop, stopped) = watch::channel(false);
         let (managers_in, managers) = watch::channel(ManagerAddresses::new());
         let (dispatcher, dispatching) =

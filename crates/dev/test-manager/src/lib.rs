@@ -80,14 +80,14 @@ impl TestManager {
         let dir = tempfile::tempdir().unwrap();
         let root = RootCa::generate(SystemTime::now()).unwrap();
         let config = Config { dir: dir.path().join("raft"), raft_id: 1, node_id: node.to_string(), ..config };
-        let entry_bytes_max = config.entry_bytes_max;
+        let batch_bytes_max = config.batch_bytes_max;
         let tls = tls(&root, node, Role::Manager);
         let raft = Raft::start(config, ClusterState::default(), Start::Bootstrap, tls.clone()).await.unwrap();
         let mut status = raft.status();
         let elected =
             tokio::time::timeout(ELECTION_TIMEOUT, status.wait_for(|status| status.is_leader())).await;
         drop(elected.expect("a single manager becomes the leader").unwrap());
-        let control = Control::new(Proposer::new(raft, clock, entry_bytes_max), clock);
+        let control = Control::new(Proposer::new(raft, clock, batch_bytes_max), clock);
         let manager = Self { control, node, root, tls, _dir: dir };
         let initial = InitialCluster { spec, format, ..initial_cluster(&manager.root, node) };
         manager.put(control::initial_changes(initial)).await;

@@ -7,6 +7,9 @@ use identity::KeyStore;
 
 use crate::InitialState;
 
+/// The largest entry that can be proposed. With its headers, it fits the largest message that managers of format 5 accept.
+pub const ENTRY_BYTES_MAX: usize = crate::transport::MESSAGE_BYTES_MAX - (1 << 20);
+
 /// The settings of one manager's consensus. Times apply to a LAN, and grow with the latency between managers.
 #[derive(Debug, Clone)]
 pub struct Config {
@@ -34,8 +37,8 @@ pub struct Config {
     /// The number of entries that compaction leaves before a snapshot, so that a slow follower needs no
     /// snapshot.
     pub keep_for_slow_followers: u64,
-    /// The largest entry that can be proposed.
-    pub entry_bytes_max: usize,
+    /// The size up to which independent changes share an entry, and entries share a message.
+    pub batch_bytes_max: usize,
     /// The largest snapshot that a manager accepts from its leader.
     pub snapshot_bytes_max: usize,
     /// The size of one segment of the write-ahead log. The next segment is preallocated.
@@ -67,7 +70,7 @@ impl Default for Config {
             snapshot_every: 10_000,
             snapshot_log_bytes: 16 << 20,
             keep_for_slow_followers: 500,
-            entry_bytes_max: 1 << 20,
+            batch_bytes_max: 1 << 20,
             snapshot_bytes_max: 1 << 30,
             segment_bytes: 4 << 20,
             propose_timeout: Duration::from_secs(20),

@@ -84,7 +84,7 @@ where
         pb::ProposeRefusal::DiskFull => return Attempt::Done(Err(ProposeError::DiskFull)),
         pb::ProposeRefusal::Unknown => return Attempt::Done(Err(ProposeError::Unknown)),
         pb::ProposeRefusal::TooLarge => {
-            let limit = raft.config().entry_bytes_max;
+            let limit = crate::ENTRY_BYTES_MAX;
             return Attempt::Done(Err(ProposeError::TooLarge { size, limit }));
         }
     }

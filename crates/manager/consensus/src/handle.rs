@@ -297,7 +297,7 @@ impl<V: Clone + Send + Sync + 'static> Raft<V> {
     }
 
     pub(crate) fn check(&self, entry: &[u8]) -> Result<(), ProposeError> {
-        let limit = self.inner.config.entry_bytes_max;
+        let limit = crate::ENTRY_BYTES_MAX;
         match entry.len() {
             0 => Err(ProposeError::Empty),
             size if size > limit => Err(ProposeError::TooLarge { size, limit }),

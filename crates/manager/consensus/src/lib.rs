@@ -49,7 +49,7 @@ mod transport;
 pub mod simulation;
 
 pub use cluster_state::ClusterState;
-pub use config::{Config, Start};
+pub use config::{Config, ENTRY_BYTES_MAX, Start};
 pub use disk::Error as DiskError;
 pub use disk::encryption::KEY_FILES;
 pub use error::{DataKeyError, MemberError, ProposeError, ReadError, StartError};

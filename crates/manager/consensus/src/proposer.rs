@@ -48,15 +48,15 @@ pub struct Proposer {
     raft: Raft<View>,
     wall_clock: fn() -> Timestamp,
     log_clock: LogClock,
-    entry_bytes_max: usize,
+    batch_bytes_max: usize,
 }
 
-thread_safe::declare!(Proposer { raft, wall_clock, log_clock, entry_bytes_max });
+thread_safe::declare!(Proposer { raft, wall_clock, log_clock, batch_bytes_max });
 
 impl Proposer {
     /// Creates a proposer on top of this manager's consensus.
-    pub fn new(raft: Raft<View>, clock: fn() -> Timestamp, entry_bytes_max: usize) -> Self {
-        Self { raft, wall_clock: clock, log_clock: LogClock::default(), entry_bytes_max }
+    pub fn new(raft: Raft<View>, clock: fn() -> Timestamp, batch_bytes_max: usize) -> Self {
+        Self { raft, wall_clock: clock, log_clock: LogClock::default(), batch_bytes_max }
     }
 
     /// Returns a proposer whose entries are not earlier than those that this clock has seen.
@@ -76,14 +76,7 @@ impl Proposer {
 
     /// Proposes changes, with a term only if this manager still leads in it.
     async fn propose_in_term(&self, term: Option<u64>, changes: Vec<Change>) -> Result<u64, UpdateError> {
-        // The entry that raises the format has the former one: if it conflicts, older binaries must still read the log.
-        let entry = {
-            let view = self.view();
-            wire::entry::encode(
-                &wire::entry::LogEntry { at: self.now(), format: view.format(), changes },
-                &view,
-            )
-        };
+        let entry = self.encode(changes);
         let started_at = Instant::now();
         let applied = match term {
             Some(term) => self.raft.propose_from(Origin::Leader { term }, entry).await?,
@@ -96,15 +89,15 @@ impl Proposer {
         Ok(outcome?)
     }
 
-    /// Returns `true` if the changes can be applied atomically.
-    pub fn fits_one_entry(&self, changes: &[Change]) -> bool {
-        self.has_room_for(changes, 1)
+    fn encode(&self, changes: Vec<Change>) -> Vec<u8> {
+        let view = self.view();
+        // The entry that raises the format has the former one: if it conflicts, older binaries must still read the log.
+        wire::entry::encode(&wire::entry::LogEntry { at: self.now(), format: view.format(), changes }, &view)
     }
 
-    /// Returns `true` if one entry has room for this number of copies of the changes.
-    pub fn has_room_for(&self, changes: &[Change], copies: usize) -> bool {
-        let size_bytes: usize = changes.iter().map(wire::entry::size_of).sum();
-        ENTRY_OVERHEAD_BYTES + copies * size_bytes <= self.entry_bytes_max
+    /// Refuses changes that are too large to be proposed.
+    pub fn check(&self, changes: Vec<Change>) -> Result<(), UpdateError> {
+        Ok(self.raft.check(&self.encode(changes))?)
     }
 
     /// Applies the changes in as many entries as their size requires, in order. The state must be valid after
@@ -115,8 +108,8 @@ impl Proposer {
         let mut size = ENTRY_OVERHEAD_BYTES;
         for change in changes {
             let more = wire::entry::size_of(&change);
-            if size + more > self.entry_bytes_max && !part.is_empty() {
-                let room = self.entry_bytes_max.saturating_sub(ENTRY_OVERHEAD_BYTES + more);
+            if size + more > self.batch_bytes_max && !part.is_empty() {
+                let room = self.batch_bytes_max.saturating_sub(ENTRY_OVERHEAD_BYTES + more);
                 let rest = part.split_off(split_index(&part, &change, room));
                 size = ENTRY_OVERHEAD_BYTES + rest.iter().map(wire::entry::size_of).sum::<usize>();
                 index = self.propose(std::mem::replace(&mut part, rest)).await?;

@@ -334,7 +334,7 @@ impl<S: StateMachine> Replica<S> {
         }
         // A leader sends appends before they are on its own disk: it counts itself for the quorum only
         // afterwards.
-        for message in coalesce_appends(ready.take_messages(), self.config.entry_bytes_max) {
+        for message in coalesce_appends(ready.take_messages(), self.config.batch_bytes_max) {
             outbox.send(message);
         }
         if mutant::is_active("response-before-persist") {
@@ -528,7 +528,7 @@ fn raft_config(config: &Config, applied: u64) -> raft::Config {
         applied,
         check_quorum: true,
         pre_vote: true,
-        max_size_per_msg: config.entry_bytes_max as u64,
+        max_size_per_msg: config.batch_bytes_max as u64,
         max_inflight_msgs: 128,
         // More uncommitted entries would only use memory: the followers are not keeping up.
         max_uncommitted_size: 64 << 20,

@@ -241,7 +241,7 @@ pub(crate) fn client(address: &str, tls: &identity::Tls) -> RaftClient<Channel> 
     RaftClient::new(identity::channel(address, tls)).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-/// The largest gRPC message: an append holds its first entry and up to the size of one more, plus headers.
+/// The largest gRPC message: an append holds one entry or a batch of them, plus headers.
 pub(crate) const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// The task that sends one member's messages.

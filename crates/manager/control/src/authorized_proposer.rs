@@ -2,12 +2,13 @@
 //! the revisions of services in the same entry.
 
 use std::ops::Deref;
-use std::sync::Arc;
 
 use authorization::{Denied, Operation, Principal};
 use consensus::{Proposer, UpdateError};
 use orchestrator::revision::Author;
-use store::{Change, Key, Object, View};
+use store::{Change, View};
+
+use crate::size_limit;
 
 /// A proposer that refuses the changes which its client may not make.
 #[derive(Clone)]
@@ -22,35 +23,18 @@ impl AuthorizedProposer {
     /// Like [`Proposer::update`].
     pub async fn update<E>(&self, mut decide: impl FnMut(&View) -> Result<Vec<Change>, E>) -> Result<View, E>
     where
-        E: From<UpdateError> + From<Denied>,
+        E: From<UpdateError> + From<Denied> + From<crate::Error>,
     {
         let decide = |view: &View| {
             let mut changes = decide(view)?;
             self.authorize_changes(view, &changes)?;
+            size_limit::check_objects(&changes)?;
             changes.extend(crate::record_paths(view, &changes));
-            let mut changes = self.with_revisions(view, changes);
+            orchestrator::revision::record(view, &self.author, self.inner.now(), &mut changes);
             changes.extend(crate::release::adjusted_releases(view, &self.author, None, &changes));
             Ok(changes)
         };
         self.inner.update(decide).await
-    }
-
-    fn with_revisions(&self, view: &View, mut changes: Vec<Change>) -> Vec<Change> {
-        let count = changes.len();
-        orchestrator::revision::record(view, &self.author, self.inner.now(), &mut changes);
-        // A very large service remains writable, without revisions.
-        if changes.len() > count && !self.inner.fits_one_entry(&changes) {
-            changes.truncate(count);
-            for index in 0..count {
-                if let Change::Put(Object::Service(service)) = &mut changes[index] {
-                    Arc::make_mut(service).revisions.clear_numbers();
-                }
-                if let Key::Service(id) = changes[index].key() {
-                    changes.extend(orchestrator::revision::discard(view, id));
-                }
-            }
-        }
-        changes
     }
 
     /// Returns a proposer whose changes are recorded as rollbacks.
@@ -61,6 +45,7 @@ impl AuthorizedProposer {
     /// Like [`Proposer::propose`].
     pub async fn propose(&self, changes: Vec<Change>) -> Result<u64, crate::Error> {
         self.authorize_changes(&self.inner.view(), &changes)?;
+        size_limit::check_objects(&changes)?;
         Ok(self.inner.propose(changes).await?)
     }
 

@@ -1,6 +1,6 @@
 //! Errors for the user.
 
-use consensus::UpdateError;
+use consensus::{ProposeError, UpdateError};
 use model::Invalid;
 use store::Conflict;
 
@@ -69,9 +69,16 @@ impl From<UpdateError> for Error {
     fn from(error: UpdateError) -> Self {
         match error {
             UpdateError::Conflict(conflict) => conflict.into(),
-            UpdateError::Propose(consensus::ProposeError::TooLarge { size, limit }) => Self::new(
+            // A leader of format 5 has a lower limit than this manager.
+            UpdateError::Propose(ProposeError::TooLarge { size, limit }) if size <= limit => Self::new(
+                ErrorKind::Unimplemented,
+                format!("the changes take {size} bytes, which the leader accepts only after its upgrade"),
+            ),
+            UpdateError::Propose(ProposeError::TooLarge { size, limit }) => Self::new(
                 ErrorKind::Invalid,
-                format!("the object takes {size} bytes; one change may take {limit}"),
+                format!(
+                    "the changes take {size} bytes, and may take {limit}: change fewer objects at a time"
+                ),
             ),
             UpdateError::Propose(_) | UpdateError::Read(_) | UpdateError::Outcome(_) => {
                 Self::new(ErrorKind::Unavailable, error.to_string())

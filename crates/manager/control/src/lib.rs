@@ -70,6 +70,7 @@ mod scaling;
 mod schedule_spec;
 mod secret;
 mod service;
+mod size_limit;
 mod spec_change;
 mod stack_record;
 mod stack_writes;

@@ -26,12 +26,13 @@ use std::time::Duration;
 use authorization::Operation;
 use model::{FormatVersion, Release, ReleaseId, ReleaseKind, ReleaseState};
 use orchestrator::revision::Rollback;
-use store::{Change, View};
+use store::View;
 
 use crate::{Control, Error, ErrorKind, RiskFacts};
 pub(crate) use later_write::adjusted_releases;
 pub use queue::release_wait_reason;
 pub use remedy::{blocking_job, release_remedy};
+pub(crate) use request::rollback_step;
 pub use request::{ReleaseRequest, RunningJobs};
 use transaction::Transaction;
 
@@ -76,7 +77,11 @@ impl Control {
         let id = ReleaseId::from_bits(rand::random());
         let release = |view: &View| {
             let request = ReleaseRequest::for_rollback(view, id, stack, rollback);
-            Release { kind: ReleaseKind::Rollback { to: rollback.to }, ..self.new_release(view, &request) }
+            Release {
+                kind: ReleaseKind::Rollback { to: rollback.to },
+                services: request::unfinished_services(view, rollback, self.proposer.now()),
+                ..self.new_release(view, &request)
+            }
         };
         self.submit_release(&BTreeMap::new(), RunningJobs::Await, &release).await
     }
@@ -97,7 +102,9 @@ impl Control {
         let mut submitted = None;
         let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
             let release = release(&transaction.view);
-            check_release_format(&transaction.view)?;
+            if release.kind == ReleaseKind::Deploy {
+                check_release_format(&transaction.view)?;
+            }
             self.authorize_release(&transaction.view, &release.stack)?;
             submitted = Some(transaction.submit(release, facts, running_jobs)?);
             Ok(())
@@ -164,7 +171,7 @@ impl Control {
                 transaction.advance(stack)
             };
             // Most rounds change nothing, and need no linearizable read.
-            let mut trial = Transaction::new(self, &view, 1);
+            let mut trial = Transaction::new(self, &view);
             if decide(&mut trial).is_ok() && trial.into_changes().is_empty() {
                 continue;
             }
@@ -178,35 +185,12 @@ impl Control {
 
     /// Commits a decision, whose steps are authorized for the users of their releases.
     async fn commit_transaction(&self, decide: &mut Decision<'_>) -> Result<View, Error> {
-        let mut oversized = Vec::new();
         let updated = self.proposer().update(|view| {
-            oversized = self.fit_transaction(view, decide)?;
-            let fits = self.proposer.fits_one_entry(&oversized);
-            Ok::<_, Error>(if fits { std::mem::take(&mut oversized) } else { Vec::new() })
-        });
-        let view = updated.await?;
-        if oversized.is_empty() {
-            return Ok(view);
-        }
-        // These cancel the revisions of very many services. The release is written last, so that they are repeated
-        // after an interruption.
-        self.proposer().propose_in_parts(oversized).await?;
-        Ok(self.view())
-    }
-
-    /// Returns the changes of a decision, with as many steps as fit one entry.
-    fn fit_transaction(&self, view: &View, decide: &mut Decision<'_>) -> Result<Vec<Change>, Error> {
-        let mut steps_max = usize::MAX;
-        loop {
-            let mut transaction = Transaction::new(self, view, steps_max);
+            let mut transaction = Transaction::new(self, view);
             decide(&mut transaction)?;
-            let executed = steps_max - transaction.step_budget;
-            let changes = transaction.into_changes();
-            if executed == 0 || self.proposer.fits_one_entry(&changes) {
-                return Ok(changes);
-            }
-            steps_max = executed / 2;
-        }
+            Ok(transaction.into_changes())
+        });
+        updated.await
     }
 }
 

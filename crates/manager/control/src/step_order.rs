@@ -11,7 +11,7 @@ use crate::Error;
 /// release its port or route. `waits` gets the accepted steps, and is ignored when no step could continue.
 pub(crate) fn order_by_dry_run<T, E>(
     mut remaining: Vec<T>,
-    waits: impl Fn(&T, &[T]) -> bool,
+    mut waits: impl FnMut(&T, &[T]) -> bool,
     mut attempt: impl FnMut(&T) -> Result<(), E>,
 ) -> Result<Vec<T>, E> {
     let (mut ordered, mut breaks_cycle) = (Vec::new(), false);

@@ -22,7 +22,7 @@ pub(crate) mod served_ports;
 mod stage;
 mod transition;
 
-pub use attempt::{cancel, needs_retry, replica_state, state};
+pub use attempt::{cancel, has_recovered, needs_retry, replica_state, state};
 pub use failure::{FAILURES_MAX, job_failure};
 pub use history::{is_same_revision, latest, of_service, of_stack};
 pub use recording::{Author, discard, record};

@@ -13,7 +13,7 @@ use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange,
 use super::prune::{self, WaitPolicy};
 use super::state::StackState;
 use super::wait::{self, AwaitedStage, ReleaseWait};
-use super::{progress, release, separate_writes};
+use super::{progress, release, write_order};
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
@@ -24,13 +24,13 @@ pub struct Arguments {
     pub(super) options: DeployOptions,
     /// Do not wait until the services have converged; by default, the command waits if its output is a terminal
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
-    pub(super) detach: Option<bool>,
+    detach: Option<bool>,
     /// Suppress progress output
     #[arg(short, long)]
-    pub(super) quiet: bool,
+    quiet: bool,
     /// Send the registry credentials in ~/.docker/config.json to the cluster
     #[arg(long)]
-    pub(super) with_registry_auth: bool,
+    with_registry_auth: bool,
     /// Deploy only if the stack is unchanged since `stack plan` printed this index
     #[arg(long, value_name = "INDEX")]
     check_index: Option<String>,
@@ -58,12 +58,6 @@ impl Arguments {
     }
 }
 
-/// Who writes the services of a deployment.
-enum Execution {
-    Managers(Box<CommittedRelease>),
-    Client(CreatedIds),
-}
-
 struct CommittedRelease {
     release: Release,
     /// Set if it has succeeded without a change, and its services are known to have converged.
@@ -82,7 +76,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         ..ReleaseRequest::default()
     };
     let mut known = KnownObjects::new(&arguments.options.stack, &state);
-    let (plan, execution) = loop {
+    let (plan, committed) = loop {
         let result = submit(context, &arguments, &project, state, &request, &mut known).await;
         if result.is_ok() || arguments.check_index.is_some() {
             break result?;
@@ -91,21 +85,16 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         state = present;
         context.console.write_error_line("Another command has changed the stack: planning again");
     };
-    let result = match execution {
-        Execution::Client(ids) => separate_writes::deploy(context, &arguments, &plan, ids).await,
-        Execution::Managers(committed) => {
-            let command = wait::resume_command(&committed.release.stack, &committed.release.id);
-            until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
-                follow(context, &arguments, &plan, *committed).await
-            })
-            .await
-        }
-    };
+    let command = wait::resume_command(&committed.release.stack, &committed.release.id);
+    let result = until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
+        follow(context, &arguments, &plan, committed).await
+    })
+    .await;
     plan.risks.warn(context);
     result
 }
 
-/// Plans a deployment, writes what its services refer to, and commits its release if the cluster can store it.
+/// Plans a deployment, writes what its services refer to, and commits its release.
 async fn submit(
     context: &mut Context,
     arguments: &Arguments,
@@ -113,7 +102,7 @@ async fn submit(
     state: StackState,
     request: &ReleaseRequest,
     known: &mut KnownObjects<'_>,
-) -> Result<(DeploymentPlan, Execution)> {
+) -> Result<(DeploymentPlan, CommittedRelease)> {
     let stack = &arguments.options.stack;
     let silent = without_output(context);
     let planning = Box::pin(arguments.options.plan(context, project, state, arguments.quiet));
@@ -125,48 +114,25 @@ async fn submit(
         arguments.check_index.as_ref().is_none_or(|index| *index == plan.fingerprint),
         "stack {stack} has changed since it was planned: look at `stack plan` again"
     );
-    let rolls_back = arguments.failure_action(&plan) == Some("rollback");
-    let has_releases = releases?.is_some();
     ensure!(
-        has_releases || !rolls_back,
-        "cannot use the failure action `rollback`: {}",
+        releases?.is_some(),
+        "{}: `drover info` shows what that waits for. Until then, deploy with the former client or with `docker stack deploy`",
         release::UNSUPPORTED
     );
     plan.files.upload(context).await?;
     let ids = objects::write(context, &plan, known).await?;
-    if has_releases {
-        let request = complete_request(request.clone(), arguments, &plan, &ids);
-        if !request.remove_first {
-            // The managers find the same order, but do not warn if pruning cannot wait.
-            separate_writes::migrations::before_pruning(context, &plan).await?;
-        }
-        if let Some(committed) = Box::pin(commit_release(context, arguments, &plan, &request)).await? {
-            return Ok((plan, Execution::Managers(Box::new(committed))));
-        }
-        let cause = format!("stack {stack} is too large for one release");
-        ensure!(
-            !rolls_back && !arguments.skip_request_check,
-            "{cause}: split it, or deploy it with --failure-action pause and without --skip-request-check"
-        );
-        context.console.write_error_line(&format!(
-            "warning: {cause}: its services are written one by one, and it neither queues nor is rolled back"
-        ));
-    } else if arguments.message.is_some() {
-        context
-            .console
-            .write_error_line(&format!("warning: the message is not stored: {}", release::UNSUPPORTED));
-    }
-    Ok((plan, Execution::Client(ids)))
+    let request = complete_request(request.clone(), arguments, &plan, &ids);
+    let committed = Box::pin(commit_release(context, arguments, &plan, &request)).await?;
+    Ok((plan, committed))
 }
 
-/// Commits a release, or returns `None` if it is too large. The tasks of an unchanged stack do not depend on the release,
-/// so they are read in the same round trip.
+/// Commits a release. The tasks of an unchanged stack do not depend on it, so they are read in the same round trip.
 async fn commit_release(
     context: &Context,
     arguments: &Arguments,
     plan: &DeploymentPlan,
     request: &ReleaseRequest,
-) -> Result<Option<CommittedRelease>> {
+) -> Result<CommittedRelease> {
     let stack = &arguments.options.stack;
     let has_changes = !plan.removed.is_empty() || plan.services.iter().any(ServiceChange::is_written);
     let names: BTreeSet<String> = plan.services.iter().map(|change| change.spec.name.clone()).collect();
@@ -178,11 +144,10 @@ async fn commit_release(
         Ok(progress::unfinished_by_name(context, stack, &names).await.is_ok_and(|it| it.is_empty()))
     };
     let (release, has_converged) = tokio::try_join!(release::create(context, stack, request), convergence)?;
-    let Some(release) = release else { return Ok(None) };
     let is_settled = has_converged
         && release.state == ReleaseState::Succeeded
         && release.services.iter().all(|service| service.action == ReleaseAction::Keep);
-    Ok(Some(CommittedRelease { release, is_settled }))
+    Ok(CommittedRelease { release, is_settled })
 }
 
 fn complete_request(
@@ -204,7 +169,7 @@ fn complete_request(
     };
     ReleaseRequest {
         failure_action: arguments.failure_action(plan).unwrap_or_default().to_owned(),
-        services: plan.write_batches().into_iter().flatten().map(service).collect(),
+        services: write_order::sorted(&plan.services).map(service).collect(),
         remove_first: arguments.detach == Some(true),
         remove: plan.removed.iter().map(|service| service.spec.name.clone()).collect(),
         ..request
@@ -222,6 +187,9 @@ async fn follow(
     let mut wait = ReleaseWait::new(stack, Some(plan), arguments.quiet);
     wait.report_writes(context, &release).await?;
     print_warnings(context, plan, &release);
+    if arguments.detach != Some(true) && has_pruned_before_migration(plan, &release) {
+        context.console.write_error_line("warning: services are removed before the jobs have run, since a dependency takes over a volume, port or route");
+    }
     if objects::has_unused_versions(plan) && !release::is_another_unwritten(context, &release).await {
         objects::remove_unused_versions(context, stack, plan).await;
     }
@@ -252,6 +220,19 @@ async fn follow(
     prune::remove(context, stack, &plan.orphans, policy).await
 }
 
+/// Returns `true` if a new release has removed a service already, although it runs a job on which others depend.
+fn has_pruned_before_migration(plan: &DeploymentPlan, release: &Release) -> bool {
+    let runs_once = |spec: &ServiceSpec| {
+        (spec.mode.replicated_job.is_some() || spec.mode.global_job.is_some())
+            && !spec.labels.contains_key(label::SCHEDULE.name)
+    };
+    let removed = release.services.iter().filter(|service| service.action == ReleaseAction::Remove);
+    let mut removed = removed.filter_map(|service| plan.current.service(&service.name));
+    let mut awaited = write_order::dependencies(&plan.services).into_iter().map(|(_, to)| &plan.services[to]);
+    removed.any(|service| !runs_once(&service.spec))
+        && awaited.any(|change| change.is_written() && runs_once(&change.spec))
+}
+
 fn print_warnings(context: &mut Context, plan: &DeploymentPlan, release: &Release) {
     for service in release.services.iter().filter(|service| !service.warnings.is_empty()) {
         let Some(change) = plan.services.iter().find(|change| change.spec.name == service.name) else {
@@ -265,7 +246,7 @@ fn print_warnings(context: &mut Context, plan: &DeploymentPlan, release: &Releas
 }
 
 /// Returns the daemon's warnings except those about labels, which were printed with their places in the files.
-pub(super) fn unreported(warnings: Option<Vec<String>>, spec: &ServiceSpec) -> Vec<String> {
+fn unreported(warnings: Option<Vec<String>>, spec: &ServiceSpec) -> Vec<String> {
     let reported = spec.label_warnings();
     warnings.into_iter().flatten().filter(|warning| !reported.contains(warning)).collect()
 }

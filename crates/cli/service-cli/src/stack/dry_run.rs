@@ -8,10 +8,11 @@ use compose::ObjectKind;
 use engine_json::{DryRunRequest, DryRunResult};
 
 use super::prepare::{DeploymentPlan, ServiceChange};
+use super::write_order;
 
 /// The maximum number of refused services that are looked for.
 const REFUSALS_MAX: usize = 20;
-/// The size limit of a daemon for requests, which about 2,000 services reach.
+/// The size limit of daemons of format 5 for requests. A larger deployment is checked only by its release.
 pub(super) const REQUEST_BYTES_MAX: usize = 2 << 20;
 
 /// Returns on which nodes the tasks of all services would run.
@@ -49,17 +50,6 @@ pub(super) async fn check(context: &Context, plan: &DeploymentPlan) -> Result<()
         }
     }
     if refusals.is_empty() { Ok(()) } else { bail!(refusals.join("\n")) }
-}
-
-/// Returns `true` if the manager would accept these changes while no service is removed.
-pub(super) async fn accepts_before_pruning(
-    context: &Context,
-    plan: &DeploymentPlan,
-    changes: &[&ServiceChange],
-) -> Result<bool> {
-    let mut request = DryRunRequest { removed: Vec::new(), ..request(plan) };
-    request.services.retain(|spec| changes.iter().any(|change| change.spec.name == spec.name));
-    Ok(first_refusal(context, &request).await?.is_none())
 }
 
 /// Returns the index of the first refused object, among the networks and then the services, and the reason. A manager
@@ -102,7 +92,7 @@ async fn send(context: &Context, request: &DryRunRequest) -> Result<Vec<DryRunRe
 
 pub(super) fn request(plan: &DeploymentPlan) -> DryRunRequest {
     let is_written = |change: &&ServiceChange| change.is_written();
-    let services = plan.write_batches().into_iter().flatten().filter(is_written).map(|change| {
+    let services = write_order::sorted(&plan.services).filter(is_written).map(|change| {
         // Secrets and configs that do not exist yet, and ports that are not free yet, would be refused.
         let mut spec = change.spec.clone();
         if let Some(container) = &mut spec.task_template.container_spec {

@@ -50,7 +50,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     arguments.options.revision.map_or(Ok(()), |number| print_services(context, &revisions, number))
 }
 
-/// Returns a row for each revision, and for each release that has made none and has not succeeded.
+/// Returns a row for each revision, and for each release that has made none and is no successful deployment.
 fn rows(
     context: &Context,
     arguments: &Arguments,
@@ -65,7 +65,9 @@ fn rows(
         let time = release.map_or(changes[0].created_at, |release| release.created_at);
         rows.push((time, with_release(row, release, changes, options)));
     }
-    for release in releases.iter().filter(|it| it.revision.is_none() && it.state != ReleaseState::Succeeded) {
+    let is_listed =
+        |release: &&Release| release.state != ReleaseState::Succeeded || release.restored_revision.is_some();
+    for release in releases.iter().filter(|release| release.revision.is_none()).filter(is_listed) {
         let created_at = release.created_at;
         let position = rows.iter().take_while(|(time, _)| *time <= created_at).count();
         if position > 0 || !release.state.has_ended() {

@@ -39,7 +39,7 @@ fn publishes(spec: &ServiceSpec, port: &PortConfig) -> bool {
     ports(spec).any(|other| is_same(port, other))
 }
 
-pub(super) fn is_same(a: &PortConfig, b: &PortConfig) -> bool {
+fn is_same(a: &PortConfig, b: &PortConfig) -> bool {
     let is_udp = |port: &PortConfig| port.protocol == "udp";
     a.published_port != 0 && a.published_port == b.published_port && is_udp(a) == is_udp(b)
 }

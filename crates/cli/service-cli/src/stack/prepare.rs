@@ -22,7 +22,7 @@ use super::prune::{self, Orphan};
 use super::state::StackState;
 use super::upload::Upload;
 use super::versions::SecretVersions;
-use super::{dry_run, git, port_transfer, retry, risks, write_order};
+use super::{dry_run, git, port_transfer, retry, risks};
 use crate::difference::{Difference, diff_json, without_ids};
 use crate::revision;
 use crate::risk::{RiskOptions, RiskReport};
@@ -118,11 +118,6 @@ impl DeploymentPlan {
             ))
         });
         messages.collect()
-    }
-
-    /// Returns the services in batches, which are written one after the other.
-    pub(super) fn write_batches(&self) -> Vec<Vec<&ServiceChange>> {
-        write_order::batches(&self.services)
     }
 }
 

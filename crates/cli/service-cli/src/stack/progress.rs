@@ -35,11 +35,6 @@ pub(super) enum Expectation<'a> {
 }
 
 impl Awaited<'_> {
-    pub(super) fn first_missing(&self, services: &[Service]) -> Option<&String> {
-        let present: BTreeSet<_> = services.iter().map(|service| &service.spec.name).collect();
-        self.0.keys().find(|name| !present.contains(name))
-    }
-
     /// Returns `true` if the command does not wait for replicas of a [selected](Self::select) service that have no room:
     /// it has added none, or its update or rollback has completed.
     fn accepts_waiting_replicas(&self, service: &Service) -> bool {
@@ -96,16 +91,7 @@ pub(super) fn has_unfinished_update(service: &Service) -> bool {
     matches!(state, Some("updating" | "paused" | "rollback_paused"))
 }
 
-/// Returns the names of the unchanged services that have not converged.
-pub(super) async fn unfinished(context: &Context, stack: &str, kept: Vec<&Service>) -> Result<Vec<String>> {
-    if kept.is_empty() {
-        return Ok(Vec::new());
-    }
-    let (tasks, active) = tasks_and_active_nodes(context, stack).await?;
-    Ok(unsettled(kept, &tasks, &active, context.console.now()))
-}
-
-/// Like [`unfinished`], for the services with these names that are no jobs.
+/// Returns those of the named services that are no jobs, and have not converged.
 pub(super) async fn unfinished_by_name(
     context: &Context,
     stack: &str,
@@ -160,14 +146,6 @@ pub(super) struct StackProgress<'a> {
     images: AwaitedImages,
 }
 
-/// What the tasks of the awaited services show.
-pub(super) enum Convergence {
-    /// A replica does not run yet, or the monitor period has not ended.
-    Incomplete,
-    Stable,
-    Impossible(String),
-}
-
 impl<'a> StackProgress<'a> {
     pub(super) fn new(stack: &'a str, is_quiet: bool) -> Self {
         Self { stack, is_quiet, display: ProgressDisplay::new(is_quiet), ..Self::default() }
@@ -182,8 +160,8 @@ impl<'a> StackProgress<'a> {
         Ok(())
     }
 
-    pub(super) async fn draw(&mut self, context: &mut Context, awaited: &Awaited<'_>) -> Result<Convergence> {
-        let idle_job = self.remove_idle(context).await;
+    pub(super) async fn draw(&mut self, context: &mut Context, awaited: &Awaited<'_>) -> Result<()> {
+        self.remove_idle(context).await;
         let (services, tasks, active) = (&self.services, &self.tasks, &self.active_nodes);
         let updated = services.iter().filter(|service| awaited.accepts_waiting_replicas(service));
         self.warnings =
@@ -191,19 +169,15 @@ impl<'a> StackProgress<'a> {
         let mut progress = summary(services, tasks, active, self.warnings.len());
         progress.lines.extend(self.images.lines(context, services, tasks).await);
         self.display.draw(&mut context.console, &progress)?;
-        if let Some(failure) = idle_job.or(progress.failure.take()).or(self.images.failure.take()) {
-            return Ok(Convergence::Impossible(failure));
-        }
         let periods = services.iter().filter(|service| service.job_status.is_none()).map(monitor_period);
         if self.stability.detect_failure(services, &progress) {
             self.display.set_footer(&mut context.console, "verify: Detected task failure")?;
-        } else if let Some(remaining) = self.stability.remaining(periods.max().unwrap_or_default()) {
-            if remaining.is_zero() && !services.iter().any(is_monitored) {
-                return Ok(Convergence::Stable);
-            }
+        } else if let Some(remaining) = self.stability.remaining(periods.max().unwrap_or_default())
+            && (!remaining.is_zero() || services.iter().any(is_monitored))
+        {
             self.display.show_stabilizing(&mut context.console, remaining)?;
         }
-        Ok(Convergence::Incomplete)
+        Ok(())
     }
 
     /// Lets the result name each service that lacks replicas.
@@ -225,18 +199,13 @@ impl<'a> StackProgress<'a> {
         self.warnings = services.iter().filter_map(warning).collect();
     }
 
-    /// Leaves out global services for which no node is eligible, since they get no task to wait for. For a job, that is
-    /// a failure.
-    async fn remove_idle(&mut self, context: &Context) -> Option<String> {
-        let mut failure = None;
+    /// Leaves out global services for which no node is eligible, since they get no task to wait for.
+    async fn remove_idle(&mut self, context: &Context) {
         for service in std::mem::take(&mut self.services) {
             if !has_no_eligible_node(context, &service, &self.tasks).await {
                 self.services.push(service);
-            } else if service.job_status.is_some() {
-                failure = Some(format!("job {} cannot run: no node is eligible", service.spec.name));
             }
         }
-        failure
     }
 
     /// Waits for the ports of new replicas and the copies of images, and reports the success.
@@ -263,7 +232,7 @@ fn counts(overall: &str) -> &str {
 /// Returns the progress of all services, with one line for each. `waiting_count` of them are updated, and lack only room.
 fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>, waiting_count: usize) -> Progress {
     let mut lines = Vec::new();
-    let (mut converged, mut failure) = (0, None);
+    let mut converged = 0;
     for service in services {
         if let Some(reason) = dependencies::wait_reason(service) {
             lines.push(TaskLine {
@@ -274,14 +243,11 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>, waiti
         }
         let service_tasks: Vec<Task> =
             tasks.iter().filter(|task| task.service_id == service.id).cloned().collect();
-        let Progress { overall, lines: of_tasks, is_converged, failure: job_failure } =
+        let Progress { overall, lines: of_tasks, is_converged, .. } =
             service_progress(service, &service_tasks, nodes, false);
         // The old tasks may be stable, but the deployment fails once the rollback is complete.
         let is_converged = is_converged && !is_rolling_back(service);
         converged += usize::from(is_converged);
-        let failure_message =
-            job_failure.map(|reason| format!("job {} cannot complete: {reason}", service.spec.name));
-        failure = failure.or(failure_message);
         let is_running =
             |stage: &LineStatus| matches!(stage, LineStatus::InState(state) if state == "running");
         let failing_line = of_tasks.iter().find(|line| matches!(line.stage, LineStatus::Failing(_)));
@@ -297,7 +263,7 @@ fn summary(services: &[Service], tasks: &[Task], nodes: &BTreeSet<String>, waiti
         overall: format!("overall progress: {converged} out of {} services", services.len()),
         lines,
         is_converged: converged + waiting_count == services.len(),
-        failure,
+        failure: None,
     }
 }
 
@@ -347,15 +313,5 @@ mod tests {
 
             assert_eq!(check_update_failure(&selected).is_ok(), is_ok, "{before} {after} {year}");
         }
-    }
-
-    #[test]
-    fn service_that_is_gone_at_the_first_poll_is_missing() {
-        let awaited = Awaited([("shop_web".into(), Expectation::Existing)].into());
-        let mut service = Service::default();
-        service.spec.name = "shop_web".into();
-
-        assert_eq!(awaited.first_missing(&[]).unwrap(), "shop_web");
-        assert_eq!(awaited.first_missing(&[service]), None);
     }
 }

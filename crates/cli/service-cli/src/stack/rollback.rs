@@ -4,10 +4,9 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::{progress, separate_writes, wait};
+use super::{release, wait};
 use crate::revision::Subject;
 use crate::rollback::{Rollback, RollbackOptions};
-use crate::service::converge::until_interrupted;
 
 /// Arguments of `stack rollback`.
 #[derive(Debug, Args)]
@@ -37,30 +36,24 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let Arguments { stack, to, images_only, dry_run, detach, quiet, options } = arguments;
     let rollback =
         Rollback { subject: Subject::Stack(&stack), to, is_images_only: images_only, options: &options };
-    let mut plan = rollback.plan(context).await?;
+    let plan = rollback.plan(context).await?;
     if dry_run {
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
     let started = rollback.start(context, &plan).await?;
-    if let Some(id) = started.release_id.filter(|_| detach != Some(true)) {
-        wait::until_ended(context, &stack, &id, quiet).await?;
-        let kept = |name: &str| plan.steps.iter().any(|step| step.name == name && step.action == "keep");
-        let services = progress::services(context, &stack).await?;
-        let kept = services.iter().filter(|it| it.job_status.is_none() && kept(&it.spec.name)).collect();
-        let unfinished = progress::unfinished(context, &stack, kept).await?;
-        plan.steps.retain(|step| unfinished.contains(&step.name));
-    }
-    // Unchanged services count too, so that the repetition of a rollback waits as the first one did.
-    let awaited = plan.steps.into_iter().filter(|step| !step.runs_once && step.action != "remove");
-    let names: Vec<String> = awaited.map(|step| step.name).collect();
-    if detach == Some(true) || names.is_empty() {
+    if detach == Some(true) {
         return Ok(());
     }
-    until_interrupted(
-        context,
-        &format!("drover stack ps {stack}"),
-        tokio::signal::ctrl_c(),
-        async |context| separate_writes::until_rolled_back(context, &stack, names, quiet).await,
-    )
-    .await
+    if let Some(id) = started.release_id {
+        return wait::until_ended(context, &stack, &id, quiet).await;
+    }
+    // A rollback that has succeeded at once has no id either.
+    let is_written = plan.steps.iter().any(|step| step.spec.is_some());
+    let releases = release::list(context, &stack).await?.unwrap_or_default();
+    if is_written && releases.last().is_none_or(|last| last.restored_revision != Some(plan.to)) {
+        context.console.write_error_line(&format!(
+            "WARNING: the cluster reports the outcome of such a rollback only after its upgrade; see `drover stack ps {stack}`"
+        ));
+    }
+    Ok(())
 }

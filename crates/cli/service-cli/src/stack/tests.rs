@@ -29,8 +29,24 @@ fn manager() -> Responses {
         (DRY_RUN, json!([])),
         ("POST /networks/create", json!({"Id": "n1"})),
         ("POST /secrets/create", json!({"ID": KEY})),
-        ("POST /services/create", json!({"ID": "s1"})),
+        (LIST, json!([])),
+        (CREATE, release_with("create")),
     ])
+}
+
+/// Returns a release that has done this with `shop_web`.
+fn release_with(action: &str) -> Value {
+    let service = json!({"ID": "s1", "Name": "shop_web", "Action": action});
+    json!({"ID": "r1", "Stack": "shop", "State": "running", "Services": [service]})
+}
+
+/// Returns the request of the release, or null.
+fn requested(outcome: &CommandOutput) -> &Value {
+    outcome.requests.iter().find(|(route, _)| route == CREATE).map_or(&Value::Null, |(_, body)| body)
+}
+
+fn first_spec(outcome: &CommandOutput) -> &Value {
+    &requested(outcome)["Services"][0]["Spec"]
 }
 
 /// Returns the requests that write, with their bodies.
@@ -42,6 +58,8 @@ fn write_requests(outcome: &CommandOutput) -> Vec<(&str, &Value)> {
     writes.map(|(route, body)| (route.as_str(), body)).collect()
 }
 
+const CREATE: &str = "POST /drover/stacks/shop/releases";
+const LIST: &str = "GET /drover/stacks/shop/releases";
 const DRY_RUN: &str = "POST /drover/forecast";
 const RISKS: &str = "POST /drover/risks";
 const KEY: &str = "0000000000000000000000key";
@@ -59,8 +77,8 @@ async fn objects_are_created_in_dependency_order() {
     );
     let writes = write_requests(&outcome);
     let routes: Vec<&str> = writes.iter().map(|(route, _)| *route).collect();
-    assert_eq!(routes, ["POST /networks/create", "POST /secrets/create", "POST /services/create"]);
-    let container = &writes[2].1["TaskTemplate"]["ContainerSpec"];
+    assert_eq!(routes, ["POST /networks/create", "POST /secrets/create", CREATE]);
+    let container = &first_spec(&outcome)["TaskTemplate"]["ContainerSpec"];
     assert_eq!(
         (&container["Secrets"][0]["SecretID"], &container["Image"]),
         (&json!(KEY), &json!("nginx:latest"))
@@ -70,8 +88,7 @@ async fn objects_are_created_in_dependency_order() {
 /// The responses of a manager after the stack was deployed.
 async fn deployed() -> Responses {
     let first = run(DEPLOY, SHOP, manager()).await;
-    let [.., (_, spec)] = write_requests(&first)[..] else { panic!("{}", first.err) };
-    let spec: ServiceSpec = serde_json::from_value(spec.clone()).unwrap();
+    let spec: ServiceSpec = serde_json::from_value(first_spec(&first).clone()).unwrap();
     let mut spec = json!(spec.normalized().unwrap());
     spec["TaskTemplate"]["Networks"][0]["Target"] = json!("n1");
     spec["Mode"]["Replicated"]["Replicas"] = json!(5);
@@ -83,7 +100,7 @@ async fn deployed() -> Responses {
         ("GET /services", json!([{"ID": "s1", "Version": {"Index": 7}, "Spec": spec}])),
         ("GET /networks", json!([{"Id": "n1", "Name": "shop_default", "Labels": labels, "Scope": "swarm"}])),
         ("GET /secrets", json!([secret])),
-        ("POST /services/s1/update", json!({})),
+        (CREATE, release_with("keep")),
     ]));
     fake_responses
 }
@@ -96,8 +113,9 @@ async fn second_deployment_changes_nothing() {
     // The update checks whether the secret has the same content.
     assert_eq!(
         write_requests(&outcome).iter().map(|(route, _)| *route).collect::<Vec<_>>(),
-        [format!("POST /secrets/{KEY}/update?version=3")]
+        [&format!("POST /secrets/{KEY}/update?version=3"), CREATE]
     );
+    assert_eq!(requested(&outcome)["Services"][0]["UnchangedAt"], 7);
 }
 
 #[tokio::test]
@@ -166,7 +184,7 @@ async fn note_refuses_nothing_and_only_a_second_writer_stores_its_acceptance() {
             run(&format!("{DEPLOY} --refuse-risks --accept-risk two-writers"), SHOP, fake_responses).await;
 
         assert_eq!(outcome.err, "a note\n");
-        let labels = &write_requests(&outcome)[2].1["Labels"];
+        let labels = &first_spec(&outcome)["Labels"];
         assert_eq!(labels[label::ACCEPT_RISKS.name] == "two-writers", is_stored);
     }
 }
@@ -187,8 +205,7 @@ async fn refused_risk_writes_nothing_and_an_accepted_one_is_stored() {
         let outcome = run(&format!("{DEPLOY} {flags}"), SHOP, fake_responses).await;
 
         let written = write_requests(&outcome);
-        let is_stored =
-            written.iter().any(|(_, body)| body["Labels"][label::ACCEPT_RISKS.name] == "two-writers");
+        let is_stored = first_spec(&outcome)["Labels"][label::ACCEPT_RISKS.name] == "two-writers";
         assert_eq!(
             (written.len(), outcome.code == 0, is_stored),
             (writes, writes > 0, !is_reported),
@@ -200,7 +217,7 @@ async fn refused_risk_writes_nothing_and_an_accepted_one_is_stored() {
 
 #[tokio::test]
 async fn list_of_accepted_risks_replaces_the_stored_one() {
-    for (deploy, expected) in [("{}", None), ("{accept_risks: []}", Some("none"))] {
+    for (deploy, expected) in [("{}", Some("two-writers")), ("{accept_risks: []}", Some("none"))] {
         let file = SHOP.replace("image: nginx", &format!("image: nginx, deploy: {deploy}"));
         let mut fake_responses = deployed().await;
         let services = &mut fake_responses.get_mut("GET /services").unwrap().1;
@@ -208,8 +225,7 @@ async fn list_of_accepted_risks_replaces_the_stored_one() {
 
         let outcome = run(DEPLOY, &file, fake_responses).await;
 
-        let written = write_requests(&outcome);
-        let text = written.iter().find_map(|(_, body)| body["Labels"][label::ACCEPT_RISKS.name].as_str());
+        let text = first_spec(&outcome)["Labels"][label::ACCEPT_RISKS.name].as_str();
         assert_eq!(text, expected, "{}", outcome.err);
     }
 }
@@ -224,8 +240,7 @@ async fn slot_volumes_stay_unless_the_file_has_a_value() {
 
         let outcome = run(DEPLOY, &file, fake_responses).await;
 
-        let written = write_requests(&outcome);
-        let text = written.iter().find_map(|(_, body)| body["Labels"][name].as_str());
+        let text = first_spec(&outcome)["Labels"][name].as_str();
         assert_eq!(text, Some(expected), "{}", outcome.err);
     }
 }
@@ -275,12 +290,12 @@ async fn changed_secret_gets_a_new_version() {
     let mut fake_responses = deployed().await;
     let refusal = json!({"message": "only updates to Labels are allowed"});
     fake_responses.insert(format!("POST /secrets/{KEY}/update"), (400, refusal));
+    fake_responses.insert(CREATE.into(), (200, release_with("update")));
 
     let outcome = run(DEPLOY, SHOP, fake_responses).await;
 
     assert_eq!(outcome.out, "Creating secret shop_key.2\nUpdating service shop_web (id: s1)\n");
-    let (route, spec) = write_requests(&outcome)[2];
-    assert_eq!(route, "POST /services/s1/update?version=7&registryAuthFrom=spec");
+    let spec = first_spec(&outcome);
     assert_eq!(spec["TaskTemplate"]["ContainerSpec"]["Secrets"][0]["SecretName"], json!("shop_key.2"));
     assert_eq!(spec["Mode"]["Replicated"]["Replicas"], json!(5), "a scale by hand stays");
 }
@@ -335,7 +350,8 @@ async fn dependencies_are_written_before_their_dependents() {
 
     let outcome = run(DEPLOY, file, deployed().await).await;
 
-    let names: Vec<_> = write_requests(&outcome).iter().map(|(_, spec)| spec["Name"].clone()).collect();
+    let services = requested(&outcome)["Services"].as_array().unwrap();
+    let names: Vec<_> = services.iter().map(|service| service["Spec"]["Name"].clone()).collect();
     assert_eq!(names, ["shop_z", "shop_web", "shop_a"]);
 }
 
@@ -349,8 +365,8 @@ async fn prune_removes_services_missing_from_the_files() {
 
     let notice = "Services that are not in the files stay until you deploy with --prune: shop_web\n";
     assert_eq!([&kept, &planned, &pruned].map(|outcome| outcome.err.matches(notice).count()), [1, 1, 0]);
-    assert_eq!(kept.out, "Creating service shop_api\n");
-    assert!(pruned.out.starts_with("Removing service shop_web\n"), "{}", pruned.out);
+    assert_eq!(requested(&kept)["Remove"][0], Value::Null);
+    assert_eq!(requested(&pruned)["Remove"], json!(["shop_web"]));
 }
 
 #[tokio::test]
@@ -514,31 +530,12 @@ async fn each_command_reports_a_misspelled_label_once() {
 
     for line in [DEPLOY, "stack config -c FILE", "stack plan --resolve-image never -c FILE shop"] {
         let mut fake_responses = manager();
-        let created = json!({"ID": "s1", "Warnings": [format!("service shop_web: {warning}")]});
-        fake_responses.extend(responses([("POST /services/create", created)]));
+        let mut created = release_with("create");
+        created["Services"][0]["Warnings"] = json!([format!("service shop_web: {warning}")]);
+        fake_responses.extend(responses([(CREATE, created)]));
 
         let outcome = run(line, file, fake_responses).await;
 
         assert_eq!(outcome.err.matches(warning).count(), 1, "{line}: {}", outcome.err);
     }
-}
-
-#[tokio::test]
-async fn deployment_fails_if_an_update_completes_without_its_image() {
-    let service = json!({"ID": "s1", "UpdateStatus": {"State": "completed"},
-        "Spec": {"Name": "shop_web", "Labels": {"com.docker.stack.namespace": "shop"},
-            "Mode": {"Replicated": {"Replicas": 1}}, "TaskTemplate": {"ContainerSpec": {"Image": "old"}}}});
-    let why = json!({"Name": "web", "Findings": [{"State": "update not applied", "Reason": "no image"}]});
-    let mut fake_responses = manager();
-    fake_responses.extend(responses([
-        ("GET /services", json!([service])),
-        ("GET /nodes", json!([])),
-        ("POST /services/s1/update", json!({})),
-        ("GET /drover/services/s1/why", why),
-    ]));
-
-    let outcome = run(&format!("{DEPLOY} --detach=false"), SHOP, fake_responses).await;
-
-    assert_eq!(outcome.code, 1);
-    assert!(outcome.err.contains("shop_web is not updated: no image"), "{}", outcome.err);
 }

@@ -1,5 +1,5 @@
-//! The order in which a deployment writes services. Managers let a service wait only for the changes that they know, so
-//! its dependencies are written before it.
+//! The order of the services in a dry run and in a release. Dependencies come first, since a service waits only for the
+//! changes that precede its own.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -18,8 +18,8 @@ struct Rank {
     depth: usize,
 }
 
-/// Returns the services in batches, which are written one after the other.
-pub(super) fn batches(changes: &[ServiceChange]) -> Vec<Vec<&ServiceChange>> {
+/// Returns the services in their order.
+pub(super) fn sorted(changes: &[ServiceChange]) -> impl Iterator<Item = &ServiceChange> {
     let specs: Vec<_> = changes.iter().map(|change| &change.spec).collect();
     let by_volumes: BTreeMap<usize, usize> =
         shared_volumes::write_order(&specs).into_iter().zip(0..).collect();
@@ -30,7 +30,7 @@ pub(super) fn batches(changes: &[ServiceChange]) -> Vec<Vec<&ServiceChange>> {
             by_volumes.get(&index).map_or((by_middlewares[index], usize::MAX), |at| (0, *at));
         batches.entry((rank, Reverse(priority), position)).or_default().push(&changes[index]);
     }
-    batches.into_values().collect()
+    batches.into_values().flatten()
 }
 
 fn ranks(changes: &[ServiceChange]) -> Vec<Rank> {

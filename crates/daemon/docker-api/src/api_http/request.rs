@@ -25,8 +25,10 @@ use crate::api_http::access::Access;
 use crate::api_http::ignored_input::IgnoredInput;
 use crate::api_http::shared_body;
 
-/// Limit of a JSON body. A service's spec fits a log entry of 1 MiB; twice that leaves room for white space.
+/// Limit of a JSON body. A service's spec may have 1 MiB; twice that leaves room for white space.
 const JSON_BYTES_MAX: usize = 2 << 20;
+/// The specs of a deployment may have 4 MiB, and JSON adds the names of their fields.
+const STACK_JSON_BYTES_MAX: usize = 16 << 20;
 
 /// The state of all routes. Handlers extract it from the request, which adds its user.
 #[derive(Clone)]
@@ -236,6 +238,18 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Json<T> {
     }
 }
 
+/// A JSON body with all services of a stack.
+pub struct StackJson<T>(pub T);
+
+impl<T: RequestBody, S: Send + Sync> FromRequest<S> for StackJson<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request<Body>, _: &S) -> Result<Self, ApiError> {
+        let (parts, body) = request.into_parts();
+        decode_body(&parts, &read_body(body, STACK_JSON_BYTES_MAX).await?).map(Self)
+    }
+}
+
 /// A JSON body that may be empty, which stands for the default.
 pub struct OptionalJson<T>(pub T);
 
@@ -266,9 +280,13 @@ fn decode_body<T: RequestBody>(parts: &Parts, bytes: &[u8]) -> Result<T, ApiErro
 
 /// Reads a body of limited size.
 pub async fn read_json_body(body: Body) -> Result<Bytes, ApiError> {
-    let body = Limited::new(body, JSON_BYTES_MAX).collect().await;
+    read_body(body, JSON_BYTES_MAX).await
+}
+
+async fn read_body(body: Body, bytes_max: usize) -> Result<Bytes, ApiError> {
+    let body = Limited::new(body, bytes_max).collect().await;
     let body = body.map_err(|_| {
-        ApiError::bad_request(format!("request body is incomplete or larger than {JSON_BYTES_MAX} bytes"))
+        ApiError::bad_request(format!("request body is incomplete or larger than {bytes_max} bytes"))
     })?;
     Ok(body.to_bytes())
 }

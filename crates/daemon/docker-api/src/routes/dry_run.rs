@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::route_table::Routes;
 use super::{drain_forecast, dry_run_pool, network, risk, service};
 use crate::permission::Permission;
-use crate::request::{App, Json, RouteResult, Version};
+use crate::request::{App, RouteResult, StackJson, Version};
 use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
@@ -21,7 +21,11 @@ pub(super) fn routes() -> Routes {
     )
 }
 
-async fn dry_run(app: App, version: Version, Json(request): Json<json::DryRunRequest>) -> RouteResult {
+async fn dry_run(
+    app: App,
+    version: Version,
+    StackJson(request): StackJson<json::DryRunRequest>,
+) -> RouteResult {
     let trial = app.control()?.dry_run().await?;
     let applied = dry_run_pool::validate(move |token| apply(trial, request, version, &token)).await??;
     // A request without services to return only validates, which needs no simulation of the whole cluster.

@@ -14,7 +14,7 @@ use super::revision::RecordingControl;
 use super::route_table::Routes;
 use super::{risk, service, service_image};
 use crate::permission::{Content, Permission};
-use crate::request::{App, Json, Name, RouteResult, Version};
+use crate::request::{App, Name, RouteResult, StackJson, Version};
 use crate::{ApiError, respond};
 
 /// The number of services for which registries are asked at a time.
@@ -68,7 +68,7 @@ async fn create(
     RecordingControl(control): RecordingControl,
     Name(stack): Name,
     Version(version): Version,
-    Json(body): Json<json::ReleaseRequest>,
+    StackJson(body): StackJson<json::ReleaseRequest>,
 ) -> RouteResult {
     let view = control.linearizable_view().await?;
     control::check_release_format(&view)?;

@@ -180,12 +180,7 @@ async fn roll_back(
     if based_on.is_none() {
         plan(app, &target, query).await?;
     }
-    // In a task of its own, so that all services are written even if the client disconnects.
-    let task = tokio::spawn(async move { control.roll_back(&target, based_on).await });
-    let release = task
-        .await
-        .map_err(|error| ApiError::internal(error.to_string()))?
-        .map_err(ApiError::without_prefix)?;
+    let release = control.roll_back(&target, based_on).await.map_err(ApiError::without_prefix)?;
     let awaited = release.filter(|release| release.state != model::ReleaseState::Succeeded);
     Ok(json::RollbackStarted { release_id: awaited.map(|release| release.id.to_string()) })
 }

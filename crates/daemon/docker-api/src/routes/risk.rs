@@ -10,7 +10,7 @@ use model::{Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 use super::{network, service, service_image};
-use crate::request::{App, Json, Name, Query, RouteResult, Version};
+use crate::request::{App, Json, Name, Query, RouteResult, StackJson, Version};
 use crate::{ApiError, respond};
 
 /// The number of services whose images one request looks up at a time.
@@ -59,7 +59,7 @@ pub(super) async fn assess(
     app: App,
     query: Query,
     Version(version): Version,
-    Json(request): Json<json::DryRunRequest>,
+    StackJson(request): StackJson<json::DryRunRequest>,
 ) -> RouteResult {
     let deployment = request.deployment.map(Arc::new);
     if deployment.as_ref().is_some_and(|it| it.mounts.len().max(it.directories.len()) > PROJECT_MOUNTS_MAX) {

@@ -123,10 +123,10 @@ impl Cluster {
             address: listener.local_addr().unwrap().to_string(),
             ..config
         };
-        let entry_bytes_max = config.entry_bytes_max;
+        let batch_bytes_max = config.batch_bytes_max;
         let start = Start::Join { via: vec![self.address.clone()] };
         let raft = Raft::start(config, ClusterState::default(), start, tls.clone()).await.unwrap();
-        let control = Control::new(Proposer::new(raft.clone(), now, entry_bytes_max), now);
+        let control = Control::new(Proposer::new(raft.clone(), now, batch_bytes_max), now);
         let mut background_tasks = JoinSet::new();
         background_tasks.spawn(serve_raft(listener, tls, control.proposer().clone()));
         let mut status = raft.status();

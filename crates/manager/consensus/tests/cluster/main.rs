@@ -131,11 +131,12 @@ async fn entries_that_are_empty_or_too_large_are_refused() {
     let mut hosts = Hosts::new();
     let manager = hosts.start(1, Start::Bootstrap).await.unwrap();
 
-    let large = manager.raft.propose(vec![1; (1 << 20) + 1]).await;
+    let limit = consensus::ENTRY_BYTES_MAX;
+    let large = manager.raft.propose(vec![1; limit + 1]).await;
     let empty = manager.raft.propose(Vec::new()).await;
-    let result = manager.raft.propose(vec![1; 1 << 20]).await;
+    let result = manager.raft.propose(vec![1; limit]).await;
 
-    assert_eq!(large, Err(ProposeError::TooLarge { size: (1 << 20) + 1, limit: 1 << 20 }));
+    assert_eq!(large, Err(ProposeError::TooLarge { size: limit + 1, limit }));
     assert_eq!(empty, Err(ProposeError::Empty));
     assert!(result.is_ok());
 }

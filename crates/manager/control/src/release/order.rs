@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Release, ReleaseKind, ReleaseStep, ServiceSpec};
-use store::{Change, View};
+use store::View;
 
 use super::queue::{dependencies, is_unscheduled_job};
 use super::replacement;
@@ -13,9 +13,8 @@ use crate::step_order::order_by_dry_run;
 
 impl Transaction {
     /// Returns the steps in an order in which each is accepted.
-    pub(super) fn ordered_steps(&self, release: &Release) -> Result<Vec<ReleaseStep>, Refusal> {
-        // Each entry with steps also has the remaining ones.
-        self.check_size(&[Change::Put(release.clone().into())], 2)?;
+    pub(super) fn ordered_steps(&mut self, release: &Release) -> Result<Vec<ReleaseStep>, Refusal> {
+        self.created = step::created_services(&self.view, release);
         let steps: Vec<&ReleaseStep> = release.steps.iter().collect();
         if release.kind != ReleaseKind::Deploy {
             return self.try_phases(release, &[&steps[..]]);
@@ -86,13 +85,17 @@ impl Transaction {
             && remaining.iter().any(|step| {
                 step::current(view, &release.stack, step).is_some() && step::is_change(view, release, step)
             });
-        let awaited: BTreeSet<&str> =
+        let mut awaited: BTreeSet<&str> =
             remaining.iter().copied().filter(|_| has_updates).map(|step| step.name.as_str()).collect();
+        let mut known_count = 0;
         let ordered = order_by_dry_run(
             remaining,
             |step, accepted| {
-                let mut names = step.spec().into_iter().flat_map(dependencies);
-                names.any(|name| awaited.contains(name) && accepted.iter().all(|it| it.name != name))
+                for step in &accepted[known_count..] {
+                    awaited.remove(step.name.as_str());
+                }
+                known_count = accepted.len();
+                step.spec().into_iter().flat_map(dependencies).any(|name| awaited.contains(name))
             },
             |step| {
                 self.try_step(view, release, step)

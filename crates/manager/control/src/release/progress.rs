@@ -61,6 +61,10 @@ impl Transaction {
         if release.kind == ReleaseKind::Deploy {
             self.restrict_earlier_specs(&release)?;
         }
+        if let Err(unsupported) = super::check_release_format(&self.view) {
+            // Format 4 cannot store a release. A rollback needs that only if one of its steps has to wait.
+            return if release.steps.is_empty() { Ok(release) } else { Err(unsupported) };
+        }
         if release.state != ReleaseState::Succeeded
             || !is_observer(&release)
             || !is_last_outcome_success(&self.view, &release.stack)
@@ -111,7 +115,7 @@ impl Transaction {
     /// Starts a release whose refusal no request can return. It then fails without any change.
     fn start_unattended(&mut self, mut release: Release) -> Result<(), Error> {
         let (mut attempt, mut started) = (self.clone(), release.clone());
-        match attempt.start(&mut started) {
+        match attempt.start(&mut started).and_then(|()| Ok(attempt.check()?)) {
             Ok(()) => (*self, release) = (attempt, started),
             Err(Refusal { service, error }) => {
                 outcome::end(
@@ -163,7 +167,8 @@ impl Transaction {
         // Services that are created together get their nodes in the order of their ids.
         let ids: BTreeSet<ServiceId> =
             release.steps.iter().map(|_| ServiceId::from_bits(rand::random())).collect();
-        for id in ids.into_iter().take(self.step_budget) {
+        self.created = step::created_services(&self.view, release);
+        for id in ids {
             if queue::awaited_migration(&self.view, release, self.now).is_some()
                 || outcome::awaits_successors(&self.view, release, self.now)
             {
@@ -180,7 +185,6 @@ impl Transaction {
                 }
                 return Err(Refusal { service: release.steps[0].name.clone(), error });
             }
-            self.step_budget -= 1;
         }
         Ok(())
     }

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep,
+    StepAction, StepResult, Timestamp,
 };
-use orchestrator::revision::{Action, Rollback, Step};
+use orchestrator::revision::{self, Action, Rollback, Step};
 use store::View;
 
 use super::queue;
-use crate::{Control, Error, ErrorKind, RiskFacts, network_references, registry_auth};
+use crate::{Control, Error, ErrorKind, RiskFacts, network_references, registry_auth, size_limit};
 
 const TEXT_BYTES_MAX: usize = 4096;
 
@@ -57,16 +58,7 @@ impl ReleaseRequest {
     }
 
     pub(super) fn for_rollback(view: &View, id: ReleaseId, stack: &str, rollback: &Rollback) -> Self {
-        let convert = |Step { name, action, .. }: &Step| match action {
-            Action::Create { target } | Action::Update { target, .. } => Some(ReleaseStep {
-                registry_auth: registry_auth::for_revision(view, target),
-                ..ReleaseStep::put(target.spec.clone())
-            }),
-            Action::Remove { .. } => Some(ReleaseStep::remove(name.clone())),
-            Action::Cancel { .. } => Some(ReleaseStep::new(name.clone(), ReleaseOperation::Cancel)),
-            Action::Keep | Action::Skip => None,
-        };
-        let mut steps: Vec<_> = rollback.steps.iter().filter_map(convert).collect();
+        let mut steps: Vec<_> = rollback.steps.iter().filter_map(|step| rollback_step(view, step)).collect();
         // The other steps must not wait for the end of a job.
         steps.sort_by_key(|step| queue::removed_running_job(view, stack, step).is_some());
         Self { failure_action: Some(ReleaseFailureAction::Pause), ..Self::new(id, stack, steps) }
@@ -89,8 +81,36 @@ impl ReleaseRequest {
                 return refuse(format!("service {name} needs the label {}={stack}", model::STACK_LABEL));
             }
         }
-        Ok(())
+        size_limit::check_deployment(&self.steps)
     }
+}
+
+/// Returns the write that a step of a rollback needs, if any.
+pub(crate) fn rollback_step(view: &View, Step { name, action, .. }: &Step) -> Option<ReleaseStep> {
+    match action {
+        Action::Create { target } | Action::Update { target, .. } => Some(ReleaseStep {
+            registry_auth: registry_auth::for_revision(view, target),
+            ..ReleaseStep::put(target.spec.clone())
+        }),
+        Action::Remove { .. } => Some(ReleaseStep::remove(name.clone())),
+        Action::Cancel { .. } => Some(ReleaseStep::new(name.clone(), ReleaseOperation::Cancel)),
+        Action::Keep | Action::Skip => None,
+    }
+}
+
+/// Returns the services that have their restored specs already, but do not run well with them yet. A rollback is judged by
+/// these too, so that its repetition waits or fails as the first attempt does.
+pub(super) fn unfinished_services(view: &View, rollback: &Rollback, now: Timestamp) -> Vec<StepResult> {
+    let kept = rollback.steps.iter().filter(|step| matches!(step.action, Action::Keep) && !step.runs_once);
+    let mut results = Vec::new();
+    for service in kept.filter_map(|step| view.service_by_name(&step.name)) {
+        let Some(state) = queue::state_of(view, service, now) else { continue };
+        if !state.is_final() || (state.is_failure() && !revision::has_recovered(view, service, now)) {
+            let (name, revision) = (service.spec.name.clone(), revision::requested(view, service));
+            results.push(StepResult { name, action: StepAction::Keep, revision });
+        }
+    }
+    results
 }
 
 impl Control {

@@ -12,7 +12,7 @@ use store::{Change, View};
 use super::transaction::Transaction;
 use super::{adjusted_releases, replacement};
 use crate::step_order::{apply_dry_run, written_services};
-use crate::{Control, Error};
+use crate::{Control, Error, size_limit};
 
 /// The refusal of a release.
 pub(super) struct Refusal {
@@ -74,6 +74,14 @@ pub(super) fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, servic
     spec
 }
 
+/// Returns the names of the services that a release has created, or will create.
+pub(super) fn created_services(view: &View, release: &Release) -> Arc<[String]> {
+    let created = release.services.iter().filter(|result| result.action == StepAction::Create);
+    let planned =
+        release.steps.iter().map(|step| &step.name).filter(|name| view.service_by_name(name).is_none());
+    created.map(|result| &result.name).chain(planned).cloned().collect()
+}
+
 impl Transaction {
     /// Executes the first step of a release. `id` is that of a new service.
     pub(super) fn execute_step(&mut self, release: &mut Release, id: ServiceId) -> Result<(), Error> {
@@ -108,8 +116,7 @@ impl Transaction {
         let trial = Control { is_dry_run: true, ..control.clone() };
         let (_, mut changes) =
             trial.release_step_changes(view, release, step, ServiceId::from_bits(rand::random()))?;
-        // Its revisions are about as large, and the release may take the other half of the entry.
-        self.check_size(&changes, 4)?;
+        size_limit::check_objects(&changes)?;
         for service in written_services(&mut changes) {
             // A dry run accepts missing certificates.
             control.check_routes(view, &service.spec, view.service(service.id).map(Arc::as_ref))?;
@@ -120,12 +127,7 @@ impl Transaction {
     fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {
         let mut facts = self.risk_facts.get(&step.name).cloned().unwrap_or_default();
         facts.is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
-        if step.spec().is_some_and(|it| route::LabelFormat::detect(&it.labels).is_some()) {
-            let created = release.services.iter().filter(|it| it.action == StepAction::Create);
-            let planned =
-                release.steps.iter().map(|it| &it.name).filter(|it| self.view.service_by_name(it).is_none());
-            facts.created = created.map(|it| &it.name).chain(planned).cloned().collect();
-        }
+        facts.created = Arc::clone(&self.created);
         self.control_of(release).with_registry_auth(step.registry_auth.clone()).with_risk_facts(facts)
     }
 }
@@ -139,18 +141,40 @@ impl Control {
         step: &ReleaseStep,
         id: ServiceId,
     ) -> Result<(StepAction, Vec<Change>), Error> {
-        let is_rollback = release.kind != ReleaseKind::Deploy;
-        let (action, mut changes) = match (&step.operation, current(view, &release.stack, step)) {
-            (ReleaseOperation::Put(spec), None) => {
-                (StepAction::Create, self.create_changes(view, id, ServiceSpec::clone(spec))?)
-            }
-            (ReleaseOperation::Put(_), Some(service)) if !is_change(view, release, step) => {
+        let service = current(view, &release.stack, step);
+        let (action, mut changes) = match step.spec().zip(service) {
+            Some((_, service)) if !is_change(view, release, step) => {
                 (StepAction::Keep, self.renewal_changes(view, service))
             }
+            Some((spec, service)) => {
+                let operation = ReleaseOperation::Put(Box::new(with_present_values(step, spec, service)));
+                self.operation_changes(view, operation, Some(service), id)?
+            }
+            None => self.operation_changes(view, step.operation.clone(), service, id)?,
+        };
+        if release.skips_request_check {
+            written_services(&mut changes).for_each(Service::skip_request_check);
+        }
+        self.proposer.authorize_changes(view, &changes)?;
+        Ok((action, changes))
+    }
+
+    /// Returns the validated changes of an operation of a deployment or rollback. `id` is that of a new service.
+    pub(crate) fn operation_changes(
+        &self,
+        view: &View,
+        operation: ReleaseOperation,
+        service: Option<&Arc<Service>>,
+        id: ServiceId,
+    ) -> Result<(StepAction, Vec<Change>), Error> {
+        let is_rollback = self.proposer.author.is_rollback;
+        Ok(match (operation, service) {
+            (ReleaseOperation::Put(spec), None) => {
+                (StepAction::Create, self.create_changes(view, id, *spec)?)
+            }
             (ReleaseOperation::Put(spec), Some(service)) => {
-                let spec = with_present_values(step, spec, service);
                 let write = if is_rollback { Self::restore_changes } else { Self::update_changes };
-                (StepAction::Update, write(self, view, service, service.meta.version, spec)?)
+                (StepAction::Update, write(self, view, service, service.meta.version, *spec)?)
             }
             (ReleaseOperation::Remove, Some(service)) => {
                 (StepAction::Remove, vec![Change::Delete(service.id.into(), service.meta.version)])
@@ -163,13 +187,6 @@ impl Control {
                 (StepAction::Cancel, vec![Change::Put(Arc::clone(service).into())])
             }
             (ReleaseOperation::Remove | ReleaseOperation::Cancel, None) => (StepAction::Keep, Vec::new()),
-        };
-        for service in written_services(&mut changes) {
-            if release.skips_request_check {
-                service.skip_request_check();
-            }
-        }
-        self.proposer.authorize_changes(view, &changes)?;
-        Ok((action, changes))
+        })
     }
 }

@@ -8,7 +8,7 @@ use orchestrator::revision::Author;
 use store::{Change, Draft, View};
 
 use super::outcome;
-use crate::{Control, Error, ErrorKind, RiskFacts};
+use crate::{Control, Error, RiskFacts};
 
 /// Changes that see the effects of each other, and are committed in one entry.
 #[derive(Clone)]
@@ -18,21 +18,21 @@ pub(super) struct Transaction {
     pub view: View,
     draft: Draft,
     pub now: Timestamp,
-    /// The number of further steps that the entry may have.
-    pub step_budget: usize,
     /// Known only while a release is being created.
     pub risk_facts: Arc<BTreeMap<String, RiskFacts>>,
+    /// The names of the services that the release whose steps are being decided creates.
+    pub created: Arc<[String]>,
 }
 
 impl Transaction {
-    pub fn new(control: &Control, view: &View, step_budget: usize) -> Self {
+    pub fn new(control: &Control, view: &View) -> Self {
         Self {
             control: control.clone(),
             view: view.clone(),
             draft: Draft::new(view.clone()),
             now: control.proposer.now(),
-            step_budget,
             risk_facts: Arc::default(),
+            created: Arc::default(),
         }
     }
 
@@ -87,14 +87,8 @@ impl Transaction {
             .with_accepted_risks(release.accepted_risks.clone())
     }
 
-    /// Refuses changes unless an entry has room for this number of copies.
-    pub fn check_size(&self, changes: &[Change], copies: usize) -> Result<(), Error> {
-        if self.control.proposer.has_room_for(changes, copies) {
-            return Ok(());
-        }
-        Err(Error::new(
-            ErrorKind::Unimplemented,
-            "the specs are too large for a release: write the services one by one",
-        ))
+    /// Refuses changes that the log would refuse.
+    pub fn check(&self) -> Result<(), Error> {
+        Ok(self.control.proposer.check(self.clone().into_changes())?)
     }
 }

@@ -2,7 +2,7 @@
 
 use control::{ErrorKind, ReleaseRequest, RollbackTarget};
 use model::ReleaseState::{self, Cancelled, Failed, Queued, Running, Succeeded, Superseded};
-use model::{NetworkSpec, ReleaseFailureAction, ReleaseId, ReleaseStep};
+use model::{FormatVersion, NetworkSpec, ReleaseFailureAction, ReleaseId, ReleaseStep};
 
 use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec};
@@ -406,26 +406,63 @@ async fn queue_and_history_are_bounded() {
     assert_eq!(control.view().releases().count(), 0);
 }
 
-#[tokio::test]
-async fn large_release_takes_several_entries_up_to_its_limit() {
-    let cluster = Cluster::new().await;
-    let large = |count: u128| {
-        let steps = (0..count).map(|number| {
-            let mut spec = spec(&format!("s{number} stack=shop"));
-            spec.task.container.env.push(format!("A={}", "x".repeat(50_000)));
-            ReleaseStep::put(spec)
-        });
-        ReleaseRequest::new(ReleaseId::from_bits(count), "shop", steps.collect())
-    };
+fn large_request(count: usize, size_bytes: usize, image: &str) -> ReleaseRequest {
+    let steps = (0..count).map(|number| {
+        let mut spec = spec(&format!("s{number} stack=shop image={image}"));
+        spec.task.container.env.push(format!("A={}", "x".repeat(size_bytes)));
+        ReleaseStep::put(spec)
+    });
+    ReleaseRequest::new(ReleaseId::from_bits(rand::random()), "shop", steps.collect())
+}
 
-    let refusal = cluster.control.create_release(large(11)).await.unwrap_err();
-    let accepted = cluster.control.create_release(large(10)).await.unwrap();
-    for _ in &accepted.steps {
-        cluster.control.advance_releases().await.unwrap();
+fn first_revision() -> RollbackTarget {
+    RollbackTarget::Stack { name: "shop".into(), number: Some(1) }
+}
+
+#[tokio::test]
+async fn large_stack_is_deployed_and_rolled_back_in_one_entry_each_up_to_its_limit() {
+    for (count, size_bytes) in [(4, 1_000_000), (400, 10_000)] {
+        let cluster = Cluster::with_format(FormatVersion::V5, || testkit::notation::NOW).await;
+        let (control, index) = (&cluster.control, cluster.view().index());
+
+        for image in ["v1", "v2"] {
+            control.create_release(large_request(count, size_bytes, image)).await.unwrap();
+        }
+        let rollback = control.roll_back(&first_revision(), None).await.unwrap().unwrap();
+        let refusal =
+            control.create_release(large_request(count / 4 * 5, size_bytes, "v3")).await.unwrap_err();
+
+        assert_eq!((cluster.view().index(), rollback.services.len()), (index + 3, count));
+        assert!(refusal.message.contains("split the stack"), "{refusal}");
+    }
+}
+
+#[tokio::test]
+async fn stack_is_rolled_back_in_format_4_without_a_stored_release() {
+    let mut cluster = PlannedCluster::with_format(FormatVersion::V4, &["web image=v1"]).await;
+    cluster.deploy(&["web image=v2", "worker"]).await;
+    cluster.run(20).await;
+
+    let release = cluster.manager.control.roll_back(&first_revision(), None).await.unwrap();
+    cluster.run(20).await;
+
+    let view = cluster.manager.view();
+    assert_eq!((release, view.releases().count(), view.services().count()), (None, 0, 1));
+    assert_eq!(cluster.running("web"), "v1");
+}
+
+#[tokio::test]
+async fn rollback_during_an_automatic_one_waits_for_the_restored_replicas() {
+    let mut cluster = deployed("web image=v1").await;
+    let failed = guarded_release(&cluster, "web image=bad").await;
+    while states(&cluster, [failed]) == [Running] {
+        cluster.run(1).await;
     }
 
-    assert_eq!((refusal.kind, accepted.steps.is_empty()), (ErrorKind::Unimplemented, false));
-    assert_eq!(cluster.view().revisions_of_stack("shop", 1..=1).count(), 10);
+    let rollback = cluster.manager.control.roll_back(&first_revision(), None).await.unwrap().unwrap();
+    cluster.run(20).await;
+
+    assert_eq!((rollback.state, states(&cluster, [rollback.id])), (Running, [Succeeded]));
 }
 
 #[tokio::test]

@@ -149,7 +149,7 @@ async fn automatic_rollback_is_a_revision_and_fails_its_predecessor() {
 }
 
 #[tokio::test]
-async fn service_that_is_too_large_for_revisions_remains_writable() {
+async fn large_service_has_revisions() {
     let cluster = Cluster::new().await;
 
     for letter in ["a", "b"] {
@@ -158,7 +158,7 @@ async fn service_that_is_too_large_for_revisions_remains_writable() {
         write(deployment(&cluster), spec).await;
     }
 
-    assert_eq!((cluster.service("web").spec_version.0, cluster.view().revisions().count()), (2, 0));
+    assert_eq!((cluster.service("web").spec_version.0, cluster.view().revisions().count()), (2, 2));
 }
 
 #[tokio::test]

@@ -19,7 +19,7 @@ fn now() -> Timestamp {
 }
 
 /// Returns a single manager with short election timeouts.
-async fn manager(entry_bytes_max: usize) -> (TempDir, Proposer) {
+async fn manager(batch_bytes_max: usize) -> (TempDir, Proposer) {
     let dir = tempfile::tempdir().unwrap();
     let root = RootCa::generate(SystemTime::now()).unwrap();
     let request = SigningRequest::generate().unwrap();
@@ -39,7 +39,7 @@ async fn manager(entry_bytes_max: usize) -> (TempDir, Proposer) {
     let mut status = raft.status();
     let led = tokio::time::timeout(TIMEOUT, status.wait_for(|status| status.is_leader())).await;
     drop(led.expect("a manager alone leads soon").unwrap());
-    (dir, Proposer::new(raft, now, entry_bytes_max))
+    (dir, Proposer::new(raft, now, batch_bytes_max))
 }
 
 /// The touched objects of each pass.
@@ -217,7 +217,7 @@ async fn plan_refused_by_the_log_is_retried_after_a_delay() {
         created_node.meta = model::Meta::default();
         if try_count.fetch_add(1, std::sync::atomic::Ordering::Relaxed) < 2 {
             // More than the size limit of an entry.
-            created_node.spec.labels.insert("big".into(), "x".repeat(2 << 20));
+            created_node.spec.labels.insert("big".into(), "x".repeat(consensus::ENTRY_BYTES_MAX));
         }
         put(created_node)
     });

@@ -144,7 +144,8 @@ pub fn needs_retry(view: &View, service: &Service, now: Timestamp) -> bool {
     failed.is_some_and(|state| !is_paused(state) || has_recovered(view, service, now))
 }
 
-fn has_recovered(view: &View, service: &Service, now: Timestamp) -> bool {
+/// Returns `true` if all replicas of a service have stayed up for its monitor period.
+pub fn has_recovered(view: &View, service: &Service, now: Timestamp) -> bool {
     let mut live = view.tasks_of_service(service.id).filter(|task| task.is_live()).peekable();
     let has_passed_monitor = |task: &Arc<Task>| {
         rollout::monitor_end(task, service, outcome::monitor(service)).is_some_and(|end| end <= now)

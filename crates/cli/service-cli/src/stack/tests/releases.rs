@@ -3,10 +3,7 @@
 use client::fake::{Responses, responses};
 use serde_json::{Value, json};
 
-use super::{DEPLOY, KEY, SHOP, deployed, manager, run, write_requests};
-
-const CREATE: &str = "POST /drover/stacks/shop/releases";
-const LIST: &str = "GET /drover/stacks/shop/releases";
+use super::{CREATE, DEPLOY, KEY, LIST, SHOP, deployed, manager, run, write_requests};
 
 fn release(state: &str) -> Value {
     json!({"ID": "r1", "Stack": "shop", "State": state, "Services": [{"Name": "shop_web", "Action": "create"}]})
@@ -87,17 +84,18 @@ async fn exit_status_is_the_stored_outcome() {
 }
 
 #[tokio::test]
-async fn separate_writes_are_refused_if_a_rollback_is_asked_for() {
-    for route in [LIST, CREATE] {
-        for (action, code) in [("pause", 0), ("rollback", 1)] {
-            let mut all = manager_with(&release("running"));
-            all.insert(route.into(), (501, json!({"message": "no"})));
+async fn cluster_that_cannot_store_the_release_is_told_to_upgrade() {
+    let file = SHOP.replace("image: nginx", &format!("image: nginx, command: {}", "x".repeat(70_000)));
+    for (route, advice, is_unchanged) in
+        [(LIST, "active format 5", true), (CREATE, "`drover upgrade`", false)]
+    {
+        let mut all = manager();
+        all.insert(route.into(), (501, json!({"message": "no"})));
 
-            let outcome = run(&format!("{DEPLOY} --failure-action {action}"), SHOP, all).await;
+        let outcome = run(DEPLOY, &file, all).await;
 
-            assert_eq!((outcome.code, outcome.out.contains("Creating service")), (code, code == 0));
-            assert_eq!(outcome.err.contains("too large"), route == CREATE, "{}", outcome.err);
-        }
+        assert_eq!((outcome.code, write_requests(&outcome).is_empty()), (1, is_unchanged));
+        assert!(outcome.err.contains(advice), "{}", outcome.err);
     }
 }
 
