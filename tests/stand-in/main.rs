@@ -46,6 +46,10 @@ async fn main() -> io::Result<()> {
             wait_for("WEB", |error| error.kind() == ErrorKind::ConnectionRefused)
         }
         "migrate" if defect() == "MigrationFails" => Err(io::Error::other("syntax error")),
+        "migrate" if defect() == "MigrationHangs" => {
+            stop.await;
+            Err(io::Error::other("interrupted while waiting for a lock"))
+        }
         "migrate" => wait_for("DATABASE", |_| true),
         "check" => http::send("127.0.0.1", "GET /").map(drop),
         other => Err(io::Error::other(format!("no program {other:?}"))),

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::RwLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use tempfile::TempDir;
@@ -30,12 +31,15 @@ pub struct Cluster {
     pub projects: TempDir,
     /// A directory that all hosts see.
     shared: TempDir,
+    /// Keeps the steps of other scenarios apart from one that kills the leader.
+    leader_lock: RwLock<()>,
 }
 
 impl Cluster {
     pub fn start(hosts: u8) -> Self {
         let (projects, shared) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-        let cluster = Self { lab: start_lab(hosts, projects.path()), projects, shared };
+        let cluster =
+            Self { lab: start_lab(hosts, projects.path()), projects, shared, leader_lock: RwLock::default() };
         cluster.push_images();
         cluster.set_backup_target();
         cluster
@@ -49,6 +53,25 @@ impl Cluster {
     /// Runs `drover` as an administrator.
     pub fn administer(&self, args: &str) -> CommandOutput {
         run_on_manager(&self.lab, args)
+    }
+
+    /// Runs an action while no scenario kills the leader.
+    pub fn with_leader<T>(&self, action: impl FnOnce() -> T) -> T {
+        let _guard = self.leader_lock.read().unwrap();
+        action()
+    }
+
+    /// Runs an action between the steps of all other scenarios.
+    pub fn exclusively<T>(&self, action: impl FnOnce() -> T) -> T {
+        let _guard = self.leader_lock.write().unwrap();
+        action()
+    }
+
+    /// Kills the daemon of the leader, and starts it again as systemd would.
+    pub fn kill_leader(&self) {
+        self.lab.run_lab("kill", &["--daemon", MANAGER]).success();
+        self.lab.run_lab("start", &[MANAGER]).success();
+        eventually("the cluster has a leader", || self.administer("node ls").into_result());
     }
 
     fn push_images(&self) {

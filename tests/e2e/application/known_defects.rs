@@ -28,13 +28,6 @@ const KNOWN_DEFECTS: &[KnownDefect] = &[
         },
     },
     KnownDefect {
-        description: "a deployment lowers the number of replicas at once, although it then fails",
-        matches: |model, step, violation| {
-            let Violation::MissingReplicas { serving, .. } = *violation else { return false };
-            matches!(step, Step::BadRelease(..)) && model.project.replicas == Some(serving)
-        },
-    },
-    KnownDefect {
         description: "backups leave out the directories of a checkout on the server",
         matches: |model, _, violation| {
             let Violation::NotRestored(store) = *violation else { return false };

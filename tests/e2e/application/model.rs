@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::project::{Project, Storage, Version};
-use super::step::{Defect, Edit, Recovery, Step};
+use super::step::{Defect, Edit, Fault, Recovery, Step};
 use super::visitors::{Item, ReplicaState, Store, Visit};
 
 /// The longest gap that counts as the stop and start of one replica, on a busy machine.
@@ -80,11 +80,17 @@ impl Model {
             | Step::Deploy(_)
             | Step::InterruptDeployment
             | Step::RenameDatabaseWithoutPrune => next.deploy(self),
-            Step::ScaleDuringRelease(count) => {
+            Step::DisturbedRelease(_) => {
                 next.deploy(self);
-                next.replicas = count;
+                next.scale(step);
             }
-            Step::BadRelease(defect, recovery) => {
+            Step::BadRelease(defect, recovery, fault) => {
+                if fault == Some(Fault::HotfixMeanwhile) && recovery != Recovery::Hotfix {
+                    return None;
+                }
+                next.scale(step);
+                // The defect has to show with either number of replicas.
+                next.with_defect(defect)?;
                 next.edit_count = self.with_defect(defect)?.version.code;
                 if recovery == Recovery::Hotfix {
                     next.deploy(self);
@@ -95,7 +101,7 @@ impl Model {
                 next.checkout += 1;
                 next.deploy(self);
             }
-            Step::Scale(count) | Step::ScaleWithDocker(count) => next.replicas = count,
+            Step::Scale(..) => next.scale(step),
             Step::RollBack => next.version = next.previous.take()?,
             Step::RemoveAndDeploy => {
                 // As after `docker compose down`, new containers get new anonymous volumes.
@@ -125,11 +131,20 @@ impl Model {
         // The release of a single replica has ended by then, with any orchestrator.
         let is_single = self.replicas.min(self.project.replicas.unwrap_or(self.replicas)) == 1;
         let is_impossible = (defect == Defect::ExitsDuringRollout && is_single)
-            || (defect == Defect::MigrationFails && !self.project.has_migration);
+            || (matches!(defect, Defect::MigrationFails | Defect::MigrationHangs)
+                && !self.project.has_migration);
         // A published port carries any protocol, so no orchestrator reads a status in it. A health check does.
         let is_invisible =
             defect == Defect::Answers500 && !self.project.has_route && !self.project.has_health_check;
         (!is_impossible && !is_invisible).then_some(bad)
+    }
+
+    /// Returns `true` if a bad version may have converted the files of the web service. No orchestrator knows whether the
+    /// earlier one can still read them, so that added replicas have to serve only after the recovery.
+    pub fn may_have_converted_files(&self) -> bool {
+        let Project { uploads, mounts_code, has_writable_configuration, .. } = self.project;
+        let has_started = self.version.defect.is_some_and(|defect| !defect.prevents_start());
+        has_started && (uploads.is_some() || mounts_code || has_writable_configuration)
     }
 
     fn edit(&mut self, edit: Edit) -> Option<()> {
@@ -158,6 +173,12 @@ impl Model {
     fn deploy(&mut self, before: &Self) {
         self.previous = (self.version.code != before.version.code).then_some(before.version);
         self.replicas = self.project.replicas.unwrap_or(self.replicas);
+    }
+
+    fn scale(&mut self, step: Step) {
+        if let Some((_, count)) = step.scaling() {
+            self.replicas = count;
+        }
     }
 
     pub fn acknowledge(&mut self, item: Item) {
@@ -217,7 +238,7 @@ impl Model {
         if matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy | Step::Restore) {
             return Vec::new();
         }
-        if matches!(step, Step::BadRelease(defect, _) if !defect.prevents_start()) {
+        if matches!(step, Step::BadRelease(defect, ..) if !defect.prevents_start()) {
             return Vec::new();
         }
         let is_excused = |visit: &&Visit| visit.item.is_some_and(|item| self.restarts(before, item.store));
@@ -254,7 +275,7 @@ impl Model {
         let replaces_web = inputs_of_web(self) != inputs_of_web(before);
         let replaces_proxy = self.project.has_proxy && self.version.web_name != before.version.web_name;
         let is_single = self.replicas.min(before.replicas) == 1
-            || (matches!(step, Step::ScaleDuringRelease(_)) && self.project.replicas == Some(1));
+            || step.scaling().is_some_and(|(_, count)| count == 1 || self.project.replicas == Some(1));
         !self.project.starts_first && (replaces_proxy || (replaces_web && is_single))
     }
 }

@@ -11,7 +11,7 @@ use super::known_defects;
 use super::model::{Model, Violation, WITHDRAWAL_MAX};
 use super::project::Project;
 use super::report::Failure;
-use super::step::Step;
+use super::step::{Client, Fault, Step};
 use super::team::Team;
 use super::visitors::{INTERVAL, Visitors};
 
@@ -28,11 +28,15 @@ pub struct Scenario {
 impl Scenario {
     pub fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
+        // Faults have their own sequence, so that a new one leaves the other steps of a seed as they are.
+        let mut fault_rng = StdRng::seed_from_u64(!seed);
         let project = Project::random(if seed.is_multiple_of(2) { 1 } else { 3 }, &mut rng);
         let mut model = Model::new(project);
         let mut steps = vec![(0, Step::FirstDeployment)];
         while steps.len() <= STEPS {
-            let step = Step::random(&mut rng);
+            let plain = Step::random(&mut rng);
+            let faulty = plain.with_random_fault(&mut fault_rng);
+            let step = if model.after(faulty).is_some() { faulty } else { plain };
             if let Some(next) = model.after(step) {
                 model = next;
                 steps.push((steps.len(), step));
@@ -42,13 +46,14 @@ impl Scenario {
     }
 
     pub fn needs_git_or_docker(&self) -> bool {
-        self.project.has_git || self.steps.iter().any(|(_, step)| matches!(step, Step::ScaleWithDocker(_)))
+        self.project.has_git
+            || self.steps.iter().any(|(_, step)| matches!(step.scaling(), Some((Client::Docker, _))))
     }
 
     /// Runs the steps as a new stack, up to the first violation that is no known defect.
     pub(super) fn run(&self, cluster: &Cluster) -> Option<Failure> {
         let stack = Cluster::new_stack();
-        let mut team = Team::new(cluster, &stack, self.project);
+        let mut team = cluster.with_leader(|| Team::new(cluster, &stack, self.project));
         let mut visitors = Visitors::new(&cluster.lab, &self.project, &stack);
         let mut model = Model::new(self.project);
         let mut steps = Vec::new();
@@ -58,20 +63,24 @@ impl Scenario {
             let before = std::mem::replace(&mut model, next);
             steps.push((number, step));
             team.transcript.push(format!("step {number}: {step:?}"));
-            run_step(step, &before, &mut model, &mut team, &mut visitors).err()
+            let run = || run_step(step, &before, &mut model, &mut team, &mut visitors).err();
+            if step.fault() == Some(Fault::KilledLeader) {
+                cluster.exclusively(run)
+            } else {
+                cluster.with_leader(run)
+            }
         });
+        let administer = |args: &str| cluster.with_leader(|| cluster.administer(args));
         let format = "{{.Name}} on {{.Node}}: {{.CurrentState}} {{.Error}}";
         let failure = violation.map(|violation| Failure {
             scenario: Self { steps, ..*self },
             violation,
             compose_file: self.project.compose_file(&stack, &model.version),
             transcript: team.transcript.join("\n"),
-            tasks: cluster
-                .administer(&format!("stack ps --no-trunc --format '{format}' {}", stack.name))
-                .stdout,
+            tasks: administer(&format!("stack ps --no-trunc --format '{format}' {}", stack.name)).stdout,
         });
         // This only frees the lab, with any binary. The stack may not exist.
-        cluster.administer(&format!("stack rm --detach --accept-risk owned-secret {}", stack.name));
+        administer(&format!("stack rm --detach --accept-risk owned-secret {}", stack.name));
         failure
     }
 }

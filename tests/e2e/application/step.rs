@@ -12,16 +12,15 @@ pub enum Step {
     Deploy(&'static [Edit]),
     /// Deploys new code, presses Ctrl-C, and deploys again.
     InterruptDeployment,
-    /// Scales the web service while new code is being released.
-    ScaleDuringRelease(usize),
+    /// Deploys new code, while something else happens.
+    DisturbedRelease(Fault),
     /// Deploys new code with a defect, and recovers.
-    BadRelease(Defect, Recovery),
+    BadRelease(Defect, Recovery, Option<Fault>),
     /// Renames the database, and remembers `--prune` only at the second attempt.
     RenameDatabaseWithoutPrune,
     /// Deploys a new clone, which lacks `./data`, and continues to work there.
     UseAnotherCheckout,
-    Scale(usize),
-    ScaleWithDocker(usize),
+    Scale(Client, usize),
     /// Undoes the latest release of new code, in the cluster and in the checkout.
     RollBack,
     RemoveAndDeploy,
@@ -52,6 +51,25 @@ pub enum Defect {
     Answers500,
     FitsNoNode,
     MigrationFails,
+    MigrationHangs,
+}
+
+/// What happens once a release has begun.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// The daemon of the leader is killed, and starts again.
+    KilledLeader,
+    ScalingMeanwhile(Client, usize),
+    /// The team scales after the failure, and before it recovers.
+    ScalingAfterFailure(Client, usize),
+    /// The team does not wait for the failure.
+    HotfixMeanwhile,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Client {
+    Drover,
+    Docker,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +80,8 @@ pub enum Recovery {
 }
 
 impl Defect {
-    const ALL: [Self; 7] = [
+    /// A migration that hangs comes from [`Step::with_random_fault`].
+    const PLAIN: [Self; 7] = [
         Self::ExitsAtOnce,
         Self::ExitsDuringRollout,
         Self::ListensOnLoopback,
@@ -80,14 +99,14 @@ impl Defect {
 
     /// Returns `true` if no replica of the version can start, so that none has to stop for it.
     pub fn prevents_start(self) -> bool {
-        matches!(self, Self::FitsNoNode | Self::MigrationFails)
+        matches!(self, Self::FitsNoNode | Self::MigrationFails | Self::MigrationHangs)
     }
 }
 
 impl Step {
     pub fn random(rng: &mut impl Rng) -> Self {
         let replicas = rng.random_range(1..=3);
-        let defect = *Defect::ALL.choose(rng).unwrap();
+        let defect = *Defect::PLAIN.choose(rng).unwrap();
         let recovery =
             *[Recovery::AutomaticRollback, Recovery::Rollback, Recovery::Hotfix].choose(rng).unwrap();
         // Steps that are seldom possible have high weights.
@@ -104,12 +123,12 @@ impl Step {
             (1, Self::Deploy(&[Edit::RenameWeb])),
             (1, Self::Deploy(&[Edit::RenameDatabase])),
             (1, Self::InterruptDeployment),
-            (1, Self::ScaleDuringRelease(replicas)),
-            (6, Self::BadRelease(defect, recovery)),
+            (1, Self::DisturbedRelease(Fault::ScalingMeanwhile(Client::Drover, replicas))),
+            (6, Self::BadRelease(defect, recovery, None)),
             (2, Self::RenameDatabaseWithoutPrune),
             (1, Self::UseAnotherCheckout),
-            (4, Self::Scale(replicas)),
-            (2, Self::ScaleWithDocker(replicas)),
+            (4, Self::Scale(Client::Drover, replicas)),
+            (2, Self::Scale(Client::Docker, replicas)),
             (12, Self::RollBack),
             (1, Self::RemoveAndDeploy),
             (2, Self::BackUp),
@@ -118,18 +137,62 @@ impl Step {
         steps.choose_weighted(rng, |(weight, _)| *weight).unwrap().1
     }
 
+    /// Adds a fault to some of the releases.
+    pub fn with_random_fault(self, rng: &mut impl Rng) -> Self {
+        let (client, count) =
+            (*[Client::Drover, Client::Docker].choose(rng).unwrap(), rng.random_range(1..=3));
+        let scaling = Fault::ScalingMeanwhile(client, count);
+        if self == Self::Deploy(&[Edit::Code]) && rng.random_bool(0.4) {
+            return Self::DisturbedRelease(*[Fault::KilledLeader, scaling].choose(rng).unwrap());
+        }
+        let Self::BadRelease(defect, recovery, _) = self else { return self };
+        let hangs = defect.prevents_start() && rng.random_bool(0.5);
+        let faults = [
+            None,
+            Some(Fault::KilledLeader),
+            Some(scaling),
+            Some(Fault::ScalingAfterFailure(client, count)),
+            Some(Fault::HotfixMeanwhile),
+        ];
+        Self::BadRelease(
+            if hangs { Defect::MigrationHangs } else { defect },
+            recovery,
+            *faults.choose(rng).unwrap(),
+        )
+    }
+
+    pub fn fault(self) -> Option<Fault> {
+        if let Self::DisturbedRelease(fault) | Self::BadRelease(_, _, Some(fault)) = self {
+            Some(fault)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the client with which the team scales, and the number of replicas.
+    pub fn scaling(self) -> Option<(Client, usize)> {
+        if let Self::Scale(client, count) = self {
+            return Some((client, count));
+        }
+        match self.fault()? {
+            Fault::ScalingMeanwhile(client, count) | Fault::ScalingAfterFailure(client, count) => {
+                Some((client, count))
+            }
+            Fault::KilledLeader | Fault::HotfixMeanwhile => None,
+        }
+    }
+
     pub fn edits(self) -> &'static [Edit] {
         match self {
             Self::Deploy(edits) => edits,
             Self::InterruptDeployment
-            | Self::ScaleDuringRelease(_)
-            | Self::BadRelease(_, Recovery::Hotfix) => &[Edit::Code],
+            | Self::DisturbedRelease(_)
+            | Self::BadRelease(_, Recovery::Hotfix, _) => &[Edit::Code],
             Self::RenameDatabaseWithoutPrune => &[Edit::RenameDatabase],
             Self::FirstDeployment
-            | Self::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback)
+            | Self::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _)
             | Self::UseAnotherCheckout
-            | Self::Scale(_)
-            | Self::ScaleWithDocker(_)
+            | Self::Scale(..)
             | Self::RollBack
             | Self::RemoveAndDeploy
             | Self::BackUp

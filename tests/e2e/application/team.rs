@@ -2,13 +2,14 @@
 
 use std::path::PathBuf;
 use std::process::Command;
-use std::time::Instant;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use super::checkout;
 use super::cluster::{Cluster, MANAGER};
 use super::model::{Model, Violation};
 use super::project::{Project, Stack};
-use super::step::{Defect, Edit, Recovery, Step};
+use super::step::{Client, Defect, Edit, Fault, Recovery, Step};
 use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover, is_full_size};
 
 /// The time after which the team interrupts a command that may wait for ever.
@@ -17,9 +18,12 @@ const PATIENCE_SECONDS: u64 = 20;
 const TIMEOUT_SECONDS_MAX: u64 = 15 * 60;
 /// The time after which the team presses Ctrl-C. The deployment is then in any of its stages.
 const INTERRUPT_SECONDS: u64 = 2;
+/// The interval at which a colleague looks for a new release. A fault thus meets it in any of its early stages.
+const HISTORY_INTERVAL: Duration = Duration::from_secs(1);
 /// The exit status of `timeout` for a command that it has interrupted.
 const TIMED_OUT: i32 = 124;
 
+#[derive(Clone)]
 pub struct Team<'a> {
     cluster: &'a Cluster,
     stack: &'a Stack,
@@ -62,9 +66,9 @@ impl<'a> Team<'a> {
         model: &Model,
     ) -> Result<Vec<Violation>, Violation> {
         let mut violations = Vec::new();
-        if let Step::BadRelease(defect, recovery) = step {
+        if let Step::BadRelease(defect, recovery, fault) = step {
             let bad = before.with_defect(defect).expect("the model has accepted the step");
-            violations.extend(self.release_bad_version(&bad, defect, recovery)?);
+            violations.extend(self.release_bad_version(&bad, defect, recovery, fault)?);
         }
         self.check_out(model, step == Step::FirstDeployment || step.edits().contains(&Edit::Code))?;
         if step == Step::RenameDatabaseWithoutPrune {
@@ -72,6 +76,8 @@ impl<'a> Team<'a> {
             self.execute(User::Developer, &self.deploy_command(""), PATIENCE_SECONDS);
         } else if step == Step::InterruptDeployment {
             self.execute(User::Developer, &self.deploy_command(""), INTERRUPT_SECONDS);
+        } else if let Step::DisturbedRelease(fault) = step {
+            require_success(&self.deploy_with_fault(model, "", WAIT_SECONDS_MAX, Some(fault))?)?;
         }
         for (user, line) in self.commands(step, model) {
             self.run(user, &line)?;
@@ -92,36 +98,82 @@ impl<'a> Team<'a> {
         bad: &Model,
         defect: Defect,
         recovery: Recovery,
+        fault: Option<Fault>,
     ) -> Result<Option<Violation>, Violation> {
         self.check_out(bad, true)?;
+        if fault == Some(Fault::HotfixMeanwhile) {
+            // This may be refused.
+            let line = self.deploy_command("").replace("--detach=false", "--detach=true");
+            self.execute(User::Developer, &line, WAIT_SECONDS_MAX);
+            return Ok(None);
+        }
         let flags = if recovery == Recovery::AutomaticRollback { " --failure-action rollback" } else { "" };
         let is_silent = defect.is_silent(&self.project);
-        let gives_up = is_silent && !is_full_size();
+        // No orchestrator can tell a migration that hangs from a long one.
+        let gives_up = defect == Defect::MigrationHangs || (is_silent && !is_full_size());
         let seconds_max = match (gives_up, is_silent) {
             (true, _) => PATIENCE_SECONDS,
             (false, true) => TIMEOUT_SECONDS_MAX,
             (false, false) => WAIT_SECONDS_MAX,
         };
-        let revisions = self.history("Revision");
-        let output = self.execute(User::Developer, &self.deploy_command(flags), seconds_max);
+        let earlier = self.latest_release();
+        let output = self.deploy_with_fault(bad, flags, seconds_max, fault)?;
         let is_interrupted = output.code == Some(TIMED_OUT);
         let has_failed = !output.is_success() && !is_interrupted;
         if is_interrupted && !gives_up {
             return Err(Violation::CommandDidNotEnd);
         }
-        if has_failed && self.history("Revision") == revisions {
-            // The deployment was refused, and has changed nothing.
+        let is_refused = has_failed && self.latest_release() == earlier;
+        if has_failed && !is_refused {
+            // A service and the stack may have been rolled back since.
+            let scalings = usize::from(matches!(fault, Some(Fault::ScalingMeanwhile(..))));
+            self.check_history(3 + scalings, "failed")?;
+        }
+        if let Some(Fault::ScalingAfterFailure(client, count)) = fault {
+            self.scale(bad, client, count)?;
+        }
+        if is_refused {
             return Ok(None);
         }
-        if has_failed {
-            // A service and the stack may have been rolled back since.
-            self.check_history(3, "failed")?;
+        if defect == Defect::MigrationHangs && recovery != Recovery::Hotfix {
+            self.run(User::Developer, &format!("drover stack cancel --stop-jobs {}", self.stack.name))?;
         }
         let is_rolled_back = has_failed && recovery == Recovery::AutomaticRollback;
         if recovery != Recovery::Hotfix && !is_rolled_back {
             self.run(User::Developer, &self.rollback_command())?;
         }
         Ok(output.is_success().then_some(Violation::BadReleaseSucceeded))
+    }
+
+    /// Lets a colleague deploy and wait, and causes a fault once the history has the release.
+    fn deploy_with_fault(
+        &mut self,
+        model: &Model,
+        flags: &str,
+        seconds_max: u64,
+        fault: Option<Fault>,
+    ) -> Result<CommandOutput, Violation> {
+        let (line, earlier) = (self.deploy_command(flags), self.latest_release());
+        let mut colleague = Self { transcript: Vec::new(), ..self.clone() };
+        let result = thread::scope(|scope| {
+            let deployment = scope.spawn(|| colleague.execute(User::Developer, &line, seconds_max));
+            while fault.is_some() && !deployment.is_finished() && self.latest_release() == earlier {
+                thread::sleep(HISTORY_INTERVAL);
+            }
+            match fault {
+                Some(Fault::KilledLeader) => self.cluster.kill_leader(),
+                Some(Fault::ScalingMeanwhile(client, count)) => self.scale(model, client, count)?,
+                Some(Fault::ScalingAfterFailure(..) | Fault::HotfixMeanwhile) | None => {}
+            }
+            Ok(deployment.join().unwrap())
+        });
+        self.transcript.append(&mut colleague.transcript);
+        result
+    }
+
+    fn scale(&mut self, model: &Model, client: Client, count: usize) -> Result<(), Violation> {
+        let (user, line) = self.scale_command(model, client, count);
+        self.run(user, &line)
     }
 
     /// Edits the checkout, and pushes the image of new code.
@@ -145,6 +197,11 @@ impl<'a> Team<'a> {
         Err(Violation::WrongHistory { outcomes: outcomes.join(", ") })
     }
 
+    /// Returns the id of the latest release. The entries of other commands have none.
+    fn latest_release(&self) -> Option<String> {
+        self.history("ID").into_iter().rfind(|id| !id.is_empty())
+    }
+
     /// Returns a column of the history, oldest first.
     fn history(&self, column: &str) -> Vec<String> {
         let command = format!("stack history --format '{{{{.{column}}}}}' {}", self.stack.name);
@@ -161,8 +218,6 @@ impl<'a> Team<'a> {
     fn commands(&self, step: Step, model: &Model) -> Vec<(User, String)> {
         use User::{Administrator, Developer};
         let stack = &self.stack.name;
-        let scale =
-            |count| format!("service scale --detach=false {stack}_{}={count}", model.version.web_name);
         let removes_service =
             |edit: &Edit| matches!(edit, Edit::AddOrRemoveWorker | Edit::RenameWeb | Edit::RenameDatabase);
         let flags = if step.edits().iter().any(removes_service) { " --prune" } else { "" };
@@ -170,22 +225,20 @@ impl<'a> Team<'a> {
         if step == Step::RemoveAndDeploy {
             commands.push((Developer, format!("drover stack rm --detach=false {stack}")));
         }
-        if let Step::ScaleDuringRelease(count) = step {
-            commands.push((Developer, self.deploy_command("").replace("--detach=false", "--detach=true")));
-            commands.push((Developer, format!("drover {}", scale(count))));
-        }
         commands.push(match step {
-            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback) => return commands,
-            Step::ScaleDuringRelease(_) => (Developer, format!("drover stack wait {stack}")),
+            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _) => return commands,
+            Step::BadRelease(Defect::MigrationHangs, Recovery::Hotfix, _) => {
+                (Developer, self.deploy_command(" --stop-jobs"))
+            }
+            Step::DisturbedRelease(_) => (Developer, format!("drover stack wait {stack}")),
             Step::FirstDeployment
             | Step::Deploy(_)
             | Step::InterruptDeployment
-            | Step::BadRelease(_, Recovery::Hotfix)
+            | Step::BadRelease(_, Recovery::Hotfix, _)
             | Step::RenameDatabaseWithoutPrune
             | Step::UseAnotherCheckout
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
-            Step::Scale(count) => (Developer, format!("drover {}", scale(count))),
-            Step::ScaleWithDocker(count) => (Administrator, format!("docker {}", scale(count))),
+            Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
             Step::BackUp => (Administrator, format!("drover backup run {stack}")),
             Step::Restore => {
@@ -200,17 +253,22 @@ impl<'a> Team<'a> {
         format!("drover stack deploy --detach=false{build}{flags} -c compose.yaml {}", self.stack.name)
     }
 
+    fn scale_command(&self, model: &Model, client: Client, count: usize) -> (User, String) {
+        let detach = model.may_have_converted_files();
+        let args =
+            format!("service scale --detach={detach} {}_{}={count}", self.stack.name, model.version.web_name);
+        match client {
+            Client::Drover => (User::Developer, format!("drover {args}")),
+            Client::Docker => (User::Administrator, format!("docker {args}")),
+        }
+    }
+
     fn rollback_command(&self) -> String {
         format!("drover stack rollback --detach=false {}", self.stack.name)
     }
 
     fn run(&mut self, user: User, line: &str) -> Result<(), Violation> {
-        let output = self.execute(user, line, WAIT_SECONDS_MAX);
-        if output.is_success() {
-            Ok(())
-        } else {
-            Err(Violation::CommandFailed { stderr: last_lines(&output.stderr) })
-        }
+        require_success(&self.execute(user, line, WAIT_SECONDS_MAX))
     }
 
     /// Runs a command, and presses Ctrl-C after a time.
@@ -246,6 +304,14 @@ impl<'a> Team<'a> {
             }
         };
         env
+    }
+}
+
+fn require_success(output: &CommandOutput) -> Result<(), Violation> {
+    if output.is_success() {
+        Ok(())
+    } else {
+        Err(Violation::CommandFailed { stderr: last_lines(&output.stderr) })
     }
 }
 
