@@ -3,6 +3,7 @@
 mod invariants;
 mod later_writes;
 mod programs;
+mod serving_replicas;
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
@@ -69,6 +70,7 @@ pub fn run(cluster: &mut Cluster, seed: u64, round_count: u32) -> Duration {
     history::with(|history| invariants::check(history.views.values()));
     let duration = clock::now() - started_at;
     later_writes::run(scenario.cluster, Script::new(seed, scenario.latest + 1), round_count * 2 / 5);
+    serving_replicas::run(scenario.cluster, seed);
     duration
 }
 
@@ -203,7 +205,6 @@ impl Scenario<'_> {
         });
     }
 
-    /// Waits until all replicas are those of one release.
     /// Waits until all replicas of each service have the same one of these releases.
     fn await_version(&mut self, numbers: &RangeInclusive<u128>) {
         let counts = [(WEB, self.replicas as usize), (WORKER, 1)];
