@@ -59,9 +59,10 @@ impl StackRecord {
     /// Records that the stack has exactly these services.
     pub fn update(&mut self, specs: &[&ServiceSpec]) {
         let written: Vec<WrittenPath> = specs.iter().flat_map(|spec| spec.written_paths()).collect();
+        let by_name: BTreeMap<&String, &ServiceSpec> = specs.iter().map(|spec| (&spec.name, *spec)).collect();
         let mut left = BTreeSet::new();
         for path in self.paths.iter_mut().filter(|path| !path.is_abandoned) {
-            let is_unmounted = specs.iter().any(|spec| spec.name == path.service && !spec.shows(path));
+            let is_unmounted = by_name.get(&path.service).is_some_and(|spec| !spec.shows(path));
             let has_moved = !path.source.is_empty()
                 && written.iter().any(|it| it.source == path.source)
                 && written.iter().all(|it| it.location != path.location);
@@ -72,8 +73,13 @@ impl StackRecord {
         }
         // Removed services may have written there too.
         self.abandon(&Vec::from_iter(left));
+        let mut by_location: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+        for (index, path) in self.paths.iter().enumerate() {
+            by_location.entry(path.location.clone()).or_default().push(index);
+        }
         for path in written {
-            self.insert(path);
+            let indexes = by_location.entry(path.location.clone()).or_default();
+            self.insert(path, indexes);
         }
     }
 
@@ -86,15 +92,22 @@ impl StackRecord {
     /// Removes the oldest paths above the limit, abandoned ones first.
     pub fn truncate(&mut self) {
         let mut bytes: usize = self.paths.iter().map(WrittenPath::bytes).sum();
-        while bytes > Self::BYTES_MAX {
-            let index = self.paths.iter().position(|path| path.is_abandoned).unwrap_or(0);
-            bytes -= self.paths.remove(index).bytes();
+        for is_abandoned in [true, false] {
+            self.paths.retain(|path| {
+                let is_removed = bytes > Self::BYTES_MAX && path.is_abandoned == is_abandoned;
+                if is_removed {
+                    bytes -= path.bytes();
+                }
+                !is_removed
+            });
         }
     }
 
-    fn insert(&mut self, mut new: WrittenPath) {
+    /// Adds a path unless it is known. `indexes` are those of the paths with its location.
+    fn insert(&mut self, mut new: WrittenPath, indexes: &mut Vec<usize>) {
         let mut is_known = false;
-        for old in self.paths.iter_mut().filter(|old| old.location == new.location) {
+        for index in indexes.iter() {
+            let old = &mut self.paths[*index];
             if new.source.is_empty() {
                 new.source.clone_from(&old.source);
             }
@@ -105,6 +118,7 @@ impl StackRecord {
             }
         }
         if !is_known {
+            indexes.push(self.paths.len());
             self.paths.push(new);
         }
     }

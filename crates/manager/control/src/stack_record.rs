@@ -22,7 +22,11 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
     let mut written: BTreeMap<ServiceId, Option<&ServiceSpec>> = BTreeMap::new();
     for change in changes {
         if let Change::Put(Object::Service(service)) = change {
-            written.insert(service.id, Some(service.requested_spec()));
+            let spec = service.requested_spec();
+            // A record is derived from all services of its stack, which is too slow for each step of a large release.
+            if view.service(service.id).is_none_or(|stored| !has_same_paths(stored.requested_spec(), spec)) {
+                written.insert(service.id, Some(spec));
+            }
         } else if let Change::Delete(Key::Service(id), _) = change {
             written.insert(*id, None);
         }
@@ -52,6 +56,12 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
         result.extend(expired(view, &stacks));
     }
     result
+}
+
+fn has_same_paths(a: &ServiceSpec, b: &ServiceSpec) -> bool {
+    a.stack() == b.stack()
+        && a.task.container.mounts == b.task.container.mounts
+        && a.written_paths().eq(b.written_paths())
 }
 
 /// Returns the change after which the data at these locations causes no further risk.
