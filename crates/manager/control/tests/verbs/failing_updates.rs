@@ -68,7 +68,7 @@ async fn mistyped_constraint_alone_keeps_a_global_service_and_the_placement_for_
         let mut cluster = PlannedCluster::with(&[&web]).await;
 
         for _ in 0..2 {
-            cluster.update(&format!("{web} where=node.hostname==typo")).await;
+            crate::releases::release(&cluster, &format!("{web} where=node.hostname==typo")).await;
             cluster.run(10).await;
 
             assert_eq!(cluster.running("web"), expected, "{action}");
@@ -79,6 +79,16 @@ async fn mistyped_constraint_alone_keeps_a_global_service_and_the_placement_for_
             assert_eq!(has_constraint, expected.is_empty(), "{action}");
         }
     }
+}
+
+#[tokio::test]
+async fn update_of_only_the_constraints_stops_a_global_service() {
+    let mut cluster = PlannedCluster::with(&["web global image=v1"]).await;
+
+    cluster.update("web global image=v1 where=node.labels.off==true").await;
+    cluster.run(10).await;
+
+    assert_eq!(cluster.running("web"), "");
 }
 
 #[tokio::test]

@@ -108,16 +108,19 @@ pub(super) fn successors_of_lost_replicas<'a>(service_plan: &'a ServicePlan<'_, 
 }
 
 /// Returns `true` if a user has just written constraints that would stop a serving global service on all nodes.
+/// An update of only the constraints may do that: it is how scripts stop such a service, which has no number to scale.
 pub(super) fn excludes_all_nodes(service_plan: &ServicePlan<'_, '_>) -> bool {
     let (view, service) = (service_plan.view(), &service_plan.service);
     let is_written = service.update_status.is_none()
         && view.latest_revision(service.id).is_none_or(|revision| revision.state != RevisionState::Succeeded);
     let mut tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
+    let is_deployed =
+        || view.latest_revision(service.id).is_some_and(|revision| view.release_of(revision).is_some());
     service.spec.mode == Mode::Global
         && (is_written || service.is_updating())
         && !super::image::ignores_failures(service)
         && changes_placement(service)
-        && tasks.any(|task| task.is_ready())
+        && tasks.any(|task| task.is_ready() && (task.spec_version != service.spec_version || is_deployed()))
         && global::eligible_nodes(view, service).is_empty()
 }
 
