@@ -10,17 +10,33 @@ impl View {
     /// Returns the oldest service of the same stack that has had a route or a port of this one before it. Only a
     /// deployment that removes the older service lets both have it.
     pub fn replaced_service(&self, successor: &Service) -> Option<&Arc<Service>> {
-        let spec = &successor.spec;
-        let stack = spec.stack()?;
+        let oldest = self
+            .services_sharing_entry_point(successor)
+            .into_iter()
+            .min_by_key(|other| other.meta.created_at);
+        oldest.filter(|other| other.meta.created_at < successor.meta.created_at)
+    }
+
+    /// Returns the other services of the same stack that have a route or a port of this one.
+    pub fn services_sharing_entry_point(&self, Service { id, spec, .. }: &Service) -> Vec<&Arc<Service>> {
+        let Some(stack) = spec.stack() else { return Vec::new() };
         let mut others = self.services_with_routes_on(spec.routes().iter().map(|route| &route.host));
         others
             .extend(spec.endpoint.ingress_ports().flat_map(|port| self.services_using_port(port.published)));
         others.retain(|other| {
-            other.meta.created_at < successor.meta.created_at
-                && other.spec.stack() == Some(stack)
-                && other.spec.shares_entry_point(spec)
+            other.id != *id && other.spec.stack() == Some(stack) && other.spec.shares_entry_point(spec)
         });
-        others.into_iter().min_by_key(|other| other.meta.created_at)
+        others
+    }
+
+    /// Returns `true` if the deployment that has created a successor has ended, and has left the replaced service in place.
+    pub fn is_abandoned_successor(&self, service: &Service) -> bool {
+        let Some(old) = self.replaced_service(service) else { return false };
+        let first_revision = self.revisions_of_service(service.id).next();
+        let release = first_revision.and_then(|revision| self.release_of(revision));
+        release.is_some_and(|release| release.state != ReleaseState::Succeeded)
+            && old.spec.replicas() != Some(0)
+            && !self.is_being_replaced(old)
     }
 
     /// Returns `true` if a running deployment removes this service at its end.

@@ -6,7 +6,7 @@ use store::{Change, View};
 
 use crate::{Control, Error, ended_version, route_references, scaling};
 
-/// Returns the warning about a deployed spec that undoes the scaling by a user.
+/// Returns the warning about a deployed spec that undoes the scaling by a user. It may rename the service.
 pub fn scale_down_warning(service: &Service, deployed: &ServiceSpec) -> Option<String> {
     let (from, to) = service.spec.replicas().zip(deployed.replicas())?;
     if !service.tuning.is_scaled_manually || to >= from || deployed.autoscale_bounds().is_some() {
@@ -14,12 +14,12 @@ pub fn scale_down_warning(service: &Service, deployed: &ServiceSpec) -> Option<S
     }
     let time = match revision::deferred_replicas(service, deployed) {
         Some(_) => "once it has succeeded",
-        None => "with its new volume",
+        None => "at once",
     };
     Some(format!(
-        "service {0} was scaled to {from} replicas, and this deployment lowers that to {to} {time}: to keep them, run \
+        "service {1} was scaled to {from} replicas, and this deployment lowers that to {to} {time}: to keep them, run \
          `drover service scale {0}={from}`, and deploy with `drover stack deploy --keep-replicas`",
-        deployed.name
+        deployed.name, service.spec.name
     ))
 }
 

@@ -80,6 +80,7 @@ async fn create(
     let mut warnings = spec_warnings(&control, &body.remove, &prepared).await?;
     for PreparedStep { step, facts, warnings: own } in prepared {
         warnings.entry(step.name.clone()).or_default().extend(own);
+        warnings.entry(step.name.clone()).or_default().extend(scale_down_warning(&view, &step, &body.remove));
         request.risk_facts.extend(facts.map(|facts| (step.name.clone(), facts)));
         request.steps.push(step);
     }
@@ -90,6 +91,21 @@ async fn create(
     }
     add_diagnosis_warnings(&control, &view, &mut response.services).await;
     Ok(respond::json(StatusCode::CREATED, &response))
+}
+
+/// Returns a warning if a step lowers the number of replicas of its service, or of a removed one that it replaces.
+fn scale_down_warning(view: &View, step: &ReleaseStep, removed: &[String]) -> Option<String> {
+    let mut spec = step.spec()?.clone();
+    let service = match view.service_by_name(&step.name) {
+        Some(_) if step.keeps_replicas => return None,
+        Some(service) => service,
+        None => removed.iter().filter_map(|name| view.service_by_name(name)).find(|old| {
+            // The validation has not derived it yet.
+            spec.endpoint.route_format = old.spec.endpoint.route_format;
+            old.tuning.is_scaled_manually && old.spec.shares_entry_point(&spec)
+        })?,
+    };
+    control::scale_down_warning(service, &spec)
 }
 
 fn without_services(stack: &str, body: &json::ReleaseRequest) -> Result<ReleaseRequest, ApiError> {
@@ -160,11 +176,6 @@ async fn prepare(
     let credentials = credentials.or_else(|| current.map(|_| json::RegistryAuth::default()));
     if let Some((current, credentials)) = current.zip(credentials.as_ref()) {
         warnings.extend(service_image::resolve_again(app, view, current, &mut spec, credentials).await);
-    }
-    if let Some(current) = current
-        && !keep_replicas
-    {
-        warnings.extend(control::scale_down_warning(current, &spec));
     }
     let facts = risk::facts(app, view, &spec, credentials.as_ref()).await;
     Ok(PreparedStep { step: step(spec), facts: Some(facts), warnings })

@@ -47,9 +47,11 @@ pub(super) fn awaits_successors(view: &View, release: &Release, now: Timestamp) 
     }
 }
 
-/// Fails a release that can be rolled back once it has made no progress for too long.
+/// Fails a release that has made no progress for too long, if it can be rolled back or has yet to remove a replaced
+/// service. Even a detached client waits for that removal.
 fn stall(view: &View, release: &Release, now: Timestamp) -> Option<(ReleaseState, Option<ReleaseFailure>)> {
-    let is_stalled = release.failure_action == ReleaseFailureAction::Rollback
+    let is_stalled = (release.failure_action == ReleaseFailureAction::Rollback
+        || !release.final_removals().is_empty())
         && queue::is_stalled(view, release, now, PROGRESS_TIMEOUT)
         && !queue::has_working_task(view, release);
     let reason = format!("it has made no progress for {} minutes", PROGRESS_TIMEOUT.as_secs() / 60);

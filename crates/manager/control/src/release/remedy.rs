@@ -36,7 +36,7 @@ pub fn release_remedy(view: &View, release: &Release) -> Option<String> {
         ),
         None if release.state == ReleaseState::Queued => {
             format!(
-                "deploy with --stop-jobs to pass the earlier releases, or give up with `drover stack cancel {stack}`"
+                "deploy with --stop-jobs to pass the earlier releases and stop their migrations, or give up with `drover stack cancel {stack}`"
             )
         }
         None if is_rollback || release.number <= Some(1) => {

@@ -62,15 +62,20 @@ pub(super) fn has_only_final_removals(release: &Release) -> bool {
     release.final_removals().len() == release.steps.len()
 }
 
-/// Returns `true` if a service of a release has no place for a task, and gets one through the final removals.
+/// Returns `true` if a service of a release has its image but no place for any task, and gets one through the final
+/// removals. With a place for one task, the new version has to succeed first.
 pub(super) fn needs_room(view: &View, release: &Release, now: Timestamp) -> bool {
     let written = release.services.iter().filter(|result| result.action.writes_spec());
-    let tasks = written.flat_map(|result| view.tasks_of_service(result.revision.service));
-    let mut waiting = tasks.filter(|task| task.is_unschedulable());
-    waiting.any(|task| {
+    written.filter_map(|result| view.service(result.revision.service)).any(|service| {
+        let live = view.tasks_of_service(service.id).filter(|task| task.is_live());
+        let mut new = live.filter(|task| task.spec_version == service.spec_version).peekable();
+        let has_no_place = new.peek().is_some() && new.all(|task| task.is_unschedulable());
+        if !has_no_place || orchestrator::awaited_image(view, service).is_some() {
+            return false;
+        }
         let replaced = replaced_services(view, release).flat_map(|old| view.tasks_of_service(old.id));
         let old: Vec<_> = replaced.filter(|old| old.is_ready()).collect();
-        scheduler::irreplaceable_tasks(view, task.template_id(), &old, now).len() < old.len()
+        scheduler::irreplaceable_tasks(view, service.template_id(), &old, now).len() < old.len()
     })
 }
 

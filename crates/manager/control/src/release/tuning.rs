@@ -45,7 +45,7 @@ impl Transaction {
         for service in self.view.services_of_stack(&release.stack) {
             if service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release == Some(release.id))
             {
-                let scaled = revision::transition(&self.view, service, Event::DeploymentSucceeded, self.now);
+                let scaled = revision::transition(&self.view, service, Event::ScaleDown, self.now);
                 changes.push(Change::Put(scaled.into()));
             }
         }

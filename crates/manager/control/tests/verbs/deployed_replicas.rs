@@ -110,3 +110,34 @@ async fn automatic_rollback_restores_the_replicas_that_its_release_has_removed()
         assert_eq!(cluster.running("web"), "v1 v1 v1", "{services}");
     }
 }
+
+#[tokio::test]
+async fn zero_replicas_apply_at_once() {
+    let cluster = scaled_to_three().await;
+
+    release(&cluster, "web image=v1 x0 | api image=v2").await;
+
+    assert_eq!(replicas(&cluster), 0);
+}
+
+#[tokio::test]
+async fn correction_of_a_failed_deployment_keeps_the_manual_count() {
+    let mut cluster = scaled_to_three().await;
+    cluster.deploy(&["web image=bad"]).await;
+    cluster.run(20).await;
+
+    cluster.update("web image=v2 x3").await;
+    cluster.run(60).await;
+
+    assert_eq!(cluster.running("web"), "v2 v2 v2");
+}
+
+#[tokio::test]
+async fn version_that_has_room_only_for_the_deployed_count_succeeds() {
+    let mut cluster = scaled_to_three().await;
+
+    let id = release(&cluster, "web image=fits-once host=80:80 | api image=v1").await;
+    cluster.run(60).await;
+
+    assert_eq!((states(&cluster, [id]), cluster.running("web").as_str()), ([Succeeded], "fits-once"));
+}

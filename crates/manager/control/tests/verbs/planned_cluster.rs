@@ -172,6 +172,14 @@ impl PlannedCluster {
     async fn report(&self) -> bool {
         let view = self.manager.view();
         let changes = view.tasks().filter(|task| !task.status.state.is_terminal()).filter_map(|task| {
+            if lacks_room(&view, task) {
+                let status = TaskStatus {
+                    err: "no room".into(),
+                    ..TaskStatus::new(TaskState::Pending, self.now(), "")
+                };
+                return (!task.is_unschedulable())
+                    .then(|| Change::Put(Task { status, ..Task::clone(task) }.into()));
+            }
             let state = next_state(task, image(&view, task), self.now())
                 .filter(|state| *state > task.status.state)?;
             let mut task = Task { node: Some(self.manager.node), ..Task::clone(task) };
@@ -202,6 +210,15 @@ pub async fn write(control: &Control, words: &str) {
 
 fn image<'a>(view: &'a View, task: &Task) -> &'a str {
     &view.template(task.template_id()).unwrap().task.container.image
+}
+
+/// `fits-never` gets no node, and an image that ends with `fits-once` only one for its oldest task.
+fn lacks_room(view: &View, task: &Task) -> bool {
+    let is_earlier =
+        |other: &Arc<Task>| other.is_live() && other.spec_version == task.spec_version && other.id < task.id;
+    let has_earlier = || view.tasks_of_service(task.service).any(is_earlier);
+    let image = image(view, task);
+    task.is_live() && (image == "fits-never" || image.ends_with("fits-once") && has_earlier())
 }
 
 /// Images listen on their target ports, except for `deaf`, and `deaf-healthy`, which passes a health check.

@@ -57,3 +57,36 @@ async fn only_a_service_with_visitors_that_may_run_twice_is_removed_last() {
         assert_eq!(cluster.manager.view().service_by_name("web").is_some(), is_last, "{stack}");
     }
 }
+
+#[tokio::test]
+async fn successor_that_lacks_room_replaces_no_service_before_it_has_succeeded() {
+    for (successor, seconds, outcome) in [
+        ("image=fits-once", 20, Succeeded),
+        ("image=bad-fits-once", 20, Failed),
+        ("image=fits-never where=node.hostname==typo", 610, Failed),
+    ] {
+        let mut cluster = deployed("web x2 image=v1 publish=8080:80").await;
+
+        let id = release(&cluster, &format!("-web | app x2 {successor} publish=8080:80")).await;
+        cluster.run(seconds).await;
+
+        assert_eq!(states(&cluster, [id]), [outcome], "{successor}");
+        assert_eq!(cluster.manager.view().service_by_name("web").is_some(), outcome == Failed, "{successor}");
+    }
+}
+
+#[tokio::test]
+async fn good_successor_of_a_failed_release_is_abandoned_until_the_next_one() {
+    let route = ENTRY_POINTS[1];
+    let mut cluster = deployed(&format!("web image=v1 {route} | api image=v1")).await;
+    let is_abandoned =
+        |manager: &crate::support::Cluster| manager.view().is_abandoned_successor(&manager.service("app"));
+
+    for (api, outcome) in [("late-crash monitor=10s", Failed), ("v2", Succeeded)] {
+        let id = release(&cluster, &format!("-web | app image=v2 {route} | api image={api}")).await;
+        assert!(!is_abandoned(&cluster.manager));
+        cluster.run(30).await;
+
+        assert_eq!((states(&cluster, [id]), is_abandoned(&cluster.manager)), ([outcome], outcome == Failed));
+    }
+}

@@ -146,6 +146,9 @@ impl<'a> Collector<'a> {
                             .extend(self.after.view.tasks_on_node(cutover.node).map(|task| task.service));
                     }
                 }
+                Object::Release(release) if !release.final_removals().is_empty() => {
+                    self.services.extend(release.services.iter().map(|result| result.revision.service));
+                }
                 Object::ManifestReference(_)
                 | Object::ImageTag(_)
                 | Object::StackRecord(_)
@@ -213,13 +216,9 @@ impl<'a> Collector<'a> {
 
     fn add_service(&mut self, service: &Service) {
         self.services.insert(service.id);
-        if let Some(stack) = service.spec.stack()
-            && service.spec.is_proxied()
-        {
-            // The failed version of a successor is withdrawn only beside this service.
-            let unfinished = self.after.view.services_of_stack(stack).filter(|other| other.is_rolling_out());
-            self.services.extend(unfinished.map(|other| other.id));
-        }
+        // A successor is withdrawn only beside the service that it should replace.
+        self.services
+            .extend(self.after.view.services_sharing_entry_point(service).iter().map(|other| other.id));
         self.add_images(service.id);
         let [old_stack, new_stack] = [self.before, self.after]
             .map(|side| side.view.service(service.id).map(|it| it.requested_spec().stack()));

@@ -15,6 +15,13 @@ pub fn withdrawn_endpoints(view: &View, service: ServiceId) -> Endpoints {
     if view.service(service).is_some_and(|service| view.mounts_of(&service.spec).next().is_some()) {
         withdrawn.extend(of_unfinished_restores(view, service));
     }
+    if let Some(ingress) = view.ingress_network()
+        && view.service(service).is_some_and(|service| view.is_abandoned_successor(service))
+    {
+        withdrawn.extend(
+            view.tasks_of_service(service).filter(|task| task.is_ready()).map(|task| (ingress.id, task.id)),
+        );
+    }
     withdrawn
 }
 

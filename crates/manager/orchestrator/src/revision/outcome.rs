@@ -98,7 +98,7 @@ fn monitor_ends<'a>(
     tasks(view, service).filter_map(|task| Some((task, monitor_end(service, task)?))).take(EXAMINED_TASKS_MAX)
 }
 
-fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
+pub(super) fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
     rollout::monitor_end(task, service, monitor(service))
 }
 

@@ -81,18 +81,36 @@ fn advance(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
     }
 }
 
-/// Applies the number of replicas of a deployment without a release, once the update of the service has succeeded.
+/// Applies a deferred number of replicas, unless that is left to the success of a release.
 fn scale_down(draft: &mut Draft, id: ServiceId, now: Timestamp) {
     let view = draft.view();
-    if let Some(service) = view.service(id)
-        && service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release.is_none())
-        && view.latest_revision(id).is_some_and(|revision| revision.state == RevisionState::Succeeded)
-    {
-        let scaled = transition(view, service, Event::DeploymentSucceeded, now);
+    let Some((service, revision)) = view.service(id).zip(view.latest_revision(id)) else { return };
+    let Some(deferred) = service.tuning.deferred_scale_down else { return };
+    let has_succeeded = deferred.release.is_none() && revision.state == RevisionState::Succeeded;
+    let due_at =
+        if has_succeeded { Some(now) } else { proven_without_room_at(view, service, deferred.replicas) };
+    let Some(due_at) = due_at else { return };
+    if due_at <= now {
+        let scaled = transition(view, service, Event::ScaleDown, now);
         draft.put(scaled);
-        // The tasks were planned before this stage.
-        draft.wake_at(now.plus(Duration::from_millis(1)), Touched::for_service(id, ServiceExtent::Whole));
     }
+    // The tasks were planned before this stage.
+    draft.wake_at(
+        due_at.max(now.plus(Duration::from_millis(1))),
+        Touched::for_service(id, ServiceExtent::Whole),
+    );
+}
+
+/// Returns the time at which this number of new replicas has stayed up, if the update has no room for further ones.
+fn proven_without_room_at(view: &View, service: &Service, replicas: u64) -> Option<Timestamp> {
+    let tasks = || view.tasks_of_service(service.id).filter(|task| task.spec_version == service.spec_version);
+    if !service.is_updating() || service.has_pending_update() || !tasks().any(|task| task.is_unschedulable())
+    {
+        return None;
+    }
+    let mut ends: Vec<Timestamp> = tasks().filter_map(|task| outcome::monitor_end(service, task)).collect();
+    ends.sort();
+    ends.get(usize::try_from(replicas.checked_sub(1)?).ok()?).copied()
 }
 
 fn expire_removals(draft: &mut Draft, view: &View, stack: &str, now: Timestamp) {

@@ -37,8 +37,8 @@ pub enum Event<'a> {
     Unblocked,
     /// The rollout has a new status.
     Progress(UpdateStatus),
-    /// The deployment that has written the service has succeeded.
-    DeploymentSucceeded,
+    /// The lower number of replicas that a deployment has deferred is due.
+    ScaleDown,
 }
 
 /// The specs of a service after tuning. They are equal unless an update is pending.
@@ -63,7 +63,7 @@ pub fn transition(view: &View, service: &Service, event: Event<'_>, now: Timesta
         Event::Blocked(blockers) => transition.set_blockers(blockers),
         Event::Unblocked => transition.end_wait(),
         Event::Progress(status) => transition.set_status(status),
-        Event::DeploymentSucceeded => transition.scale_down(),
+        Event::ScaleDown => transition.scale_down(),
     }
     transition.next
 }

@@ -9,11 +9,12 @@ use super::Transition;
 use crate::revision::replaced_mounts;
 
 /// Returns the number of replicas in a deployed spec, if it is below one that a user has set, and so waits for the success
-/// of the deployment. With a new volume it does not: that was checked only for the deployed number.
+/// of the deployment. With a new volume it does not: that was checked only for the deployed number. Nor does 0,
+/// which stops a service for a migration.
 pub fn deferred_replicas(service: &Service, deployed: &ServiceSpec) -> Option<u64> {
     let replicas = deployed.replicas()?;
     let is_deferred = service.tuning.is_scaled_manually
-        && replicas < service.spec.replicas()?
+        && (1..service.spec.replicas()?).contains(&replicas)
         && deployed.autoscale_bounds().is_none()
         && replaced_mounts(deployed, &service.spec).is_empty();
     is_deferred.then_some(replicas)
@@ -21,13 +22,9 @@ pub fn deferred_replicas(service: &Service, deployed: &ServiceSpec) -> Option<u6
 
 impl Transition<'_> {
     pub(super) fn record_manual_scaling(&mut self, spec: &ServiceSpec) {
-        let requested = self.before.requested_spec();
-        let is_scaled = spec.replicas() != requested.replicas();
-        self.next.tuning.is_scaled_manually |= is_scaled;
-        // `service scale` to the present number changes nothing in the spec.
-        if is_scaled || spec.is_unchanged_from(requested) {
-            self.next.tuning.deferred_scale_down = None;
-        }
+        self.next.tuning.is_scaled_manually |= spec.replicas() != self.before.requested_spec().replicas();
+        // Each write of a user confirms the present number.
+        self.next.tuning.deferred_scale_down = None;
     }
 
     /// Gives a deployed spec the present number of replicas if its own has to wait.
