@@ -12,7 +12,7 @@ use store::{Change, View};
 use tokio::time::Instant;
 
 use crate::decision;
-use crate::evidence::Reports;
+use crate::evidence::{Reports, last_good_version};
 
 /// The pause between two polls during an update. It grows with the cluster, which bounds the calls per second.
 const INTERVAL: Duration = Duration::from_millis(200);
@@ -89,7 +89,9 @@ impl Controller<'_> {
                 orchestrator::http_frontends(view, service).into_iter().chain(view.replaced_service(service))
             {
                 // One that is observed itself is asked for its current version already.
-                let query = ServiceResponseQuery { versions: vec![other.spec_version.0], probes: Vec::new() };
+                let mut versions = vec![last_good_version(other).0, other.spec_version.0];
+                versions.dedup();
+                let query = ServiceResponseQuery { versions, probes: Vec::new() };
                 probing.services.entry(other.id.to_string()).or_insert(query);
             }
             if let Some(replaced) = view.replaced_service(service)

@@ -20,6 +20,8 @@ const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
 const NEW_PORT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time after that for which errors are collected.
 const TIME_AFTER_GAP: Duration = Duration::from_secs(5);
+/// The longest wait for further requests to a version with errors, from the start of its last task.
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the verdict that needs evidence: a stored one, or a new one for an update that has started.
 pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option<Verdict> {
@@ -114,12 +116,25 @@ pub(crate) fn decide(
         is_failing: failing.contains(&Some(true)) || (verdict.is_failing && !has_recovered),
         ..verdict
     };
+    // With few visitors, the monitoring period is too short to prove errors.
+    let is_suspect = verdict.state == VerdictState::Due
+        && orchestrator::enforces_verdict(view, service)
+        && results[0] != VerdictState::Passed
+        && evidence.requests.has_new_errors();
+    let last_start =
+        task_starts(view, service).max().unwrap_or_default().max(verdict.started_at).max(gap_end);
+    let awaits_requests = is_suspect && now < last_start.plus(EVIDENCE_TIMEOUT);
+    let has_never_worked = is_suspect && !awaits_requests && evidence.requests.has_only_errors();
     let is_monitored = orchestrator::needs_verdict(view, service)
         && (verdict.state == VerdictState::Collecting
             || is_refusing && orchestrator::enforces_verdict(view, service)
+            || awaits_requests
             || awaits_probes(view, service, &verdict, &evidence, now));
     if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
-        if results.contains(&VerdictState::Worse) || fails_all_probes(service, &verdict, &evidence) {
+        if results.contains(&VerdictState::Worse)
+            || has_never_worked
+            || fails_all_probes(service, &verdict, &evidence)
+        {
             next.state = VerdictState::Worse;
             next.is_failing = !has_recovered;
             next.fails_update = verdict.state.is_pending() && orchestrator::enforces_verdict(view, service);
@@ -157,12 +172,16 @@ fn awaits_probes(
     now: Timestamp,
 ) -> bool {
     let needed = PROBES_MIN * service.spec.labels.extensions().update_probes.len();
-    let tasks = view.tasks_of_service(service.id).filter(|task| task.spec_version == verdict.version);
-    let starts = tasks
-        .filter(|task| task.status.state >= TaskState::Running)
-        .map(|task| orchestrator::running_since(task));
     evidence.probes.new.len() < needed
-        && starts.min().is_some_and(|start| now < start.max(verdict.started_at).plus(PROBES_TIMEOUT))
+        && task_starts(view, service)
+            .min()
+            .is_some_and(|start| now < start.max(verdict.started_at).plus(PROBES_TIMEOUT))
+}
+
+/// Returns the times at which the tasks of the current version have started.
+fn task_starts<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = Timestamp> + 'a {
+    let tasks = view.tasks_of_service(service.id).filter(|task| task.spec_version == service.spec_version);
+    tasks.filter(|task| task.status.state >= TaskState::Running).map(|task| orchestrator::running_since(task))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
-use model::{RequestCounts, Service, SpecVersion, Timestamp, Verdict};
+use model::{RequestCounts, Service, SpecVersion, Timestamp, UpdateState, Verdict};
 use store::View;
 
 use crate::comparison::{Sample, Samples};
@@ -33,7 +33,7 @@ impl Evidence {
     pub fn merge(reports: &Reports, view: &View, service: &Service, verdict: &Verdict) -> Self {
         let mut evidence = Self::default();
         let (earlier, baseline) = match view.replaced_service(service) {
-            Some(replaced) => (&**replaced, replaced.spec_version),
+            Some(replaced) => (&**replaced, last_good_version(replaced)),
             None => (service, verdict.baseline),
         };
         for (at, report) in &reports.received {
@@ -65,6 +65,17 @@ impl Reports {
             Some(convert(&find(report, service, service.spec_version)?.samples, *at))
         });
         of_nodes.flatten().collect()
+    }
+}
+
+/// Returns the version of a replaced service with which its successor is compared.
+pub(crate) fn last_good_version(service: &Service) -> SpecVersion {
+    let state = service.update_status.as_ref().map(|status| status.state);
+    match service.revisions.before_update() {
+        Some(earlier) if matches!(state, Some(UpdateState::Updating | UpdateState::Paused)) => {
+            earlier.version
+        }
+        Some(_) | None => service.spec_version,
     }
 }
 

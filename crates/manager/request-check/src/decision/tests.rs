@@ -74,7 +74,8 @@ fn only_a_worse_version_with_the_setting_fails_its_update() {
         (CHECKED, "", 9, 9, Worse, Paused),
         (CHECKED, "on-failure=rollback", 9, 9, Worse, RollbackStarted),
         (CHECKED, "on-failure=continue", 9, 9, Worse, Completed),
-        (CHECKED, "", 3, 3, TooLittleEvidence, Completed),
+        (CHECKED, "", 3, 0, TooLittleEvidence, Completed),
+        ("", "", 3, 3, TooLittleEvidence, Completed),
         (CHECKED, "", 30, 0, Passed, Completed),
         (CHECKED, "monitor=60s", 30, 0, Collecting, Updating),
         (CHECKED, "monitor=60s", 9, 9, Worse, Paused),
@@ -87,6 +88,26 @@ fn only_a_worse_version_with_the_setting_fails_its_update() {
             web(cluster).is_version_rejected(SpecVersion(2)),
             matches!(update, Paused | RollbackStarted)
         );
+    }
+}
+
+#[test]
+fn few_requests_with_errors_are_observed_for_a_minute() {
+    for (uptime, requests, errors, expected) in [
+        (9, 1, 1, (Some(Due), Updating)),
+        (9, 6, 3, (Some(Due), Updating)),
+        (9, 9, 1, (Some(TooLittleEvidence), Completed)),
+        (61, 2, 2, (Some(TooLittleEvidence), Completed)),
+        (61, 6, 3, (Some(TooLittleEvidence), Completed)),
+        (61, 3, 3, (Some(Worse), Paused)),
+    ] {
+        let tasks = format!(
+            "status=updating/80s : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s"
+        );
+        let cluster = &mut cluster(CHECKED, &tasks);
+        let reports = reports(cluster, requests, errors);
+
+        assert_eq!(settle(cluster, &reports), expected, "{errors} of {requests} after {uptime} s");
     }
 }
 
@@ -273,10 +294,12 @@ fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last
 }
 
 #[test]
-fn renamed_service_is_compared_with_the_one_that_it_replaces() {
+fn renamed_service_is_compared_with_the_last_good_version_of_the_one_that_it_replaces() {
     let words = "stack=s publish=80:80";
-    let cluster =
-        &mut cluster(&format!("{CHECKED} {words}"), &format!("{REPLACED} | old {words} : 1→a running"));
+    let cluster = &mut cluster(
+        &format!("{CHECKED} {words}"),
+        &format!("{REPLACED} | old {words} v2 previous=v1 status=paused : 1→a running"),
+    );
     let mut old = Service::clone(cluster.view.service_by_name("old").unwrap());
     let mut reports = reports(cluster, 9, 9);
     let services = &mut reports.received[0].1.services;
