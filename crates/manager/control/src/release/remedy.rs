@@ -40,8 +40,10 @@ pub fn release_remedy(view: &View, release: &Release) -> Option<String> {
             )
         }
         None if is_rollback || release.number <= Some(1) => {
-            format!("deploy a correction, or give up with `drover stack cancel {stack}`")
+            format!("if it is stuck, deploy a correction, or give up with `drover stack cancel {stack}`")
         }
-        None => format!("deploy a correction, or return with `drover stack rollback {stack}`"),
+        None => {
+            format!("if it is stuck, deploy a correction, or return with `drover stack rollback {stack}`")
+        }
     })
 }

@@ -325,3 +325,19 @@ async fn rollback_names_at_most_ten_openings() {
         assert!(note.ends_with(end), "{note}");
     }
 }
+
+#[tokio::test]
+async fn rollback_after_a_forced_retry_restores_the_version_before_both_attempts() {
+    let mut cluster = PlannedCluster::with(&["web x2 image=v1"]).await;
+    cluster.update("web x2 image=bad").await;
+    cluster.run(20).await;
+    let mut web = cluster.manager.service("web");
+    web.spec.task.force_update += 1;
+    cluster.manager.control.update_service(web.id, web.meta.version, web.spec).await.unwrap();
+    cluster.run(20).await;
+
+    cluster.roll_back("web").await;
+    cluster.run(20).await;
+
+    assert_eq!(cluster.running("web"), "v1 v1");
+}

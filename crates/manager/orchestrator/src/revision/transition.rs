@@ -12,7 +12,7 @@ use model::{
 };
 use store::View;
 
-use crate::revision::Author;
+use crate::revision::{Author, is_same_revision};
 use crate::rollout;
 pub use request::Update;
 pub use scaling::deferred_replicas;
@@ -92,12 +92,18 @@ impl Transition<'_> {
 
     /// Activates a new version. The next plan of the service starts its rollout.
     fn start_version(&mut self, revision: RevisionRef) {
-        if rollout::is_version_unproven(self.view, self.before, self.now) {
+        let is_unproven = rollout::is_version_unproven(self.view, self.before, self.now);
+        let is_retry = is_unproven && is_same_revision(&self.before.spec, &revision.spec);
+        if is_unproven {
             self.keep_last_good();
         } else {
             self.next.revisions.last_good = None;
         }
         self.activate(revision);
+        if is_retry && let Some(previous) = &self.before.revisions.previous {
+            // A rollback to the earlier attempt would replace good replicas with the same failing spec.
+            self.next.revisions.previous = Some(self.before.tuned(previous));
+        }
         self.next.update_status = None;
     }
 

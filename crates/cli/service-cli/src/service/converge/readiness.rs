@@ -89,7 +89,7 @@ impl<'a> PortWait<'a> {
     }
 }
 
-fn lacks_port(task: &Task) -> bool {
+pub(super) fn lacks_port(task: &Task) -> bool {
     task.desired_state == "running" && !task.status.awaited_ports.is_empty()
 }
 

@@ -38,9 +38,10 @@ impl Remedies {
             return Ok(());
         }
         self.due_at = Instant::now() + INTERVAL;
+        let has_problem = |task: &Task| !task.status.err.is_empty() || super::readiness::lacks_port(task);
         let is_held_up = |service: &&Service| {
             service.pending_update.is_some()
-                || tasks.iter().any(|task| task.service_id == service.id && !task.status.err.is_empty())
+                || tasks.iter().any(|task| task.service_id == service.id && has_problem(task))
         };
         let mut lines = Vec::new();
         for service in services.iter().filter(is_held_up).take(SERVICES_MAX) {
