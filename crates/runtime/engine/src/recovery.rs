@@ -9,7 +9,7 @@ use container_config::mounts::{Mount, MountSource, VolumeCreateOptions};
 use container_config::restart::{self, ExitedContainer};
 
 use crate::docker_directory::DockerDirectory;
-use crate::engine::run_blocking;
+use crate::engine::{json_time, run_blocking};
 use crate::lifecycle::{Lifecycle, LifecycleState};
 use crate::record::{Origin, Record, Stage, UnreadableRecord};
 use crate::table::ContainerEntry;
@@ -215,7 +215,11 @@ impl Engine {
         let record = entry.record().clone();
         let phase = self.containers().status(&entry.id).map(|status| status.phase);
         match phase {
-            Ok(Phase::Running(started) | Phase::Paused(started)) => self.monitor(entry, started, None),
+            Ok(Phase::Running(started) | Phase::Paused(started)) => {
+                // The record of a task lacks it, and the shim knows it only until the exit.
+                entry.record().started_at = json_time(started.at);
+                self.monitor(entry, started, None);
+            }
             Ok(Phase::Exited(exit)) if record.origin == Origin::User => {
                 let container = ExitedContainer {
                     has_run: true,

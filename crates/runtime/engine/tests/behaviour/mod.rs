@@ -132,6 +132,7 @@ pub const TESTS: &[Test] = &[
         tasks::missing_program_leaves_no_volume_unless_it_is_in_one,
     ),
     ("only_live_tasks_keep_the_options_of_a_volume", tasks::only_live_tasks_keep_the_options_of_a_volume),
+    ("task_of_an_earlier_daemon_is_known_to_have_run", tasks::task_of_an_earlier_daemon_is_known_to_have_run),
     ("tasks_may_share_the_hosts_network", tasks::tasks_may_share_the_hosts_network),
     (
         "removal_of_a_stopping_task_does_not_extend_its_grace_period",

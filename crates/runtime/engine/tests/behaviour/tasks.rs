@@ -197,3 +197,16 @@ pub fn removal_of_a_stopping_task_does_not_extend_its_grace_period(host: &TestHo
         removal.expect("the container is killed at the first deadline").unwrap();
     });
 }
+
+pub fn task_of_an_earlier_daemon_is_known_to_have_run(host: &TestHost) {
+    let task = host.block_on(task_without_network(host, 9, "exec sleep 999"));
+    let id = task.id.clone();
+    host.block_on(host.engine().create_task(task)).unwrap();
+    host.block_on(host.engine().start_task(&id)).unwrap();
+    host.restart_daemon();
+
+    host.block_on(host.engine().stop_task(&id, Duration::ZERO)).unwrap();
+
+    assert_eq!(host.engine().started_task_mounts(&["shared".to_owned()]).len(), 1);
+    host.block_on(host.engine().remove_task(&id)).unwrap();
+}
