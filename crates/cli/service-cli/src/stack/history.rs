@@ -50,7 +50,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     arguments.options.revision.map_or(Ok(()), |number| print_services(context, &revisions, number))
 }
 
-/// Returns a row for each revision, and for each release that has made none and is no successful deployment.
+/// Returns a row for each revision, and for each release that has made none, unless it only repeats a success.
 fn rows(
     context: &Context,
     arguments: &Arguments,
@@ -65,9 +65,15 @@ fn rows(
         let time = release.map_or(changes[0].created_at, |release| release.created_at);
         rows.push((time, with_release(row, release, changes, options)));
     }
-    let is_listed =
-        |release: &&Release| release.state != ReleaseState::Succeeded || release.restored_revision.is_some();
-    for release in releases.iter().filter(|release| release.revision.is_none()).filter(is_listed) {
+    for (index, release) in releases.iter().enumerate() {
+        let follows_success =
+            releases[..index].last().is_none_or(|earlier| earlier.state == ReleaseState::Succeeded);
+        let repeats_success = follows_success
+            && release.state == ReleaseState::Succeeded
+            && release.restored_revision.is_none();
+        if release.revision.is_some() || repeats_success {
+            continue;
+        }
         let created_at = release.created_at;
         let position = rows.iter().take_while(|(time, _)| *time <= created_at).count();
         if position > 0 || !release.state.has_ended() {

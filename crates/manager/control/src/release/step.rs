@@ -43,13 +43,24 @@ pub(super) fn current<'a>(view: &'a View, stack: &str, step: &ReleaseStep) -> Op
 pub(super) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> bool {
     match (step.spec(), current(view, &release.stack, step)) {
         (Some(spec), Some(service)) => {
+            let mut spec = with_present_values(step, spec, service);
+            if is_scale_down_pending(view, service, &spec) {
+                spec.mode = service.requested_spec().mode.clone();
+            }
             release.kind != ReleaseKind::Deploy
-                || with_present_values(step, spec, service) != *service.requested_spec()
+                || spec != *service.requested_spec()
                 || revision::needs_retry(view, service, release.meta.created_at)
                 || (release.skips_request_check && service.is_version_rejected(service.requested_version()))
         }
         (spec, service) => spec.is_some() || service.is_some(),
     }
+}
+
+/// Returns `true` if a running release will lower the replicas of a service to those of this spec.
+fn is_scale_down_pending(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
+    let Some(deferred) = service.tuning.deferred_scale_down else { return false };
+    let release = deferred.release.and_then(|id| view.release(id));
+    spec.replicas() == Some(deferred.replicas) && release.is_some_and(|release| !release.state.has_ended())
 }
 
 /// Returns a spec with the values that files do not have, and that may have changed while its release was queued.

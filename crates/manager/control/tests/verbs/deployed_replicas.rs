@@ -141,3 +141,17 @@ async fn version_that_has_room_only_for_the_deployed_count_succeeds() {
 
     assert_eq!((states(&cluster, [id]), cluster.running("web").as_str()), ([Succeeded], "fits-once"));
 }
+
+#[tokio::test]
+async fn second_release_supersedes_a_deferring_one_only_with_a_change() {
+    for (api, first_outcome) in [("v1", Succeeded), ("v2", model::ReleaseState::Superseded)] {
+        let mut cluster = scaled_to_three().await;
+        let first = release(&cluster, "web image=v2 | api image=v1").await;
+        cluster.run(1).await;
+
+        let second = release(&cluster, &format!("web image=v2 | api image={api}")).await;
+        cluster.run(60).await;
+
+        assert_eq!((states(&cluster, [first, second]), replicas(&cluster)), ([first_outcome, Succeeded], 1));
+    }
+}
