@@ -32,11 +32,6 @@ const RECENT_AGE: Duration = Duration::from_secs(5 * 60);
 /// So many errors in a row are reported without a comparison.
 const CONSECUTIVE_ERRORS: usize = 20;
 
-/// The number of the latest responses in which an error is a reason to keep observing.
-const LATEST_COUNT: usize = 8;
-/// The errors that reject a version without any success, once no more requests can be awaited.
-const TOTAL_FAILURE_ERRORS_MIN: usize = 3;
-
 /// A response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Sample {
@@ -76,20 +71,6 @@ impl Samples {
         } else {
             VerdictState::TooLittleEvidence
         }
-    }
-
-    /// Returns `true` if the latest responses of the new version have errors, and those of the old one have none.
-    pub fn has_new_errors(&self) -> bool {
-        let (old, new) = self.without_repetitions(self.old.iter());
-        old.len() >= BASELINE_MIN
-            && error_count(last(&old, LATEST_COUNT)) == 0
-            && error_count(last(&new, LATEST_COUNT)) > 0
-    }
-
-    /// Returns `true` if several requests have reached the new version, and all have failed.
-    pub fn has_only_errors(&self) -> bool {
-        let (_, new) = self.without_repetitions(self.old.iter());
-        new.len() >= TOTAL_FAILURE_ERRORS_MIN && error_count(&new) == new.len()
     }
 
     /// Returns whether requests to the new version fail at present, whatever the cause. `None` between both answers, so
@@ -132,7 +113,10 @@ impl Samples {
 
     /// Keeps one error per version of each source that has no success among `known`: such a client may repeat a request
     /// that has never worked.
-    fn without_repetitions<'a>(&self, known: impl Iterator<Item = &'a Sample>) -> (Vec<Sample>, Vec<Sample>) {
+    pub fn without_repetitions<'a>(
+        &self,
+        known: impl Iterator<Item = &'a Sample>,
+    ) -> (Vec<Sample>, Vec<Sample>) {
         let working: BTreeSet<u32> = known.filter(|it| !it.is_error).map(|it| it.source).collect();
         let filter = |samples: &[Sample]| -> Vec<Sample> {
             let mut seen = BTreeSet::new();

@@ -6,7 +6,7 @@ use model::{Service, StopCause, TaskState, Timestamp, Verdict, VerdictState};
 use store::View;
 
 use crate::evidence::{Evidence, Reports};
-use crate::frontend;
+use crate::{frontend, gap, outage};
 
 /// The time after an update in which a verdict with too little evidence may get more.
 const OBSERVATION_TIME: Duration = Duration::from_secs(30 * 60);
@@ -16,12 +16,8 @@ const PROBES_MIN: usize = 10;
 const PROBES_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for those of the old version.
 const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time for which a task may refuse connections to a port that no earlier version has served.
-const NEW_PORT_TIMEOUT: Duration = Duration::from_secs(60);
-/// The time after that for which errors are collected.
+/// The time after a planned gap for which errors are collected.
 const TIME_AFTER_GAP: Duration = Duration::from_secs(5);
-/// The longest wait for further requests to a version with errors, from the start of its last task.
-const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the verdict that needs evidence: a stored one, or a new one for an update that has started.
 pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option<Verdict> {
@@ -66,27 +62,6 @@ fn has_moved_task(view: &View, service: &Service, since: Timestamp) -> bool {
     })
 }
 
-/// Returns the end of the planned gap of new tasks that get requests before they listen, as after a change of the port.
-fn gap_end(view: &View, service: &Service) -> Option<Timestamp> {
-    let tasks = view
-        .tasks_of_service(service.id)
-        .filter(|task| task.spec_version == service.spec_version && task.is_live());
-    let ends = tasks.filter_map(|task| {
-        let (ports, listeners) = (task.expected_ports.as_ref()?, task.status.listeners.as_ref()?);
-        if ports.required.intersects(&ports.targets) {
-            return None;
-        }
-        let deadline = orchestrator::running_since(task).plus(NEW_PORT_TIMEOUT);
-        // The report of the open port is normally the last write of the task.
-        Some(if listeners.open.intersects(&ports.targets) {
-            task.meta.updated_at.min(deadline)
-        } else {
-            deadline
-        })
-    });
-    ends.max()
-}
-
 /// Returns the verdict to store, if it differs in more than its counts. The reports have to be later than the view.
 pub(crate) fn decide(
     view: &View,
@@ -105,7 +80,7 @@ pub(crate) fn decide(
         let is_ready = answered >= needed || now >= verdict.started_at.plus(BASELINE_TIMEOUT);
         return is_ready.then_some(verdict);
     }
-    let gap_end = gap_end(view, service).unwrap_or_default();
+    let gap_end = gap::end(view, service, now).unwrap_or_default();
     let is_refusing =
         now < gap_end.plus(TIME_AFTER_GAP) && evidence.requests.new.last().is_some_and(|last| last.is_error);
     evidence.requests.new.retain(|sample| sample.at >= gap_end);
@@ -116,23 +91,15 @@ pub(crate) fn decide(
         is_failing: failing.contains(&Some(true)) || (verdict.is_failing && !has_recovered),
         ..verdict
     };
-    // With few visitors, the monitoring period is too short to prove errors.
-    let is_suspect = verdict.state == VerdictState::Due
-        && orchestrator::enforces_verdict(view, service)
-        && results[0] != VerdictState::Passed
-        && evidence.requests.has_new_errors();
-    let last_start =
-        task_starts(view, service).max().unwrap_or_default().max(verdict.started_at).max(gap_end);
-    let awaits_requests = is_suspect && now < last_start.plus(EVIDENCE_TIMEOUT);
-    let has_never_worked = is_suspect && !awaits_requests && evidence.requests.has_only_errors();
+    let outage = has_outage(view, service, &verdict, &evidence, now);
     let is_monitored = orchestrator::needs_verdict(view, service)
         && (verdict.state == VerdictState::Collecting
             || is_refusing && orchestrator::enforces_verdict(view, service)
-            || awaits_requests
+            || outage.is_none()
             || awaits_probes(view, service, &verdict, &evidence, now));
     if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
         if results.contains(&VerdictState::Worse)
-            || has_never_worked
+            || outage == Some(true)
             || fails_all_probes(service, &verdict, &evidence)
         {
             next.state = VerdictState::Worse;
@@ -150,6 +117,32 @@ pub(crate) fn decide(
     } else {
         next
     })
+}
+
+/// Returns whether a due verdict has to be `worse` for an [outage], or `None` while that needs more time.
+fn has_outage(
+    view: &View,
+    service: &Service,
+    verdict: &Verdict,
+    evidence: &Evidence,
+    now: Timestamp,
+) -> Option<bool> {
+    if verdict.state != VerdictState::Due || !orchestrator::enforces_verdict(view, service) {
+        return Some(false);
+    }
+    let requests = &evidence.requests;
+    let start = task_starts(view, service)
+        .chain(gap::end(view, service, now))
+        .fold(verdict.started_at, Timestamp::max);
+    let is_worse = |before| Some(outage::judge(before, requests, start, now)? == VerdictState::Worse);
+    if let Some(before) = frontend::earlier_baseline(view, service, gap::written_at(view, service)) {
+        return is_worse(before);
+    }
+    // The cause may be elsewhere if the old version has failed too, or if the new one has worked.
+    let before = outage::baseline(&requests.old);
+    let has_worked = requests.new.iter().any(|sample| !sample.is_error)
+        || evidence.probes.compare() == VerdictState::Passed;
+    Some(before.errors == 0 && is_worse(before)? && !has_worked)
 }
 
 /// Returns `true` if the baseline is lost, but its version has passed, and the new one fails every probe.

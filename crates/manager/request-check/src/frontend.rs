@@ -4,18 +4,13 @@
 //! that outlast the start of the last replica.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use model::{RequestCounts, Service, Timestamp, Verdict, VerdictState};
 use store::View;
 
-use crate::comparison::{Sample, Samples, error_count, last};
+use crate::comparison::{Sample, Samples};
 use crate::evidence::Reports;
-
-/// The time for the new replicas to warm up, and for frontends to connect again.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The number of responses before the update with which it is compared. Earlier ones may be those of another update.
-const BASELINE_COUNT: usize = 16;
+use crate::{gap, outage};
 
 /// Returns the verdict to store, if it changes.
 pub(crate) fn decide(
@@ -32,7 +27,12 @@ pub(crate) fn decide(
     if !service.request_check.verdicts.contains(&verdict) {
         // It is stored, since proxies drop these samples within seconds under load.
         samples.retain(|sample| sample.at < verdict.started_at);
-        return Some(Verdict { old: counts(last(&samples, BASELINE_COUNT)), ..verdict });
+        let since = gap::written_at(view, service);
+        let earlier = frontends.iter().find_map(|frontend| earlier_baseline(view, frontend, since));
+        // The errors of a rejected version must not excuse those of its correction.
+        let rejected = service.request_check.verdicts.first().filter(|last| last.fails_update);
+        let earlier = rejected.map(|last| last.old).or(earlier);
+        return Some(Verdict { old: earlier.unwrap_or_else(|| outage::baseline(&samples)), ..verdict });
     }
     let unknown = Verdict { state: VerdictState::TooLittleEvidence, ..verdict };
     if !orchestrator::needs_verdict(view, service) {
@@ -42,20 +42,20 @@ pub(crate) fn decide(
         return None;
     }
     let Some(start) = last_start(view, service, &frontends) else { return Some(unknown) };
-    // Only the later half of the time counts, so that the update ends soon after the errors.
-    let uptime = now.duration_since(start);
-    let (old, new) = samples.into_iter().partition(|sample| sample.at < start.plus(uptime / 2));
+    let (old, new) = samples.into_iter().partition(|sample| sample.at < start);
     let samples = Samples { old, new, ..Samples::default() };
-    let result = samples.compare_with_counts(verdict.old);
-    if matches!(result, None | Some(VerdictState::Worse)) && uptime < RECOVERY_TIMEOUT {
-        return None;
-    }
-    let state = result.unwrap_or(VerdictState::TooLittleEvidence);
-    Some(Verdict { state, fails_update: state == VerdictState::Worse, new: counts(&samples.new), ..verdict })
+    let state = outage::judge(verdict.old, &samples, start, now)?;
+    Some(Verdict {
+        state,
+        fails_update: state == VerdictState::Worse,
+        new: outage::counts(&samples.new),
+        ..verdict
+    })
 }
 
 /// Returns the time at which the last replica of the service has started, or of another update that concerns its frontends.
 /// Returns `None` if such an update explains their errors: it has no replica, or still waits, perhaps with a new password.
+/// That update is then judged against [the same baseline](earlier_baseline).
 fn last_start(view: &View, service: &Service, frontends: &[&Arc<Service>]) -> Option<Timestamp> {
     let mut latest = None;
     for other in view.services_of_stack(service.spec.stack()?) {
@@ -74,6 +74,15 @@ fn last_start(view: &View, service: &Service, frontends: &[&Arc<Service>]) -> Op
     latest
 }
 
-fn counts(samples: &[Sample]) -> RequestCounts {
-    RequestCounts { requests: samples.len() as u64, errors: error_count(samples) as u64 }
+/// Returns the responses of a frontend before the first update of a dependency since this time. Later ones may
+/// have failed because of that update.
+pub(crate) fn earlier_baseline(view: &View, frontend: &Service, since: Timestamp) -> Option<RequestCounts> {
+    let dependencies = frontend.spec.labels.extensions().dependencies.iter();
+    let services = dependencies.filter_map(|dependency| view.service_by_name(&dependency.service));
+    let verdicts = services
+        .filter(|service| !service.spec.has_proxied_requests())
+        .filter_map(|service| service.current_verdict());
+    let first =
+        verdicts.filter(|verdict| verdict.started_at >= since).min_by_key(|verdict| verdict.started_at);
+    first.map(|verdict| verdict.old)
 }

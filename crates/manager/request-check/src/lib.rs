@@ -1,7 +1,7 @@
 //! Compares the HTTP responses of the version of an update with those of the previous one, and stores the verdict.
 //!
 //! * [`run`] is the controller. While its manager is the leader, it asks all nodes for samples of responses, merges them
-//!   (`evidence`), and proposes what pure functions decide (`comparison`, `decision`).
+//!   (`evidence`), and proposes what pure functions decide (`comparison`, `outage`, `decision`).
 //! * A service without proxied requests is judged by those of its frontends (`frontend`).
 //!
 //! Proxies keep the samples, so that a new leader has the same evidence. The crate neither fails nor completes an update:
@@ -12,5 +12,7 @@ mod controller;
 mod decision;
 mod evidence;
 mod frontend;
+mod gap;
+mod outage;
 
 pub use controller::run;

@@ -96,7 +96,7 @@ fn few_requests_with_errors_are_observed_for_a_minute() {
     for (uptime, requests, errors, expected) in [
         (9, 1, 1, (Some(Due), Updating)),
         (9, 6, 3, (Some(Due), Updating)),
-        (9, 9, 1, (Some(TooLittleEvidence), Completed)),
+        (9, 30, 1, (Some(Passed), Completed)),
         (61, 2, 2, (Some(TooLittleEvidence), Completed)),
         (61, 6, 3, (Some(TooLittleEvidence), Completed)),
         (61, 3, 3, (Some(Worse), Paused)),
@@ -268,6 +268,9 @@ fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last
         ("planned gap", 10, 8..60, 1, (Some(Passed), Completed)),
         ("warming up", 10, 0..60, 1, (Some(Due), Updating)),
         ("bad version", 31, 0..60, 1, (Some(Worse), Paused)),
+        ("few visitors, too early", 31, 0..60, 1, (Some(Due), Updating)),
+        ("few visitors", 60, 0..60, 1, (Some(Worse), Paused)),
+        ("bad correction", 31, 0..90, 1, (Some(Worse), Paused)),
         ("maintenance page", 31, 0..60, 2, (None, Completed)),
         ("earlier outage", 31, 0..90, 1, (Some(TooLittleEvidence), Completed)),
     ] {
@@ -280,10 +283,20 @@ fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last
         edit_settings(cluster, |settings| settings.format = FormatVersion::V6);
         let mut service = web(cluster);
         service.request_check.skipped_version = Some(SpecVersion(skipped));
+        if case == "bad correction" {
+            let old = model::RequestCounts { requests: 16, errors: 0 };
+            service.request_check.record(Verdict {
+                state: Worse,
+                fails_update: true,
+                old,
+                ..Verdict::default()
+            });
+        }
         cluster.edit(|draft| draft.put(service));
         let sample =
-            |age_ms| ResponseSample { age_ms, source: 0, is_error: errors.contains(&(age_ms / 1000)) };
-        let samples = (0..90_000).step_by(500).map(sample).collect();
+            |age_ms| ResponseSample { age_ms, source: age_ms, is_error: errors.contains(&(age_ms / 1000)) };
+        let interval_ms = if case.starts_with("few visitors") { 9_000 } else { 500 };
+        let samples = (0..90_000).step_by(interval_ms).map(sample).collect();
         let responses = VersionResponses { version: 1, requests: 0, errors: 0, samples, probes: Vec::new() };
         let services =
             [(cluster.view.service_by_name("nginx").unwrap().id.to_string(), vec![responses])].into();
@@ -309,4 +322,50 @@ fn renamed_service_is_compared_with_the_last_good_version_of_the_one_that_it_rep
     cluster.view.apply_unchecked(&store::Change::Put(old.into()));
 
     assert_eq!(settle(cluster, &reports), (Some(Worse), Paused));
+}
+
+#[test]
+fn frontend_is_compared_with_its_responses_before_the_update_of_its_dependency() {
+    for (errors, expected) in [(0, (Some(Passed), Completed)), (30, (Some(Worse), Paused))] {
+        let cluster = &mut cluster(
+            &format!("{CHECKED} drover.depends_on=app:service_started"),
+            "status=updating/40s : 1→a shutdown to-shutdown v1, 1→a running 35s made=35s | app status=completed/50s : 1→a running",
+        );
+        let mut app = Service::clone(cluster.view.service_by_name("app").unwrap());
+        app.request_check.record(Verdict {
+            started_at: app.update_status.as_ref().unwrap().started_at.unwrap(),
+            version: app.spec_version,
+            state: TooLittleEvidence,
+            old: model::RequestCounts { requests: 16, errors: 0 },
+            ..Verdict::default()
+        });
+        cluster.edit(|draft| draft.put(app));
+        let mut reports = reports(cluster, 30, errors);
+        let previous = &mut reports.received[0].1.services.values_mut().next().unwrap()[0];
+        previous.samples.iter_mut().skip(1).for_each(|sample| sample.is_error = true);
+
+        assert_eq!(settle(cluster, &reports), expected, "{errors}");
+    }
+}
+
+#[test]
+fn errors_do_not_count_while_the_release_restarts_a_server_of_the_stack() {
+    for (new_task, ports, expected) in [
+        ("starting made=9s", &[5432][..], Due),
+        ("starting made=9s", &[], Worse),
+        ("running 8s made=9s", &[5432], Worse),
+    ] {
+        let other = format!(
+            "db stack=s v2 previous=v1 status=updating/20s : 1→a shutdown to-shutdown v1, 1→a {new_task}"
+        );
+        let cluster = &mut cluster(&format!("{CHECKED} stack=s"), &format!("{REPLACED} | {other}"));
+        let listeners = model::Listeners { open: ports.iter().copied().collect(), ..Default::default() };
+        cluster.change_tasks(
+            |task| !task.is_live(),
+            |task| task.status.listeners = Some(listeners.clone().into()),
+        );
+        let reports = reports(cluster, 30, 30);
+
+        assert_eq!(settle(cluster, &reports).0, Some(expected), "{new_task} {ports:?}");
+    }
 }

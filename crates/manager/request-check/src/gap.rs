@@ -1,0 +1,61 @@
+//! The planned gaps of a release, whose errors say nothing about a new version.
+
+use std::time::Duration;
+
+use model::{Service, Timestamp};
+use store::View;
+
+/// The time for which a task may refuse connections to a port that no earlier version has served.
+const NEW_PORT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Returns the end of the last gap that concerns the update of a service; `now` if that is not known yet.
+pub(crate) fn end(view: &View, service: &Service, now: Timestamp) -> Option<Timestamp> {
+    let since = written_at(view, service);
+    let stack = service.spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
+    let backends = stack.filter(|other| other.id != service.id && !other.spec.has_proxied_requests());
+    backends
+        .filter_map(|backend| of_backend(view, backend, since, now))
+        .chain(of_new_port(view, service))
+        .max()
+}
+
+/// Returns the end of the gap of a server, such as a database, that is updated since this time. Files often do not declare
+/// that a service depends on it.
+fn of_backend(view: &View, backend: &Service, since: Timestamp, now: Timestamp) -> Option<Timestamp> {
+    let started_at = backend.update_status.as_ref()?.started_at?;
+    let tasks = || view.tasks_of_service(backend.id);
+    let is_server =
+        || tasks().flat_map(|task| &task.status.listeners).any(|listeners| !listeners.open.is_empty());
+    if started_at < since || !is_server() {
+        return None;
+    }
+    let ready = tasks().filter(|task| task.is_live() && task.is_ready());
+    let ready_since = ready.map(|task| task.meta.updated_at).min();
+    ready_since.or(backend.has_update_in_progress().then_some(now))
+}
+
+/// Returns the end of the planned gap of new tasks that get requests before they listen, as after a change of the port.
+fn of_new_port(view: &View, service: &Service) -> Option<Timestamp> {
+    let tasks = view
+        .tasks_of_service(service.id)
+        .filter(|task| task.spec_version == service.spec_version && task.is_live());
+    let ends = tasks.filter_map(|task| {
+        let (ports, listeners) = (task.expected_ports.as_ref()?, task.status.listeners.as_ref()?);
+        if ports.required.intersects(&ports.targets) {
+            return None;
+        }
+        let deadline = orchestrator::running_since(task).plus(NEW_PORT_TIMEOUT);
+        // The report of the open port is normally the last write of the task.
+        Some(if listeners.open.intersects(&ports.targets) {
+            task.meta.updated_at.min(deadline)
+        } else {
+            deadline
+        })
+    });
+    ends.max()
+}
+
+/// Returns the time at which the version in effect was written.
+pub(crate) fn written_at(view: &View, service: &Service) -> Timestamp {
+    view.template(service.template_id()).map_or(service.meta, |template| template.meta).created_at
+}
