@@ -29,14 +29,19 @@ impl View {
         others
     }
 
-    /// Returns `true` if the deployment that has created a successor has ended, and has left the replaced service in place.
+    /// Returns `true` if the deployment that has created a successor has ended, and the replaced service still serves.
     pub fn is_abandoned_successor(&self, service: &Service) -> bool {
-        let Some(old) = self.replaced_service(service) else { return false };
         let first_revision = self.revisions_of_service(service.id).next();
         let release = first_revision.and_then(|revision| self.release_of(revision));
         release.is_some_and(|release| release.state != ReleaseState::Succeeded)
-            && old.spec.replicas() != Some(0)
-            && !self.is_being_replaced(old)
+            && self
+                .replaced_service(service)
+                .is_some_and(|old| self.has_ready_task(old) && !self.is_being_replaced(old))
+    }
+
+    /// Returns `true` if a replica of a service is ready, and is not told to stop.
+    pub fn has_ready_task(&self, service: &Service) -> bool {
+        self.tasks_of_service(service.id).any(|task| task.is_live() && task.is_ready())
     }
 
     /// Returns `true` if a running deployment removes this service at its end.

@@ -39,7 +39,10 @@ impl ServicePlan<'_, '_> {
             || view.tasks_of_service(service.id).filter(|task| task.spec_version != service.spec_version);
         let is_untrusted = match service.update_status.as_ref().map(|status| status.state) {
             // The update is about to start. Without a request check, replicas that the same write adds get its version.
-            None => is_checked() && old().any(|task| !task.desired_state.is_stop()),
+            None => {
+                let has_versions = view.templates_of_service(service.id).nth(1).is_some();
+                has_versions && is_checked() && old().any(|task| !task.desired_state.is_stop())
+            }
             Some(UpdateState::Updating) => {
                 // A version that had ended before the update serves nobody.
                 let started_at = service.update_status.as_ref().and_then(|status| status.started_at);

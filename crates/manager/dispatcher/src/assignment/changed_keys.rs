@@ -253,8 +253,25 @@ impl<'a> Collector<'a> {
     }
 
     fn finish(self) -> ChangedKeys {
-        let Self { interest: _, before, after, index: _, mut keys, has_secrets, changed_volumes, services } =
-            self;
+        let Self {
+            interest: _,
+            before,
+            after,
+            index: _,
+            mut keys,
+            has_secrets,
+            changed_volumes,
+            mut services,
+        } = self;
+        // A successor gets the traffic of a replaced service that has no ready task.
+        for service in services.clone().into_iter().filter_map(|id| after.view.service(id)) {
+            if service.spec.is_proxied()
+                && before.view.has_ready_task(service) != after.view.has_ready_task(service)
+            {
+                services
+                    .extend(after.view.services_sharing_entry_point(service).iter().map(|other| other.id));
+            }
+        }
         for service in services {
             let [old, new] = [before, after].map(|side| withdrawn_endpoints(&side.view, service));
             for &(network, task) in old.symmetric_difference(&new) {

@@ -66,7 +66,7 @@ fn of_failed_versions(view: &View, service: ServiceId) -> Endpoints {
     }
     let ports = service.spec.target_ports();
     let has_replaced_service = service.is_rolling_out()
-        && view.replaced_service(service).is_some_and(|old| old.spec.replicas() != Some(0));
+        && view.replaced_service(service).is_some_and(|old| view.has_ready_task(old));
     for (network, tasks) in networks {
         let (mut failed, others): (Vec<_>, Vec<_>) =
             tasks.into_iter().partition(|task| has_failed(task.spec_version));

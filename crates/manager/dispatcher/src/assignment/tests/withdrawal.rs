@@ -106,21 +106,33 @@ fn replica_gets_no_traffic_until_its_dump_is_loaded() {
 }
 
 #[test]
-fn failed_successor_is_withdrawn_while_the_replaced_service_exists() {
+fn failed_successor_is_withdrawn_while_the_replaced_service_serves() {
     let words = "stack=s publish=80:80";
     let alone = cluster("ingress", &format!("{words} status=paused"), Some(1), &["a"]);
     let (mut both, mut old) = (alone.clone(), notation::service(&format!("old {words}")));
     old.meta.created_at = Timestamp(-1);
+    let ready = model::Task::clone(alone.tasks().next().unwrap());
+    let task = model::Task {
+        id: model::TaskId::from_bits(99),
+        service: old.id,
+        addresses: Default::default(),
+        node: None,
+        ..ready
+    };
     both.apply_unchecked(&Change::Put(old.into()));
-    let mut publisher = Publisher::default();
-    publisher.advance(both, ManagerAddresses::new());
-    let mut items = subscribe(&mut publisher, node_id("a"));
-    assert!(served(&items).is_empty());
+    let without_replica = both.clone();
+    both.apply_unchecked(&Change::Put(task.into()));
+    for after in [alone, without_replica] {
+        let mut publisher = Publisher::default();
+        publisher.advance(both.clone(), ManagerAddresses::new());
+        let mut items = subscribe(&mut publisher, node_id("a"));
+        assert!(served(&items).is_empty());
 
-    let updates = publisher.advance(alone, ManagerAddresses::new());
+        let updates = publisher.advance(after, ManagerAddresses::new());
 
-    decode(&updates[&node_id("a")]).apply(&mut items);
-    assert_eq!(served(&items), [1]);
+        decode(&updates[&node_id("a")]).apply(&mut items);
+        assert_eq!(served(&items), [1]);
+    }
 }
 
 #[test]
