@@ -81,8 +81,8 @@ pub(crate) fn decide(
         return is_ready.then_some(verdict);
     }
     let gap_end = gap::end(view, service, now).unwrap_or_default();
-    let is_refusing =
-        now < gap_end.plus(TIME_AFTER_GAP) && evidence.requests.new.last().is_some_and(|last| last.is_error);
+    let has_errors_in_gap =
+        now < gap_end.plus(TIME_AFTER_GAP) && evidence.requests.new.iter().any(|sample| sample.is_error);
     evidence.requests.new.retain(|sample| sample.at >= gap_end);
     let tests = [&evidence.requests, &evidence.probes];
     let (results, failing) = (tests.map(|it| it.compare()), tests.map(|it| it.is_failing(now)));
@@ -94,7 +94,7 @@ pub(crate) fn decide(
     let outage = has_outage(view, service, &verdict, &evidence, now);
     let is_monitored = orchestrator::needs_verdict(view, service)
         && (verdict.state == VerdictState::Collecting
-            || is_refusing && orchestrator::enforces_verdict(view, service)
+            || has_errors_in_gap && orchestrator::enforces_verdict(view, service)
             || outage.is_none()
             || awaits_probes(view, service, &verdict, &evidence, now));
     if verdict.state.is_pending() || verdict.state == VerdictState::TooLittleEvidence {
@@ -142,7 +142,9 @@ fn has_outage(
     let before = outage::baseline(&requests.old);
     let has_worked = requests.new.iter().any(|sample| !sample.is_error)
         || evidence.probes.compare() == VerdictState::Passed;
-    Some(before.errors == 0 && is_worse(before)? && !has_worked)
+    let was_healthy =
+        outage::is_healthy(before) && requests.old.last().is_some_and(|sample| !sample.is_error);
+    Some(was_healthy && is_worse(before)? && !has_worked)
 }
 
 /// Returns `true` if the baseline is lost, but its version has passed, and the new one fails every probe.

@@ -42,6 +42,7 @@ pub(crate) fn decide(
         return None;
     }
     let Some(start) = last_start(view, service, &frontends) else { return Some(unknown) };
+    let start = start.max(gap::of_backends(view, service, now).unwrap_or_default());
     let (old, new) = samples.into_iter().partition(|sample| sample.at < start);
     let samples = Samples { old, new, ..Samples::default() };
     let state = outage::judge(verdict.old, &samples, start, now)?;

@@ -10,13 +10,15 @@ const NEW_PORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the end of the last gap that concerns the update of a service; `now` if that is not known yet.
 pub(crate) fn end(view: &View, service: &Service, now: Timestamp) -> Option<Timestamp> {
+    of_backends(view, service, now).max(of_new_port(view, service))
+}
+
+/// Like [`end`], for the gaps of the other services of its stack.
+pub(crate) fn of_backends(view: &View, service: &Service, now: Timestamp) -> Option<Timestamp> {
     let since = written_at(view, service);
     let stack = service.spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
     let backends = stack.filter(|other| other.id != service.id && !other.spec.has_proxied_requests());
-    backends
-        .filter_map(|backend| of_backend(view, backend, since, now))
-        .chain(of_new_port(view, service))
-        .max()
+    backends.filter_map(|backend| of_backend(view, backend, since, now)).max()
 }
 
 /// Returns the end of the gap of a server, such as a database, that is updated since this time. Files often do not declare

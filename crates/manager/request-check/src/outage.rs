@@ -25,12 +25,15 @@ pub(crate) fn judge(
     start: Timestamp,
     now: Timestamp,
 ) -> Option<VerdictState> {
-    // Only the later half of the time counts, so that the update ends soon after the errors.
     let uptime = now.duration_since(start);
+    if samples.new.is_empty() && uptime < first_request_timeout(&samples.old, start) {
+        return None;
+    }
+    // Only the later half of the time counts, so that the update ends soon after the errors.
     let (early, late): (Vec<Sample>, _) =
         samples.new.iter().partition(|sample| sample.at < start.plus(uptime / 2));
     let later_half = Samples { old: [&samples.old[..], &early].concat(), new: late, ..Samples::default() };
-    let was_healthy = before.requests >= RESPONSES_MIN as u64 && before.errors == 0;
+    let was_healthy = is_healthy(before);
     let (_, new) = samples.without_repetitions(samples.old.iter());
     let is_failing = was_healthy && new.last().is_some_and(|sample| sample.is_error);
     let result = later_half.compare_with_counts(before);
@@ -46,8 +49,27 @@ pub(crate) fn judge(
     if uptime < timeout {
         return None;
     }
-    let has_never_worked = is_failing && new.len() >= RESPONSES_MIN && error_count(&new) == new.len();
+    let has_never_worked = is_failing
+        && !later_half.new.is_empty()
+        && new.len() >= RESPONSES_MIN
+        && error_count(&new) == new.len();
     Some(if has_never_worked { VerdictState::Worse } else { VerdictState::TooLittleEvidence })
+}
+
+/// Returns the time in which the next visitor is expected: one and a half of the usual intervals, unless visits are rare or
+/// have ended.
+fn first_request_timeout(before: &[Sample], start: Timestamp) -> Duration {
+    let [.., first, _, _, latest] = before else { return Duration::ZERO };
+    let three_intervals = latest.at.duration_since(first.at);
+    if three_intervals.max(start.duration_since(latest.at)) > EVIDENCE_TIMEOUT {
+        return Duration::ZERO;
+    }
+    three_intervals / 2
+}
+
+/// Returns `true` if at most one in eight of several requests has failed.
+pub(crate) fn is_healthy(counts: RequestCounts) -> bool {
+    counts.requests >= RESPONSES_MIN as u64 && counts.errors * 8 <= counts.requests
 }
 
 /// Returns the counts of the last responses before an update.
@@ -57,4 +79,35 @@ pub(crate) fn baseline(before: &[Sample]) -> RequestCounts {
 
 pub(crate) fn counts(samples: &[Sample]) -> RequestCounts {
     RequestCounts { requests: samples.len() as u64, errors: error_count(samples) as u64 }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::VerdictState::{TooLittleEvidence, Worse};
+
+    use super::*;
+
+    #[test]
+    fn few_visitors_are_awaited_and_only_lasting_errors_count() {
+        let at = |seconds: i64| Timestamp(seconds * 1_000_000_000);
+        let samples = |times: &[i64], is_error| {
+            times.iter().map(|time| Sample { at: at(*time), source: 0, is_error }).collect()
+        };
+        let regular = [-50, -35, -20, -5];
+        for (case, successes, errors, uptime, expected) in [
+            ("a visitor is due", regular, &[][..], 5, None),
+            ("nobody has come", regular, &[], 23, Some(TooLittleEvidence)),
+            ("visits are rare", [-900, -600, -300, -5], &[], 5, Some(TooLittleEvidence)),
+            ("visits have ended", [-950, -935, -920, -905], &[], 5, Some(TooLittleEvidence)),
+            ("a first error", regular, &[10], 23, None),
+            ("warming up", regular, &[1, 1, 1], 60, Some(TooLittleEvidence)),
+            ("an outage", regular, &[10, 25, 40], 60, Some(Worse)),
+        ] {
+            let samples =
+                Samples { old: samples(&successes, false), new: samples(errors, true), ..Samples::default() };
+            let before = RequestCounts { requests: 16, errors: 1 };
+
+            assert_eq!(judge(before, &samples, at(0), at(uptime)), expected, "{case}");
+        }
+    }
 }
