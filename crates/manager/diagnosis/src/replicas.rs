@@ -28,7 +28,7 @@ impl<'a> Replicas<'a> {
             .filter(|task| task.desired_state < TaskState::Remove && service.is_current_task(task))
             .collect();
         tasks.sort_by_key(|task| {
-            (slot_of(service, task), task.desired_state.is_stop(), Reverse(task.meta.created_at))
+            (slot_of(service, task), task.desired_state.is_stop(), Reverse(orchestrator::age_order(task)))
         });
         let listening_version =
             tasks.iter().filter(|task| has_opened_port(task)).map(|task| task.spec_version).max();

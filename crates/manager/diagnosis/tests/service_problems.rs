@@ -486,3 +486,14 @@ fn replica_out_of_service_is_no_deployment() {
         assert_eq!(Summary::of(&cluster.view, web(&cluster.view), &[]).state.as_str(), "degraded");
     }
 }
+
+#[test]
+fn restart_that_an_update_has_replaced_at_once_is_not_the_last_task() {
+    let (restart, new) = ("1 new to-shutdown v1 made=9s", "1→a complete to-shutdown made=9s");
+    for tasks in [[restart, new], [new, restart]] {
+        let view =
+            cluster(&format!("node a | web v2 restart=failure status=completed : {}", tasks.join(", ")));
+
+        assert_eq!(problems(&view, &Reports::new()).len(), 0, "{tasks:?}");
+    }
+}

@@ -64,6 +64,7 @@ pub use crate::rollout::{
     http_frontends, needs_verdict, rollback_config, running_since,
 };
 use crate::scope::Scope;
+pub use crate::slots::age_order;
 
 /// Plans the changes after which each service has its desired tasks.
 pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {

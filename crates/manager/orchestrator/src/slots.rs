@@ -173,7 +173,8 @@ impl Slot {
     }
 }
 
-/// Orders the tasks of a slot by age. Of tasks with the same creation time, the one that should run is the newer one.
-fn age_order(task: &Task) -> (Timestamp, bool, TaskId) {
-    (task.meta.created_at, !task.desired_state.is_stop(), task.id)
+/// Orders the tasks of a slot by age. Of tasks with the same creation time, the one that should run or has ended by itself is the
+/// newer one: an update may stop a restart in the pass that has created it.
+pub fn age_order(task: &Task) -> (Timestamp, bool, bool, TaskId) {
+    (task.meta.created_at, !task.desired_state.is_stop(), task.status.state.is_unrequested_end(), task.id)
 }
