@@ -27,7 +27,7 @@ use crate::network_state::JOURNAL_INDEX;
 use crate::recovery::{cause_after_reboot, lose_prepared, recover_status};
 use crate::restarted_tasks::RestartedTasks;
 use crate::runner::{self, Runner, StatusReport};
-use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
+use crate::runtime::{self, ContainerPhase, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
 use crate::session_sender::SessionSender;
 use crate::task_assignment::{
@@ -453,10 +453,17 @@ impl Agent {
             clock: self.config.clock,
         };
         self.assignments.insert(task, sender);
+        // After a restart, the runtime cannot tell a task that has ended before its start from one that will start.
+        let holds_volumes = status.state.is_terminal() && phase == Some(ContainerPhase::Created);
         if is_changed {
             self.on_report(StatusReport { task, status });
         }
-        self.spawn_runner(task, runner.run());
+        self.spawn_runner(task, async move {
+            if holds_volumes {
+                runner.runtime.release(task).await;
+            }
+            runner.run().await;
+        });
     }
 
     /// Removes containers whose tasks are not assigned to this node any more.

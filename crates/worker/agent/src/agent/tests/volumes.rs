@@ -143,3 +143,16 @@ async fn task_with_fencing_runs_only_while_it_has_a_lease() {
     assert_eq!(err_of(&agent, &assigned), "fenced: its node had no contact with the managers for 60 s");
     assert!(matches!(fake.phase(assigned.task.id), Some(ContainerPhase::Exited(_))));
 }
+
+#[tokio::test]
+async fn restarted_agent_releases_the_volumes_of_a_task_that_ended_before_its_start() {
+    let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
+    let ended = fake::assignment("1→a shutdown to-shutdown");
+    fake.put(ended.task.id, ContainerPhase::Created);
+    let mut agent = open(&dir, &fake).await;
+
+    agent.on_assignment(assignment(0, items_of(&ended), vec![]));
+
+    let release = fake.wait_until(|fake| fake.calls().contains(&"release"));
+    assert!(tokio::time::timeout(TIMEOUT, release).await.is_ok());
+}
