@@ -29,9 +29,14 @@ pub(crate) fn decide(
         samples.retain(|sample| sample.at < verdict.started_at);
         let since = gap::written_at(view, service);
         let earlier = frontends.iter().find_map(|frontend| earlier_baseline(view, frontend, since));
-        // The errors of a rejected version must not excuse those of its correction.
-        let rejected = service.request_check.verdicts.first().filter(|last| last.fails_update);
-        let earlier = rejected.map(|last| last.old).or(earlier);
+        // The errors of a rejected version must not excuse those of its correction. A frontend may have failed for it.
+        let was_rejected =
+            |judged: &Service| judged.request_check.verdicts.first().is_some_and(|last| last.fails_update);
+        let earlier = if was_rejected(service) || frontends.iter().any(|frontend| was_rejected(frontend)) {
+            service.request_check.verdicts.first().map(|last| last.old).or(earlier)
+        } else {
+            earlier
+        };
         return Some(Verdict { old: earlier.unwrap_or_else(|| outage::baseline(&samples)), ..verdict });
     }
     let unknown = Verdict { state: VerdictState::TooLittleEvidence, ..verdict };
