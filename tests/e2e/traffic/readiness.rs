@@ -172,12 +172,12 @@ fn early_probes_count_only_if_they_succeed() {
 }
 
 #[test]
-fn early_probes_begin_once_an_exposed_port_accepts_clients() {
+fn early_probes_of_an_image_with_exposed_ports_begin_once_any_port_accepts_clients() {
     let lab = start("init-server", 0);
     lab.drover("m1", "commit --change 'EXPOSE 80' client localhost:5000/exposed").success();
     // The check passes at any time, and notes whether the server has been started by then.
     let health = "--health-interval 1h --health-cmd '[ -e /started ] || touch /too-early'";
-    let program = "localhost:5000/exposed sh -c 'sleep 2; touch /started; exec httpd -f -p 80'";
+    let program = "localhost:5000/exposed sh -c 'sleep 2; touch /started; exec httpd -f -p 8080'";
 
     let service = Service::create(&lab, "m1", "db", &format!("--no-resolve-image --init {health} {program}"));
 

@@ -145,16 +145,17 @@ impl Engine {
         }
     }
 
-    /// Returns `true` if a container exposes ports, and none of them accepts clients yet. The images of PostgreSQL and MySQL
-    /// first run a server without TCP, which passes their usual checks, and which Docker's probes seldom meet.
+    /// Returns `true` if a container exposes ports, and accepts no clients yet. The images of PostgreSQL and MySQL first run
+    /// a server without TCP, which passes their usual checks, and which Docker's probes seldom meet.
+    ///
+    /// Any port counts, since many programs listen on another one than their base image exposes.
     async fn lacks_listener(&self, id: &ContainerId) -> bool {
-        let exposed = self.exposed_tcp_ports(id).unwrap_or_default();
-        if exposed.is_empty() {
+        if self.exposed_tcp_ports(id).unwrap_or_default().is_empty() {
             return false;
         }
         let listening =
             self.network().container_sockets(id).await.and_then(|sockets| sockets.listening_ports());
-        listening.is_ok_and(|listening| !exposed.iter().any(|port| listening.contains(port)))
+        listening.is_ok_and(|listening| listening.is_empty())
     }
 
     /// Runs a probe, and publishes its events.
