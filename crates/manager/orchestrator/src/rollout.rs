@@ -40,7 +40,6 @@ pub(crate) use stuck_drain::is_left_to_update;
 pub use verdict::{enforces_verdict, http_frontends, needs_verdict};
 pub(crate) use verdict::{frontends, has_request_check, is_check_enabled};
 pub use version::has_unfinished_update;
-pub(crate) use version::is_version_unproven;
 
 /// The shortest duration of a rollback for a missing image. The docker client polls every 200 ms, and does not report a
 /// rollback that it first sees as completed after its tasks have converged.

@@ -192,6 +192,32 @@ async fn only_automatic_rollbacks_skip_versions_that_never_worked() {
 }
 
 #[tokio::test]
+async fn version_whose_update_has_not_ended_is_not_the_last_good_one() {
+    let mut cluster = PlannedCluster::with(&["web x4 image=v1"]).await;
+    cluster.update("web x4 image=v2 order=start-first").await;
+    cluster.run(7).await;
+    assert_eq!(cluster.status("web"), "update in progress");
+
+    cluster.update("web x4 image=bad on-failure=rollback").await;
+    cluster.run(60).await;
+
+    assert_eq!(cluster.running("web"), "v1 v1 v1 v1");
+}
+
+#[tokio::test]
+async fn crash_after_the_monitoring_period_does_not_pause_a_rollback() {
+    let mut cluster = PlannedCluster::with(&["web x5 image=late-crash"]).await;
+    cluster.update("web x5 image=v2 order=start-first").await;
+    cluster.run(60).await;
+    assert_eq!(cluster.running("web"), "v2 v2 v2 v2 v2");
+
+    cluster.roll_back("web").await;
+    cluster.run(90).await;
+
+    assert_eq!(cluster.status("web"), "rollback completed");
+}
+
+#[tokio::test]
 async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
     for (first, expected) in [("once", "update completed"), ("v1", "update paused")] {
         let mut cluster = PlannedCluster::with(&[&format!("web restart=failure image={first}")]).await;

@@ -131,14 +131,16 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
 }
 
 /// Returns the new tasks that have crashed, ordered by the time of their end. An exit with 0 counts only within the
-/// monitoring period, or before a target port was opened: workers end that way to free their memory.
+/// monitoring period, or before a target port was opened: workers end that way to free their memory. In a rollback, so does
+/// a crash, since a pause would keep the version that has failed.
 fn failed<'a>(service_plan: &'a ServicePlan<'_, '_>, monitor: Duration) -> Vec<&'a Arc<Task>> {
     let new = progress::tasks_of_update(&service_plan.service, &service_plan.slots).flat_map(|(_, new)| new);
     let ended = new.filter(|task| task.has_ended_unexpectedly());
     let is_failure = |task: &&Arc<Task>| {
         let lacks_target =
             task.expected_ports.as_ref().is_some_and(|ports| task.awaited_ports().intersects(&ports.targets));
-        task.has_failed() || lacks_target || task.final_uptime() <= monitor
+        let has_crashed = task.has_failed() && service_plan.service.is_updating();
+        has_crashed || lacks_target || task.final_uptime() <= monitor
     };
     let mut failed: Vec<_> = ended.filter(is_failure).collect();
     failed.sort_by_key(|task| (task.status.at, task.id));

@@ -1,20 +1,7 @@
 //! Whether the version in effect has been rolled out.
 
-use model::{Service, Task, TaskState, Timestamp, UpdateState};
+use model::{Service, Task, TaskState, UpdateState};
 use store::View;
-
-use super::{config_of, progress};
-
-/// Returns `true` if the version in effect must not become the target of automatic rollbacks.
-pub(crate) fn is_version_unproven(view: &View, service: &Service, now: Timestamp) -> bool {
-    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
-    let has_worked = || {
-        let monitor = progress::monitor(&config_of(service));
-        view.tasks_of_service(service.id)
-            .any(|task| progress::has_passed_monitor(task, service, monitor, now))
-    };
-    has_unfinished_update(view, service) && (is_paused || !has_worked())
-}
 
 /// Returns `true` if an update is running, paused, or about to be started.
 ///
