@@ -43,7 +43,7 @@ pub(super) fn awaits_successors(view: &View, release: &Release, now: Timestamp) 
     match of_revisions(view, release, now) {
         Some((ReleaseState::Succeeded, _)) => replacement::has_draining_client(view, release),
         Some(_) => true,
-        None => !replacement::needs_room(view, release, now),
+        None => !replacement::needs_room(view, release, &replacement::replaced_services(view, release), now),
     }
 }
 

@@ -196,10 +196,7 @@ impl Transaction {
             Some((state, failure)) => outcome::end(release, state, failure),
             None => {}
         }
-        if release.state == ReleaseState::Succeeded {
-            self.scale_down(release)?;
-        }
-        Ok(())
+        self.scale_down_if_due(release)
     }
 
     fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Error> {
@@ -229,8 +226,13 @@ impl Transaction {
         let revisions =
             own_revisions(&self.view, release).into_iter().filter_map(|id| self.view.revision(id));
         let unsuccessful = revisions.filter(|it| it.state != RevisionState::Succeeded);
-        let failed = release.number.or(unsuccessful.map(|it| it.stack_number).max())?;
-        if release.failure_action == ReleaseFailureAction::Pause {
+        let latest_unsuccessful = unsuccessful.map(|it| it.stack_number).max();
+        let failed = release.number.or(latest_unsuccessful)?;
+        // If only the earlier failure of an unchanged service remains, a rollback would undo nothing but good changes.
+        let culprit = release.failure.as_ref().map(|failure| &failure.service);
+        let is_earlier_failure = latest_unsuccessful.is_none()
+            && release.services.iter().any(|it| it.action == StepAction::Keep && Some(&it.name) == culprit);
+        if release.failure_action == ReleaseFailureAction::Pause || is_earlier_failure {
             return None;
         }
         let mut rollback = Rollback::automatic(&self.view, &release.stack, failed, self.now)?;

@@ -62,9 +62,9 @@ pub(super) fn has_only_final_removals(release: &Release) -> bool {
     release.final_removals().len() == release.steps.len()
 }
 
-/// Returns `true` if a service of a release has its image but no place for any task, and gets one through the final
-/// removals. With a place for one task, the new version has to succeed first.
-pub(super) fn needs_room(view: &View, release: &Release, now: Timestamp) -> bool {
+/// Returns `true` if a service of a release has its image but no place for any task, and would get one from the replicas of
+/// the `others`. With a place for one task, the new version has to succeed first.
+pub(super) fn needs_room(view: &View, release: &Release, others: &[&Arc<Service>], now: Timestamp) -> bool {
     let written = release.services.iter().filter(|result| result.action.writes_spec());
     written.filter_map(|result| view.service(result.revision.service)).any(|service| {
         let live = view.tasks_of_service(service.id).filter(|task| task.is_live());
@@ -73,8 +73,9 @@ pub(super) fn needs_room(view: &View, release: &Release, now: Timestamp) -> bool
         if !has_no_place || orchestrator::awaited_image(view, service).is_some() {
             return false;
         }
-        let replaced = replaced_services(view, release).flat_map(|old| view.tasks_of_service(old.id));
-        let old: Vec<_> = replaced.filter(|old| old.is_ready()).collect();
+        let others = others.iter().filter(|other| other.id != service.id);
+        let old: Vec<_> =
+            others.flat_map(|other| view.tasks_of_service(other.id)).filter(|old| old.is_ready()).collect();
         scheduler::irreplaceable_tasks(view, service.template_id(), &old, now).len() < old.len()
     })
 }
@@ -90,6 +91,10 @@ pub(super) fn has_draining_client(view: &View, release: &Release) -> bool {
     })
 }
 
-fn replaced_services<'a>(view: &'a View, release: &'a Release) -> impl Iterator<Item = &'a Arc<Service>> {
-    release.final_removals().iter().filter_map(|removal| step::current(view, &release.stack, removal))
+pub(super) fn replaced_services<'a>(view: &'a View, release: &'a Release) -> Vec<&'a Arc<Service>> {
+    release
+        .final_removals()
+        .iter()
+        .filter_map(|removal| step::current(view, &release.stack, removal))
+        .collect()
 }

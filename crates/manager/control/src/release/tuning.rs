@@ -1,11 +1,13 @@
 //! The tuning in releases: what applies at once, and the numbers of replicas that apply after their success.
 
-use model::{Release, ReleaseStep, ServiceId, TuningChange};
+use std::sync::Arc;
+
+use model::{Release, ReleaseState, ReleaseStep, Service, ServiceId, TuningChange};
 use orchestrator::revision::{self, Author, Event};
 use store::{Change, View};
 
 use super::transaction::Transaction;
-use super::{adjusted_releases, queue, step};
+use super::{adjusted_releases, queue, replacement, step};
 use crate::Error;
 
 impl Transaction {
@@ -39,16 +41,22 @@ impl Transaction {
         Ok(())
     }
 
-    /// Applies the lower numbers of replicas that have waited for the success of a release.
-    pub(super) fn scale_down(&mut self, release: &Release) -> Result<(), Error> {
-        let mut changes = Vec::new();
-        for service in self.view.services_of_stack(&release.stack) {
-            if service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release == Some(release.id))
-            {
-                let scaled = revision::transition(&self.view, service, Event::ScaleDown, self.now);
-                changes.push(Change::Put(scaled.into()));
-            }
+    /// Applies the lower numbers of replicas that a release has deferred, once it has succeeded or needs their room for that.
+    pub(super) fn scale_down_if_due(&mut self, release: &Release) -> Result<(), Error> {
+        let (view, now) = (&self.view, self.now);
+        let is_deferred = |service: &&Arc<Service>| {
+            service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release == Some(release.id))
+        };
+        let services: Vec<_> = view.services_of_stack(&release.stack).filter(is_deferred).collect();
+        let is_due = !services.is_empty()
+            && (release.state == ReleaseState::Succeeded
+                || !release.state.has_ended() && replacement::needs_room(view, release, &services, now));
+        if !is_due {
+            return Ok(());
         }
+        let scaled =
+            services.iter().map(|service| revision::transition(view, service, Event::ScaleDown, now));
+        let changes = scaled.map(|service| Change::Put(service.into())).collect();
         self.apply(changes)
     }
 }

@@ -143,6 +143,20 @@ async fn version_that_has_room_only_for_the_deployed_count_succeeds() {
 }
 
 #[tokio::test]
+async fn count_is_lowered_early_only_for_a_service_that_needs_the_room() {
+    for (constraint, expected) in [("", 1), ("where=node.hostname==typo", 3)] {
+        let mut cluster = scaled_to_three().await;
+
+        let services = format!("web MIGRATED image=v2 | migrate job image=fits-never {constraint}");
+        release(&cluster, &services).await;
+        cluster.run(5).await;
+
+        let requested = cluster.manager.service("web").requested_spec().replicas();
+        assert_eq!((replicas(&cluster), requested), (expected, Some(expected)), "{constraint}");
+    }
+}
+
+#[tokio::test]
 async fn second_release_supersedes_a_deferring_one_only_with_a_change() {
     for (api, first_outcome) in [("v1", Succeeded), ("v2", model::ReleaseState::Superseded)] {
         let mut cluster = scaled_to_three().await;

@@ -90,6 +90,18 @@ async fn past_crash_of_an_unchanged_service_fails_no_hotfix() {
 }
 
 #[tokio::test]
+async fn paused_update_of_an_unchanged_service_rolls_back_no_hotfix() {
+    let mut cluster = deployed("web image=v1 | worker x2 image=v1").await;
+    release(&cluster, "web image=v2 | worker x2 image=bad").await;
+    cluster.run(20).await;
+
+    let hotfix = guarded_release(&cluster, "web image=v3 | worker x2 image=bad").await;
+    cluster.run(40).await;
+
+    assert_eq!((states(&cluster, [hotfix]), cluster.running("web").as_str()), ([Failed], "v3"));
+}
+
+#[tokio::test]
 async fn automatic_rollback_restores_what_has_served_just_before() {
     let mut cluster = deployed("web image=v1 | worker image=v1").await;
     release(&cluster, "web image=v2 | worker image=late-crash monitor=20s").await;

@@ -45,6 +45,9 @@ impl Transition<'_> {
             && next.spec.autoscale_bounds().is_none()
         {
             next.spec.mode = Mode::Replicated { replicas };
+            if let Some(pending) = next.revisions.pending_mut() {
+                Arc::make_mut(&mut pending.spec).mode = Mode::Replicated { replicas };
+            }
             next.spec_based_on = next.meta.version;
             next.tuning.is_scaled_manually = false;
         }
