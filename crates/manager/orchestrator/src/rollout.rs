@@ -80,6 +80,11 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         service_plan.wake_at(time);
     }
     let next_slots = progress.next_slots(config.parallelism);
+    if next_slots.len() == progress.dirty.len()
+        && verdict::await_before_last_batch(service_plan, &config, &progress)
+    {
+        return;
+    }
     let awaiting_placement = placement::tasks_awaiting_placement(service_plan, &next_slots);
     for key in next_slots {
         advance_slot(service_plan, key, config.order, &awaiting_placement);
@@ -194,10 +199,13 @@ pub(crate) fn keeps_old_version(service: &Service) -> bool {
 }
 
 /// Restarts the old version in the slots of a paused update whose only task has not begun to listen. The old task has
-/// stopped early there: for a lock, or to make room. It also does if only a rejected version is left.
+/// stopped there: by the order, for a lock, or to make room. It also does if only a rejected version is left.
 fn restore_old_version(service_plan: &mut ServicePlan<'_, '_>) {
     let ServicePlan { service, slots, env, .. } = &*service_plan;
-    if !keeps_old_version(service) || service.revisions.previous.is_none() {
+    let is_paused = service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused);
+    let has_old_version =
+        keeps_old_version(service) || is_paused && service_plan.protected_version().is_some();
+    if !has_old_version || service.revisions.previous.is_none() {
         return;
     }
     let is_only_rejected = service.is_version_rejected(service.spec_version)

@@ -56,15 +56,15 @@ pub(crate) fn judge(
     Some(if has_never_worked { VerdictState::Worse } else { VerdictState::TooLittleEvidence })
 }
 
-/// Returns the time in which the next visitor is expected: one and a half of the usual intervals, unless visits are rare or
-/// have ended.
+/// Returns the time after the start by which the next visitor is expected: one and a half of the usual intervals, unless visits
+/// are rare or have ended. A visitor who has reached the old version instead restarts that wait.
 fn first_request_timeout(before: &[Sample], start: Timestamp) -> Duration {
     let [.., first, _, _, latest] = before else { return Duration::ZERO };
     let three_intervals = latest.at.duration_since(first.at);
     if three_intervals.max(start.duration_since(latest.at)) > EVIDENCE_TIMEOUT {
         return Duration::ZERO;
     }
-    three_intervals / 2
+    (latest.at.duration_since(start) + three_intervals / 2).min(EVIDENCE_TIMEOUT)
 }
 
 /// Returns `true` if at most one in eight of several requests has failed.
@@ -96,6 +96,8 @@ mod tests {
         let regular = [-50, -35, -20, -5];
         for (case, successes, errors, uptime, expected) in [
             ("a visitor is due", regular, &[][..], 5, None),
+            ("the old version has got all", [-1, 1, 3, 5], &[], 6, None),
+            ("it keeps getting all", [55, 57, 59, 61], &[], 61, Some(TooLittleEvidence)),
             ("nobody has come", regular, &[], 23, Some(TooLittleEvidence)),
             ("visits are rare", [-900, -600, -300, -5], &[], 5, Some(TooLittleEvidence)),
             ("visits have ended", [-950, -935, -920, -905], &[], 5, Some(TooLittleEvidence)),

@@ -48,6 +48,32 @@ async fn version_that_does_not_listen_fails_although_the_only_replica_has_stoppe
 }
 
 #[tokio::test]
+async fn last_good_version_returns_to_a_checked_service_whose_update_has_paused() {
+    for (is_checked, image, expected) in [(true, "bad", "v1"), (true, "deaf", "v1"), (false, "deaf", "")] {
+        let web = format!("web publish=80:80 drover.update.check_requests={is_checked}");
+        let mut cluster = PlannedCluster::with(&[&format!("{web} image=v1")]).await;
+
+        cluster.update(&format!("{web} image={image}")).await;
+        cluster.run(310).await;
+
+        assert_eq!(cluster.running("web"), expected, "{image}");
+        assert!(cluster.status("web").starts_with("update paused"));
+    }
+}
+
+#[tokio::test]
+async fn scaling_to_one_replica_does_not_stop_it_for_a_version_that_does_not_listen() {
+    let mut cluster = PlannedCluster::with(&["web x2 image=v1 publish=80:80"]).await;
+    cluster.update("web x2 image=deaf publish=80:80").await;
+    cluster.run(20).await;
+
+    cluster.update("web x1 image=deaf publish=80:80").await;
+    cluster.run(20).await;
+
+    assert_eq!(cluster.running("web"), "v1");
+}
+
+#[tokio::test]
 async fn checked_service_behind_a_frontend_has_to_listen() {
     for (is_checked, expected) in [(true, "undeclared-port"), (false, "deaf-healthy")] {
         let web = format!("web on-failure=rollback drover.update.check_requests={is_checked}");

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use model::{
     FailureAction, RestartCondition, Service, ServiceSpec, Task, TaskState, TaskTemplate, Timestamp,
-    UpdateState, UpdateStatus,
+    UpdateConfig, UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
-use super::{config_of, image, placement, set_completed, set_status, start};
+use super::{config_of, image, is_singleton, is_unproven, placement, set_completed, set_status, start};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
-use crate::{AutomaticRollback, restart};
+use crate::{AutomaticRollback, readiness, restart};
 
 /// Applies the failure action of an update whose tasks or requests have failed, or whose image no node can get.
 pub(crate) fn check_failures(service_plan: &mut ServicePlan<'_, '_>) {
@@ -85,6 +85,7 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let mut failed = failed(service_plan, progress::monitor(&config));
     failed.retain(|task| !is_expected_end(service_plan, task));
     failed.extend(overdue(&service_plan.service, &service_plan.slots, service_plan.env.now));
+    failed.extend(overtaken_by_scaling(service_plan, &config));
     failed.extend(placement::successors_of_lost_replicas(service_plan));
     let Some(last) = failed.last() else { return };
     let progress = UpdateProgress::of(service_plan, config.delay);
@@ -170,6 +171,27 @@ fn overdue<'a>(
         let task = *new.first()?;
         (progress::deadline(service, slot, task, now)? <= now).then_some(task)
     })
+}
+
+/// Returns the new tasks that have not listened within the monitoring period, if scaling is about to remove them and leave one
+/// replica. The update would stop that replica for another attempt.
+fn overtaken_by_scaling<'a>(
+    service_plan: &'a ServicePlan<'_, '_>,
+    config: &UpdateConfig,
+) -> Vec<&'a Arc<Task>> {
+    let ServicePlan { service, slots, env, .. } = service_plan;
+    let used_slots = slots.iter().filter(|(_, slot)| slot.desired_tasks().next().is_some());
+    if !is_singleton(service) || used_slots.count() < 2 || !is_unproven(service_plan, config) {
+        return Vec::new();
+    }
+    let newest =
+        progress::tasks_of_update(service, slots).filter_map(|(slot, new)| Some((slot, *new.first()?)));
+    let late = newest.filter(|(slot, task)| {
+        task.is_live()
+            && readiness::lacks_target_port(&service.spec, slot, task)
+            && progress::running_since(task).plus(progress::monitor(config)) <= env.now
+    });
+    late.map(|(_, task)| task).collect()
 }
 
 fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {

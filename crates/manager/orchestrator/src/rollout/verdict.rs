@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{FailureAction, FormatVersion, Service, Timestamp, UpdateConfig, Verdict, VerdictState};
+use model::{
+    FailureAction, FormatVersion, Service, Task, Timestamp, UpdateConfig, UpdateOrder, Verdict, VerdictState,
+};
 use store::View;
 
 use super::progress::{UpdateProgress, has_overlap, running_since};
 use super::{config_of, monitor};
 use crate::service_plan::ServicePlan;
+use crate::slots::Slot;
 
 /// The longest time for which an update waits for a restarted replica of the protected version to become ready.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
@@ -102,12 +105,8 @@ pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &U
     });
     let Some(end) = ends.max().filter(|end| *end > service_plan.env.now) else { return false };
     service_plan.wake_at(end);
-    if let Some(due) =
-        service_plan.service.current_verdict().copied().filter(|it| it.state == VerdictState::Due)
-    {
-        let verdict = Verdict { state: VerdictState::Collecting, ..due };
-        Arc::make_mut(&mut service_plan.service).request_check.record(verdict);
-        service_plan.draft.put(Arc::clone(&service_plan.service));
+    if service_plan.service.current_verdict().is_some_and(|it| it.state == VerdictState::Due) {
+        set_state(service_plan, VerdictState::Collecting);
     }
     true
 }
@@ -125,8 +124,41 @@ pub(super) fn request_before_last_stop(service_plan: &mut ServicePlan<'_, '_>, c
     }
 }
 
-/// Returns `true` while an update that has replaced all tasks lacks its verdict, and makes that due after the
-/// monitoring period of the last task.
+/// Returns `true` while the last old tasks of a stop-first update have to serve, since the new ones beside them lack a verdict.
+pub(super) fn await_before_last_batch(
+    service_plan: &mut ServicePlan<'_, '_>,
+    config: &UpdateConfig,
+    progress: &UpdateProgress,
+) -> bool {
+    let ServicePlan { service, slots, .. } = &*service_plan;
+    let targets = service.spec.target_ports();
+    // After a change of the port, clients no longer reach an old task.
+    let serves = |task: &Arc<Task>| {
+        let listeners = task.status.listeners.as_ref().filter(|_| !targets.is_empty());
+        task.is_ready() && listeners.is_none_or(|listeners| listeners.open.intersects(&targets))
+    };
+    let is_needed = config.order == UpdateOrder::StopFirst
+        && progress.last_outcome.is_some()
+        && enforces_verdict(service_plan.view(), service)
+        && progress.dirty.iter().filter_map(|key| slots.get(*key)).flat_map(Slot::desired_tasks).any(serves);
+    if !is_needed {
+        return false;
+    }
+    if await_result(service_plan, config, progress.last_outcome) {
+        return true;
+    }
+    // The old tasks may have hidden an outage, as behind a frontend that keeps its connections. The end is judged again.
+    set_state(service_plan, VerdictState::Collecting);
+    false
+}
+
+fn set_state(service_plan: &mut ServicePlan<'_, '_>, state: VerdictState) {
+    let Some(verdict) = service_plan.service.current_verdict().copied() else { return };
+    Arc::make_mut(&mut service_plan.service).request_check.record(Verdict { state, ..verdict });
+    service_plan.draft.put(Arc::clone(&service_plan.service));
+}
+
+/// Returns `true` while an update lacks its verdict, and makes that due after the monitoring period of the last new task.
 pub(super) fn await_result(
     service_plan: &mut ServicePlan<'_, '_>,
     config: &UpdateConfig,
@@ -145,11 +177,7 @@ pub(super) fn await_result(
     let end = start.map(|start| start.plus(monitor(config)));
     match end.filter(|end| *end > service_plan.env.now && config.failure_action != FailureAction::Continue) {
         Some(end) => service_plan.wake_at(end),
-        None => {
-            let due = Verdict { state: VerdictState::Due, ..verdict };
-            Arc::make_mut(&mut service_plan.service).request_check.record(due);
-            service_plan.draft.put(Arc::clone(&service_plan.service));
-        }
+        None => set_state(service_plan, VerdictState::Due),
     }
     true
 }

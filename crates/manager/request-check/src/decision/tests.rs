@@ -176,6 +176,25 @@ fn last_old_task_stays_until_the_verdict_and_after_a_rejection() {
 }
 
 #[test]
+fn last_old_replica_of_a_stop_first_update_stays_until_the_verdict() {
+    for (requests, errors, states, stays) in [
+        (3, 3, (Some(Due), Updating), true),
+        (9, 9, (Some(Worse), Paused), true),
+        (30, 0, (Some(Collecting), Updating), false),
+    ] {
+        let cluster =
+            &mut cluster(&format!("{CHECKED} x2"), &format!("{REPLACED}, 2→a running 99s made=100s v1"));
+        let reports = reports(cluster, requests, errors);
+
+        assert_eq!(
+            (settle(cluster, &reports), has_old_task(cluster)),
+            (states, stays),
+            "{errors} of {requests}"
+        );
+    }
+}
+
+#[test]
 fn resumed_update_monitors_a_rejected_task_again() {
     let cluster = &mut cluster(CHECKED, OVERLAPPING);
     let reports = reports(cluster, 9, 9);
