@@ -1,7 +1,7 @@
 # What a preview changes in compose.yaml.
 services:
   web:
-    routes: !override
+    x-drover-routes: !override
       - {url: "https://${STACK:?}.${PREVIEW_DOMAIN:?}", port: 8000}
     deploy:
       replicas: 1
@@ -9,7 +9,7 @@ services:
   db:
     volumes: !override [/var/lib/postgresql/data]
     deploy:
-      anonymous_volumes: disposable       # a named volume would outlast the stack
+      x-drover-anonymous_volumes: disposable       # a named volume would outlast the stack
       placement: !reset null
 
   dump: !reset null

@@ -6,7 +6,7 @@ services:
     build: .
     init: true                    # passes the stop signal on to Python
     secrets: [db-password]
-    routes:
+    x-drover-routes:
       - {url: "http://notes.localhost", port: 8000}
     depends_on:
       migrate: {condition: service_completed_successfully}
@@ -16,7 +16,7 @@ services:
       start_interval: 1s
     deploy:
       replicas: 3
-      update_config: {order: start-first, monitor: 2s, check_requests: true}
+      update_config: {order: start-first, monitor: 2s, x-drover-check_requests: true}
 
   migrate:                        # a job, because web waits for its completion
     build: .
@@ -54,9 +54,9 @@ services:
     secrets: [db-password]
     volumes: ["dumps:/dumps"]
     deploy:
-      schedule: "0 3 * * *"
-      schedule_timezone: Europe/Berlin
-      schedule_timeout: 1h
+      x-drover-schedule: "0 3 * * *"
+      x-drover-schedule_timezone: Europe/Berlin
+      x-drover-schedule_timeout: 1h
 
 volumes:
   data:

@@ -8,7 +8,7 @@ services:
     depends_on: [api]
     deploy:
       replicas: 2
-      max_concurrency: 1               # further requests wait in the proxy
+      x-drover-max_concurrency: 1               # further requests wait in the proxy
 
   api:                                 # reachable only within the stack, as http://api:8080
     image: drover/whoami

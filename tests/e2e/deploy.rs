@@ -2,7 +2,7 @@
 
 mod exposure;
 mod failed_deployments;
-mod pipelines;
+pub mod pipelines;
 mod project_files;
 mod release_queue;
 mod release_series;

@@ -1,6 +1,11 @@
-//! `docker compose` with services that are built.
+//! `docker compose` with services that are built, and with the examples of the manual.
 
-use super::project::Project;
+use std::fs;
+use std::process::Command;
+
+use super::project::{Project, find_program};
+use crate::deploy::pipelines::compose_examples::{complete, examples};
+use crate::support::{CommandOutput, tests_dir};
 
 const SERVICES: &str = "\
 services:
@@ -44,4 +49,31 @@ fn services_are_built_started_and_rebuilt_after_a_change() {
     project.wait_until("grep 'Watch enabled' ../log");
     project.write("word", "new");
     project.wait_until("docker exec app-watched-1 grep new word");
+}
+
+#[test]
+fn compose_accepts_every_example() {
+    let (root, project) = (tests_dir().join(".."), tempfile::tempdir().unwrap());
+    let read = |name: &str| fs::read_to_string(root.join("examples").join(name)).unwrap();
+    let of_manual = examples(&root.join("docs")).into_iter().map(|example| complete(&example));
+    let files = ["notes/compose.yaml", "shop/compose.yaml", "ci/compose.preview.yaml"].map(read);
+    let mut failures = Vec::new();
+
+    for file in of_manual.chain(files) {
+        fs::write(project.path().join("compose.yaml"), &file).unwrap();
+        let mut compose = Command::new(find_program("docker-compose"));
+        compose.current_dir(project.path()).args([
+            "-p",
+            "example",
+            "config",
+            "--quiet",
+            "--no-consistency",
+            "--no-env-resolution",
+        ]);
+        let variables = file.split("${").skip(1).filter_map(|rest| rest.split([':', '}', '?']).next());
+        let output = CommandOutput::run(compose.envs(variables.map(|name| (name, "1"))));
+        failures.extend((!output.is_success()).then(|| format!("{file}{}", output.stderr)));
+    }
+
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }

@@ -1,6 +1,6 @@
 //! `docs/deploy/ci.md`: runs the `sh` blocks of the page and the workflows of `examples/ci`, with the tutorial's application.
 
-mod compose_examples;
+pub mod compose_examples;
 mod release_server;
 mod runner;
 

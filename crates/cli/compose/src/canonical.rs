@@ -17,7 +17,20 @@ impl Project {
     pub fn to_yaml(&self) -> String {
         let escaping =
             if self.request.keeps_variables { DollarEscaping::Unescaped } else { DollarEscaping::Escaped };
-        yaml::write(&canonical(&self.node), escaping)
+        let mut node = canonical(&self.node);
+        self.restore_prefixes(&mut node);
+        yaml::write(&node, escaping)
+    }
+
+    /// Gives extensions the form in which they are written, so that Docker reads the result if it reads the files.
+    fn restore_prefixes(&self, node: &mut Node) {
+        let Value::Map(map) = &mut node.value else { return };
+        for (name, mut entry) in std::mem::take(map) {
+            self.restore_prefixes(&mut entry.node);
+            let written =
+                self.prefixed_keys.get(&entry.at).filter(|it| it.replace('-', "_").ends_with(&name));
+            map.insert(written.cloned().unwrap_or(name), entry);
+        }
     }
 }
 

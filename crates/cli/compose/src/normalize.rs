@@ -5,7 +5,7 @@ use flags::shell_words;
 use crate::base_directory::BaseDirectory;
 use crate::location::{Diagnostics, Problem};
 use crate::schema::route::ROUTE;
-use crate::schema::{Table, ValueSyntax};
+use crate::schema::{FILE, Table, ValueSyntax};
 use crate::yaml::{Entry, Map, Node, Tag, Text, Value};
 
 /// Converts a value to the one syntax in which it is merged and converted. An invalid value is recorded as an error,
@@ -216,20 +216,28 @@ fn normalize_fields(
     let Value::Map(map) = node.value else { return node };
     let mut known_fields = Map::new();
     for (name, Entry { at, node }) in map {
-        if name.starts_with("x-") && table.find(&name).is_none() {
+        let Some(key) = table.find(&name) else {
+            if !name.starts_with("x-") {
+                diagnostics.errors.push(at.problem(unknown(&name, table)));
+            } else if let Some(text) = misplaced(&name, table) {
+                diagnostics.warn(at.problem(text));
+            }
             continue;
-        }
-        match table.find(&name) {
-            Some(_) if node.value == Value::Null && node.tag != Tag::Reset && needs_value(&name, table) => {
-                diagnostics
-                    .errors
-                    .push(at.problem(format!("`{name}` has no value: give it one, or remove the key")));
+        };
+        if node.value == Value::Null && node.tag != Tag::Reset && needs_value(key.name, table) {
+            diagnostics
+                .errors
+                .push(at.problem(format!("`{name}` has no value: give it one, or remove the key")));
+        } else if known_fields.contains_key(key.name) {
+            diagnostics
+                .errors
+                .push(at.problem(format!("`{}` is set in two forms: remove one of them", key.name)));
+        } else {
+            let node = normalize(node, key.syntax, base_dir, diagnostics);
+            if name != key.name {
+                diagnostics.prefixed_keys.insert(at.clone(), name);
             }
-            Some(key) => {
-                let node = normalize(node, key.syntax, base_dir, diagnostics);
-                known_fields.insert(name, Entry { at, node });
-            }
-            None => diagnostics.errors.push(at.problem(unknown(&name, table))),
+            known_fields.insert(key.name.to_owned(), Entry { at, node });
         }
     }
     Node { value: Value::Map(known_fields), ..node }
@@ -249,6 +257,20 @@ fn needs_value(name: &str, table: &Table) -> bool {
         "use",
     ];
     matches!(name, "schedule" | "host_ip") || std::ptr::eq(table, &ROUTE) && OF_ROUTES.contains(&name)
+}
+
+/// Returns a warning for an extension that Drover reads elsewhere. At the top of a file, such keys hold anchors.
+fn misplaced(name: &str, table: &Table) -> Option<String> {
+    let describe = |path: Vec<&str>| {
+        if path.is_empty() {
+            "at the top of the file".to_owned()
+        } else {
+            format!("below `{}`", path.join("."))
+        }
+    };
+    let places: Vec<String> = FILE.places_of(name).into_iter().map(describe).collect();
+    let is_misplaced = !places.is_empty() && !std::ptr::eq(table, &FILE);
+    is_misplaced.then(|| format!("`{name}` has no effect here: it belongs {}", places.join(" or ")))
 }
 
 fn unknown(name: &str, table: &Table) -> String {

@@ -41,6 +41,7 @@ pub struct Project {
     pub(crate) sources: ProjectSources,
     warnings: Vec<Problem>,
     pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
+    pub(crate) prefixed_keys: BTreeMap<Location, String>,
 }
 
 impl Project {
@@ -81,6 +82,7 @@ impl Project {
             sources,
             warnings: diagnostics.warnings,
             interpreted_variables: diagnostics.interpreted_variables,
+            prefixed_keys: diagnostics.prefixed_keys,
         })
     }
 

@@ -31,7 +31,12 @@ pub struct Key {
     /// An example of a value, in YAML; empty if nested keys have examples.
     pub sample: &'static str,
     pub(crate) syntax: ValueSyntax,
+    /// Set for a key that only Drover has. It can also be written after [`EXTENSION_PREFIX`], which Compose ignores.
+    pub is_extension: bool,
 }
+
+/// The prefix with which Compose accepts the keys of Drover.
+pub(crate) const EXTENSION_PREFIX: &str = "x-drover-";
 
 /// The syntax of a value, and how values of several files are merged.
 #[derive(Clone, Copy)]
@@ -149,15 +154,36 @@ const fn supported(
     sample: &'static str,
     description: &'static str,
 ) -> Key {
-    Key { name, support: KeySupport::Supported(description), sample, syntax }
+    Key { name, support: KeySupport::Supported(description), sample, syntax, is_extension: false }
+}
+
+const fn extension(
+    name: &'static str,
+    syntax: ValueSyntax,
+    sample: &'static str,
+    description: &'static str,
+) -> Key {
+    Key { is_extension: true, ..supported(name, syntax, sample, description) }
 }
 
 const fn ignored(name: &'static str, reason: &'static str) -> Key {
-    Key { name, support: KeySupport::Ignored(reason), sample: "", syntax: ValueSyntax::Any }
+    Key {
+        name,
+        support: KeySupport::Ignored(reason),
+        sample: "",
+        syntax: ValueSyntax::Any,
+        is_extension: false,
+    }
 }
 
 const fn unsupported(name: &'static str, reason: &'static str) -> Key {
-    Key { name, support: KeySupport::Unsupported(reason), sample: "", syntax: ValueSyntax::Any }
+    Key {
+        name,
+        support: KeySupport::Unsupported(reason),
+        sample: "",
+        syntax: ValueSyntax::Any,
+        is_extension: false,
+    }
 }
 
 /// Returns a table without a short syntax.
@@ -166,9 +192,24 @@ const fn table(keys: &'static [Key]) -> Table {
 }
 
 impl Table {
-    /// Returns the key with this name.
+    /// Returns the key with this name. After the prefix of an extension, `-` may stand for `_`.
     pub(crate) fn find(&self, name: &str) -> Option<&'static Key> {
-        self.keys.iter().find(|key| key.name == name)
+        let extension = name.strip_prefix(EXTENSION_PREFIX).map(|name| name.replace('-', "_"));
+        self.keys
+            .iter()
+            .find(|key| key.name == name || key.is_extension && extension.as_deref() == Some(key.name))
+    }
+
+    /// Returns the paths, below this table, of the mappings that have a key.
+    pub(crate) fn places_of(&self, name: &str) -> Vec<Vec<&'static str>> {
+        let mut places = Vec::from_iter(self.find(name).map(|_| Vec::new()));
+        for key in self.keys {
+            let has_names = matches!(key.syntax, ValueSyntax::NamedMappings(_));
+            for inner in key.syntax.table().map(|table| table.places_of(name)).unwrap_or_default() {
+                places.push([key.name].into_iter().chain(has_names.then_some("NAME")).chain(inner).collect());
+            }
+        }
+        places
     }
 }
 
@@ -219,7 +260,8 @@ fn write_section(
             KeySupport::Unsupported(reason) => ("rejected", reason),
         };
         let sample = if key.sample.is_empty() { String::new() } else { format!("`{}`", key.sample) };
-        out.push_str(&format!("| `{}` | {sample} | {status} | {description} |\n", key.name));
+        let name = format!("{}{}", if key.is_extension { EXTENSION_PREFIX } else { "" }, key.name);
+        out.push_str(&format!("| `{name}` | {sample} | {status} | {description} |\n"));
         let Some(inner) = key.syntax.table() else { continue };
         let prefix = if path == "The file" { String::new() } else { format!("{path}.").replace('`', "") };
         let suffix = match key.syntax {
@@ -227,7 +269,7 @@ fn write_section(
             ValueSyntax::MappingList(_) => "[]",
             _ => "",
         };
-        nested.push((format!("`{prefix}{}{suffix}`", key.name), inner));
+        nested.push((format!("`{prefix}{name}{suffix}`"), inner));
     }
     for (path, inner) in nested {
         match sections.get(&std::ptr::from_ref(inner)) {

@@ -144,7 +144,7 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
     // Labels are exported without regard to their names.
     let is_label = |key| {
         label::CATALOGUE.iter().any(|it| it.compose_key.and_then(|path| path.rsplit('.').next()) == Some(key))
-            || ["backup", "x-drover-backup", "service"].contains(&key)
+            || ["backup", "service"].contains(&key)
     };
     let documentation = compose::documentation();
 
@@ -152,7 +152,8 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
         !of_the_client.iter().any(|key| table.lines().next().unwrap_or_default().contains(key))
     });
     let rows = tables.flat_map(str::lines).filter(|row| row.contains("| supported |"));
-    let keys: Vec<&str> = rows.map(|row| row.split('`').nth(1).unwrap()).collect();
+    let keys: Vec<&str> =
+        rows.map(|row| row.split('`').nth(1).unwrap().trim_start_matches("x-drover-")).collect();
 
     assert!(keys.len() > 150, "{keys:?}");
     for key in keys {

@@ -13,7 +13,7 @@ const REFUSED: [(&str, &str); 2] =
 const SERVICE: &str = "services:\n  web:\n    image: drover/whoami\n";
 
 /// Submits each example as a stack of its own, and removes it without waiting for its tasks to start.
-pub fn deploy_all(lab: &Lab, runner: Runner<'_>) {
+pub(super) fn deploy_all(lab: &Lab, runner: Runner<'_>) {
     let flags = format!("--role deploy --stack '{STACK_PREFIX}*' --bundle");
     lab.workstation("m1", runner.home, &format!("drover user create examples {flags} >examples.txt"))
         .success();
@@ -47,7 +47,7 @@ pub fn deploy_all(lab: &Lab, runner: Runner<'_>) {
 }
 
 /// Returns the examples of a page or directory, except for workflows and the tutorial's file, which the caller runs.
-fn examples(path: &Path) -> Vec<String> {
+pub fn examples(path: &Path) -> Vec<String> {
     if path.is_dir() {
         return fs::read_dir(path).unwrap().flat_map(|entry| examples(&entry.unwrap().path())).collect();
     }
@@ -63,11 +63,11 @@ fn examples(path: &Path) -> Vec<String> {
 }
 
 /// Completes a fragment to a compose file, with an image that needs no registry.
-fn complete(example: &str) -> String {
+pub fn complete(example: &str) -> String {
     let file = match example.lines().next().unwrap_or_default() {
         "services:" => example.to_owned(),
         "deploy:" => format!(
-            "{SERVICE}    routes: [https://shop.example.com]\n    {}",
+            "{SERVICE}    x-drover-routes: [https://shop.example.com]\n    {}",
             example.replace('\n', "\n    ")
         ),
         "networks:" => format!("{SERVICE}    networks:\n    {}\n{example}", example.lines().nth(1).unwrap()),

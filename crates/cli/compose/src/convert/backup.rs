@@ -16,13 +16,7 @@ pub(super) fn add_labels(
     let volumes = std::collections::BTreeSet::from_iter(mounts(service).map(|item| item.text_of("source")));
     for volume in volumes {
         let Some(definition) = namespace.find("volumes", &volume) else { continue };
-        let policy = match (definition.get("backup"), definition.get("x-drover-backup")) {
-            (Some(_), Some(second)) => {
-                return Err(second.problem("`backup` sets this too: remove one of them"));
-            }
-            (Some(policy), None) | (None, Some(policy)) => policy,
-            (None, None) => continue,
-        };
+        let Some(policy) = definition.get("backup") else { continue };
         for label in label::BACKUP_OPTIONS {
             let Some(value) = policy.get(label.option()) else { continue };
             let is_command = [&label::BACKUP_COMMAND, &label::BACKUP_RESTORE_COMMAND].contains(&label);

@@ -1,6 +1,6 @@
 //! The keys of `deploy`.
 
-use super::{Key, Table, ValueSyntax, ignored, short_syntax, supported, table};
+use super::{Key, Table, ValueSyntax, extension, ignored, short_syntax, supported, table};
 
 pub(super) static DEPLOY: Table = table(DEPLOY_KEYS);
 const DEPLOY_KEYS: &[Key] = &[
@@ -23,7 +23,7 @@ const DEPLOY_KEYS: &[Key] = &[
         "`vip` for a virtual IP, `dnsrr` for the addresses of all tasks",
     ),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels of the service"),
-    supported(
+    extension(
         "backup",
         ValueSyntax::Mapping(&super::backup::OF_SERVICE),
         "false",
@@ -34,115 +34,115 @@ const DEPLOY_KEYS: &[Key] = &[
     supported("restart_policy", ValueSyntax::Mapping(&RESTART), "", "the restart policy"),
     supported("update_config", ValueSyntax::Mapping(&UPDATE), "", "how updates replace tasks"),
     supported("rollback_config", ValueSyntax::Mapping(&ROLLBACK), "", "how rollbacks replace tasks"),
-    supported(
+    extension(
         "autoscale",
         ValueSyntax::Scalar,
         "2..20",
         "as `--autoscale` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "autoscale_target",
         ValueSyntax::Scalar,
         "cpu=0.5",
         "as `--autoscale-target` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "autoscale_down_delay",
         ValueSyntax::Scalar,
         "1m",
         "as `--autoscale-down-delay` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "max_concurrency",
         ValueSyntax::Scalar,
         "4",
         "as `--max-concurrency` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "queue_length",
         ValueSyntax::Scalar,
         "100",
         "as `--queue-length` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "queue_timeout",
         ValueSyntax::Scalar,
         "10s",
         "as `--queue-timeout` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "retries",
         ValueSyntax::Scalar,
         "0",
         "as `--retries` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "outlier_errors",
         ValueSyntax::Scalar,
         "10",
         "as `--outlier-errors` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "balance_requests",
         ValueSyntax::Scalars,
         "[8080]",
         "as `--balance-requests` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "accept_risks",
         ValueSyntax::Scalars,
         "[two-writers]",
         "as `--accept-risk` ([risks](../deploy/risks.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "silence",
         ValueSyntax::Scalars,
         "[name-unresolved]",
         "[silences](problems.md#silences) these problems; `docker` needs the label",
     ),
-    supported(
+    extension(
         "rebalance",
         ValueSyntax::Boolean,
         "true",
         "as `--rebalance` ([scaling](../deploy/scaling.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "anonymous_volumes",
         ValueSyntax::Scalar,
         "slot",
         "as `--anonymous-volumes` ([storage](../deploy/storage.md#anonymous-volumes)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "schedule",
         ValueSyntax::Scalar,
         "\"0 3 * * *\"",
         "as `--schedule` ([scheduled jobs](../deploy/scheduled-jobs.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "schedule_timezone",
         ValueSyntax::Scalar,
         "Europe/Berlin",
         "as `--schedule-timezone` ([scheduled jobs](../deploy/scheduled-jobs.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "schedule_overlap",
         ValueSyntax::Scalar,
         "queue",
         "as `--schedule-overlap` ([scheduled jobs](../deploy/scheduled-jobs.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "schedule_deadline",
         ValueSyntax::Scalar,
         "30m",
         "as `--schedule-deadline` ([scheduled jobs](../deploy/scheduled-jobs.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "schedule_timeout",
         ValueSyntax::Scalar,
         "1h",
         "as `--schedule-timeout` ([scheduled jobs](../deploy/scheduled-jobs.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "schedule_paused",
         ValueSyntax::Boolean,
         "true",
@@ -272,13 +272,13 @@ static UPDATE: Table = table(UPDATE_KEYS);
 /// Rollbacks have no request check, to which the first two keys belong.
 static ROLLBACK: Table = table(UPDATE_KEYS.split_at(2).1);
 const UPDATE_KEYS: &[Key] = &[
-    supported(
+    extension(
         "check_requests",
         ValueSyntax::Boolean,
         "true",
         "as `--update-check-requests` ([request checks](../deploy/request-checks.md)); `docker` needs the label",
     ),
-    supported(
+    extension(
         "probes",
         ValueSyntax::Scalars,
         "[/]",

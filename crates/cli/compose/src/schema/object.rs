@@ -1,6 +1,6 @@
 //! The keys of networks, volumes, secrets, configs, and of included files.
 
-use super::{Key, Table, ValueSyntax, ignored, short_syntax, supported, table, unsupported};
+use super::{Key, Table, ValueSyntax, extension, ignored, short_syntax, supported, table, unsupported};
 
 const EXTERNAL: &str = "uses an existing object, which does not belong to the stack";
 
@@ -78,17 +78,11 @@ const VOLUME_KEYS: &[Key] = &[
     ),
     supported("driver", ValueSyntax::Scalar, "local", "the driver"),
     supported("driver_opts", ValueSyntax::KeyValues, "{type: nfs}", "options of the driver"),
-    supported(
+    extension(
         "backup",
         ValueSyntax::Mapping(&super::backup::OF_VOLUME),
         "false",
         "its backup policy; a change replaces no task",
-    ),
-    supported(
-        "x-drover-backup",
-        ValueSyntax::Mapping(&super::backup::OF_VOLUME),
-        "false",
-        "the same, in a form that `docker` accepts and ignores",
     ),
     supported("labels", ValueSyntax::KeyValues, "{a: b}", "labels"),
 ];
@@ -97,7 +91,7 @@ pub(super) static SECRET: Table = table(SECRET_KEYS);
 const SECRET_KEYS: &[Key] = &[
     supported("file", ValueSyntax::Path, "key.txt", "a file with the content"),
     supported("environment", ValueSyntax::Scalar, "KEY", "an environment variable with the content"),
-    supported(
+    extension(
         "content",
         ValueSyntax::Scalar,
         "abc",

@@ -1,7 +1,7 @@
 //! The keys of a service.
 
 use super::deploy::{DEPLOY, GPU};
-use super::{Key, Table, ValueSyntax, ignored, short_syntax, supported, table, unsupported};
+use super::{Key, Table, ValueSyntax, extension, ignored, short_syntax, supported, table, unsupported};
 
 const LIMITS: &str = "services are limited by `deploy.resources`";
 const WINDOWS: &str = "it is for Windows";
@@ -57,11 +57,11 @@ const SERVICE_KEYS: &[Key] = &[
         "[\"8080:80\"]",
         "published ports, on every node unless `mode` is `host`",
     ),
-    supported(
+    extension(
         "routes",
         ValueSyntax::MappingList(&super::route::ROUTE),
         "[\"https://shop.example.com\"]",
-        "URLs that every node serves ([routes](../traffic/routes.md)); an extension that `docker` rejects",
+        "URLs that every node serves ([routes](../traffic/routes.md))",
     ),
     supported(
         "expose",

@@ -42,9 +42,7 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("networks.web.ipam.config", _) => (&[("subnet", "10.9.0.0/24")], &[]),
         ("services.web.deploy.resources.reservations.devices", _) => (&[("capabilities", "[x]")], &[]),
         ("services.web", _) => (&[("image", "x")], &[]),
-        ("volumes.web.backup" | "volumes.web.x-drover-backup", "service") => {
-            (&[("command", "x"), ("service", "db")], &[])
-        }
+        ("volumes.web.backup", "service") => (&[("command", "x"), ("service", "db")], &[]),
         ("include", "path") => (&[("path", "third.yaml")], &[]),
         ("include", _) => (&[("path", "other.yaml")], &[]),
         ("secrets.web" | "configs.web", "file" | "environment" | "external") => (&[], &[]),
@@ -174,6 +172,17 @@ fn try_key(key: &Key, file: &dyn Fn(Option<&str>) -> String) -> Result<(), Strin
             if stack.is_err() && key.name != "profiles" || warnings.len() != expected_warnings {
                 return Err(format!("{with_key}: {stack:?} {warnings:?}"));
             }
+            let prefixed = with_key.replacen(
+                &format!("{}: {}", key.name, key.sample),
+                &format!("x-drover-{}: {}", key.name, key.sample),
+                1,
+            );
+            let services =
+                |stack: &Result<Stack, String>| stack.clone().map(|stack| (stack.services, stack.secrets));
+            if key.is_extension && (prefixed == with_key || services(&read(&prefixed).1) != services(&stack))
+            {
+                return Err(format!("{prefixed} differs from {with_key}"));
+            }
             let (other_name, other, other_warnings) = read(&without_key);
             let has_effect = (name, stack.ok(), warnings) != (other_name, other.ok(), other_warnings);
             let matches_description = has_effect != description.starts_with("has no effect:");
@@ -201,6 +210,34 @@ fn every_key_is_handled_as_the_schema_declares() {
     let key_count = check("", &FILE, &|fields, _| fields.to_owned(), &mut failures);
 
     assert!(failures.is_empty(), "{} of {key_count} keys:\n{}", failures.len(), failures.join("\n"));
+}
+
+#[test]
+fn merged_file_keeps_the_form_of_an_extension() {
+    let file = "services: {web: {image: x, x-drover-routes: [a.test], deploy: {max_concurrency: 1}}}";
+
+    let merged = fixture::project(&[("compose.yaml", file)]).unwrap().to_yaml();
+
+    assert!(merged.contains(" x-drover-routes:") && merged.contains(" max_concurrency:"), "{merged}");
+}
+
+#[test]
+fn known_extension_in_another_place_gets_a_warning() {
+    for (fields, expected) in [
+        ("x-drover-max-concurrency: 1", Some("belongs below `services.NAME.deploy`")),
+        ("deploy: {x-drover-max-concurrency: 1}", None),
+        (
+            "volumes: [{type: bind, source: ./a, target: /a, x-ship: true}]",
+            Some("`services.NAME.volumes.bind`"),
+        ),
+        ("x-drover-release: {}", Some("belongs at the top")),
+        ("x-drover-defaults: 1", None),
+    ] {
+        let (_, _, warnings) = read(&format!("services: {{db: {{{fields}}}}}"));
+
+        assert_eq!(warnings.len(), usize::from(expected.is_some()), "{warnings:?}");
+        assert!(expected.is_none_or(|text| warnings[0].contains(text)), "{warnings:?}");
+    }
 }
 
 #[test]

@@ -68,6 +68,8 @@ pub struct Diagnostics {
     pub warnings: Vec<Problem>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
+    /// The keys that are written with the prefix of extensions, which is removed for merging.
+    pub prefixed_keys: std::collections::BTreeMap<Location, String>,
 }
 
 impl Diagnostics {

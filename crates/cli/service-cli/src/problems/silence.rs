@@ -71,7 +71,7 @@ pub(super) async fn run(
             let route = route.with("severity", severity.unwrap_or_default());
             let body = match context.engine.post_empty(route).await {
                 Err(error) if error.is_forbidden() => {
-                    bail!("{error}; the role deploy can set `deploy.silence` in a stack file")
+                    bail!("{error}; the role deploy can set `deploy.x-drover-silence` in a stack file")
                 }
                 body => body?,
             };
