@@ -14,7 +14,7 @@ pub struct KnownDefect {
 
 const KNOWN_DEFECTS: &[KnownDefect] = &[
     KnownDefect {
-        description: "an edit does not reach a writable mount of the project",
+        description: "an edit in another checkout does not reach a writable mount of the first one on the server",
         matches: |model, _, violation| {
             let Violation::WrongVersion { file, expected, served: Some(served) } = *violation else {
                 return false;
@@ -22,9 +22,7 @@ const KNOWN_DEFECTS: &[KnownDefect] = &[
             // `.:/app` includes the configuration, even if that has a read-only mount too.
             let is_writable = (file != "secret" && model.project.mounts_code)
                 || (file == "configuration" && model.project.has_writable_configuration);
-            let is_outdated =
-                if mounts_checkout(model) { model.checkout > 0 && served < expected } else { served == 0 };
-            is_writable && is_outdated
+            is_writable && mounts_checkout(model) && model.checkout > 0 && served < expected
         },
     },
     KnownDefect {

@@ -82,9 +82,9 @@ fn files_follow_their_services_and_data_stays() {
     write(&second, "html/index.html", "second page");
     write(&second, "data/late", "");
     shop(&lab, &second, "plan").prints(&["changed ./html/index.html"]);
-    let changed = shop(&lab, &second, "deploy --detach=false");
-    assert!(changed.stderr.contains("edits in ./data do not arrive"), "{}", changed.stderr);
-    changed.prints(&["Keeping service shop_db", "Updating service shop_web"]);
+    let expected =
+        ["a database, which gets no later files", "Keeping service shop_db", "Updating service shop_web"];
+    shop(&lab, &second, "deploy --detach=false").prints(&expected);
     site.wait_for_page("/", &["second page"]);
     drover.run("stack rollback shop").success();
     site.wait_for_page("/", &["first page"]);

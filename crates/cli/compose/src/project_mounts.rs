@@ -18,6 +18,8 @@ pub(crate) const UPLOAD_KEY: &str = "x-ship";
 pub struct ProjectMounts {
     /// The directory of the first compose file.
     pub dir: PathBuf,
+    /// The compose files of the command.
+    pub compose_files: Vec<PathBuf>,
     /// The paths whose content may be sent to the cluster, with symbolic links resolved.
     pub allowed: Vec<PathBuf>,
     pub mounts: Vec<ProjectMount>,
@@ -138,6 +140,12 @@ impl Project {
         boundary.allowed.push(boundary.root);
         ProjectMounts {
             dir: self.scope.dir.clone(),
+            compose_files: self
+                .request
+                .files
+                .iter()
+                .map(|file| crate::base_directory::normalize_path(&self.request.dir.join(file)))
+                .collect(),
             allowed: boundary.allowed,
             mounts,
             host_paths,

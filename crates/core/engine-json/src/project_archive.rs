@@ -23,6 +23,19 @@ pub struct ProjectFile {
     pub digest: String,
     /// In bytes.
     pub size: u64,
+    /// Only in archives for project volumes, from format 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub git_status: Option<GitStatus>,
+}
+
+/// What Git knows about a [`ProjectFile`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum GitStatus {
+    Tracked,
+    /// Also the status of all files without Git.
+    Untracked,
+    Ignored,
 }
 
 /// The type of a [`ProjectFile`].

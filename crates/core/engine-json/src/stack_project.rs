@@ -1,6 +1,6 @@
 //! The written paths of stacks; an extension to Docker's API.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +11,11 @@ pub struct StackProject {
     /// The secret that clients put in the archives of the stack.
     pub salt: String,
     pub paths: Vec<WrittenPath>,
+    /// The archives that the project volumes are to have, by the names of these. Absent below format 6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sources: Option<BTreeMap<String, String>>,
+    /// The archives that were taken back, since an update with them has failed.
+    pub failed_sources: BTreeSet<String>,
 }
 
 /// See [`model::WrittenPath`].
@@ -70,8 +75,10 @@ pub struct MountFacts {
     pub is_single: bool,
     /// Set if the service has this location already.
     pub is_running: bool,
-    /// Set if the client has files there that may not be among the initial ones of the volume.
-    pub has_newer_files: bool,
+    /// The files that both the project and the application have changed, relative to the source.
+    pub conflicts: Vec<String>,
+    /// The directories of the client from which a new volume would get a database, such as `./pgdata`.
+    pub local_databases: Vec<String>,
     /// Set if it is a file, and no eligible node has it on a network file system.
     pub is_local_file: bool,
     /// The nodes that match the placement; empty for all.

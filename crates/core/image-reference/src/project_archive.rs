@@ -22,7 +22,7 @@ pub struct ProjectArchive {
 }
 
 impl ProjectArchive {
-    /// The name of the only top-level entry.
+    /// The name of the top-level entry with the files.
     pub const CONTENT: &str = "content";
     /// An upper bound for the size of the image configuration.
     pub const CONFIG_BYTES_MAX: u64 = 512;

@@ -503,7 +503,7 @@ catalogue! {
         flag: None,
         compose_key: None,
         example: "empty",
-        summary: "on a [project volume](../deploy/storage.md#project-volumes): its initial content",
+        summary: "on a [project volume](../deploy/storage.md#project-volumes): the archive with its files",
     };
     IMPORT_ID = Label {
         name: "drover.import.id",

@@ -185,7 +185,9 @@ pub use tuning::{DeferredScaleDown, Tuning, TuningChange};
 pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
 pub use user::{PreviousCertificate, User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
-pub use volume_access::{DATABASE_FILES, DirectoryContent, MountReport, MountedDirectory, VolumeAccess};
+pub use volume_access::{
+    DATABASE_FILES, DirectoryContent, EXCLUSIVE_MARKER, MountReport, MountedDirectory, VolumeAccess,
+};
 pub use volume_binding::{BoundCopy, BoundDatabase, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};
 pub use wait::{BlockReason, Blocker, Wait};

@@ -143,7 +143,7 @@ impl Mount {
         project_source_in(&self.named_volume()?.labels).filter(|_| self.is_local_volume())
     }
 
-    /// Returns the name of the project archive from which a new volume is filled.
+    /// Returns the name of the project archive from which a project volume gets its files.
     pub fn initial_archive(&self) -> Option<&str> {
         self.project_source().filter(|source| *source != EMPTY_PROJECT_SOURCE)
     }

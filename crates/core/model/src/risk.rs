@@ -95,6 +95,10 @@ risks! {
     UnchangedVersion = "unchanged-version",
     /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.
     TraefikSettings = "traefik-settings",
+    /// The edit of a project file does not arrive, since the application has changed that file too.
+    FileConflict = "file-conflict",
+    /// A new project volume gets a database from the computer of the user.
+    LocalDatabase = "local-database",
 }
 
 impl Risk {
@@ -126,6 +130,8 @@ impl Risk {
                 | Self::RemovedRestriction
                 | Self::UnplannedRun
                 | Self::UnchangedVersion
+                | Self::FileConflict
+                | Self::LocalDatabase
         )
     }
 

@@ -7,12 +7,15 @@ use std::path::Path;
 
 use crate::{ContainerSpec, Labels, Mount, MountKind};
 
-/// Files at the top of a directory that only one server may use. Users can create the first one themselves.
+/// The file with which a user declares a directory exclusive.
+pub const EXCLUSIVE_MARKER: &str = ".drover-exclusive";
+
+/// Files at the top of a directory that only one server may use.
 ///
 /// SQLite is left out, since its locks let the processes of one host share a file. So is `dump.rdb`, which Redis also
 /// writes when it is only a cache.
 pub const DATABASE_FILES: &[&str] = &[
-    ".drover-exclusive",
+    EXCLUSIVE_MARKER,
     "PG_VERSION",
     "ibdata1",
     "aria_log_control",

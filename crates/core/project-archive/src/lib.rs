@@ -1,15 +1,19 @@
 //! The tar format in which a file or directory of a project is sent to the cluster.
 //!
 //! [`pack`] converts a [`Tree`] to bytes that depend only on a salt, names, content and executable bits. [`list`] validates such
-//! bytes. The crate reads no files and stores nothing.
+//! bytes. [`compare`] decides which files of an archive are delivered to a project volume. The crate reads no files and stores
+//! nothing.
 
+mod comparison;
+mod git_status;
 mod list;
 mod pack;
 #[cfg(test)]
 mod tests;
 
+pub use comparison::{VolumeEntry, VolumeFiles, compare, next_manifest};
 pub use list::list;
-pub use pack::{Entry, Packed, Tree, pack};
+pub use pack::{Entry, Packed, Tree, pack, pack_with_git_status};
 
 /// The maximum size of all files of an archive.
 pub const BYTES_MAX: u64 = 100_000_000;

@@ -7,7 +7,7 @@ use archive::{EntryKind, TarReader};
 use engine_json::{ProjectFile, ProjectFileKind};
 use image_reference::{Digester, ProjectArchive};
 
-use crate::{BYTES_MAX, ENTRIES_MAX, Error};
+use crate::{BYTES_MAX, ENTRIES_MAX, Error, git_status};
 
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: usize = 4096;
@@ -15,9 +15,21 @@ const PATH_BYTES_MAX: usize = 4096;
 /// Returns the entries of an archive, sorted by path. Fails if it exceeds a limit, or has an entry that
 /// [`pack`](crate::pack()) does not write.
 pub fn list(tar: impl Read) -> Result<Vec<ProjectFile>, Error> {
-    let (mut reader, mut files) = (TarReader::new(tar), BTreeMap::new());
+    let (mut reader, mut files) = (TarReader::new(tar), BTreeMap::<String, ProjectFile>::new());
     let (mut budget_bytes, mut buffer) = (BYTES_MAX, vec![0; 1 << 16]);
     while let Some(entry) = reader.next()? {
+        if is_git_status(&entry, files.len()) {
+            let invalid = || Error::InvalidEntry(git_status::NAME.to_owned());
+            for file in files.values_mut() {
+                let mut letter = [0];
+                reader.read_exact(&mut letter)?;
+                file.git_status = Some(git_status::decode(letter[0]).ok_or_else(invalid)?);
+            }
+            if reader.next()?.is_some() {
+                return Err(invalid());
+            }
+            break;
+        }
         budget_bytes = budget_bytes.checked_sub(entry.size).ok_or(Error::TooLarge)?;
         if files.len() == ENTRIES_MAX {
             return Err(Error::TooManyEntries);
@@ -30,9 +42,15 @@ pub fn list(tar: impl Read) -> Result<Vec<ProjectFile>, Error> {
             digester.update(&buffer[..count]);
         }
         let digest = digester.finish().to_string();
-        files.insert(path.clone(), ProjectFile { path, kind, digest, size: entry.size });
+        files.insert(path.clone(), ProjectFile { path, kind, digest, size: entry.size, git_status: None });
     }
     if files.is_empty() { Err(Error::Empty) } else { Ok(files.into_values().collect()) }
+}
+
+fn is_git_status(entry: &archive::Entry, entry_count: usize) -> bool {
+    entry.path == git_status::NAME.as_bytes()
+        && (entry.kind, entry.mode, entry.size) == (EntryKind::File, 0o644, entry_count as u64)
+        && entry.xattrs.is_empty()
 }
 
 fn validate(

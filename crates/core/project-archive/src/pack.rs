@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use engine_json::ProjectFile;
+use engine_json::{GitStatus, ProjectFile};
 use image_reference::{Digest, ProjectArchive};
 
-use crate::{Error, list};
+use crate::{Error, git_status, list};
 
 const BLOCK_BYTES: usize = 512;
 const OWNER_NAME_BYTES: usize = 31;
@@ -45,6 +45,24 @@ struct Record<'a> {
 ///
 /// The secret `salt` keeps those who see the digest from testing guesses of the content. Nodes ignore its field.
 pub fn pack(stack: &str, salt: &str, tree: &Tree) -> Result<Packed, Error> {
+    finish(stack, write_tree(salt, tree))
+}
+
+/// Like [`pack`], with the status of each path, which a delivery needs. Managers below format 6 refuse such an archive.
+pub fn pack_with_git_status(
+    stack: &str,
+    salt: &str,
+    tree: &Tree,
+    status_of: impl Fn(&str) -> GitStatus,
+) -> Result<Packed, Error> {
+    let mut tar = write_tree(salt, tree);
+    let letters: Vec<u8> = tree.keys().map(|path| git_status::encode(status_of(path))).collect();
+    Record { name: git_status::NAME, type_flag: b'0', mode: 0o644, content: &letters, ..Record::default() }
+        .write(&mut tar);
+    finish(stack, tar)
+}
+
+fn write_tree(salt: &str, tree: &Tree) -> Vec<u8> {
     let owner_name = salt.get(..OWNER_NAME_BYTES).unwrap_or(salt);
     let mut tar = Vec::new();
     for (path, entry) in tree {
@@ -70,6 +88,10 @@ pub fn pack(stack: &str, salt: &str, tree: &Tree) -> Result<Packed, Error> {
         }
         record.write(&mut tar);
     }
+    tar
+}
+
+fn finish(stack: &str, mut tar: Vec<u8>) -> Result<Packed, Error> {
     tar.resize(tar.len() + 2 * BLOCK_BYTES, 0);
     let files = list(tar.as_slice())?;
     Ok(Packed { archive: ProjectArchive::of_layer(stack, Digest::of(&tar)), tar, files })

@@ -20,6 +20,18 @@ fn format_never_changes() {
 }
 
 #[test]
+fn git_status_of_each_entry_is_kept() {
+    use engine_json::GitStatus::{Ignored, Tracked, Untracked};
+    let tree = Tree::from(["", "a", "a/b"].map(|path| (path.to_owned(), Entry::Directory)));
+
+    let packed =
+        pack_with_git_status("shop", "", &tree, |path| [Untracked, Tracked, Untracked, Ignored][path.len()]);
+
+    let statuses: Vec<_> = packed.unwrap().files.iter().map(|file| file.git_status).collect();
+    assert_eq!(statuses, [Some(Untracked), Some(Tracked), Some(Ignored)]);
+}
+
+#[test]
 fn long_names_and_links_are_kept() {
     let long = "ä".repeat(90);
 

@@ -30,6 +30,7 @@ mod node_index;
 mod object;
 mod plan;
 mod priority;
+mod project_sources;
 mod reference_index;
 mod referential_integrity;
 mod releases;

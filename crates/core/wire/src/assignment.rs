@@ -231,6 +231,8 @@ pub struct AssignedNode {
     pub bound_volumes: model::Labels,
     /// Only for the node itself: the `max_pause` of those of its volumes whose services set one.
     pub max_pause_ms: BTreeMap<String, u32>,
+    /// Only for the node itself: the project archives that its project volumes are to have.
+    pub project_sources: model::Labels,
     /// Only for the node itself.
     pub trusted_proxies: route::TrustedProxies,
     /// Only for the node itself: the subnet in which its tasks see the proxies.
@@ -509,6 +511,7 @@ mod tests {
                     manager_address: None,
                     bound_volumes: Default::default(),
                     max_pause_ms: Default::default(),
+                    project_sources: Default::default(),
                     trusted_proxies: Default::default(),
                     proxy_subnet: None,
                     health: Default::default(),
@@ -534,10 +537,9 @@ mod tests {
             ],
         };
 
-        let decoded = Assignment::try_from(pb::Assignment::from(&assignment)).unwrap();
-
-        assert_eq!(decoded, assignment);
+        assert_eq!(Assignment::try_from(pb::Assignment::from(&assignment)).unwrap(), assignment);
     }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
 

@@ -141,6 +141,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = overlays.release_unused_forever() => match never {},
                 never = overlays.reattach_forever(&runtime.engine) => never,
                 never = runtime.engine.network_service().remove_idle_instances_forever() => never,
+                never = runtime.engine.deliver_project_files_forever() => match never {},
                 never = host_report => never,
                 never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
                 never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,

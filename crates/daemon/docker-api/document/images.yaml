@@ -193,6 +193,28 @@ paths:
       responses:
         '204': {description: The archive is verified and stored.}
 
+  /drover/stacks/{name}/volumes/{volume}/plan:
+    post:
+      operationId: planDelivery
+      summary: Compare the files of a project with each copy of its project volume
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeliveryRequest'}}}}
+      responses:
+        '200':
+          description: A plan for each copy.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DeliveryPlan'}}}}
+
+  /drover/volumes/{name}/plan:
+    post:
+      operationId: planNodeDelivery
+      summary: Compare the files of a project with a project volume of this node
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeliveryRequest'}}}}
+      responses:
+        '200':
+          description: What a delivery would change.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DeliveryPlan'}}}
+
   /drover/tags:
     get:
       operationId: listClusterTags
@@ -262,6 +284,25 @@ components:
         Kind: {type: string, enum: [directory, file, executable, symlink]}
         Digest: {type: string, description: 'Of the content, or of the target of a link.'}
         Size: {type: integer}
+        GitStatus: {type: string, enum: [tracked, untracked, ignored], description: Only in archives for project volumes.}
+    DeliveryRequest:
+      type: object
+      description: The entries of a project archive.
+      properties:
+        Files: {type: array, items: {$ref: '#/components/schemas/ProjectFile'}}
+    DeliveryPlan:
+      type: object
+      description: What the delivery of a project archive would do to one copy of a volume.
+      properties:
+        LastSource: {type: string, description: The archive that was last delivered; empty if it is unknown.}
+        Changes:
+          type: array
+          items:
+            type: object
+            properties:
+              Path: {type: string}
+              Action: {type: string, enum: [add, update, remove, present, conflict, skip]}
+        Error: {type: string, description: The reason why the node has not answered.}
     ClusterTag:
       type: object
       description: The image that a tag of the cluster means on one architecture.

@@ -270,6 +270,8 @@ components:
       properties:
         Salt: {type: string, description: 'The secret that clients put in the archives of the stack.'}
         Paths: {type: array, items: {$ref: '#/components/schemas/WrittenPath'}}
+        Sources: {type: object, additionalProperties: {type: string}, description: 'The archives that the project volumes are to have; from format 6 on.'}
+        FailedSources: {type: array, items: {type: string}, description: 'The archives that were taken back, since an update with them has failed.'}
 
     WrittenPath:
       type: object
@@ -307,7 +309,8 @@ components:
         IsExplicit: {type: boolean, description: 'Set if the file has `x-ship`.'}
         IsSingle: {type: boolean, description: 'Set if a host path can bind the service to a node.'}
         IsRunning: {type: boolean, description: 'Set if the service has this location already.'}
-        HasNewerFiles: {type: boolean, description: 'Set if the client has files there that may not be among the initial ones of the volume.'}
+        Conflicts: {type: array, items: {type: string}, description: 'The files that both the project and the application have changed.'}
+        LocalDatabases: {type: array, items: {type: string}, description: 'The directories from which a new volume would get a database.'}
         IsLocalFile: {type: boolean, description: 'Set if it is a file, and no eligible node has it on a network file system.'}
         Eligible: {type: array, items: {type: integer}, description: 'The nodes that match the placement; empty for all.'}
         Present: {type: array, items: {type: integer}, description: 'The nodes that have the path.'}

@@ -13,6 +13,7 @@
 //! sums job=2/5 … | sweep global-job …   5 completions, at most 2 at a time; once on each node
 //! node a volume=data | db volume=data     a node has a volume, and a service mounts it
 //! db volume-ro=data bind=/srv             a read-only mount of a volume, and a bind mount
+//! web project=2 | db project=1/data       mounts of a project volume, with the versions of its files
 //! node a volume=data:x empty=log mounted=nfs removed=y format=4     volumes with ids, and a removed one
 //! bound data a:x=db.1+db.2 b=db.3         copies with their replicas; one without an id is not created yet
 //! db fencing=30s privileged=true …
@@ -484,6 +485,7 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             read_only: kind == "volume-ro",
             consistency: String::new(),
         }),
+        "project" => task.container.mounts.push(project_mount(value)),
         "image" => task.container.image = value.into(),
         "log" => task.log_driver = Some(LogDriver { name: value.into(), options: Labels::new() }),
         "on" => {
@@ -496,6 +498,28 @@ fn apply_task_word(task: &mut TaskSpec, key: &str, value: &str) {
             task.networks.push(NetworkAttachment { target, aliases: Vec::new(), driver_opts: Labels::new() });
         }
         _ => panic!("service: {key}={value}"),
+    }
+}
+
+/// Returns the name of the project archive with one version of the files of the stack `shop`.
+fn project_archive(version: &str) -> String {
+    format!("project.invalid/shop@sha256:{version:0>64}")
+}
+
+/// Parses `VERSION[/SUBPATH]`, a mount of the project volume `shop_files`.
+fn project_mount(text: &str) -> Mount {
+    let (version, subpath) = text.split_once('/').unwrap_or((text, ""));
+    let labels = [(label::PROJECT_SOURCE.name.to_owned(), project_archive(version))].into();
+    Mount {
+        kind: MountKind::Volume(VolumeOptions {
+            labels,
+            subpath: subpath.into(),
+            ..VolumeOptions::default()
+        }),
+        source: "shop_files".into(),
+        target: format!("/files/{subpath}"),
+        read_only: false,
+        consistency: String::new(),
     }
 }
 

@@ -192,6 +192,8 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::UnfinishedUpdate
         | Risk::FirewallRules
         | Risk::TraefikSettings
+        | Risk::FileConflict
+        | Risk::LocalDatabase
         | Risk::UnplannedRun
         | Risk::UnchangedVersion
         | Risk::OwnedSecret

@@ -18,6 +18,7 @@ mod load;
 mod log_excerpt;
 mod network;
 mod problem;
+mod project_delivery;
 mod responses;
 mod usage;
 mod volume;

@@ -43,6 +43,7 @@ mod piped_exec;
 mod port_forward;
 mod probe;
 mod program_source;
+mod project_delivery;
 mod project_volumes;
 mod prune;
 mod reattach;

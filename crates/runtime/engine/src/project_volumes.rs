@@ -29,7 +29,7 @@ impl Engine {
         Ok(self.volumes().create_project_volume(name, request.labels.clone(), content.as_deref())?.id)
     }
 
-    fn archive_content(&self, source: &str) -> Result<PathBuf, Error> {
+    pub(crate) fn archive_content(&self, source: &str) -> Result<PathBuf, Error> {
         let invalid = || Error::invalid(format!("{source} is not a project archive"));
         let archive = ProjectArchive::parse(source).ok_or_else(invalid)?;
         let image = self.images().project_archive(&archive).map_err(|error| Error::internal(&error))?;

@@ -11,6 +11,7 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
+use engine_json::ProjectFile;
 use file_system::atomic::SyncMode;
 use model::{VolumeContent, VolumeId};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
@@ -23,6 +24,10 @@ const DATA: &str = "_data";
 const METADATA: &str = "volume.json";
 /// A marker file that exists while a new volume is being populated.
 const POPULATING: &str = "filling";
+/// A file with the name of a project archive, which exists while the volume has only some of its files.
+const DELIVERING: &str = "delivering";
+/// The files that deliveries have put in a project volume.
+const MANIFEST: &str = "delivered.json";
 /// A marker file of the volumes that are reported to the cluster.
 const REPORTED: &str = "reported";
 const STAGING_PREFIX: &str = ".draft-";
@@ -217,7 +222,7 @@ impl Disk {
     pub(crate) fn remove_without_content(&self, name: &str) {
         let dir = self.root.join(name);
         if fs::symlink_metadata(dir.join(DATA)).is_err() {
-            for file in [identity::FILE, METADATA, POPULATING, REPORTED] {
+            for file in [identity::FILE, METADATA, POPULATING, DELIVERING, MANIFEST, REPORTED] {
                 let _ = fs::remove_file(dir.join(file));
             }
             let _ = fs::remove_dir(dir);
@@ -252,17 +257,43 @@ impl Disk {
         sync(&dir)
     }
 
-    /// Stores other mount options for a volume.
-    pub(crate) fn set_options(
-        &self,
-        volume: &Volume,
-        options: BTreeMap<String, String>,
-    ) -> Result<(), Error> {
+    /// Stores the labels and mount options of a volume.
+    pub(crate) fn update_metadata(&self, volume: &Volume) -> Result<(), Error> {
         let dir = self.root.join(&volume.name);
-        let metadata =
-            Metadata { created_unix_s: unix_seconds(volume.created), labels: volume.labels.clone(), options };
-        write_metadata(&dir.join(METADATA), &metadata)?;
+        let (labels, options) = (volume.labels.clone(), volume.options.clone());
+        write_metadata(
+            &dir.join(METADATA),
+            &Metadata { created_unix_s: unix_seconds(volume.created), labels, options },
+        )?;
         sync(&dir)
+    }
+
+    /// Returns the project archive whose delivery was started but not completed.
+    pub(crate) fn interrupted_delivery(&self, name: &str) -> Option<String> {
+        fs::read_to_string(self.root.join(name).join(DELIVERING)).ok()
+    }
+
+    pub(crate) fn begin_delivery(&self, name: &str, source: &str) -> Result<(), Error> {
+        let path = self.root.join(name).join(DELIVERING);
+        file_system::atomic::replace(&path, source.as_bytes(), 0o666, SyncMode::FileAndDirectory)
+            .map_err(|error| Error::file("write", &path)(error.source))
+    }
+
+    /// A manifest that cannot be read counts as missing.
+    pub(crate) fn read_manifest(&self, name: &str) -> Option<Vec<ProjectFile>> {
+        serde_json::from_slice(&fs::read(self.root.join(name).join(MANIFEST)).ok()?).ok()
+    }
+
+    pub(crate) fn write_manifest(&self, name: &str, files: &[ProjectFile]) -> Result<(), Error> {
+        let path = self.root.join(name).join(MANIFEST);
+        let text = serde_json::to_vec(files).map_err(|error| Error::file("write", &path)(error.into()))?;
+        file_system::atomic::replace(&path, &text, 0o600, SyncMode::FileAndDirectory)
+            .map_err(|error| Error::file("write", &path)(error.source))
+    }
+
+    pub(crate) fn end_delivery(&self, name: &str) -> Result<(), Error> {
+        let path = self.root.join(name).join(DELIVERING);
+        fs::remove_file(&path).map_err(Error::file("remove", &path))
     }
 
     pub(crate) fn was_reported(&self, name: &str) -> bool {

@@ -15,6 +15,7 @@
 
 mod anonymous;
 mod content;
+mod delivery;
 mod disk;
 mod error;
 mod fingerprint;
@@ -42,6 +43,7 @@ mod volume;
 mod volumes;
 
 pub use anonymous::{Owner, Retention, TaskRecord};
+pub use delivery::Delivery;
 pub use disk::find_mount;
 pub use error::Error;
 pub use image_files::has_same_files;

@@ -87,7 +87,7 @@ fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Error> {
+pub(crate) fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Error> {
     let mut current = PathBuf::new();
     for name in path {
         current.push(name);

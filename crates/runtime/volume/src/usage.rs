@@ -196,7 +196,7 @@ impl Volumes {
         }
         // The last user may not have unmounted it yet.
         options::unmount_volume(stored, &entry.volume.mount_point)?;
-        self.disk.set_options(&entry.volume, requested.clone())?;
+        self.disk.update_metadata(&crate::Volume { options: requested.clone(), ..entry.volume.clone() })?;
         entry.volume.options = requested;
         Ok(())
     }

@@ -262,9 +262,9 @@ impl Agent {
 
     /// Continues with the assignments in the journal, before a session is opened.
     fn restore(&mut self) {
+        self.apply_own_node();
         self.reconcile(self.known_tasks());
         self.update_known_nodes();
-        self.apply_own_node();
         if !self.state.items.is_empty() {
             self.publish_networks(JOURNAL_INDEX);
         }
@@ -357,12 +357,15 @@ impl Agent {
         #[cfg(feature = "simulation")]
         self.observer.iter_mut().for_each(|observe| observe(self.log_index, &self.state.items));
         self.is_dirty = true;
+        // New tasks need the project files that are assigned with them.
+        if affects_nodes {
+            self.apply_own_node();
+        }
         self.reconcile(tasks.unwrap_or_else(|| self.known_tasks()));
         if is_complete {
             self.remove_orphaned_containers();
         }
         if affects_nodes {
-            self.apply_own_node();
             self.update_known_nodes();
             self.assigned_managers.send_replace(self.manager_nodes.borrow().values().cloned().collect());
         }

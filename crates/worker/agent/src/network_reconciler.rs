@@ -155,6 +155,7 @@ mod tests {
             manager_address: None,
             bound_volumes: Default::default(),
             max_pause_ms: Default::default(),
+            project_sources: Default::default(),
             trusted_proxies: Default::default(),
             proxy_subnet: None,
             health: Default::default(),

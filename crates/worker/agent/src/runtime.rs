@@ -150,6 +150,9 @@ pub trait Runtime: Send + Sync + 'static {
     /// Sets the longest pause for an export of each volume that has such a limit.
     fn set_max_pauses(&self, _milliseconds: std::collections::BTreeMap<String, u32>) {}
 
+    /// Sets the project archives that the project volumes are to have. A task that is prepared later gets their files.
+    fn set_project_sources(&self, _sources: model::Labels) {}
+
     /// Returns the digest of this node's report, which is 0 while there is nothing to report.
     fn report_digest(&self) -> u64 {
         0

@@ -148,6 +148,7 @@ impl ImageGc {
         }
         let mut needed = self.protected_images().await.ids;
         needed.extend(self.engine.images_in_use().into_iter().map(|used| used.image));
+        needed.extend(self.engine.delivered_archives().await.iter().map(model::ProjectArchive::digest));
         if let Err(error) = self.images.collect_archives(needed).await {
             tracing::warn!(error = error.error_chain(), "cannot remove unused project archives");
         }

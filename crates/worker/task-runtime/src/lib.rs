@@ -118,7 +118,7 @@ impl agent::Runtime for Runtime {
         self.pull_mounted_images(assignment.spec.source_service(), Arc::make_mut(&mut assignment.spec))
             .await?;
         let assignment = &assignment;
-        self.fetch_initial_archives(&assignment.spec.task.container.mounts).await?;
+        self.prepare_project_volumes(&assignment.spec.task.container.mounts).await?;
         let attached = if container_spec::uses_host_network(assignment) {
             None
         } else {
@@ -345,6 +345,10 @@ impl agent::Runtime for Runtime {
 
     fn set_max_pauses(&self, milliseconds: std::collections::BTreeMap<String, u32>) {
         self.engine.volume_service().set_max_pauses(milliseconds);
+    }
+
+    fn set_project_sources(&self, sources: model::Labels) {
+        self.engine.set_project_sources(sources);
     }
 
     fn report_digest(&self) -> u64 {

@@ -1,12 +1,14 @@
-//! The Git commit from which a stack is deployed.
+//! What Git knows about the project: the commit from which a stack is deployed, and the status of its files.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
+use engine_json::GitStatus;
 use tokio::process::Command;
 
-/// The commit is only a note, which must not delay a deployment for long.
+/// A deployment also works without Git, which therefore must not delay it for long.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the abbreviated commit of a directory, with `-dirty` if tracked files differ from it. Returns `None` without
@@ -17,10 +19,81 @@ pub(super) async fn commit(dir: &Path) -> Option<String> {
     Some(if changes.is_empty() { commit } else { format!("{commit}-dirty") })
 }
 
+/// The statuses of the files in a directory.
+pub(super) struct FileStatuses {
+    /// The files that are not ignored, and nested repositories. Absent without a repository.
+    listed: Option<BTreeMap<String, GitStatus>>,
+}
+
+impl FileStatuses {
+    pub(super) async fn read(dir: &Path) -> Self {
+        let (tracked, untracked) = tokio::join!(
+            git(dir, &["ls-files", "-z"]),
+            git(dir, &["ls-files", "-z", "--others", "--exclude-standard"])
+        );
+        let listed = tracked.zip(untracked).map(|(tracked, untracked)| {
+            let mut listed = BTreeMap::new();
+            for (output, status) in [(untracked, GitStatus::Untracked), (tracked, GitStatus::Tracked)] {
+                let paths = output.split_terminator('\0');
+                listed.extend(paths.map(|path| (path.trim_end_matches('/').to_owned(), status)));
+            }
+            listed
+        });
+        Self { listed }
+    }
+
+    pub(super) fn has_repository(&self) -> bool {
+        self.listed.is_some()
+    }
+
+    /// Returns `true` if Git ignores a file, or all files in a directory.
+    pub(super) fn ignores_all_of(&self, path: &str) -> bool {
+        let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
+        let first_inside = self.listed.as_ref().and_then(|listed| listed.range(prefix.clone()..).next());
+        self.of(path) == GitStatus::Ignored
+            && first_inside.is_none_or(|(inner, _)| !inner.starts_with(&prefix))
+    }
+
+    /// Returns the status of a relative path. Git lists a link or a nested repository instead of the files in it, and does
+    /// not say which of those are tracked.
+    pub(super) fn of(&self, path: &str) -> GitStatus {
+        let Some(listed) = &self.listed else { return GitStatus::Untracked };
+        let is_in_listed = || path.match_indices('/').any(|(end, _)| listed.contains_key(&path[..end]));
+        match listed.get(path) {
+            Some(status) => *status,
+            None if is_in_listed() => GitStatus::Untracked,
+            None => GitStatus::Ignored,
+        }
+    }
+}
+
 async fn git(dir: &Path, arguments: &[&str]) -> Option<String> {
     let mut command = Command::new("git");
     command.args(["--no-optional-locks", "-c", "core.fsmonitor=", "-C"]).arg(dir).args(arguments);
     command.stdin(Stdio::null()).kill_on_drop(true);
     let output = tokio::time::timeout(TIMEOUT, command.output()).await.ok()?.ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use GitStatus::{Ignored, Tracked, Untracked};
+
+    use super::*;
+
+    #[test]
+    fn path_that_git_does_not_list_is_ignored_only_in_a_repository() {
+        let listed = [("src/a", Tracked), ("new", Untracked), ("submodule", Tracked)];
+        let repository =
+            FileStatuses { listed: Some(listed.map(|(path, status)| (path.to_owned(), status)).into()) };
+
+        let found = ["src/a", "new", "submodule/a", "src/b"].map(|path| repository.of(path));
+
+        assert_eq!(found, [Tracked, Untracked, Untracked, Ignored]);
+        assert_eq!(
+            ["", "src", "src/b", "s"].map(|path| repository.ignores_all_of(path)),
+            [false, false, true, true]
+        );
+        assert_eq!(FileStatuses { listed: None }.of("src/b"), Untracked);
+    }
 }

@@ -1,7 +1,7 @@
 //! The files of a project that its services mount.
 //!
 //! `facts` asks the cluster, `decision` chooses what each mount becomes, `risk_facts` describes that to managers, and
-//! `conversion` changes the specs. Nothing is sent before [`ProjectFiles::upload`].
+//! `conversion` changes the specs, with the archives that `volume_source` chooses. Nothing is sent before [`ProjectFiles::upload`].
 
 mod conversion;
 mod decision;
@@ -14,6 +14,7 @@ mod record;
 mod report;
 mod risk_facts;
 mod tree;
+mod volume_source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
@@ -61,8 +62,6 @@ struct PlannedMount {
     description: String,
     /// The files that differ from those that the service has.
     changes: Vec<String>,
-    /// See [`engine_json::MountFacts::has_newer_files`].
-    has_newer_files: bool,
 }
 
 impl ProjectFiles {
@@ -85,7 +84,7 @@ impl ProjectFiles {
             return Ok(Self::default());
         };
         let decisions = decision::decide(&facts);
-        let mut converter = Converter::new(&context.engine, &facts, &decisions, &project.allowed);
+        let mut converter = Converter::new(&context.engine, &facts, &decisions, &project, stack);
         let mut errors = BTreeSet::new();
         for (source, decision) in &decisions {
             if let Err(error) = converter.convert(stack, source, decision).await {
@@ -96,9 +95,11 @@ impl ProjectFiles {
         if !errors.is_empty() {
             return Err(Problems(errors.into_iter().collect()).into());
         }
-        let (files, mut warnings) = converter.finish();
         let all = orphans::with_writers(&facts, &decisions);
         let data = host_directories::data_paths(&facts, &all);
+        let mut risk_facts = risk_facts::collect(&facts, &all, &data);
+        converter.add_risk_facts(stack, &mut risk_facts.mounts);
+        let (files, mut warnings) = converter.finish();
         for service in &mut stack.services {
             let running = current.service(&service.spec.name).map(|running| &running.spec);
             host_directories::add_label(&mut service.spec, running, &facts, &data);
@@ -109,13 +110,6 @@ impl ProjectFiles {
         let mut seen = BTreeSet::new();
         warnings.retain(|warning| seen.insert(warning.what.clone()));
         warn(context, &warnings);
-        let mut risk_facts = risk_facts::collect(&facts, &all, &data);
-        for mount in &mut risk_facts.mounts {
-            mount.has_newer_files = files
-                .mounts
-                .iter()
-                .any(|it| it.has_newer_files && it.service == mount.service && it.target == mount.target);
-        }
         Ok(Self { bindings: host_directories::first_bindings(&data), risk_facts, ..files })
     }
 
@@ -135,10 +129,15 @@ impl ProjectFiles {
 
     /// Prints what is mounted, binds host paths to the nodes with their data, and uploads the archives that the cluster lacks.
     pub(super) async fn upload(&self, context: &mut Context) -> Result<()> {
-        let sources: BTreeSet<_> =
-            self.mounts.iter().map(|mount| (&mount.source, &mount.description)).collect();
-        for (source, description) in sources {
+        let mut sources: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
+        for mount in &self.mounts {
+            sources.entry((&mount.source, &mount.description)).or_default().extend(&mount.changes);
+        }
+        for ((source, description), changes) in sources {
             context.console.write_line(&format!("Mounting {source}: {description}"))?;
+            for change in report::abridged(changes.into_iter().cloned().collect()) {
+                context.console.write_line(&format!("  {change}"))?;
+            }
         }
         for (path, node) in &self.bindings {
             let name = percent_encode(path);
@@ -169,8 +168,7 @@ impl ProjectFiles {
     /// Adds the mounts of a service to its step in the output of `stack plan`.
     pub(super) fn add_to_step(&self, step: &mut Value) {
         let own = self.mounts.iter().filter(|mount| step["Name"] == mount.service);
-        let to_json =
-            |PlannedMount { service: _, source, target, description, changes, .. }: &PlannedMount| json!({"Source": source, "Target": target, "Description": description, "Changes": changes});
+        let to_json = |PlannedMount { service: _, source, target, description, changes }: &PlannedMount| json!({"Source": source, "Target": target, "Description": description, "Changes": changes});
         let mounts: Vec<Value> = own.map(to_json).collect();
         if !mounts.is_empty() {
             step["ProjectMounts"] = mounts.into();

@@ -74,6 +74,7 @@ fn assigned_node() -> impl Strategy<Value = assignment::AssignedNode> {
                 number,
                 manager_address,
                 max_pause_ms: bound_volumes.keys().cloned().zip(number).collect(),
+                project_sources: bound_volumes.clone(),
                 bound_volumes,
                 trusted_proxies: trusted.unwrap_or_default(),
                 proxy_subnet,

@@ -102,7 +102,15 @@ impl Images for Daemon {
     }
 
     async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError> {
-        archives::files(&self.images, archive).await
+        Ok(self.engine.project_files(archive).await?)
+    }
+
+    async fn plan_delivery(
+        &self,
+        volume: &str,
+        files: Vec<json::ProjectFile>,
+    ) -> Result<json::DeliveryPlan, ApiError> {
+        Ok(self.engine.plan_delivery(volume, files).await?)
     }
 
     async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError> {

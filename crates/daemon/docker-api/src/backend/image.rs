@@ -72,6 +72,13 @@ pub trait Images: Send + Sync + 'static {
     /// Returns the entries of a project archive that any node has.
     async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError>;
 
+    /// Returns what the delivery of the entries of a project archive would change in a volume on this host.
+    async fn plan_delivery(
+        &self,
+        volume: &str,
+        files: Vec<json::ProjectFile>,
+    ) -> Result<json::DeliveryPlan, ApiError>;
+
     /// Adds a name to an image on this host.
     async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError>;
 

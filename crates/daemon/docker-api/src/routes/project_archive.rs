@@ -4,17 +4,19 @@ use authorization::Operation;
 use axum::body::Body;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use engine_json::{ProjectArchives, StackProject};
+use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives, StackProject};
+use futures_util::future::join_all;
 use image_reference::{Digest, ProjectArchive};
-use model::FormatVersion;
+use model::{FormatVersion, Node, NodeState};
 
 use super::route_table::Routes;
+use crate::forward::node_client;
 use crate::permission::Permission;
-use crate::request::{App, Json, Name, RouteResult, body_stream};
+use crate::request::{App, Json, Name, RouteResult, StackJson, body_stream};
 use crate::{ApiError, Status, respond};
 
-/// The stack and the digest.
-type ArchivePath = Result<Path<(String, String)>, PathRejection>;
+/// The stack, and a digest or a volume.
+type StackPath = Result<Path<(String, String)>, PathRejection>;
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -22,14 +24,69 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Validate, "/drover/stacks/{name}/archives/missing", missing)
         .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}", files)
         .put(Permission::Write, "/drover/stacks/{name}/archives/{digest}", upload)
+        .post(Permission::Validate, "/drover/stacks/{name}/volumes/{volume}/plan", plan_in_cluster)
+        .post(Permission::Inspect, "/drover/volumes/{name}/plan", plan_on_node)
 }
 
 async fn project(app: App, Name(stack): Name) -> RouteResult {
     authorize(&app, &stack)?;
     // Users cannot write the key of the cluster.
     let salt = app.control()?.with_principal(None).archive_salt(&stack).await?;
-    let record = control::stack_record(&app.control()?.linearizable_view().await?, &stack);
-    Ok(respond::ok(&StackProject { salt, paths: record.paths.into_iter().map(Into::into).collect() }))
+    let view = app.control()?.linearizable_view().await?;
+    let paths = control::stack_record(&view, &stack).paths.into_iter().map(Into::into).collect();
+    let sources = view.project_sources(view.services_of_stack(&stack));
+    let sources =
+        sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect();
+    let failed = view.services_of_stack(&stack).flat_map(|service| view.failed_project_sources(service));
+    Ok(respond::ok(&StackProject {
+        salt,
+        paths,
+        sources: (view.format() >= FormatVersion::V6).then_some(sources),
+        failed_sources: failed.map(str::to_owned).collect(),
+    }))
+}
+
+async fn plan_on_node(
+    app: App,
+    Name(volume): Name,
+    StackJson(request): StackJson<DeliveryRequest>,
+) -> RouteResult {
+    Ok(respond::ok(&app.backend.plan_delivery(&volume, request.files).await?))
+}
+
+/// Returns a plan for each copy of a volume that replicas may use.
+async fn plan_in_cluster(
+    app: App,
+    path: StackPath,
+    StackJson(request): StackJson<DeliveryRequest>,
+) -> RouteResult {
+    let Path((stack, name)) = path.map_err(|error| ApiError::bad_request(error.body_text()))?;
+    authorize(&app, &stack)?;
+    let view = app.control()?.view();
+    let has_copy = |node: &Node| {
+        // A plan reveals the names of files, and confirms guesses of their content.
+        node.volume(&name).is_some_and(|volume| app.principal.is_none() || volume.stack() == Some(&stack))
+            && view.volume_binding(&name).is_none_or(|binding| binding.copies.contains_key(&node.id))
+    };
+    let client = node_client(app.backend.clone());
+    let plan = async |node: &Node| {
+        let failed = |reason| DeliveryPlan {
+            error: format!("node {}: {reason}", node.name()),
+            ..DeliveryPlan::default()
+        };
+        if node.status.state == NodeState::Down {
+            return failed("it is down".to_owned());
+        }
+        client
+            .plan_delivery(node.id, &name, &request)
+            .await
+            .unwrap_or_else(|error| failed(format::error_chain(&error)))
+    };
+    let mut plans = Vec::new();
+    for node in view.nodes().filter(|node| has_copy(node)) {
+        plans.push(plan(node));
+    }
+    Ok(respond::ok(&join_all(plans).await))
 }
 
 /// Copies the archives to this manager: the copy of another node could expire before the services are written.
@@ -50,12 +107,12 @@ async fn missing(app: App, Name(stack): Name, Json(request): Json<ProjectArchive
     Ok(respond::ok(&ProjectArchives { archives }))
 }
 
-async fn files(app: App, path: ArchivePath) -> RouteResult {
+async fn files(app: App, path: StackPath) -> RouteResult {
     let archive = authorized_archive(&app, path)?;
     Ok(respond::ok(&app.backend.project_files(&archive).await?))
 }
 
-async fn upload(app: App, path: ArchivePath, body: Body) -> RouteResult {
+async fn upload(app: App, path: StackPath, body: Body) -> RouteResult {
     let archive = authorized_archive(&app, path)?;
     app.backend.add_project_archive(&archive, body_stream(body)).await?;
     // Users cannot write the states of keepers.
@@ -63,7 +120,7 @@ async fn upload(app: App, path: ArchivePath, body: Body) -> RouteResult {
     Ok(respond::no_content())
 }
 
-fn authorized_archive(app: &App, path: ArchivePath) -> Result<ProjectArchive, ApiError> {
+fn authorized_archive(app: &App, path: StackPath) -> Result<ProjectArchive, ApiError> {
     let Path((stack, digest)) = path.map_err(|error| ApiError::bad_request(error.body_text()))?;
     authorize(app, &stack)?;
     let digest = Digest::parse_sha256(&digest).map_err(|error| ApiError::bad_request(error.to_string()))?;

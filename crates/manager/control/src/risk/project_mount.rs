@@ -40,13 +40,14 @@ pub(super) fn check(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) ->
         }
         let own = [
             check.second_location(),
-            check.newer_files(),
             check.foreign_writer(),
             check.unbound_file(),
             check.missing_directory(),
         ];
         let open = |finding: RiskFinding| OpenRisk { finding, is_new: !mount.is_running };
         notes.extend(own.into_iter().flatten().map(open));
+        let of_change = check.conflict().into_iter().chain(check.local_database());
+        risks.extend(of_change.map(|finding| OpenRisk { finding, is_new: true }));
         let list = if mount.different.is_empty() { &mut notes } else { &mut risks };
         list.extend(check.unused_content().map(open));
         for directory in facts.directories.iter().filter(|it| uses(mount, it)) {
@@ -131,16 +132,33 @@ impl Check<'_> {
         })
     }
 
-    fn newer_files(&self) -> Option<RiskFinding> {
-        let name = &self.mount.source;
-        self.mount.has_newer_files.then(|| {
-            missing(
-                format!(
-                    "{name} is in a volume that is filled already, and may lack the files of this computer"
-                ),
-                "to get only those, set `bind: {x-ship: true}` on this mount",
-            )
-        })
+    fn conflict(&self) -> Option<RiskFinding> {
+        let MountFacts { service, source, target, conflicts, .. } = self.mount;
+        let join = |dir: &str, file: &str| match file {
+            "" => dir.to_owned(),
+            _ => format!("{}/{file}", dir.trim_end_matches('/')),
+        };
+        let first = conflicts.first()?;
+        let (local, remote) = (join(source, first), format!("{service}:{}", join(target, first)));
+        let [overwrite, take] = [[&local, &remote], [&remote, &local]]
+            .map(|[from, to]| problem::command_line(["drover", "cp", from, to]));
+        let names = short_list(conflicts.iter().map(|file| join(source, file)).collect())?;
+        Some(RiskFinding::new(
+            Risk::FileConflict,
+            format!("your version of {names} does not arrive, since the application has written another one"),
+            format!("overwrite that with `{overwrite}`, or take it with `{take}`"),
+        ))
+    }
+
+    fn local_database(&self) -> Option<RiskFinding> {
+        let names = short_list(self.mount.local_databases.clone())?;
+        Some(RiskFinding::new(
+            Risk::LocalDatabase,
+            format!(
+                "it would start on a copy of the database in {names} of this computer, with its passwords"
+            ),
+            "to start empty, move that directory out of the project for this deployment",
+        ))
     }
 
     /// Reports a read-only mount that does not get a host directory which another stack has bound.

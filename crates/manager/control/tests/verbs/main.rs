@@ -20,6 +20,7 @@ mod networks;
 mod nodes;
 mod notes;
 mod planned_cluster;
+mod project_sources;
 mod release_interactions;
 mod release_model;
 mod releases;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{KeptImage, Network, NetworkId, NodeId, SecretKind, Service, ServiceId, Task};
+use model::{KeptImage, Network, NetworkId, NodeId, SecretKind, Service, ServiceId, ServiceSpec, Task};
 use store::{Difference, Object};
 use wire::assignment::ItemKey;
 
@@ -127,7 +127,11 @@ impl<'a> Collector<'a> {
                 }
                 Object::KeptImage(image) => self.keys.add_image(image),
                 Object::Node(node) => self.add_node(node.id),
-                Object::Service(service) => self.add_service(service),
+                Object::Service(service) => {
+                    self.add_service(service);
+                    service.active_specs().for_each(|spec| self.add_project_volumes(spec));
+                }
+                Object::Revision(revision) => self.add_project_volumes(&revision.spec),
                 Object::Network(network) => self.add_network(network, ingress_flag(old) != ingress_flag(new)),
                 Object::Secret(secret) => {
                     self.has_secrets |= secret.kind == SecretKind::Secret;
@@ -153,10 +157,14 @@ impl<'a> Collector<'a> {
                 | Object::ImageTag(_)
                 | Object::StackRecord(_)
                 | Object::BackupRecord(_)
-                | Object::Revision(_)
                 | Object::Release(_) => {}
             }
         }
+    }
+
+    fn add_project_volumes(&mut self, spec: &'a ServiceSpec) {
+        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.project_source().is_some());
+        self.changed_volumes.extend(mounts.map(|mount| mount.source.as_str()));
     }
 
     fn add_endpoints(&mut self, task: &Task) {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    EndpointMode, EndpointPhase, NetworkId, Node, NodeId, Protocol, PublishMode, ServiceId, StopCause, Task,
-    TaskState, TaskTemplate,
+    EndpointMode, EndpointPhase, Labels, NetworkId, Node, NodeId, Protocol, PublishMode, ServiceId,
+    StopCause, Task, TaskState, TaskTemplate,
 };
 use placeholder::{Placeholders, TaskContext};
 use store::View;
@@ -32,6 +32,7 @@ pub(super) struct Snapshot {
     attached_networks: OnceCell<BTreeMap<NodeId, Vec<NetworkId>>>,
     named_services: OnceCell<BTreeMap<NetworkId, Vec<ServiceId>>>,
     is_probing: OnceCell<bool>,
+    project_sources: OnceCell<Labels>,
     withdrawn: RefCell<BTreeMap<ServiceId, Endpoints>>,
 }
 
@@ -106,11 +107,24 @@ impl Snapshot {
             manager_address: self.managers.get(&node.id).cloned(),
             bound_volumes: Default::default(),
             max_pause_ms: Default::default(),
+            project_sources: Default::default(),
             data_path: data_path::of_peer(&self.view, node, is_probing),
             trusted_proxies: Default::default(),
             proxy_subnet: None,
             health: Default::default(),
         }
+    }
+
+    /// Returns the project archives that the project volumes of a node are to have.
+    pub fn project_sources_on(&self, node: &Node) -> Labels {
+        let all = || {
+            let sources = self.view.project_sources(self.view.services());
+            sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect()
+        };
+        let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
+        let sources =
+            volumes.filter_map(|volume| self.project_sources.get_or_init(all).get_key_value(&volume.name));
+        sources.map(|(volume, source)| (volume.clone(), source.clone())).collect()
     }
 
     /// Returns the networks of a node's standalone containers.

@@ -150,7 +150,9 @@ pub fn has_recovered(view: &View, service: &Service, now: Timestamp) -> bool {
     let has_passed_monitor = |task: &Arc<Task>| {
         rollout::monitor_end(task, service, outcome::monitor(service)).is_some_and(|end| end <= now)
     };
+    // Replicas that were restarted with the earlier project files say nothing about the new ones.
     !service.is_version_rejected(service.spec_version)
+        && view.failed_project_sources(service).is_empty()
         && live.peek().is_some()
         && live.all(has_passed_monitor)
 }

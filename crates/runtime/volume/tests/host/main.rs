@@ -4,6 +4,7 @@
 
 mod content;
 mod crashes;
+mod delivery;
 mod identity;
 mod import;
 mod lifecycle;

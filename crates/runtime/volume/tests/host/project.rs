@@ -16,7 +16,7 @@ fn project(host: &Host) -> PathBuf {
 }
 
 #[test]
-fn project_volume_is_filled_once() {
+fn project_volume_is_created_once() {
     let host = Host::new();
     let (volumes, content) = (host.open(), project(&host));
     let create = || volumes.create_project_volume("data", BTreeMap::new(), Some(&content)).unwrap();

@@ -48,6 +48,7 @@ fn node(id: NodeId) -> AssignmentItem {
         manager_address: None,
         bound_volumes,
         max_pause_ms: Default::default(),
+        project_sources: Default::default(),
         trusted_proxies: Default::default(),
         proxy_subnet: None,
         health: Default::default(),

@@ -48,6 +48,8 @@ pub(super) struct RunningService {
     /// By target.
     pub mounts: BTreeMap<PathBuf, Running>,
     pub sources: model::ProjectPaths,
+    /// The source labels of its project volumes, by target.
+    pub archives: BTreeMap<PathBuf, String>,
     /// The targets of the read-only mounts.
     pub read_only: BTreeSet<PathBuf>,
     /// See [`Source::is_single`].
@@ -170,10 +172,7 @@ pub(super) async fn gather(
         }
     }
     let mounted = current.services.iter().flat_map(|service| mounts_of(&service.spec));
-    let labeled = |mount: &Mount| {
-        let value = model::Mount::try_from(mount.clone()).ok()?.project_source()?.to_owned();
-        Some((mount.source.clone(), value))
-    };
+    let labeled = |mount: &Mount| Some((mount.source.clone(), source_label(mount)?));
     let targets = stack.services.iter().flat_map(|service| {
         mounts_of(&service.spec).map(move |mount| (service.spec.name.clone(), PathBuf::from(&mount.target)))
     });
@@ -259,10 +258,17 @@ fn is_single_spec(spec: &ServiceSpec, scaled: &ServiceSpec) -> bool {
 pub(super) fn running_service(spec: &ServiceSpec) -> RunningService {
     RunningService {
         is_single: is_single_spec(spec, spec),
+        archives: mounts_of(spec)
+            .filter_map(|it| Some((PathBuf::from(&it.target), source_label(it)?)))
+            .collect(),
         read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
         sources: model::ServiceLabels::from(spec.labels.clone()).extensions().project_paths.clone(),
     }
+}
+
+fn source_label(mount: &Mount) -> Option<String> {
+    Some(model::Mount::try_from(mount.clone()).ok()?.project_source()?.to_owned())
 }
 
 fn classify(mount: &Mount) -> Option<Running> {

@@ -38,7 +38,8 @@ fn of_mount(facts: &Facts, decided: &Decided) -> MountFacts {
         is_explicit: mount.upload.is_some(),
         is_single: source.is_single,
         is_running: is_running(facts, decided),
-        has_newer_files: false,
+        conflicts: Vec::new(),
+        local_databases: Vec::new(),
         is_local_file: is_file && known.iter().all(|it| it.storage != PathStorage::Network),
         eligible: nodes(facts, |node| {
             known.len() < facts.nodes.len() && source.eligible.contains(&node.node_id)

@@ -26,7 +26,17 @@ pub(super) fn kind(path: &Path) -> PathKind {
 
 /// Reads a file or directory. Links within it stay links; those to other `allowed` paths are replaced by their content.
 pub(super) fn read(path: &Path, allowed: &[PathBuf]) -> Result<Tree> {
-    let mut reader = Reader { allowed, tree: Tree::new(), budget_bytes: BYTES_MAX, followed: Vec::new() };
+    read_except(path, allowed, &mut |_| false)
+}
+
+/// Like [`read`], without the entries for whose relative paths `is_skipped` returns `true`.
+pub(super) fn read_except(
+    path: &Path,
+    allowed: &[PathBuf],
+    is_skipped: &mut dyn FnMut(&str) -> bool,
+) -> Result<Tree> {
+    let mut reader =
+        Reader { allowed, is_skipped, tree: Tree::new(), budget_bytes: BYTES_MAX, followed: Vec::new() };
     reader.follow(path, "")?;
     Ok(reader.tree)
 }
@@ -38,6 +48,7 @@ pub(super) fn empty() -> Tree {
 
 struct Reader<'a> {
     allowed: &'a [PathBuf],
+    is_skipped: &'a mut dyn FnMut(&str) -> bool,
     tree: Tree,
     budget_bytes: u64,
     /// The resolved paths of the source and of the links that lead to the present entry.
@@ -67,6 +78,9 @@ impl Reader<'_> {
 
     /// `depth` is the number of levels below the last followed path.
     fn add(&mut self, path: &Path, name: &str, depth: usize) -> Result<()> {
+        if (self.is_skipped)(name) {
+            return Ok(());
+        }
         ensure!(self.tree.len() < ENTRIES_MAX, Error::TooManyEntries);
         let failed = || format!("read {}", path.display());
         let metadata = fs::symlink_metadata(path).with_context(failed)?;

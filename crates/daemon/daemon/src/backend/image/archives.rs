@@ -1,4 +1,4 @@
-//! Uploads and lists of project archives.
+//! Uploads of project archives.
 
 use std::io;
 use std::time::Duration;
@@ -7,12 +7,10 @@ use ::image::ImageStore;
 use blocking_task::spawn_blocking;
 use docker_api::ApiError;
 use docker_api::backend::ByteStream;
-use engine_json::ProjectFile;
 use futures_util::TryStreamExt;
 use model::ProjectArchive;
 use project_archive::TAR_BYTES_MAX;
 use tokio::sync::Semaphore;
-use tokio_util::io::{StreamReader, SyncIoBridge};
 
 use super::image_error;
 
@@ -45,17 +43,4 @@ async fn receive(mut body: ByteStream) -> Result<Vec<u8>, project_archive::Error
         tar.extend_from_slice(&chunk);
     }
     Ok(tar)
-}
-
-pub(super) async fn files(
-    images: &ImageStore,
-    archive: &ProjectArchive,
-) -> Result<Vec<ProjectFile>, ApiError> {
-    let image = images.fetch_project_archive(archive).await.map_err(|error| image_error(&error))?;
-    let lost = || image_error(&::image::Error::ArchiveLost(archive.to_string()));
-    let layer = *image.diff_ids.first().ok_or_else(lost)?;
-    let tar = SyncIoBridge::new(StreamReader::new(images.read_content(layer).await.ok_or_else(lost)?.stream));
-    let listed = spawn_blocking(move || project_archive::list(tar)).await;
-    let listed = listed.map_err(|error| ApiError::internal(error.to_string()))?;
-    listed.map_err(|error| ApiError::internal(format::error_chain(&error)))
 }

@@ -78,7 +78,7 @@ fn facts(mounts: &str, cluster: &str) -> Facts {
         sources.push(source);
     }
     Facts {
-        project: StackProject { salt: String::new(), paths: recorded(mounts, cluster, &names) },
+        project: StackProject { paths: recorded(mounts, cluster, &names), ..StackProject::default() },
         targets: sources
             .iter()
             .map(|it| (it.mount.service.clone(), PathBuf::from(&it.mount.target)))

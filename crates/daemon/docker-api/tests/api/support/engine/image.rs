@@ -82,6 +82,14 @@ impl Images for FakeEngine {
         Err(ApiError::not_found(archive.to_string()))
     }
 
+    async fn plan_delivery(
+        &self,
+        volume: &str,
+        _: Vec<json::ProjectFile>,
+    ) -> Result<json::DeliveryPlan, ApiError> {
+        Err(ApiError::not_found(volume.to_owned()))
+    }
+
     async fn tag_image(&self, source: &str, target: &str) -> Result<(), ApiError> {
         self.record(format!("tag {source} {target}"));
         self.found_image(source).map(|_| ())

@@ -1,0 +1,57 @@
+//! The dry run of the delivery of project files to a volume; an extension to Docker's API.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ProjectFile;
+
+/// The body of `POST /drover/stacks/{name}/volumes/{volume}/plan` and of `POST /drover/volumes/{name}/plan`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DeliveryRequest {
+    /// The entries of the archive to deliver.
+    pub files: Vec<ProjectFile>,
+}
+
+impl crate::ignored_fields::RequestBody for DeliveryRequest {}
+
+/// What a delivery would do to one copy of a volume.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DeliveryPlan {
+    /// The archive that was last delivered; empty if it is unknown.
+    pub last_source: String,
+    pub changes: Vec<FileChange>,
+    /// The reason why the node has not answered.
+    pub error: String,
+}
+
+/// A path at which the project differs from the last delivery.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct FileChange {
+    /// Relative to the top of the volume.
+    pub path: String,
+    pub action: FileAction,
+}
+
+/// What happens to a path of the volume.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum FileAction {
+    Add,
+    Update,
+    Remove,
+    /// The volume has the new content already.
+    Present,
+    /// The application has changed the file too, and keeps its version.
+    Conflict,
+    /// The change is not delivered, since it may concern data.
+    Skip,
+}
+
+impl FileAction {
+    /// Returns `true` if the volume agrees with the project afterwards.
+    pub fn is_delivered(self) -> bool {
+        !matches!(self, Self::Conflict | Self::Skip)
+    }
+}

@@ -1,0 +1,178 @@
+use proptest::prelude::*;
+
+use super::*;
+
+/// Parses `PATH=CONTENT` and `PATH/`. `?` before a path marks an untracked file, and `!` an ignored one.
+fn files(words: &str) -> Vec<ProjectFile> {
+    let mut all = BTreeMap::new();
+    for word in words.split_whitespace() {
+        let status = match word.as_bytes()[0] {
+            b'?' => GitStatus::Untracked,
+            b'!' => GitStatus::Ignored,
+            _ => GitStatus::Tracked,
+        };
+        let word = word.trim_start_matches(['?', '!']);
+        let (path, content) = word.split_once('=').unwrap_or((word, ""));
+        let entry = |path: &str, kind, digest: &str| ProjectFile {
+            path: path.to_owned(),
+            kind,
+            digest: digest.to_owned(),
+            size: 0,
+            git_status: Some(status),
+        };
+        for (end, _) in path.match_indices('/') {
+            all.insert(path[..end].to_owned(), entry(&path[..end], ProjectFileKind::Directory, ""));
+        }
+        if !content.is_empty() {
+            all.insert(path.to_owned(), entry(path, ProjectFileKind::File, content));
+        }
+    }
+    all.into_values().collect()
+}
+
+/// Like [`files`]. The content `database` stands for an exclusive directory.
+fn volume(words: &str) -> VolumeFiles {
+    let entry = |file: &ProjectFile| match file.digest.as_str() {
+        "database" => VolumeEntry::Database,
+        _ => VolumeEntry::of(file),
+    };
+    files(words).iter().map(|file| (file.path.clone(), entry(file))).collect()
+}
+
+fn check(cases: &[[&str; 4]]) {
+    for [last, project, present, expected] in cases {
+        let changes = compare(&files(last), &files(project), &volume(present));
+
+        let found: Vec<_> =
+            changes.iter().map(|change| format!("{:?} {}", change.action, change.path)).collect();
+        assert_eq!(found.join(", "), *expected, "{last} | {project} | {present}");
+    }
+}
+
+#[test]
+fn changes_of_the_project_are_delivered() {
+    check(&[
+        ["a=1", "a=1", "a=1", ""],
+        ["a=1", "a=2 d/b=1", "a=1", "Update a, Add d, Add d/b"],
+        ["a=1 d/b=1", "a=1", "a=1 d/b=1", "Remove d/b"],
+        ["a=1", "a=2", "a=2", "Present a"],
+        ["a=1", "a=2", "", "Add a"],
+        ["a=1", "a/b=1", "a=1", "Update a, Add a/b"],
+        ["a/b=1", "a=1", "a/b=1", "Update a, Remove a/b"],
+        ["!dist/a=1", "!dist/a=2 !dist/b=1", "dist/a=1 log=9", "Update dist/a, Add dist/b"],
+        ["?a=1", "?a=2 b=1", "a=1 log=9", "Update a, Add b"],
+    ]);
+}
+
+#[test]
+fn written_files_stay() {
+    check(&[
+        ["a=1", "a=1", "a=9", ""],
+        ["a=1", "a=1", "", ""],
+        ["a=1", "", "a=9", ""],
+        ["a=1", "a=2", "a=9", "Conflict a"],
+        ["!a=1", "!a=2", "a=9", "Skip a"],
+        ["", "a=1 b=1", "a=9 b=1", "Conflict a, Present b"],
+        ["", "a/b=1", "a=9", "Conflict a/b"],
+        ["a/b=1", "a=1", "a/b=1 a/c=9", "Conflict a, Remove a/b"],
+    ]);
+}
+
+#[test]
+fn possible_data_is_neither_added_to_written_folders_nor_removed() {
+    check(&[
+        ["", "!up/a=1 ?up/b=1 up/c=1", "up/photo=9", "Skip up/a, Skip up/b, Add up/c"],
+        ["", "?up/a=1 ?up/icons/a=1", "up/photo=9 up/icons/", "Skip up/a, Add up/icons/a"],
+        ["?a=1 !b=1", "", "a=1 b=1", "Skip a"],
+        ["db/a=1 db/b=1", "db/a=2 db/c/d=1", "db=database", "Skip db/a, Skip db/c/d"],
+    ]);
+}
+
+/// Words for [`files`], in which `a` is a file or a directory.
+fn tree() -> impl Strategy<Value = String> {
+    let word = |path: &str| proptest::string::string_regex(&format!("([?!]?{path}=[123] )?")).unwrap();
+    let nested = (word("a/x"), word("a/y"), word("a/z/x")).prop_map(|(x, y, z)| x + &y + &z);
+    (prop_oneof![word("a"), nested], word("b"), word("c/x")).prop_map(|(a, b, c)| a + &b + &c)
+}
+
+fn apply(changes: &[FileChange], project: &[ProjectFile], volume: &mut VolumeFiles) {
+    for FileChange { path, action } in changes {
+        if *action == FileAction::Remove {
+            volume.remove(path);
+        } else if matches!(action, FileAction::Add | FileAction::Update) {
+            let file = project.iter().find(|file| file.path == *path).unwrap();
+            volume.insert(path.clone(), VolumeEntry::of(file));
+            for (end, _) in path.match_indices('/') {
+                volume.entry(path[..end].to_owned()).or_insert(VolumeEntry::Directory);
+            }
+        }
+    }
+}
+
+/// Delivers a project, and returns the paths that have not arrived.
+fn deliver(manifest: &mut Vec<ProjectFile>, words: &str, volume: &mut VolumeFiles) -> Vec<String> {
+    let project = files(words);
+    let changes = compare(manifest, &project, volume);
+    *manifest = next_manifest(manifest, &project, volume, &changes);
+    apply(&changes, &project, volume);
+    let is_missing = |file: &&ProjectFile| volume.get(&file.path) != Some(&VolumeEntry::of(file));
+    project.iter().filter(is_missing).map(|file| file.path.clone()).collect()
+}
+
+#[test]
+fn skipped_file_arrives_once_git_tracks_it() {
+    let (mut manifest, mut volume) = (files("!env=1"), volume("env=1 log=9"));
+
+    assert_eq!(deliver(&mut manifest, "!env=2 ?new=1", &mut volume), ["env", "new"]);
+    assert_eq!(deliver(&mut manifest, "env=2 new=1", &mut volume), [""; 0]);
+}
+
+proptest! {
+    #[test]
+    fn every_version_arrives_in_a_volume_that_nothing_else_writes(
+        versions in proptest::collection::vec("([?!]?d/[a-d]=[123] ){0,4}", 1..6),
+    ) {
+        let (mut manifest, mut volume) = (Vec::new(), VolumeFiles::new());
+
+        for version in &versions {
+            prop_assert_eq!(deliver(&mut manifest, version, &mut volume), [""; 0]);
+        }
+    }
+
+    #[test]
+    fn no_written_file_is_lost(last in tree(), project in tree(), present in tree()) {
+        let (delivered, project, before) = (volume(&last), files(&project), volume(&present));
+        let mut after = before.clone();
+
+        apply(&compare(&files(&last), &project, &before), &project, &mut after);
+
+        for (path, entry) in before.iter().filter(|(path, entry)| !entry.is_directory() && delivered.get(*path) != Some(entry)) {
+            prop_assert_eq!(after.get(path), Some(entry));
+        }
+        for path in after.keys().filter(|path| path.contains('/')) {
+            prop_assert_eq!(after.get(parent(path)), Some(&VolumeEntry::Directory));
+        }
+    }
+
+    #[test]
+    fn each_change_arrives_or_is_reported_also_after_an_interruption(
+        last in tree(), project in tree(), present in tree(), done in 0..8_usize,
+    ) {
+        let (last, project, mut volume) = (files(&last), files(&project), volume(&present));
+        let mut first = compare(&last, &project, &volume);
+        // A delivery removes files before it writes others.
+        first.sort_by_key(|change| change.action != FileAction::Remove);
+        first.truncate(done);
+        apply(&first, &project, &mut volume);
+
+        let changes = compare(&last, &project, &volume);
+        apply(&changes, &project, &mut volume);
+
+        for file in project.iter().filter(|file| file.kind == ProjectFileKind::File) {
+            let is_changed = last.iter().all(|old| (&old.path, &old.digest) != (&file.path, &file.digest));
+            let is_reported = changes.iter().any(|change| change.path == file.path && !change.action.is_delivered());
+            let has_arrived = volume.get(&file.path) == Some(&VolumeEntry::of(file));
+            prop_assert!(!is_changed || is_reported != has_arrived, "{}", file.path);
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Decides which project archive a project volume is to have.
+//!
+//! Each mount names an archive, but the volume exists only once. It gets the one that a service has changed to last, unless an
+//! update with that archive has failed. A mount of a path in the volume keeps its archive until that path changes, so that a
+//! database is not restarted for an edit of the code. Such a mount therefore does not choose the archive.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use model::{FormatVersion, Mount, Revision, RevisionAction, RevisionState, Service, ServiceSpec};
+
+use crate::View;
+
+impl View {
+    /// Returns the sources of the project volumes of some services, by the names of the volumes. The services have to
+    /// include all users of these. Below format 6, volumes keep their initial files, and this is empty.
+    pub fn project_sources<'a>(
+        &'a self,
+        services: impl Iterator<Item = &'a Arc<Service>>,
+    ) -> BTreeMap<&'a str, &'a str> {
+        if self.format() < FormatVersion::V6 {
+            return BTreeMap::new();
+        }
+        let mut users: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
+        for service in services {
+            // A service may be allowed to read the volume of another stack, but must not have files delivered to it.
+            let prefix = || format!("{}_", service.spec.stack().unwrap_or_default());
+            let mounts = service
+                .active_specs()
+                .flat_map(project_mounts)
+                .filter(|(mount, _)| mount.source.starts_with(&prefix()));
+            for volume in mounts.map(|(mount, _)| mount.source.as_str()).collect::<BTreeSet<_>>() {
+                users.entry(volume).or_default().push(service);
+            }
+        }
+        users
+            .into_iter()
+            .filter_map(|(volume, users)| Some((volume, self.choose_source(volume, &users)?)))
+            .collect()
+    }
+
+    /// Returns the archives that the last update of a service has brought, if it has failed and was not resumed. The failure
+    /// of a job counts through the updates that wait for it.
+    pub fn failed_project_sources<'a>(&'a self, service: &Service) -> BTreeSet<&'a str> {
+        let is_rollback = |revision: &Revision| {
+            matches!(revision.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback)
+        };
+        let mut revisions = self.revisions_of_service(service.id).rev().skip_while(|it| is_rollback(it));
+        let update = revisions.next().filter(|it| it.state.is_failure() && !service.spec.mode.is_job());
+        let Some((update, good)) = update.zip(revisions.find(|it| it.state == RevisionState::Succeeded))
+        else {
+            return BTreeSet::new();
+        };
+        let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
+        let has_failed = |(mount, source): &(&Mount, &str)| {
+            let is_new = project_mounts(&good.spec).any(|(old, _)| old.source == mount.source)
+                && !has_source(&good.spec, source);
+            is_new && (is_paused || !has_source(&service.spec, source))
+        };
+        project_mounts(&update.spec).filter(has_failed).map(|(_, source)| source).collect()
+    }
+
+    fn choose_source<'a>(&'a self, volume: &str, users: &[&'a Service]) -> Option<&'a str> {
+        let mounts_top = |service: &&Service| {
+            outermost_mount(service.requested_spec(), volume)
+                .is_some_and(|(mount, _)| subpath(mount).is_empty())
+        };
+        let mut owners: Vec<&Service> = users.iter().copied().filter(mounts_top).collect();
+        if owners.is_empty() {
+            owners = users.to_vec();
+        }
+        let source_in = |spec: &'a ServiceSpec| outermost_mount(spec, volume).map(|(_, source)| source);
+        let changed_at = |service: &'a Service| {
+            let revisions = self.revisions_of_service(service.id).rev();
+            let with_source =
+                revisions.take_while(|it| source_in(&it.spec) == source_in(service.requested_spec()));
+            with_source.last().map(|revision| revision.at)
+        };
+        owners.sort_by_cached_key(|service| Reverse(changed_at(service)));
+        let mut candidates = Vec::new();
+        for owner in owners {
+            // The files of a waiting update are due once the release has reached another service with them.
+            let is_due = |source: &&str| users.iter().any(|user| has_source(&user.spec, source));
+            candidates.extend(source_in(owner.requested_spec()).filter(is_due));
+            candidates.extend(source_in(&owner.spec));
+            let earlier =
+                self.revisions_of_service(owner.id).rev().filter(|it| it.state == RevisionState::Succeeded);
+            candidates.extend(earlier.filter_map(|revision| source_in(&revision.spec)));
+        }
+        let failed: BTreeSet<&str> =
+            users.iter().flat_map(|user| self.failed_project_sources(user)).collect();
+        candidates.iter().find(|source| !failed.contains(**source)).or(candidates.first()).copied()
+    }
+}
+
+/// Returns the mounts of project volumes with their sources.
+fn project_mounts(spec: &ServiceSpec) -> impl Iterator<Item = (&Mount, &str)> {
+    spec.task.container.mounts.iter().filter_map(|mount| Some((mount, mount.project_source()?)))
+}
+
+fn has_source(spec: &ServiceSpec, source: &str) -> bool {
+    project_mounts(spec).any(|(_, own)| own == source)
+}
+
+fn outermost_mount<'a>(spec: &'a ServiceSpec, volume: &str) -> Option<(&'a Mount, &'a str)> {
+    project_mounts(spec)
+        .filter(|(mount, _)| mount.source == volume)
+        .min_by_key(|(mount, _)| subpath(mount).len())
+}
+
+fn subpath(mount: &Mount) -> &str {
+    mount.named_volume().map_or("", |options| &options.subpath)
+}
