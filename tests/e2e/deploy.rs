@@ -3,6 +3,7 @@
 mod exposure;
 mod failed_deployments;
 pub mod pipelines;
+mod project_delivery;
 mod project_files;
 mod release_queue;
 mod release_series;

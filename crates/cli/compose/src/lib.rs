@@ -13,6 +13,7 @@ mod base_directory;
 mod build;
 mod canonical;
 mod convert;
+mod default_files;
 pub mod export;
 mod host;
 mod host_paths;
@@ -40,6 +41,7 @@ mod tests;
 use crate::syntax::{budget, env_file, interpolation, location, yaml};
 
 pub use build::{Build, BuildMode};
+pub use default_files::default_files;
 pub use host::HostEnvironment;
 pub use load::load;
 pub use location::{Location, Problem, Problems};

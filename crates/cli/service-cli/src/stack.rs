@@ -29,6 +29,7 @@ mod rollback;
 mod services;
 mod shared_volumes;
 mod state;
+mod summary;
 mod upload;
 mod versions;
 mod wait;

@@ -1,11 +1,14 @@
 //! `stack deploy`
 
 use std::collections::BTreeSet;
+use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
-use client::{Context, credentials};
-use engine_json::{Release, ReleaseAction, ReleaseRequest, ReleaseServiceRequest, ReleaseState, ServiceSpec};
+use client::{Context, Route, credentials};
+use engine_json::{
+    Release, ReleaseAction, ReleaseRequest, ReleaseServiceRequest, ReleaseState, RouteSummary, ServiceSpec,
+};
 use format::escape;
 
 use super::objects::{self, CreatedIds, KnownObjects};
@@ -13,7 +16,7 @@ use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange,
 use super::prune::{self, WaitPolicy};
 use super::state::StackState;
 use super::wait::{self, AwaitedStage, ReleaseWait};
-use super::{progress, release, write_order};
+use super::{progress, release, summary, write_order};
 use crate::service::converge::until_interrupted;
 use crate::service::image::image_of;
 
@@ -65,6 +68,7 @@ struct CommittedRelease {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
+    let began = Instant::now();
     let commit = arguments.options.commit().await.unwrap_or_default();
     let (project, mut state) = arguments.options.load(context, arguments.quiet).await?;
     let request = ReleaseRequest {
@@ -87,7 +91,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     };
     let command = wait::resume_command(&committed.release.stack, &committed.release.id);
     let result = until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
-        follow(context, &arguments, &plan, committed).await
+        follow(context, &arguments, &plan, committed, began).await
     })
     .await;
     plan.risks.warn(context);
@@ -114,16 +118,58 @@ async fn submit(
         arguments.check_index.as_ref().is_none_or(|index| *index == plan.fingerprint),
         "stack {stack} has changed since it was planned: look at `stack plan` again"
     );
-    ensure!(
-        releases?.is_some(),
-        "{}: `drover info` shows what that waits for. Until then, deploy with the former client or with `docker stack deploy`",
-        release::UNSUPPORTED
-    );
+    let Some(releases) = releases? else {
+        bail!(
+            "{}: `drover info` shows what that waits for. Until then, deploy with the former client or with `docker stack deploy`",
+            release::UNSUPPORTED
+        );
+    };
+    warn_of_older_commit(context, arguments, &request.commit, &releases).await;
+    if !arguments.quiet && !plan.current.services.is_empty() {
+        print_changes(context, &plan);
+    }
     plan.files.upload(context).await?;
     let ids = objects::write(context, &plan, known).await?;
     let request = complete_request(request.clone(), arguments, &plan, &ids);
     let committed = Box::pin(commit_release(context, arguments, &plan, &request)).await?;
     Ok((plan, committed))
+}
+
+async fn warn_of_older_commit(
+    context: &mut Context,
+    arguments: &Arguments,
+    commit: &str,
+    releases: &[Release],
+) {
+    let Some(running) = releases.iter().rfind(|release| release.state == ReleaseState::Succeeded) else {
+        return;
+    };
+    if !commit.is_empty() && running.commit != commit && arguments.options.lacks_commit(&running.commit).await
+    {
+        let line = format!(
+            "warning: this checkout ({commit}) lacks the commit {}, which {} has deployed",
+            running.commit, running.user
+        );
+        context.console.write_error_line(&escape::line(&line));
+    }
+}
+
+/// Standard output keeps the lines of Docker, which scripts read.
+fn print_changes(context: &mut Context, plan: &DeploymentPlan) {
+    for change in plan.services.iter().filter(|change| change.is_written()) {
+        for line in summary::changes(change.current.as_ref().map(|service| &service.spec), &change.spec) {
+            context.console.write_error_line(&line);
+        }
+    }
+}
+
+/// The release has succeeded, so that a failure to read the routes is no error.
+async fn print_result(context: &mut Context, release: &Release, began: Instant) {
+    let routes: Vec<RouteSummary> =
+        context.engine.get(Route::new("/drover/routes")).await.unwrap_or_default();
+    for line in summary::result(release, began.elapsed(), &routes) {
+        context.console.write_error_line(&line);
+    }
 }
 
 /// Commits a release. The tasks of an unchanged stack do not depend on it, so they are read in the same round trip.
@@ -182,6 +228,7 @@ async fn follow(
     arguments: &Arguments,
     plan: &DeploymentPlan,
     CommittedRelease { release, is_settled }: CommittedRelease,
+    began: Instant,
 ) -> Result<()> {
     let stack = &arguments.options.stack;
     let mut wait = ReleaseWait::new(stack, Some(plan), arguments.quiet);
@@ -196,7 +243,10 @@ async fn follow(
     let is_detached = arguments.is_detached(context);
     if !is_detached {
         if !is_settled {
-            wait.run(context, release.clone(), AwaitedStage::Ended).await?;
+            let ended = wait.run(context, release.clone(), AwaitedStage::Ended).await?;
+            if !arguments.quiet {
+                print_result(context, &ended, began).await;
+            }
         }
     } else if arguments.detach.is_none() && !plan.removed.is_empty() && !release::is_written(&release) {
         // Scripts rely on pruned services being gone when the command ends.

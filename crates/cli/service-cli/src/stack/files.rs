@@ -16,7 +16,7 @@ const STDIN: &str = "-";
 /// Flags that select the compose files of a stack.
 #[derive(Debug, Args)]
 pub(super) struct ComposeFileOptions {
-    /// Path to a compose file, or `-` for standard input; later files override earlier ones
+    /// Path to a compose file, or `-` for standard input; later files override earlier ones. By default, the files that Compose finds
     #[arg(short = 'c', long = "compose-file", value_name = "FILE", value_delimiter = ',')]
     files: Vec<PathBuf>,
     /// A file of variables, instead of `.env` beside the first compose file
@@ -36,8 +36,15 @@ pub(super) struct ComposeFileOptions {
 
 impl ComposeFileOptions {
     /// Returns the directory of the first file, which is empty for the current one.
-    pub(super) fn directory(&self) -> Option<&Path> {
-        self.files.first()?.parent()
+    pub(super) fn directory(&self) -> Option<PathBuf> {
+        Some(self.paths(&std::env::current_dir().ok()?).first()?.parent()?.to_owned())
+    }
+
+    fn paths(&self, current_dir: &Path) -> Vec<PathBuf> {
+        if !self.files.is_empty() {
+            return self.files.clone();
+        }
+        compose::default_files(current_dir, &LocalHost { input: None })
     }
 
     /// Loads the project, and prints its warnings.
@@ -48,12 +55,18 @@ impl ComposeFileOptions {
         keeps_variables: bool,
         builds: BuildMode,
     ) -> Result<(Project, LocalHost)> {
-        if self.files.is_empty() {
+        let current_dir = std::env::current_dir().context("find the current folder")?;
+        let files = self.paths(&current_dir);
+        if files.is_empty() {
             bail!("Specify a Compose file (with --compose-file)");
         }
-        let current_dir = std::env::current_dir().context("find the current folder")?;
+        if self.files.is_empty() {
+            // An override file is often meant only for development.
+            let names: Vec<_> = files.iter().map(|file| file.display().to_string()).collect();
+            context.console.write_error_line(&format::escape::line(&format!("Reading {}", names.join(", "))));
+        }
         let mut host = LocalHost { input: None };
-        if self.files.iter().any(|file| file == Path::new(STDIN)) {
+        if files.iter().any(|file| file == Path::new(STDIN)) {
             let mut text = Vec::new();
             context
                 .console
@@ -64,7 +77,7 @@ impl ComposeFileOptions {
             host.input = Some((current_dir.join(STDIN), text));
         }
         let request = LoadRequest {
-            files: self.files.clone(),
+            files,
             dir: current_dir,
             env_files: self.env_file.clone(),
             profiles: self.profile.clone(),

@@ -19,6 +19,17 @@ pub(super) async fn commit(dir: &Path) -> Option<String> {
     Some(if changes.is_empty() { commit } else { format!("{commit}-dirty") })
 }
 
+/// Returns `true` if `HEAD` does not include a commit, as [`commit`] writes it. A shallow clone cannot tell.
+pub(super) async fn lacks_commit(dir: &Path, commit: &str) -> bool {
+    // Another user has stored that text.
+    let commit = commit.trim_end_matches("-dirty");
+    if commit.is_empty() || !commit.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+        return false;
+    }
+    git(dir, &["rev-parse", "--is-shallow-repository"]).await.is_some_and(|answer| answer == "false")
+        && git(dir, &["merge-base", "--is-ancestor", commit, "HEAD"]).await.is_none()
+}
+
 /// The statuses of the files in a directory.
 pub(super) struct FileStatuses {
     /// The files that are not ignored, and nested repositories. Absent without a repository.

@@ -124,7 +124,13 @@ impl DeploymentPlan {
 impl DeployOptions {
     /// Returns the Git commit of the directory with the first compose file.
     pub(super) async fn commit(&self) -> Option<String> {
-        git::commit(self.files.directory()?).await
+        git::commit(&self.files.directory()?).await
+    }
+
+    /// Returns `true` if the history of that directory is known to lack a commit.
+    pub(super) async fn lacks_commit(&self, commit: &str) -> bool {
+        let Some(directory) = self.files.directory() else { return false };
+        git::lacks_commit(&directory, commit).await
     }
 
     /// Loads the compose files, and builds their images. Also returns the state of the stack after the builds.

@@ -270,7 +270,7 @@ async fn env_file_that_changes_a_running_value_is_named() {
     let outcome = run(&format!("{DEPLOY} --allow-path {path}"), &file, fake_responses).await;
 
     assert!(outcome.err.contains("the running value of CUT"), "{}", outcome.err);
-    assert!(!outcome.err.contains("EDITED") && !outcome.err.contains("x #y"), "{}", outcome.err);
+    assert!(!outcome.err.contains("value of EDITED") && !outcome.err.contains("x #y"), "{}", outcome.err);
 }
 
 #[tokio::test]

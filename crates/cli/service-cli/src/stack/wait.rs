@@ -62,7 +62,7 @@ fn later_revision_warnings(revisions: &[Revision], releases: &[Release]) -> Vec<
 pub(super) async fn until_ended(context: &mut Context, stack: &str, id: &str, is_quiet: bool) -> Result<()> {
     until_interrupted(context, &resume_command(stack, id), tokio::signal::ctrl_c(), async |context| {
         let release = release::fetch(context, stack, id).await?;
-        ReleaseWait::new(stack, None, is_quiet).run(context, release, AwaitedStage::Ended).await
+        ReleaseWait::new(stack, None, is_quiet).run(context, release, AwaitedStage::Ended).await.map(drop)
     })
     .await
 }
@@ -152,15 +152,15 @@ impl<'a> ReleaseWait<'a> {
         context: &mut Context,
         release: Release,
         stage: AwaitedStage,
-    ) -> Result<()> {
+    ) -> Result<Release> {
         let release = self.follow(context, release, stage).await?;
         self.print_verdicts(context, &release).await;
         let (stack, name) = (self.stack, release::name(&release));
         match release.state {
             ReleaseState::Succeeded if stage == AwaitedStage::Ended => {
-                self.report_success(context, &release).await
+                self.report_success(context, &release).await.map(|()| release)
             }
-            ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(()),
+            ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(release),
             ReleaseState::Failed => bail!(self.explain_failure(context, &release).await?),
             ReleaseState::Cancelled | ReleaseState::Superseded => {
                 bail!(

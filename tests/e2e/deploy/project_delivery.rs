@@ -1,0 +1,101 @@
+//! Edits of a project whose directories the services mount writable.
+
+use std::fs;
+use std::path::Path;
+
+use crate::support::{Client, CommandOutput, Lab, eventually};
+
+/// Each service runs a script of the project, and the database has a path in the volume of the others.
+const SHOP: &str = "
+x-common: &common
+  image: busybox
+  init: true
+  deploy: {update_config: {monitor: 2s}, rollback_config: {monitor: 100ms}}
+services:
+  web: {<<: *common, command: sh /app/run.sh, volumes: ['.:/app']}
+  db: {<<: *common, command: sh -c 'touch /db/PG_VERSION; exec sleep 999', volumes: ['./data:/db']}
+";
+const COMMIT: &str = "git add . && git -c user.name=Ann -c user.email=ann@shop.test commit -qm Edit";
+
+struct Shop<'a> {
+    lab: &'a Lab,
+    project: &'a Path,
+}
+
+impl Shop<'_> {
+    fn sh(&self, script: &str) -> CommandOutput {
+        // In a hook of Git, these would lead to the repository of Drover.
+        self.lab.workstation(
+            "m1",
+            self.project,
+            &format!("unset GIT_DIR GIT_INDEX_FILE GIT_WORK_TREE; {script}"),
+        )
+    }
+
+    fn deploy_after(&self, edit: &str) -> CommandOutput {
+        self.sh(&format!("{edit} && drover stack deploy --detach=false --resolve-image never shop"))
+    }
+
+    fn wait_for_files(&self, expected: &str) {
+        eventually("the volume has the files", || {
+            let files =
+                self.sh("drover exec shop_web sh -c 'cd /app; grep -rs . conf uploads | sort'").stdout;
+            let files = Vec::from_iter(files.lines()).join(" ");
+            if files == expected { Ok(()) } else { Err(files) }
+        });
+    }
+}
+
+#[test]
+fn edits_arrive_and_written_files_stay() {
+    let dir = tempfile::tempdir().unwrap();
+    // The hosts have the hidden directory itself.
+    let project = dir.path().join("shop");
+    fs::create_dir(&project).unwrap();
+    let files = [("compose.yaml", SHOP), ("run.sh", "exec sleep 999"), (".gitignore", "data\nuploads\n")];
+    files.iter().for_each(|(name, text)| fs::write(project.join(name), text).unwrap());
+    let lab = Lab::start_hiding("project-delivery", 1, 1, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    drover.run("swarm update --refuse-risks").success();
+    let shop = Shop { lab: &lab, project: &project };
+
+    shop.sh(&format!("git init -q && mkdir conf data uploads && echo 1 | tee conf/a conf/b && {COMMIT}"))
+        .success();
+    shop.deploy_after("echo 17 >data/PG_VERSION").fails_with(&["local-database", "./data", "to start empty"]);
+    shop.deploy_after("rm data/PG_VERSION").success();
+    shop.sh("drover exec shop_web sh -c 'echo real >/app/uploads/photo'").success();
+
+    let edited =
+        shop.deploy_after(&format!("echo 2 >conf/a && rm conf/b && echo test >uploads/sample && {COMMIT}"));
+    assert!(edited.stderr.contains("do not arrive: ./uploads/sample"), "{edited:?}");
+    assert!(edited.stderr.contains("Deployed shop as revision 2"), "{edited:?}");
+    edited.prints(&[
+        "changed ./conf/a",
+        "removed ./conf/b",
+        "Updating service shop_web",
+        "Keeping service shop_db",
+    ]);
+    shop.wait_for_files("conf/a:2 uploads/photo:real");
+    shop.deploy_after("echo 18 >data/PG_VERSION && echo >>compose.yaml")
+        .prints(&["Keeping service shop_web"]);
+
+    // The earlier script runs again, although the paused update keeps its spec.
+    assert!(!shop.deploy_after("echo exit 1 >run.sh && echo 3 >conf/a").is_success());
+    shop.wait_for_files("conf/a:2 uploads/photo:real");
+    assert!(!shop.deploy_after("true").is_success());
+    shop.deploy_after("git checkout -q .").success();
+
+    let older = shop.deploy_after("git checkout -q HEAD~");
+    assert!(older.is_success() && older.stderr.contains("lacks the commit"), "{older:?}");
+    shop.wait_for_files("conf/a:1 conf/b:1 uploads/photo:real");
+    drover.run("stack rollback --detach=false shop").success();
+    shop.wait_for_files("conf/a:2 uploads/photo:real");
+
+    shop.sh("drover exec shop_web sh -c 'echo own >/app/conf/a'").success();
+    let overwrite = "drover cp ./conf/a shop_web:/app/conf/a";
+    shop.deploy_after("echo 4 >conf/a").fails_with(&["nothing was changed", "file-conflict", overwrite]);
+    shop.wait_for_files("conf/a:own uploads/photo:real");
+    shop.deploy_after(overwrite).success();
+    shop.wait_for_files("conf/a:4 conf/b:1 uploads/photo:real");
+}
