@@ -4,7 +4,10 @@
 
 use std::sync::Arc;
 
-use model::{FailureAction, RevisionId, RevisionState, Service, SpecVersion, Task, TaskState, UpdateState};
+use model::{
+    FailureAction, RevisionId, RevisionState, Service, SpecVersion, Task, TaskState, TaskTemplateId,
+    UpdateState,
+};
 
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
@@ -73,7 +76,10 @@ impl ServicePlan<'_, '_> {
                 | UpdateState::RollbackCompleted,
             ) => false,
         };
-        if !is_untrusted || service.spec.mode.is_job() || self.has_handed_over_data() {
+        if !is_untrusted
+            || service.spec.mode.is_job()
+            || self.has_handed_over_data() && !self.are_files_reverted()
+        {
             return None;
         }
         let is_good = |version: &SpecVersion| {
@@ -92,6 +98,20 @@ impl ServicePlan<'_, '_> {
                 slot.newest().is_some_and(|task| task.spec_version == current)
                     && slot.desired_tasks().all(|task| task.spec_version == current)
             })
+    }
+
+    /// Returns `true` if a paused update has brought new project files but no new image. These are taken back, so that any
+    /// restart runs the earlier program.
+    fn are_files_reverted(&self) -> bool {
+        let service = &*self.service;
+        let is_paused =
+            service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused);
+        service.revisions.before_update().is_some_and(|earlier| {
+            let template = TaskTemplateId { service: service.id, version: earlier.version };
+            is_paused
+                && earlier.spec.task.container.image == service.spec.task.container.image
+                && rollout::has_other_project_files(self.view(), service, template)
+        })
     }
 
     /// Returns the version for a task that no rollout creates.

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
-use model::{RequestCounts, Service, SpecVersion, Timestamp, UpdateState, Verdict};
+use model::{RequestCounts, Service, SpecVersion, TaskTemplateId, Timestamp, UpdateState, Verdict};
 use store::View;
 
 use crate::comparison::{Sample, Samples};
+use crate::gap;
 
 /// A proxy keeps the first and the latest samples of a version.
 const FIRST_COUNT: usize = 64;
@@ -48,7 +49,15 @@ impl Evidence {
                 add_counts(&mut evidence.new, (new.requests, new.errors), &new.probes);
             }
         }
+        // Project files are delivered in place, so that the old replicas may run the new code too.
+        let shares_files = orchestrator::has_other_project_files(
+            view,
+            service,
+            TaskTemplateId { service: earlier.id, version: baseline },
+        );
+        let old_until = if shares_files { gap::written_at(view, service) } else { Timestamp(i64::MAX) };
         for samples in [&mut evidence.requests, &mut evidence.probes] {
+            samples.old.retain(|sample| sample.at < old_until);
             // The cause of the errors before a resumed update may be gone.
             samples.new.retain(|sample| sample.at >= verdict.started_at);
             samples.new.sort_by_key(|sample| sample.at);

@@ -8,9 +8,12 @@ use std::sync::Arc;
 use model::{RequestCounts, Service, Timestamp, Verdict, VerdictState};
 use store::View;
 
-use crate::comparison::{Sample, Samples};
+use crate::comparison::{Sample, Samples, error_count};
 use crate::evidence::Reports;
 use crate::{gap, outage};
+
+/// The share of errors from which the new replicas may fail every request. At least half of the replicas are new by then.
+const ERROR_SHARE_MIN: f64 = 0.25;
 
 /// Returns the verdict to store, if it changes.
 pub(crate) fn decide(
@@ -48,7 +51,17 @@ pub(crate) fn decide(
     }
     let Some(start) = last_start(view, service, &frontends) else { return Some(unknown) };
     let start = start.max(gap::of_backends(view, service, now).unwrap_or_default());
-    let (old, new) = samples.into_iter().partition(|sample| sample.at < start);
+    let (old, mut new): (_, Vec<Sample>) = samples.into_iter().partition(|sample| sample.at < start);
+    // Old replicas may have sent all successes. Few visitors could not prove that only a part of the requests fails.
+    let has_old_replica = view
+        .tasks_of_service(service.id)
+        .any(|task| task.is_live() && task.spec_version != service.spec_version);
+    if has_old_replica
+        && verdict.old.errors == 0
+        && error_count(&new) as f64 >= new.len() as f64 * ERROR_SHARE_MIN
+    {
+        new.retain(|sample| sample.is_error);
+    }
     let samples = Samples { old, new, ..Samples::default() };
     let state = outage::judge(verdict.old, &samples, start, now)?;
     Some(Verdict {

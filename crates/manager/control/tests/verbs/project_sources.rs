@@ -112,6 +112,24 @@ async fn update_of_a_service_that_releases_leave_out_brings_no_old_files_back() 
 }
 
 #[tokio::test]
+async fn paused_update_restarts_the_earlier_version_with_its_files_unless_the_image_is_new() {
+    for (image, is_restored) in [("v1", true), ("v2", false)] {
+        let web = "web publish=80:80 drover.update.check_requests=true";
+        let mut cluster = PlannedCluster::with(&[&format!("{web} image=v1 project=1")]).await;
+        let first = cluster.manager.service("web").spec_version;
+        cluster.update(&format!("{web} image={image} project=2")).await;
+        cluster.run(2).await;
+
+        cluster.crash("web").await;
+        cluster.run(20).await;
+
+        let view = cluster.manager.view();
+        let has_first = view.tasks().any(|task| task.is_ready() && task.spec_version == first);
+        assert_eq!((has_first, files(&cluster).as_str()), (is_restored, "1"), "{image}");
+    }
+}
+
+#[tokio::test]
 async fn replica_that_runs_with_the_earlier_files_does_not_prove_the_new_ones() {
     let mut cluster = deployed("web image=v1 project=1").await;
     release(&cluster, "web image=v1 project=2").await;

@@ -1,6 +1,6 @@
 //! Whether the version in effect has been rolled out.
 
-use model::{Service, Task, TaskState, UpdateState};
+use model::{Mount, Service, Task, TaskState, TaskTemplateId, UpdateState};
 use store::View;
 
 /// Returns `true` if an update is running, paused, or about to be started.
@@ -18,4 +18,14 @@ pub fn has_unfinished_update(view: &View, service: &Service) -> bool {
         || is_newer
             && !service.spec.mode.is_job()
             && view.tasks_of_service(service.id).any(|task| task.is_live() && !is_updated(task))
+}
+
+/// Returns `true` if the version in effect has other files in a project volume than an earlier one.
+pub fn has_other_project_files(view: &View, service: &Service, earlier: TaskTemplateId) -> bool {
+    let differs = |old: &Mount| {
+        let mut same_volume =
+            service.spec.mounts().filter(|new| (&new.source, &new.target) == (&old.source, &old.target));
+        old.project_source().is_some() && same_volume.any(|new| new.project_source() != old.project_source())
+    };
+    view.template(earlier).is_some_and(|template| template.task.container.mounts.iter().any(differs))
 }

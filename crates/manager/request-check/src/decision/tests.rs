@@ -326,6 +326,53 @@ fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last
 }
 
 #[test]
+fn old_replica_behind_a_frontend_hides_no_errors_of_the_new_one() {
+    let cluster = &mut TestCluster::parse(&format!(
+        "cluster history=5 | node a \
+         | nginx stack=s drover.balance_requests=80 {CHECKED} drover.depends_on=web:service_started : 1→a running \
+         | web x2 stack=s v2 previous=v1 {CHECKED} status=updating/62s \
+         : 1→a shutdown to-shutdown v1, 1→a running 61s made=61s, 2→a running 99s made=100s v1"
+    ));
+    edit_settings(cluster, |settings| settings.format = FormatVersion::V6);
+    // A visitor comes every 5 s, and each second one has reached the new replica.
+    let sample = |index: u32| ResponseSample {
+        age_ms: index * 5000,
+        source: 0,
+        is_error: index < 12 && index % 2 == 1,
+    };
+    let responses = VersionResponses {
+        version: 1,
+        requests: 0,
+        errors: 0,
+        samples: (0..22).map(sample).collect(),
+        probes: Vec::new(),
+    };
+    let services = [(cluster.view.service_by_name("nginx").unwrap().id.to_string(), vec![responses])].into();
+    let reports = Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
+
+    assert_eq!((settle(cluster, &reports), has_old_task(cluster)), ((Some(Worse), Paused), true));
+}
+
+#[test]
+fn errors_of_old_replicas_do_not_excuse_a_version_whose_files_they_share() {
+    for (new_files, expected) in [(2, (Some(Worse), Paused)), (1, (Some(TooLittleEvidence), Completed))] {
+        let cluster = &mut cluster(&format!("{CHECKED} project={new_files}"), REPLACED);
+        let service = web(cluster);
+        let mut old =
+            testkit::notation::spec_at(&testkit::notation::service("web project=1"), SpecVersion(1));
+        let mut new = model::TaskTemplate::clone(cluster.view.template(service.template_id()).unwrap());
+        (old.id.service, new.meta.created_at) = (service.id, Timestamp(NOW.0 - 20_000_000_000));
+        [old, new].into_iter().for_each(|it| cluster.view.apply_unchecked(&store::Change::Put(it.into())));
+        let mut reports = reports(cluster, 30, 30);
+        let samples = &mut reports.received[0].1.services.values_mut().next().unwrap()[0].samples;
+        samples.iter_mut().take(30).for_each(|sample| sample.age_ms += 30_000);
+        samples.iter_mut().skip(30).for_each(|sample| sample.is_error = true);
+
+        assert_eq!(settle(cluster, &reports), expected, "{new_files}");
+    }
+}
+
+#[test]
 fn renamed_service_is_compared_with_the_last_good_version_of_the_one_that_it_replaces() {
     let words = "stack=s publish=80:80";
     let cluster = &mut cluster(
