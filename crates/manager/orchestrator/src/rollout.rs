@@ -39,6 +39,7 @@ pub(crate) use progress::{monitor, monitor_end};
 pub(crate) use stuck_drain::is_left_to_update;
 pub use verdict::{enforces_verdict, http_frontends, needs_verdict};
 pub(crate) use verdict::{frontends, has_request_check, is_check_enabled};
+pub(crate) use version::has_taken_over_data;
 pub use version::{has_other_project_files, has_unfinished_update};
 
 /// The shortest duration of a rollback for a missing image. The docker client polls every 200 ms, and does not report a

@@ -1,5 +1,6 @@
 //! Which services are observed, and when their verdicts change.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use model::{Service, StopCause, TaskState, Timestamp, Verdict, VerdictState};
@@ -101,6 +102,7 @@ pub(crate) fn decide(
         if results.contains(&VerdictState::Worse)
             || outage == Some(true)
             || fails_all_probes(service, &verdict, &evidence)
+            || evidence.shares_files && verdict.state == VerdictState::Due && has_failing_path(&evidence)
         {
             next.state = VerdictState::Worse;
             next.is_failing = !has_recovered;
@@ -156,6 +158,16 @@ fn fails_all_probes(service: &Service, verdict: &Verdict, evidence: &Evidence) -
         && old.iter().all(|probe| !probe.is_error)
         && new.len() >= PROBES_MIN
         && new.iter().all(|probe| probe.is_error)
+}
+
+/// Returns `true` if all of several probes of a path have failed. New project files leave no baseline to compare them with.
+fn has_failing_path(evidence: &Evidence) -> bool {
+    let probes = &evidence.probes.new;
+    let paths: BTreeSet<u32> = probes.iter().map(|probe| probe.source).collect();
+    paths.into_iter().any(|path| {
+        let mut own = probes.iter().filter(|probe| probe.source == path);
+        own.clone().count() >= PROBES_MIN / 2 && own.all(|probe| probe.is_error)
+    })
 }
 
 /// Returns `true` while the new version has answered too few probes, and more can be expected.

@@ -28,6 +28,8 @@ pub(crate) struct Evidence {
     pub probes: Samples,
     pub new: RequestCounts,
     pub old: RequestCounts,
+    /// Set if the old replicas may run the new code too, since project files are delivered in place.
+    pub shares_files: bool,
 }
 
 impl Evidence {
@@ -49,13 +51,10 @@ impl Evidence {
                 add_counts(&mut evidence.new, (new.requests, new.errors), &new.probes);
             }
         }
-        // Project files are delivered in place, so that the old replicas may run the new code too.
-        let shares_files = orchestrator::has_other_project_files(
-            view,
-            service,
-            TaskTemplateId { service: earlier.id, version: baseline },
-        );
-        let old_until = if shares_files { gap::written_at(view, service) } else { Timestamp(i64::MAX) };
+        let template = TaskTemplateId { service: earlier.id, version: baseline };
+        evidence.shares_files = orchestrator::has_other_project_files(view, service, template);
+        let old_until =
+            if evidence.shares_files { gap::written_at(view, service) } else { Timestamp(i64::MAX) };
         for samples in [&mut evidence.requests, &mut evidence.probes] {
             samples.old.retain(|sample| sample.at < old_until);
             // The cause of the errors before a resumed update may be gone.

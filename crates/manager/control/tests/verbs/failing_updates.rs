@@ -231,6 +231,19 @@ async fn version_whose_update_has_not_ended_is_not_the_last_good_one() {
 }
 
 #[tokio::test]
+async fn rollback_does_not_skip_a_version_that_has_worked_on_all_data() {
+    let mut cluster = PlannedCluster::with(&["db volume=data image=v1"]).await;
+    cluster.update("db volume=data image=v2 pause=30s").await;
+    cluster.run(10).await;
+    assert_eq!(cluster.status("db"), "update in progress");
+
+    cluster.update("db volume=data image=bad on-failure=rollback").await;
+    cluster.run(60).await;
+
+    assert_eq!(cluster.running("db"), "v2");
+}
+
+#[tokio::test]
 async fn crash_after_the_monitoring_period_does_not_pause_a_rollback() {
     let mut cluster = PlannedCluster::with(&["web x5 image=late-crash"]).await;
     cluster.update("web x5 image=v2 order=start-first").await;

@@ -92,7 +92,8 @@ impl Transition<'_> {
 
     /// Activates a new version. The next plan of the service starts its rollout.
     fn start_version(&mut self, revision: RevisionRef) {
-        let is_unproven = rollout::has_unfinished_update(self.view, self.before);
+        let is_unproven = rollout::has_unfinished_update(self.view, self.before)
+            && !rollout::has_taken_over_data(self.view, self.before, self.now);
         let is_retry = is_unproven && is_same_revision(&self.before.spec, &revision.spec);
         if is_unproven {
             self.keep_last_good();

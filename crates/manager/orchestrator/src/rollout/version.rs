@@ -1,7 +1,9 @@
 //! Whether the version in effect has been rolled out.
 
-use model::{Mount, Service, Task, TaskState, TaskTemplateId, UpdateState};
+use model::{Mount, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateState};
 use store::View;
+
+use super::{config_of, progress};
 
 /// Returns `true` if an update is running, paused, or about to be started.
 ///
@@ -28,4 +30,15 @@ pub fn has_other_project_files(view: &View, service: &Service, earlier: TaskTemp
         old.project_source().is_some() && same_volume.any(|new| new.project_source() != old.project_source())
     };
     view.template(earlier).is_some_and(|template| template.task.container.mounts.iter().any(differs))
+}
+
+/// Returns `true` if all replicas of a running update have worked on their data for the monitoring period. They may have
+/// converted it, so that no later rollback may skip their version.
+pub(crate) fn has_taken_over_data(view: &View, service: &Service, now: Timestamp) -> bool {
+    let monitor = progress::monitor(&config_of(service));
+    let mut live = view.tasks_of_service(service.id).filter(|task| task.is_live()).peekable();
+    service.is_updating()
+        && view.template(service.template_id()).is_some_and(|template| !template.is_stateless())
+        && live.peek().is_some()
+        && live.all(|task| progress::has_passed_monitor(task, service, monitor, now))
 }

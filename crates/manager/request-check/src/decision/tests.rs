@@ -353,16 +353,35 @@ fn old_replica_behind_a_frontend_hides_no_errors_of_the_new_one() {
     assert_eq!((settle(cluster, &reports), has_old_task(cluster)), ((Some(Worse), Paused), true));
 }
 
+/// Returns a cluster whose update has begun 20 s ago with version 1 of the project files.
+fn with_project_files(new_files: u8, words: &str) -> TestCluster {
+    let mut cluster = cluster(&format!("{CHECKED} project={new_files} {words}"), REPLACED);
+    let service = web(&cluster);
+    let mut old = testkit::notation::spec_at(&testkit::notation::service("web project=1"), SpecVersion(1));
+    let mut new = model::TaskTemplate::clone(cluster.view.template(service.template_id()).unwrap());
+    (old.id.service, new.meta.created_at) = (service.id, Timestamp(NOW.0 - 20_000_000_000));
+    [old, new].into_iter().for_each(|it| cluster.view.apply_unchecked(&store::Change::Put(it.into())));
+    cluster
+}
+
+#[test]
+fn new_project_files_fail_by_one_path_whose_probes_all_fail() {
+    for (errors, expected) in [(10, Worse), (0, Passed)] {
+        let cluster = &mut with_project_files(2, "drover.update.probes=/,/api");
+        let mut reports = reports(cluster, 20, errors);
+        for version in reports.received[0].1.services.values_mut().flatten() {
+            version.probes = std::mem::take(&mut version.samples);
+            version.probes.iter_mut().take(10).for_each(|probe| probe.source = 1);
+        }
+
+        assert_eq!(settle(cluster, &reports).0, Some(expected), "{errors}");
+    }
+}
+
 #[test]
 fn errors_of_old_replicas_do_not_excuse_a_version_whose_files_they_share() {
     for (new_files, expected) in [(2, (Some(Worse), Paused)), (1, (Some(TooLittleEvidence), Completed))] {
-        let cluster = &mut cluster(&format!("{CHECKED} project={new_files}"), REPLACED);
-        let service = web(cluster);
-        let mut old =
-            testkit::notation::spec_at(&testkit::notation::service("web project=1"), SpecVersion(1));
-        let mut new = model::TaskTemplate::clone(cluster.view.template(service.template_id()).unwrap());
-        (old.id.service, new.meta.created_at) = (service.id, Timestamp(NOW.0 - 20_000_000_000));
-        [old, new].into_iter().for_each(|it| cluster.view.apply_unchecked(&store::Change::Put(it.into())));
+        let cluster = &mut with_project_files(new_files, "");
         let mut reports = reports(cluster, 30, 30);
         let samples = &mut reports.received[0].1.services.values_mut().next().unwrap()[0].samples;
         samples.iter_mut().take(30).for_each(|sample| sample.age_ms += 30_000);

@@ -1,7 +1,7 @@
 //! Reads the folders of a volume that a project has too. The cost does not grow with the data in other folders.
 
 use std::collections::BTreeMap;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
@@ -51,23 +51,25 @@ impl Listing {
         sizes: &BTreeMap<&str, Vec<u64>>,
     ) -> Result<Vec<String>, Error> {
         let (mut subfolders, mut has_other_file) = (Vec::new(), false);
-        for name in directory.names(Path::new(""))? {
-            let path = Path::new(folder).join(&name).to_string_lossy().into_owned();
+        let names = directory.names(Path::new(""))?;
+        for name in &names {
+            let path = Path::new(folder).join(name).to_string_lossy().into_owned();
             let known = sizes.get(path.as_str()).filter(|_| name.to_str().is_some());
             // A folder of uploads may have millions of files.
             if known.is_none() && has_other_file {
                 continue;
             }
-            let Some(stat) = stat(directory, &name)? else { continue };
+            let Some(stat) = stat(directory, name)? else { continue };
             let size = stat.st_size.unsigned_abs();
             let entry = match file_type(&stat) {
                 SFlag::S_IFDIR => VolumeEntry::Directory,
+                SFlag::S_IFREG if has_journal(name, &names) => VolumeEntry::Other,
                 SFlag::S_IFREG if known.is_some_and(|sizes| sizes.contains(&size)) => {
-                    let file = directory.open_file(Path::new(&name))?;
+                    let file = directory.open_file(Path::new(name))?;
                     VolumeEntry::File(digest(file.take(size + 1)).map_err(failed("read", &path))?)
                 }
                 SFlag::S_IFLNK => {
-                    let target = readlinkat(directory, &*name).map_err(failed("read", &path))?;
+                    let target = readlinkat(directory, name.as_os_str()).map_err(failed("read", &path))?;
                     VolumeEntry::Symlink(Digest::of(target.as_bytes()).to_string())
                 }
                 _ => VolumeEntry::Other,
@@ -82,6 +84,12 @@ impl Listing {
         }
         Ok(subfolders)
     }
+}
+
+/// Returns `true` for a database of SQLite whose writes may be only in its journal. `names` is sorted.
+fn has_journal(name: &OsStr, names: &[OsString]) -> bool {
+    let journals = ["-wal", "-journal"].map(|suffix| OsString::from_iter([name, OsStr::new(suffix)]));
+    journals.iter().any(|journal| names.binary_search(journal).is_ok())
 }
 
 /// Returns `None` if the name does not exist. Follows no symbolic link.

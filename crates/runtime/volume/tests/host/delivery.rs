@@ -84,6 +84,22 @@ fn edits_arrive_and_are_taken_back_beside_written_files() {
 }
 
 #[test]
+fn sqlite_database_with_a_journal_counts_as_written() {
+    let host = Host::new();
+    let (first, second) = (version(&host, "first", "app.db=1"), version(&host, "second", "app.db=2"));
+    let volumes = host.open();
+    let data = create(&volumes, &first);
+    write(&data.join("app.db-wal"), "9");
+
+    let conflicts = deliver(&volumes, &first, &second).unwrap();
+
+    assert_eq!(
+        (conflicts.join(" "), contents(&data).join(" ")),
+        ("app.db".into(), "app.db-wal=9 app.db=1".into())
+    );
+}
+
+#[test]
 fn delivered_file_has_the_owner_of_its_predecessor_or_of_its_folder() {
     let host = Host::new();
     let (first, second) = (version(&host, "first", "d/key=1"), version(&host, "second", "d/key=2 d/e/new=2"));

@@ -175,7 +175,7 @@ impl Converter<'_> {
             chosen.paths_with(FileAction::Skip).map(|path| self.facts.names.relative(path)).collect();
         if !skipped.is_empty() {
             let names = report::abridged(skipped).join(", ");
-            self.warn(source, &format!("these changes may concern data, and do not arrive: {names}; to deliver a file, let Git track it"));
+            self.warn(source, &format!("these changes may concern data, and do not arrive: {names}; let Git track a file to deliver it, or use `drover exec` to delete it"));
         }
         let last = plans.first().map(|plan| &plan.last_source).filter(|last| !last.is_empty());
         let last = last.filter(|last| plans.iter().all(|plan| plan.last_source == **last));
