@@ -40,25 +40,34 @@ impl View {
             .collect()
     }
 
-    /// Returns the archives that the last update of a service has brought, if it has failed and was not resumed. The failure
-    /// of a job counts through the updates that wait for it.
+    /// Returns the archives that failed updates have brought since the last successful one, unless the service tries them
+    /// again. The failure of a job counts through the updates that wait for it.
     pub fn failed_project_sources<'a>(&'a self, service: &Service) -> BTreeSet<&'a str> {
+        let revisions = || self.revisions_of_service(service.id).rev();
         let is_rollback = |revision: &Revision| {
             matches!(revision.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback)
         };
-        let mut revisions = self.revisions_of_service(service.id).rev().skip_while(|it| is_rollback(it));
-        let update = revisions.next().filter(|it| it.state.is_failure() && !service.spec.mode.is_job());
-        let Some((update, good)) = update.zip(revisions.find(|it| it.state == RevisionState::Succeeded))
-        else {
-            return BTreeSet::new();
-        };
+        let updates = || revisions().filter(|it| !is_rollback(it) && !service.spec.mode.is_job());
         let is_paused = service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
-        let has_failed = |(mount, source): &(&Mount, &str)| {
-            let is_new = project_mounts(&good.spec).any(|(old, _)| old.source == mount.source)
-                && !has_source(&good.spec, source);
-            is_new && (is_paused || !has_source(&service.spec, source))
+        let is_tried_again = |source: &str| {
+            if updates().next().is_some_and(|latest| latest.state.is_failure()) {
+                !is_paused && has_source(&service.spec, source)
+            } else {
+                has_source(service.requested_spec(), source)
+            }
         };
-        project_mounts(&update.spec).filter(has_failed).map(|(_, source)| source).collect()
+        let mut failed = BTreeSet::new();
+        for update in updates().take_while(|it| it.state != RevisionState::Succeeded) {
+            let good = revisions().find(|it| it.id < update.id && it.state == RevisionState::Succeeded);
+            let Some(good) = good.filter(|_| update.state.is_failure()) else { continue };
+            for (mount, source) in project_mounts(&update.spec) {
+                let had_volume = project_mounts(&good.spec).any(|(old, _)| old.source == mount.source);
+                if had_volume && !has_source(&good.spec, source) && !is_tried_again(source) {
+                    failed.insert(source);
+                }
+            }
+        }
+        failed
     }
 
     fn choose_source<'a>(&'a self, volume: &str, users: &[&'a Service]) -> Option<&'a str> {

@@ -53,16 +53,40 @@ impl Evidence {
         }
         let template = TaskTemplateId { service: earlier.id, version: baseline };
         evidence.shares_files = orchestrator::has_other_project_files(view, service, template);
-        let old_until =
-            if evidence.shares_files { gap::written_at(view, service) } else { Timestamp(i64::MAX) };
+        let window = evidence.shares_files.then(|| SharedFiles::of(view, service, baseline));
         for samples in [&mut evidence.requests, &mut evidence.probes] {
-            samples.old.retain(|sample| sample.at < old_until);
+            samples.old.retain(|sample| window.is_none_or(|window| window.is_baseline(sample)));
             // The cause of the errors before a resumed update may be gone.
             samples.new.retain(|sample| sample.at >= verdict.started_at);
             samples.new.sort_by_key(|sample| sample.at);
             samples.old.sort_by_key(|sample| sample.at);
         }
         evidence
+    }
+}
+
+/// The time in which old replicas may have run the project files of later versions.
+#[derive(Clone, Copy)]
+pub(crate) struct SharedFiles {
+    /// The write of the first version after the baseline, which may have been rejected since.
+    first_write: Timestamp,
+    /// The write of the present version. Its migration may get the files long before its update starts.
+    last_write: Timestamp,
+}
+
+impl SharedFiles {
+    pub fn of(view: &View, service: &Service, baseline: SpecVersion) -> Self {
+        let last_write = gap::written_at(view, service);
+        let later = view.templates_of_service(service.id).filter(|template| template.id.version > baseline);
+        Self {
+            first_write: later.map(|template| template.meta.created_at).fold(last_write, Timestamp::min),
+            last_write,
+        }
+    }
+
+    /// Returns `true` if a response of an old replica is that of the old files. Between the writes, only a success is.
+    pub fn is_baseline(self, sample: &Sample) -> bool {
+        sample.at < if sample.is_error { self.first_write } else { self.last_write }
     }
 }
 

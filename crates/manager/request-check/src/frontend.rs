@@ -5,11 +5,11 @@
 
 use std::sync::Arc;
 
-use model::{RequestCounts, Service, Timestamp, Verdict, VerdictState};
+use model::{RequestCounts, Service, TaskTemplateId, Timestamp, Verdict, VerdictState};
 use store::View;
 
 use crate::comparison::{Sample, Samples, error_count};
-use crate::evidence::Reports;
+use crate::evidence::{Reports, SharedFiles};
 use crate::{gap, outage};
 
 /// The share of errors from which the new replicas may fail every request. At least half of the replicas are new by then.
@@ -30,6 +30,11 @@ pub(crate) fn decide(
     if !service.request_check.verdicts.contains(&verdict) {
         // It is stored, since proxies drop these samples within seconds under load.
         samples.retain(|sample| sample.at < verdict.started_at);
+        let baseline = TaskTemplateId { service: service.id, version: verdict.baseline };
+        if orchestrator::has_other_project_files(view, service, baseline) {
+            let window = SharedFiles::of(view, service, verdict.baseline);
+            samples.retain(|sample| window.is_baseline(sample));
+        }
         let since = gap::written_at(view, service);
         let earlier = frontends.iter().find_map(|frontend| earlier_baseline(view, frontend, since));
         // The errors of a rejected version must not excuse those of its correction. A frontend may have failed for it.

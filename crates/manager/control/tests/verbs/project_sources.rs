@@ -43,6 +43,24 @@ async fn migration_gets_the_new_files_and_a_failure_takes_them_back() {
 }
 
 #[tokio::test]
+async fn second_failure_does_not_return_to_the_files_of_the_first() {
+    // The ids of the services decide which of them comes first.
+    for [bad, good] in [["a", "b"], ["b", "a"]] {
+        let mut cluster = deployed("a image=v1 project=1 | b image=v1 project=1").await;
+
+        for version in [2, 3] {
+            let services = format!(
+                "{bad} image=late-crash monitor=20s project={version} | {good} image=v1 project={version}"
+            );
+            release(&cluster, &services).await;
+            cluster.run(40).await;
+        }
+
+        assert_eq!(files(&cluster), "1");
+    }
+}
+
+#[tokio::test]
 async fn files_wait_until_the_release_reaches_a_service_that_mounts_them() {
     let services =
         |version| format!("migrate job image=v{version} | web MIGRATED image=v1 project={version}");

@@ -365,6 +365,25 @@ fn with_project_files(new_files: u8, words: &str) -> TestCluster {
 }
 
 #[test]
+fn errors_since_a_rejected_delivery_are_no_baseline() {
+    let cluster = &mut with_project_files(3, "");
+    let service = web(cluster);
+    let mut rejected = model::TaskTemplate::clone(cluster.view.template(service.template_id()).unwrap());
+    let at = |age: i64| Timestamp(NOW.0 - age * 1_000_000_000);
+    (rejected.id.version, rejected.meta.created_at) = (SpecVersion(9), at(60));
+    cluster.view.apply_unchecked(&store::Change::Put(rejected.into()));
+
+    let window = crate::evidence::SharedFiles::of(&cluster.view, &service, SpecVersion(1));
+
+    let is_baseline =
+        |(age, is_error)| window.is_baseline(&crate::comparison::Sample { at: at(age), source: 0, is_error });
+    assert_eq!(
+        [(70, true), (40, true), (40, false), (10, false)].map(is_baseline),
+        [true, false, true, false]
+    );
+}
+
+#[test]
 fn new_project_files_fail_by_one_path_whose_probes_all_fail() {
     for (errors, expected) in [(10, Worse), (0, Passed)] {
         let cluster = &mut with_project_files(2, "drover.update.probes=/,/api");
