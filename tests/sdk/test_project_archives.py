@@ -7,7 +7,7 @@ import tarfile
 
 from requests import HTTPError
 
-from lab import IMAGE, TestCase, eventually, manager, send, worker
+from lab import IMAGE, TestCase, eventually, manager, pack, send, worker
 
 ARCHIVES = "/drover/stacks/files/archives"
 REPOSITORY = "project.invalid/files"
@@ -68,3 +68,18 @@ class ProjectArchives(TestCase):
         self.assertEqual(missing(), [])
         self.assertEqual([file["Digest"] for file in send(manager, "GET", path).json()], [digest(b"uploaded\n")])
         self.assertNotIn(identifier, worker.api.images(quiet=True, all=True))
+
+    def test_manager_returns_the_delivery_plan_of_the_node_with_the_volume(self) -> None:
+        self.remove_later(worker.volumes.create("files_site"))
+        send(worker, "POST", "/drover/volumes/files_site/import", data=pack({"written": b"application"}))
+        file = {"Kind": "file", "Digest": digest(b"project"), "Size": len(b"project"), "GitStatus": "tracked"}
+        request = {"Files": [{"Path": path, **file} for path in ["new", "written"]]}
+
+        def of_cluster() -> object:
+            return send(manager, "POST", "/drover/stacks/files/volumes/files_site/plan", json=request).json()
+
+        plan = send(worker, "POST", "/drover/volumes/files_site/plan", json=request).json()
+
+        actions = {change["Path"]: change["Action"] for change in plan["Changes"]}
+        self.assertEqual(actions, {"new": "add", "written": "conflict"})
+        self.assertEqual(eventually("the manager knows the volume", of_cluster), [plan])
