@@ -286,7 +286,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     let rollouts = if runs_once { &none } else { deploy };
     // Otherwise an unset variable would turn the job into a service that is restarted whenever it ends.
     if let Some(schedule) = deploy.get("schedule").filter(|schedule| schedule.as_text() == Some("")) {
-        return Err(schedule.problem("`schedule` is empty: use a cron expression, such as \"0 3 * * *\""));
+        return Err(schedule.problem("the schedule is empty: use a cron expression, such as \"0 3 * * *\""));
     }
     let is_job = runs_once || labels.contains_key(label::SCHEDULE.name);
     let mut spec = ServiceSpec {

@@ -85,7 +85,16 @@ fn row(label: &Label) -> String {
         Change::ReplacesTasks => "replaces tasks",
         Change::SetByDrover => "–",
     };
-    let [flag, key] =
-        [flag, compose_key].map(|text| text.map_or("–".to_owned(), |text| format!("`{text}`")));
+    let [flag, key] = [flag.map(str::to_owned), compose_key.map(with_extension_prefix)]
+        .map(|text| text.map_or("–".to_owned(), |text| format!("`{text}`")));
     format!("| `{name}={example}` | {value} | {summary} | {flag} | {key} | {change} | {since} |\n")
+}
+
+/// Returns the form of a key that `docker compose` accepts.
+fn with_extension_prefix(key: &str) -> String {
+    let mut parents = ["deploy.update_config.", "deploy."].into_iter();
+    match parents.find_map(|parent| Some((parent, key.strip_prefix(parent)?))) {
+        Some((parent, rest)) => format!("{parent}x-drover-{rest}"),
+        None => key.replace("routes.", "x-drover-routes."),
+    }
 }

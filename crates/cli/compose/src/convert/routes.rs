@@ -16,7 +16,7 @@ pub(super) fn add_labels(labels: &mut Labels, node: &Node, namespace: &Namespace
         && LabelFormat::detect(labels) == Some(LabelFormat::Drover)
     {
         return Err(first.problem(format!(
-            "the service has routes in labels too: use either `routes` or {}",
+            "the service has routes in labels too: use either `x-drover-routes` or {}",
             label::ROUTE.name
         )));
     }

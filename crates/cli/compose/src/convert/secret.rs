@@ -116,8 +116,9 @@ pub(super) fn read_source(
             value.ok_or_else(|| variable.problem(format!("the variable {name} has no value")))?.into_bytes()
         }
         _ => {
+            let content = if one == "secret" { "x-drover-content" } else { "content" };
             return Err(node.problem(format!(
-                "{one} `{key}` needs one of `file`, `content`, `environment` and `external: true`"
+                "{one} `{key}` needs one of `file`, `{content}`, `environment` and `external: true`"
             )));
         }
     };
