@@ -56,12 +56,17 @@ fn compose_accepts_every_example() {
     let (root, project) = (tests_dir().join(".."), tempfile::tempdir().unwrap());
     let read = |name: &str| fs::read_to_string(root.join("examples").join(name)).unwrap();
     let of_manual = examples(&root.join("docs")).into_iter().map(|example| complete(&example));
-    let files = ["notes/compose.yaml", "shop/compose.yaml", "ci/compose.preview.yaml"].map(read);
+    let files = ["notes/compose.yaml", "shop/compose.yaml"].map(read);
+    let preview = vec![read("notes/compose.yaml"), read("ci/compose.preview.yaml")];
     let mut failures = Vec::new();
 
-    for file in of_manual.chain(files) {
-        fs::write(project.path().join("compose.yaml"), &file).unwrap();
+    for files in of_manual.chain(files).map(|file| vec![file]).chain([preview]) {
         let mut compose = Command::new(find_program("docker-compose"));
+        for (name, file) in ["compose.yaml", "override.yaml"].into_iter().zip(&files) {
+            fs::write(project.path().join(name), file).unwrap();
+            compose.args(["-f", name]);
+        }
+        let file = files.concat();
         compose.current_dir(project.path()).args([
             "-p",
             "example",
