@@ -8,6 +8,7 @@ mod collectors;
 mod compose;
 mod contexts;
 mod differential;
+mod from_compose;
 mod project;
 mod secrets;
 mod service;

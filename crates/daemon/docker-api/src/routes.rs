@@ -18,6 +18,7 @@ mod container;
 mod container_list;
 mod container_logs;
 mod disk_usage;
+mod docker_volumes;
 mod drain_forecast;
 mod drain_progress;
 mod dry_run;

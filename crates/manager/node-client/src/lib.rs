@@ -10,6 +10,7 @@ pub mod backup;
 mod client;
 mod connector;
 mod container;
+mod dockerd;
 mod error;
 mod host_paths;
 mod image;

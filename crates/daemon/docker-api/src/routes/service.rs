@@ -143,6 +143,7 @@ async fn create(
     let view = control.view();
     let facts = super::risk::facts(&app, &view, &spec, credentials.as_ref()).await;
     warnings.extend(control::risk_warnings(&view, &spec, &facts));
+    warnings.extend(super::docker_volumes::warnings(&app, &view, &spec).await);
     let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
     if app.stack_deploy.is_active() {
@@ -199,6 +200,7 @@ async fn update(
             }
             let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
             warnings.extend(control::risk_warnings(&view, &spec, &facts));
+            warnings.extend(super::docker_volumes::warnings(&app, &view, &spec).await);
             let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
             if control.is_deployment() {
                 warnings.extend(control::scale_down_warning(service, &spec));
