@@ -28,6 +28,7 @@ fn invalid_input_is_refused_with_helpful_errors() {
     sizes(&lab, dir.path());
     large_plan(&lab, dir.path());
     large_stack(&lab, dir.path());
+    large_uploads(&lab, dir.path());
 }
 
 fn flags_and_names(lab: &Lab) {
@@ -233,6 +234,24 @@ fn large_plan(lab: &Lab, dir: &Path) {
 
     limited(lab, dir, "stack plan -c million.yaml million")
         .prints(&["create service million_a", "placement is not forecast"]);
+}
+
+/// The directories together exceed the memory of the client. They are equal, so that the daemon gets one archive.
+fn large_uploads(lab: &Lab, dir: &Path) {
+    let mut mounts = Vec::new();
+    for name in (0..14).map(|number| format!("upload{number}")) {
+        std::fs::create_dir(dir.join(&name)).unwrap();
+        std::fs::File::create(dir.join(&name).join("large")).unwrap().set_len(95_000_000).unwrap();
+        mounts.push(format!(
+            "{{type: bind, source: ./{name}, target: /{name}, read_only: true, bind: {{x-ship: true}}}}"
+        ));
+    }
+    let mounts = mounts.join(", ");
+    let file =
+        format!("services: {{a: {{image: drover/whoami, deploy: {{replicas: 0}}, volumes: [{mounts}]}}}}");
+    std::fs::write(dir.join("uploads.yaml"), file).unwrap();
+
+    limited(lab, dir, "stack deploy --detach -c uploads.yaml uploads").prints(&["Uploading ./upload"]);
 }
 
 /// A stack above 2 MiB has no dry run, and its release is refused as a whole.

@@ -1,19 +1,29 @@
 //! The tar format in which a file or directory of a project is sent to the cluster.
 //!
-//! [`pack`] converts a [`Tree`] to bytes that depend only on a salt, names, content and executable bits. [`list`] validates such
-//! bytes. [`compare`] decides which files of an archive are delivered to a project volume. The crate reads no files and stores
-//! nothing.
+//! [`tree`] lists the files of a source. [`pack`] converts a [`Tree`] to an archive that depends only on a salt, names, content
+//! and two properties of modes, and [`Packed::reader`] streams its bytes. [`list`] validates such bytes. [`compare`] decides
+//! which files of an archive are delivered to a project volume. The crate holds no content in memory, and stores nothing.
 
 mod comparison;
 mod git_status;
+mod header;
 mod list;
 mod pack;
+mod private_files;
+mod stream;
 #[cfg(test)]
 mod tests;
+pub mod tree;
+
+use std::io;
+use std::path::PathBuf;
 
 pub use comparison::{VolumeEntry, VolumeFiles, compare, next_manifest};
 pub use list::list;
-pub use pack::{Entry, Packed, Tree, pack, pack_with_git_status};
+pub use pack::{Packed, pack, pack_with_git_status};
+pub use private_files::{PrivateFiles, read_private_files};
+pub use stream::TarStream;
+pub use tree::{Entry, Tree};
 
 /// The maximum size of all files of an archive.
 pub const BYTES_MAX: u64 = 100_000_000;
@@ -36,5 +46,16 @@ pub enum Error {
     #[error("the archive has no entry")]
     Empty,
     #[error("read the archive")]
-    Read(#[from] std::io::Error),
+    Read(#[source] io::Error),
+    #[error("read {}", path.display())]
+    File { path: PathBuf, source: io::Error },
+    #[error("{} has changed during the deployment: deploy again", .0.display())]
+    Changed(PathBuf),
+}
+
+/// Recovers the errors of a [`TarStream`].
+impl From<io::Error> for Error {
+    fn from(error: io::Error) -> Self {
+        error.downcast().unwrap_or_else(Self::Read)
+    }
 }

@@ -7,7 +7,7 @@ use archive::{EntryKind, TarReader};
 use engine_json::{ProjectFile, ProjectFileKind};
 use image_reference::{Digester, ProjectArchive};
 
-use crate::{BYTES_MAX, ENTRIES_MAX, Error, git_status};
+use crate::{BYTES_MAX, ENTRIES_MAX, Error, git_status, private_files};
 
 /// `PATH_MAX` of Linux.
 const PATH_BYTES_MAX: usize = 4096;
@@ -17,25 +17,13 @@ const PATH_BYTES_MAX: usize = 4096;
 pub fn list(tar: impl Read) -> Result<Vec<ProjectFile>, Error> {
     let (mut reader, mut files) = (TarReader::new(tar), BTreeMap::<String, ProjectFile>::new());
     let (mut budget_bytes, mut buffer) = (BYTES_MAX, vec![0; 1 << 16]);
-    while let Some(entry) = reader.next()? {
-        if is_git_status(&entry, files.len()) {
-            let invalid = || Error::InvalidEntry(git_status::NAME.to_owned());
-            for file in files.values_mut() {
-                let mut letter = [0];
-                reader.read_exact(&mut letter)?;
-                file.git_status = Some(git_status::decode(letter[0]).ok_or_else(invalid)?);
-            }
-            if reader.next()?.is_some() {
-                return Err(invalid());
-            }
-            break;
-        }
+    let mut next = reader.next()?;
+    while let Some(entry) = next.take_if(|entry| entry.path.starts_with(ProjectArchive::CONTENT.as_bytes())) {
         budget_bytes = budget_bytes.checked_sub(entry.size).ok_or(Error::TooLarge)?;
         if files.len() == ENTRIES_MAX {
             return Err(Error::TooManyEntries);
         }
-        let (path, kind) = validate(&entry, &files)
-            .ok_or_else(|| Error::InvalidEntry(String::from_utf8_lossy(&entry.path).into_owned()))?;
+        let (path, kind) = validate(&entry, &files).ok_or_else(|| invalid(&entry))?;
         let mut digester = Digester::default();
         digester.update(&entry.link);
         while let count @ 1.. = reader.read(&mut buffer)? {
@@ -43,14 +31,58 @@ pub fn list(tar: impl Read) -> Result<Vec<ProjectFile>, Error> {
         }
         let digest = digester.finish().to_string();
         files.insert(path.clone(), ProjectFile { path, kind, digest, size: entry.size, git_status: None });
+        next = reader.next()?;
     }
-    if files.is_empty() { Err(Error::Empty) } else { Ok(files.into_values().collect()) }
+    if let Some(entry) = next.take_if(|entry| is_metadata(entry, private_files::NAME)) {
+        check_private_files(&entry, &mut reader, &files)?;
+        next = reader.next()?;
+    }
+    if let Some(entry) = next.take_if(|it| is_metadata(it, git_status::NAME) && it.size == files.len() as u64)
+    {
+        for file in files.values_mut() {
+            let mut letter = [0];
+            reader.read_exact(&mut letter)?;
+            file.git_status = Some(git_status::decode(letter[0]).ok_or_else(|| invalid(&entry))?);
+        }
+        next = reader.next()?;
+    }
+    match next {
+        Some(entry) => Err(invalid(&entry)),
+        None if files.is_empty() => Err(Error::Empty),
+        None => Ok(files.into_values().collect()),
+    }
 }
 
-fn is_git_status(entry: &archive::Entry, entry_count: usize) -> bool {
-    entry.path == git_status::NAME.as_bytes()
-        && (entry.kind, entry.mode, entry.size) == (EntryKind::File, 0o644, entry_count as u64)
+fn invalid(entry: &archive::Entry) -> Error {
+    Error::InvalidEntry(String::from_utf8_lossy(&entry.path).into_owned())
+}
+
+fn is_metadata(entry: &archive::Entry, name: &str) -> bool {
+    entry.path == name.as_bytes()
+        && (entry.kind, entry.mode) == (EntryKind::File, 0o644)
         && entry.xattrs.is_empty()
+}
+
+/// Nodes copy these paths as root, so each has to be a regular file of the archive.
+fn check_private_files(
+    entry: &archive::Entry,
+    content: impl Read,
+    files: &BTreeMap<String, ProjectFile>,
+) -> Result<(), Error> {
+    if entry.size > (private_files::COUNT_MAX * PATH_BYTES_MAX) as u64 {
+        return Err(invalid(entry));
+    }
+    let text = std::io::read_to_string(content)?;
+    let is_file = |path: &str| {
+        files
+            .get(path)
+            .is_some_and(|it| matches!(it.kind, ProjectFileKind::File | ProjectFileKind::Executable))
+    };
+    let paths: Vec<&str> = private_files::decode(&text).collect();
+    if paths.len() > private_files::COUNT_MAX || !paths.into_iter().all(is_file) {
+        return Err(invalid(entry));
+    }
+    Ok(())
 }
 
 fn validate(

@@ -1,15 +1,37 @@
+use std::fs::{self, Permissions};
+use std::io::Read as _;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use image_reference::{Digest, ProjectArchive};
+
 use super::*;
 
 fn directory(entries: impl IntoIterator<Item = (String, Entry)>) -> Result<Packed, Error> {
-    pack("shop", "", &entries.into_iter().chain([(String::new(), Entry::Directory)]).collect())
+    pack("shop", "", &entries.into_iter().chain(tree::empty()).collect(), PrivateFiles::Marked)
+}
+
+/// Creates a file, and returns its entry.
+fn file(dir: impl AsRef<Path>, name: &str, content: &str, mode: u32) -> (String, Entry) {
+    let path = dir.as_ref().join(name);
+    fs::write(&path, content).unwrap();
+    fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
+    (name.to_owned(), tree::read(&path, &["/".into()]).unwrap()[""].clone())
+}
+
+fn tar_of(packed: &Packed) -> Result<Vec<u8>, Error> {
+    let mut tar = Vec::new();
+    packed.reader().read_to_end(&mut tar)?;
+    Ok(tar)
 }
 
 /// Another digest would restart every service with uploaded files.
 #[test]
 fn format_never_changes() {
+    let dir = tempfile::tempdir().unwrap();
     let packed = directory([
-        ("a".into(), Entry::File("one".into())),
-        ("b".into(), Entry::Executable("two".into())),
+        file(&dir, "a", "one", 0o664),
+        file(&dir, "b", "two", 0o750),
         ("z".repeat(101), Entry::Symlink("z".repeat(101))),
     ]);
 
@@ -38,7 +60,7 @@ fn long_names_and_links_are_kept() {
     let files = directory([(long.clone(), Entry::Symlink(long.clone()))]).unwrap().files;
 
     assert_eq!(files[1].path, long);
-    assert_eq!(files[1].digest, image_reference::Digest::of(long.as_bytes()).to_string());
+    assert_eq!(files[1].digest, Digest::of(long.as_bytes()).to_string());
 }
 
 #[test]
@@ -60,7 +82,9 @@ fn project_archive_with_too_many_entries_is_refused() {
 
 #[test]
 fn project_archive_with_too_many_bytes_is_refused() {
-    let mut tar = pack("shop", "", &Tree::from([(String::new(), Entry::File(vec![0]))])).unwrap().tar;
+    let dir = tempfile::tempdir().unwrap();
+    let tree = Tree::from([(String::new(), file(&dir, "a", "1", 0o644).1)]);
+    let mut tar = tar_of(&pack("shop", "", &tree, PrivateFiles::Marked).unwrap()).unwrap();
     // The size becomes 8^9 instead of 1, and the checksum stays valid.
     tar.swap(125, 134);
 
@@ -69,10 +93,72 @@ fn project_archive_with_too_many_bytes_is_refused() {
 
 #[test]
 fn digest_cannot_be_computed_without_the_salt() {
-    let tree = Tree::from([(String::new(), Entry::File("password".into()))]);
+    let tree = tree::empty();
 
-    let [own, guess] = ["secret", ""].map(|salt| pack("shop", salt, &tree).unwrap());
+    let [own, guess] = ["secret", ""].map(|salt| pack("shop", salt, &tree, PrivateFiles::Marked).unwrap());
 
     assert_ne!(own.archive, guess.archive);
     assert_eq!(own.files, guess.files);
+}
+
+#[test]
+fn upload_has_the_packed_content_of_a_file_that_has_grown() {
+    let dir = tempfile::tempdir().unwrap();
+    let sizes = [0, 1, 512, 200_000];
+    let packed =
+        directory(sizes.map(|size| file(&dir, &size.to_string(), &"x".repeat(size), 0o644))).unwrap();
+    file(&dir, "1", "x and more", 0o644);
+
+    let tar = tar_of(&packed).unwrap();
+
+    assert_eq!(ProjectArchive::of_layer("shop", Digest::of(&tar)), packed.archive);
+    assert_eq!(list(tar.as_slice()).unwrap(), packed.files);
+}
+
+#[test]
+fn upload_names_a_file_that_has_changed() {
+    let dir = tempfile::tempdir().unwrap();
+    for content in ["two", "on", "three"] {
+        let packed = directory([file(&dir, "a", "one", 0o644)]).unwrap();
+        file(&dir, "a", content, 0o644);
+
+        let error = tar_of(&packed).unwrap_err().to_string();
+
+        assert!(error.ends_with("/a has changed during the deployment: deploy again"), "{content}: {error}");
+    }
+}
+
+#[test]
+fn private_files_are_marked_on_request_and_up_to_a_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let archive = |count: usize, mode, private| {
+        let files = (0..count).map(|number| file(&dir, &number.to_string(), "", mode));
+        pack("shop", "", &files.chain(tree::empty()).collect(), private).unwrap().archive
+    };
+
+    for (count, private, is_marked) in [
+        (1, PrivateFiles::Unmarked, false),
+        (1, PrivateFiles::Marked, true),
+        (100, PrivateFiles::Marked, true),
+        (101, PrivateFiles::Marked, false),
+    ] {
+        let public = archive(count, 0o644, PrivateFiles::Unmarked);
+
+        assert_eq!(archive(count, 0o600, private) != public, is_marked, "{count} {private:?}");
+    }
+}
+
+#[test]
+fn only_regular_files_of_the_archive_can_be_marked_as_private() {
+    let dir = tempfile::tempdir().unwrap();
+    let packed =
+        directory([file(&dir, "a", "", 0o644), ("link".into(), Entry::Symlink("/".into()))]).unwrap();
+    for (path, is_valid) in [("a", true), ("", false), ("link", false), ("link/a", false), ("../a", false)] {
+        let mut tar = tar_of(&packed).unwrap();
+        let end = tar.split_off(tar.len() - 2 * header::BLOCK_BYTES);
+        header::write_metadata(private_files::NAME, format!("{path}\0").as_bytes(), &mut tar);
+        tar.extend(end);
+
+        assert_eq!(list(tar.as_slice()).is_ok(), is_valid, "{path}");
+    }
 }

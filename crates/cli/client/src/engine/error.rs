@@ -67,7 +67,11 @@ fn unreachable_text(host: &DaemonHost, cause: &std::io::Error) -> String {
 
 impl From<hyper::Error> for Error {
     fn from(error: hyper::Error) -> Self {
-        Self::Connection(error.to_string())
+        match std::error::Error::source(&error).filter(|_| error.is_user()) {
+            // The input of a streamed body has failed.
+            Some(cause) => Self::Request(format::error_chain(cause)),
+            None => Self::Connection(error.to_string()),
+        }
     }
 }
 

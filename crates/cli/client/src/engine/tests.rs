@@ -52,6 +52,23 @@ async fn refused_hijack_reports_the_reason() {
 }
 
 #[tokio::test]
+async fn upload_reports_the_failure_of_its_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let chunks = [Ok(&b"start"[..]), Err(std::io::Error::other("the file has changed"))];
+    let input = tokio_util::io::StreamReader::new(futures_util::stream::iter(chunks));
+
+    let outcome = fake::run::<Box<dyn std::error::Error + Send + Sync>>(
+        dir.path(),
+        fake::responses([]),
+        "",
+        async |context| Ok(context.engine.upload(Route::new("/a"), "text/plain", input).await.map(drop)?),
+    )
+    .await;
+
+    assert_eq!(outcome.err, "cannot create the request: the file has changed\n");
+}
+
+#[tokio::test]
 async fn status_304_is_not_an_error() {
     let dir = tempfile::tempdir().unwrap();
     let mut fake_responses = fake::responses([]);

@@ -13,21 +13,17 @@ mod orphans;
 mod record;
 mod report;
 mod risk_facts;
-mod tree;
 mod volume_source;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Cursor;
 
 use anyhow::{Context as _, Result};
-use bytes::Bytes;
 use client::{Context, Route, percent_encode};
 use compose::{Problems, Stack};
-use engine_json::{
-    ClusterInfo, ClusterLabels, DeploymentFacts, Info, ProjectArchives, ProjectFile, Service, ServiceSpec,
-};
+use engine_json::{ClusterInfo, ClusterLabels, DeploymentFacts, Info, ProjectArchives, Service, ServiceSpec};
 use image_reference::ProjectArchive;
 use model::FormatVersion;
+use project_archive::{Packed, tree};
 use serde_json::{Value, json};
 
 use self::conversion::Converter;
@@ -49,8 +45,7 @@ pub(super) struct ProjectFiles {
 struct LocalArchive {
     /// The path in the project.
     source: String,
-    tar: Bytes,
-    files: Vec<ProjectFile>,
+    packed: Packed,
 }
 
 struct PlannedMount {
@@ -154,11 +149,10 @@ impl ProjectFiles {
         let all = ProjectArchives { archives: self.archives.keys().map(ToString::to_string).collect() };
         let route = Route::new(format!("/drover/stacks/{}/archives/missing", self.stack));
         let missing: ProjectArchives = context.engine.post(route, &all).await?;
-        for (archive, LocalArchive { source, tar, files: _ }) in &self.archives {
+        for (archive, LocalArchive { source, packed }) in &self.archives {
             if missing.archives.contains(&archive.to_string()) {
                 context.console.write_line(&format!("Uploading {source}"))?;
-                let upload =
-                    context.engine.upload(self.route(archive), "application/x-tar", Cursor::new(tar.clone()));
+                let upload = context.engine.upload(self.route(archive), "application/x-tar", packed.reader());
                 upload.await.with_context(|| format!("upload {source}"))?;
             }
         }

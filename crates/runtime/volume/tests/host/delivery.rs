@@ -6,7 +6,6 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
 
 use engine_json::{FileAction, GitStatus, ProjectFile};
-use project_archive::{Entry, Tree};
 use volume::{Delivery, Error, Volumes};
 
 use crate::support::Host;
@@ -20,14 +19,12 @@ struct Version {
 
 /// Files are given as `PATH=CONTENT`.
 fn version(host: &Host, name: &'static str, files: &str) -> Version {
-    let (content, mut tree) = (host.path(name), Tree::new());
+    let content = host.path(name);
+    fs::create_dir_all(&content).unwrap();
     for (path, text) in files.split_whitespace().filter_map(|file| file.split_once('=')) {
         write(&content.join(path), text);
-        tree.extend(
-            Path::new(path).ancestors().skip(1).map(|dir| (dir.display().to_string(), Entry::Directory)),
-        );
-        tree.insert(path.to_owned(), Entry::File(text.into()));
     }
+    let tree = project_archive::tree::read(&content, &["/".into()]).unwrap();
     let packed = project_archive::pack_with_git_status("shop", "", &tree, |_| GitStatus::Tracked);
     Version { name, content, files: packed.unwrap().files }
 }

@@ -8,7 +8,7 @@ use client::EngineClient;
 use compose::{NAMESPACE_LABEL, Problem, ProjectMounts, Stack};
 use engine_json::{ImageOptions, Mount, PathKind, ProjectFile, VolumeOptions};
 use image_reference::ProjectArchive;
-use project_archive::{Packed, Tree};
+use project_archive::{Packed, PrivateFiles, Tree};
 
 use super::decision::{Decided, Decision, has_uploaded_files};
 use super::facts::{Facts, Running, Source};
@@ -151,18 +151,17 @@ impl<'a> Converter<'a> {
             return Ok(archive.clone());
         }
         let content: Tree = if is_empty { tree::empty() } else { tree::read(path, &self.project.allowed)? };
-        let packed = project_archive::pack(&self.files.stack, &self.facts.project.salt, &content)?;
+        let private =
+            if self.facts.project.sources.is_some() { PrivateFiles::Marked } else { PrivateFiles::Unmarked };
+        let packed = project_archive::pack(&self.files.stack, &self.facts.project.salt, &content, private)?;
         let archive = self.add_archive(path, packed);
         self.packed.insert((path.to_owned(), is_empty), archive.clone());
         Ok(archive)
     }
 
-    pub(super) fn add_archive(
-        &mut self,
-        path: &Path,
-        Packed { archive, tar, files }: Packed,
-    ) -> ProjectArchive {
-        let local = LocalArchive { source: self.facts.names.relative(path), tar: tar.into(), files };
+    pub(super) fn add_archive(&mut self, path: &Path, packed: Packed) -> ProjectArchive {
+        let archive = packed.archive.clone();
+        let local = LocalArchive { source: self.facts.names.relative(path), packed };
         self.files.archives.insert(archive.clone(), local);
         archive
     }
@@ -173,7 +172,7 @@ impl<'a> Converter<'a> {
         }
         match (self.engine.get::<Vec<ProjectFile>>(self.files.route(old)).await, self.files.archives.get(new))
         {
-            (Ok(old), Some(new)) => report::changes(name, &old, &new.files),
+            (Ok(old), Some(new)) => report::changes(name, &old, &new.packed.files),
             // A lost archive must not prevent the deployment that replaces it.
             (Err(_), _) | (_, None) => vec![format!("changed {name}")],
         }

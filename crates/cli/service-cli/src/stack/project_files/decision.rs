@@ -175,8 +175,13 @@ fn stays_uploaded(facts: &Facts, source: &Source) -> bool {
 /// If so, a missing source fails the deployment instead of replacing them with an empty directory.
 pub(super) fn has_uploaded_files(facts: &Facts, source: &Source) -> bool {
     let Some(Running::Uploaded(old)) = facts.running(source) else { return false };
-    project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty())
-        .is_ok_and(|empty| empty.archive != *old)
+    project_archive::pack(
+        &facts.names.stack,
+        &facts.project.salt,
+        &tree::empty(),
+        project_archive::PrivateFiles::Unmarked,
+    )
+    .is_ok_and(|empty| empty.archive != *old)
 }
 
 /// Returns the project volume that has the source already: the mounted one, or the innermost one below `writer`.

@@ -12,7 +12,7 @@ use engine_json::{
 };
 use image_reference::ProjectArchive;
 use model::{DirectoryContent, EMPTY_PROJECT_SOURCE, MountedDirectory, VolumeAccess};
-use project_archive::Tree;
+use project_archive::{PrivateFiles, Tree};
 
 use super::conversion::Converter;
 use super::facts::{Facts, Running, Source};
@@ -148,7 +148,7 @@ impl Converter<'_> {
         chosen: &mut VolumeSource,
     ) -> Result<String> {
         let route = Route::new(format!("/drover/stacks/{}/volumes/{volume}/plan", self.files.stack));
-        let request = DeliveryRequest { files: self.files.archives[archive].files.clone() };
+        let request = DeliveryRequest { files: self.files.archives[archive].packed.files.clone() };
         let plans: Vec<DeliveryPlan> = self.engine.post(route, &request).await?;
         let name = self.facts.names.relative(root);
         for DeliveryPlan { last_source: _, changes, error } in &plans {
@@ -207,8 +207,7 @@ impl Converter<'_> {
             return Ok(None);
         }
         if file_name.is_some() {
-            let file = content.into_values().map(|file| (FILE_NAME.to_owned(), file));
-            content = tree::empty().into_iter().chain(file).collect();
+            content = tree::single_file(FILE_NAME, content);
         }
         let (stack, salt) = (&self.files.stack, &self.facts.project.salt);
         let packed = if self.facts.project.sources.is_some() {
@@ -216,7 +215,7 @@ impl Converter<'_> {
                 statuses.of(file_name.as_deref().unwrap_or(path))
             })?
         } else {
-            project_archive::pack(stack, salt, &content)?
+            project_archive::pack(stack, salt, &content, PrivateFiles::Unmarked)?
         };
         Ok(Some(self.add_archive(root, packed)))
     }
@@ -228,7 +227,7 @@ impl Converter<'_> {
             false
         });
         let Some(database) = databases.first().map(|path| self.facts.names.relative(path)) else {
-            return content;
+            return Ok(content?);
         };
         content.with_context(|| format!("to start without its database, move {database} away"))
     }
@@ -239,7 +238,7 @@ impl Converter<'_> {
         let is_database = |name: &str| self.is_database(&join(root, name));
         let error = match tree::read_except(root, &self.project.allowed, &mut |name| is_database(name)) {
             Ok(content) => return Ok(content),
-            Err(error) => error,
+            Err(error) => anyhow::Error::from(error),
         };
         let name = self.facts.names.relative(root);
         // Without Git, the directory may well be data.

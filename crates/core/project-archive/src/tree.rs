@@ -1,20 +1,61 @@
-//! Reading of a source from this computer, within the project and the limits of an archive.
+//! The entries of a source on this computer, within the project and the limits of an archive.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail, ensure};
 use engine_json::PathKind;
-use project_archive::{BYTES_MAX, ENTRIES_MAX, Entry, Error, Tree};
+
+use crate::{BYTES_MAX, ENTRIES_MAX};
 
 /// It differs between checkouts of the same files, and may contain credentials.
 const GIT_DIRECTORY: &str = ".git";
+const GROUP_AND_OTHERS: u32 = 0o077;
 const HOST_PATH_REMEDY: &str = "to mount the path of the node, set `bind: {x-ship: false}`";
 
+/// Entries by their paths relative to the source, which has the empty path. Every directory has an entry.
+pub type Tree = BTreeMap<String, Entry>;
+
+/// An entry of a [`Tree`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Entry {
+    Directory,
+    /// A regular file. Its size and content are read when it is packed.
+    File {
+        source: PathBuf,
+        is_executable: bool,
+        /// Set if only its owner has permissions.
+        is_private: bool,
+    },
+    Symlink(String),
+}
+
+/// The reason why a source cannot be uploaded.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("read {}", path.display())]
+    Read { path: PathBuf, source: io::Error },
+    #[error(
+        "{} {} outside of the project: to allow it, use --allow-path {}; {HOST_PATH_REMEDY}",
+        path.display(),
+        if resolved == path { "is" } else { "leads" },
+        resolved.display()
+    )]
+    OutsideOfProject { path: PathBuf, resolved: PathBuf },
+    #[error("the link {} leads to a directory that contains it: remove it", .0.display())]
+    Cycle(PathBuf),
+    #[error("{} is a socket, a pipe or a device: remove it or, {HOST_PATH_REMEDY}", .0.display())]
+    SpecialFile(PathBuf),
+    #[error("the name of {} is not UTF-8: rename it", .0.display())]
+    InvalidName(PathBuf),
+    #[error(transparent)]
+    Limit(#[from] crate::Error),
+}
+
 /// Returns what this computer has at a path. A broken link is not missing: it must not become an empty volume.
-pub(super) fn kind(path: &Path) -> PathKind {
+pub fn kind(path: &Path) -> PathKind {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => PathKind::Directory,
         Ok(metadata) if metadata.is_file() => PathKind::File,
@@ -24,17 +65,17 @@ pub(super) fn kind(path: &Path) -> PathKind {
     }
 }
 
-/// Reads a file or directory. Links within it stay links; those to other `allowed` paths are replaced by their content.
-pub(super) fn read(path: &Path, allowed: &[PathBuf]) -> Result<Tree> {
+/// Lists a file or directory. Links within it stay links; those to other `allowed` paths are replaced by their content.
+pub fn read(path: &Path, allowed: &[PathBuf]) -> Result<Tree, Error> {
     read_except(path, allowed, &mut |_| false)
 }
 
 /// Like [`read`], without the entries for whose relative paths `is_skipped` returns `true`.
-pub(super) fn read_except(
+pub fn read_except(
     path: &Path,
     allowed: &[PathBuf],
     is_skipped: &mut dyn FnMut(&str) -> bool,
-) -> Result<Tree> {
+) -> Result<Tree, Error> {
     let mut reader =
         Reader { allowed, is_skipped, tree: Tree::new(), budget_bytes: BYTES_MAX, followed: Vec::new() };
     reader.follow(path, "")?;
@@ -42,8 +83,13 @@ pub(super) fn read_except(
 }
 
 /// Returns an empty directory.
-pub(super) fn empty() -> Tree {
+pub fn empty() -> Tree {
     Tree::from([(String::new(), Entry::Directory)])
+}
+
+/// Returns a directory with one file: the source of `tree`, under this name.
+pub fn single_file(name: &str, mut tree: Tree) -> Tree {
+    empty().into_iter().chain(tree.remove("").map(|file| (name.to_owned(), file))).collect()
 }
 
 struct Reader<'a> {
@@ -56,20 +102,14 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn follow(&mut self, path: &Path, name: &str) -> Result<()> {
-        let shown = path.display();
-        let resolved = path.canonicalize().with_context(|| format!("read {shown}"))?;
+    fn follow(&mut self, path: &Path, name: &str) -> Result<(), Error> {
+        let resolved = path.canonicalize().map_err(|source| Error::Read { path: path.to_owned(), source })?;
         if !self.allowed.iter().any(|allowed| resolved.starts_with(allowed)) {
-            let verb = if resolved == path { "is" } else { "leads" };
-            bail!(
-                "{shown} {verb} outside of the project: to allow it, use --allow-path {}; {HOST_PATH_REMEDY}",
-                resolved.display()
-            );
+            return Err(Error::OutsideOfProject { path: path.to_owned(), resolved });
         }
-        ensure!(
-            !self.followed.iter().any(|outer| outer.starts_with(&resolved)),
-            "the link {shown} leads to a directory that contains it: remove it"
-        );
+        if self.followed.iter().any(|outer| outer.starts_with(&resolved)) {
+            return Err(Error::Cycle(path.to_owned()));
+        }
         self.followed.push(resolved.clone());
         self.add(&resolved, name, 0)?;
         self.followed.pop();
@@ -77,43 +117,42 @@ impl Reader<'_> {
     }
 
     /// `depth` is the number of levels below the last followed path.
-    fn add(&mut self, path: &Path, name: &str, depth: usize) -> Result<()> {
+    fn add(&mut self, path: &Path, name: &str, depth: usize) -> Result<(), Error> {
         if (self.is_skipped)(name) {
             return Ok(());
         }
-        ensure!(self.tree.len() < ENTRIES_MAX, Error::TooManyEntries);
-        let failed = || format!("read {}", path.display());
-        let metadata = fs::symlink_metadata(path).with_context(failed)?;
+        if self.tree.len() >= ENTRIES_MAX {
+            return Err(crate::Error::TooManyEntries.into());
+        }
+        let failed = |source| Error::Read { path: path.to_owned(), source };
+        let metadata = fs::symlink_metadata(path).map_err(failed)?;
         let entry = if metadata.is_symlink() {
-            let link = fs::read_link(path).with_context(failed)?;
+            let link = fs::read_link(path).map_err(failed)?;
             match link.to_str().filter(|_| stays_inside(&link, depth)) {
                 Some(link) => Entry::Symlink(link.to_owned()),
                 None => return self.follow(path, name),
             }
         } else if metadata.is_file() {
-            self.budget_bytes = self.budget_bytes.checked_sub(metadata.len()).ok_or(Error::TooLarge)?;
-            let mut content = Vec::new();
-            File::open(path)
-                .and_then(|file| file.take(metadata.len()).read_to_end(&mut content))
-                .with_context(failed)?;
-            if metadata.permissions().mode() & 0o100 == 0 {
-                Entry::File(content)
-            } else {
-                Entry::Executable(content)
-            }
+            self.budget_bytes =
+                self.budget_bytes.checked_sub(metadata.len()).ok_or(crate::Error::TooLarge)?;
+            // Callers can still leave out an unreadable file here.
+            File::open(path).map_err(failed)?;
+            let mode = metadata.permissions().mode();
+            let (is_executable, is_private) = (mode & 0o100 != 0, mode & GROUP_AND_OTHERS == 0);
+            Entry::File { source: path.to_owned(), is_executable, is_private }
         } else if metadata.is_dir() {
             Entry::Directory
         } else {
-            bail!("{} is a socket, a pipe or a device: remove it or, {HOST_PATH_REMEDY}", path.display());
+            return Err(Error::SpecialFile(path.to_owned()));
         };
         self.tree.insert(name.to_owned(), entry);
         if !metadata.is_dir() {
             return Ok(());
         }
-        for child in fs::read_dir(path).with_context(failed)? {
-            let child = child.with_context(failed)?.path();
+        for child in fs::read_dir(path).map_err(failed)? {
+            let child = child.map_err(failed)?.path();
             let Some(file_name) = child.file_name().and_then(|name| name.to_str()) else {
-                bail!("the name of {} is not UTF-8: rename it", child.display());
+                return Err(Error::InvalidName(child));
             };
             if file_name != GIT_DIRECTORY {
                 self.add(&child, format!("{name}/{file_name}").trim_start_matches('/'), depth + 1)?;
@@ -146,10 +185,10 @@ mod tests {
         symlink("../shared", project.join("site/a")).unwrap();
         symlink("a", project.join("site/b")).unwrap();
 
-        let tree = read(&project.join("site"), &[project]).unwrap();
+        let tree = read(&project.join("site"), std::slice::from_ref(&project)).unwrap();
 
-        let expected =
-            [("", Entry::Directory), ("a", Entry::File("text".into())), ("b", Entry::Symlink("a".into()))];
+        let shared = read(&project.join("shared"), &[project]).unwrap()[""].clone();
+        let expected = [("", Entry::Directory), ("a", shared), ("b", Entry::Symlink("a".into()))];
         assert_eq!(tree, Tree::from(expected.map(|(name, entry)| (name.to_owned(), entry))));
     }
 
@@ -176,7 +215,7 @@ mod tests {
         ] {
             let error = read(&project.join(name), std::slice::from_ref(&project)).unwrap_err();
 
-            assert!(format!("{error:#}").contains(expected), "{name}: {error:#}");
+            assert!(format::error_chain(&error).contains(expected), "{name}: {error:?}");
         }
     }
 }
