@@ -42,6 +42,7 @@ mod node;
 pub mod node_attribute;
 mod one_off;
 mod placement;
+mod project_fallback;
 mod readiness;
 mod rebalance;
 mod registry_login;
@@ -155,6 +156,7 @@ pub use node::{
 };
 pub use one_off::OneOff;
 pub use placement::{Constraint, Operator, Placement};
+pub use project_fallback::ProjectFallbacks;
 pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use registry_login::{RegistryLogin, choose_credentials};

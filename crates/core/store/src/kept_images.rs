@@ -70,19 +70,25 @@ impl KeptImages {
 
     pub(crate) fn update_template(&mut self, before: Option<&TaskTemplate>, after: Option<&TaskTemplate>) {
         let Some(id) = before.or(after).map(|template| template.id) else { return };
-        let sides = [before, after].map(|side| side.map(|template| &template.task));
+        let sides =
+            [before, after].map(|side| side.into_iter().flat_map(TaskTemplate::images_with_fallbacks));
         self.update_referrer(id.service, Referrer::Template(id.version.0), sides);
     }
 
     pub(crate) fn update_revision(&mut self, before: Option<&Arc<Revision>>, after: Option<&Arc<Revision>>) {
         let Some(id) = before.or(after).map(|revision| revision.id) else { return };
-        let sides = [before, after].map(|side| side.map(|revision| &revision.spec.task));
+        let sides =
+            [before, after].map(|side| side.into_iter().flat_map(|it| it.spec.images_with_fallbacks()));
         self.update_referrer(id.service, Referrer::Revision(id.number), sides);
     }
 
-    fn update_referrer(&mut self, service: ServiceId, referrer: Referrer, sides: [Option<&TaskSpec>; 2]) {
-        let [before, after] =
-            sides.map(|side| side.into_iter().flat_map(TaskSpec::images).filter_map(KeptImageId::of_image));
+    fn update_referrer<'a>(
+        &mut self,
+        service: ServiceId,
+        referrer: Referrer,
+        sides: [impl Iterator<Item = &'a str>; 2],
+    ) {
+        let [before, after] = sides.map(|side| side.filter_map(KeptImageId::of_image));
         before.for_each(|id| _ = self.referrers.remove(&(id, service, referrer)));
         after.for_each(|id| self.referrers.insert((id, service, referrer)));
     }
@@ -100,7 +106,8 @@ impl View {
         let service = self.service(id);
         // Stronger reasons overwrite weaker ones.
         let mut needed = BTreeMap::new();
-        for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.task.images()) {
+        for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.images_with_fallbacks())
+        {
             needed.entry(image).or_insert_with(|| match keeps_earlier && self.is_only_in_cluster(image) {
                 true => ImageNeed::Revision,
                 false => ImageNeed::History,
@@ -113,7 +120,7 @@ impl View {
             {
                 // The tasks of a removed service get no replacements.
                 let need = if service.is_some() { ImageNeed::Task } else { ImageNeed::History };
-                for image in template.task.images() {
+                for image in template.images_with_fallbacks() {
                     needed.entry(image).and_modify(|other| *other = need.max(*other)).or_insert(need);
                 }
             }
@@ -121,7 +128,7 @@ impl View {
         if let Some(service) = service {
             needed
                 .extend(service.images().filter(|_| keeps_earlier).map(|image| (image, ImageNeed::Rollback)));
-            let active = service.active_specs().flat_map(|spec| spec.task.images());
+            let active = service.active_specs().flat_map(|spec| spec.images_with_fallbacks());
             needed.extend(active.map(|image| (image, ImageNeed::Spec)));
             for (version, image) in self.expanded_images(id) {
                 let need = match service.stored_versions().position(|stored| stored == version) {

@@ -74,14 +74,14 @@ impl<'a> Failure<'a> {
     /// Returns the next step for its cause.
     pub fn advice(&self) -> String {
         let (view, spec, node) =
-            (self.replicas.view, &self.replicas.service.spec.task, self.replicas.node_name(self.task));
+            (self.replicas.view, &self.replicas.service.spec, self.replicas.node_name(self.task));
         let is_lost_archive = |name: &str| {
             let kept = KeptImageId::of_image(name).and_then(|id| view.kept_image_by_id(id));
             ProjectArchive::parse(name).is_some()
-                && !view.has_filled_volumes(spec, name)
+                && !view.has_filled_volumes(&spec.task, name)
                 && kept.is_some_and(|image| !image.holders().any(|holder| view.is_node_up(holder)))
         };
-        if self.cause == EndCause::ImageUnavailable && spec.images().any(is_lost_archive) {
+        if self.cause == EndCause::ImageUnavailable && spec.images_with_fallbacks().any(is_lost_archive) {
             return "run `drover stack deploy` again, which uploads the missing project files".to_owned();
         }
         if self.cause == EndCause::MissingBindSource

@@ -205,7 +205,7 @@ impl<'a> Collector<'a> {
             self.keys.add_image(image);
         }
         for side in [self.before, self.after] {
-            for name in side.view.templates_of_service(service).flat_map(|template| template.task.images()) {
+            for name in side.view.templates_of_service(service).flat_map(|it| it.images_with_fallbacks()) {
                 if let Some(image) = self.after.view.kept_image(name) {
                     self.keys.add_image(image);
                 }
