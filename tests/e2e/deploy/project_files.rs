@@ -1,6 +1,7 @@
 //! Stacks with relative bind mounts, on hosts that do not have the project.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use crate::support::{Client, CommandOutput, Lab, Site};
@@ -110,6 +111,39 @@ fn deploy_monitoring_as_a_user(lab: &Lab, project: &Path) {
         lab.address("m1")
     );
     lab.workstation("m1", project, &script).prints(&["Mounting ./prometheus: uploaded read-only"]);
+}
+
+#[test]
+fn private_files_are_restricted_where_the_user_is_known() {
+    const FILE: &str = "
+x-service: &service {image: nginx, entrypoint: [sleep, '1000'], stop_grace_period: 0s}
+services:
+  user: {<<: *service, user: www-data, volumes: ['./key:/key:ro', './conf:/conf:ro', './own:/data']}
+  fixed: {<<: *service, cap_drop: [SETUID], volumes: ['./key:/key:ro', './conf:/conf:ro', './shared:/data']}
+  root: {<<: *service, volumes: ['./key:/key:ro', './conf:/conf:ro', './shared:/data']}";
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), "shop.yaml", FILE);
+    write(dir.path(), "conf/tls/public", "text");
+    for name in ["key", "conf/tls/key", "own/key", "shared/key"] {
+        write(dir.path(), name, "text");
+        fs::set_permissions(dir.path().join(name), Permissions::from_mode(0o600)).unwrap();
+    }
+    let lab = Lab::start_hiding("private-files", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("nginx");
+
+    shop(&lab, dir.path(), "deploy --detach=false").success();
+
+    let paths = "/key /conf/tls/key /data/key /conf/tls/public";
+    for (service, expected) in [
+        ("user", "www-data:600 www-data:600 www-data:600 root:644"),
+        ("fixed", "root:600 root:600 root:644 root:644"),
+        ("root", "root:644 root:644 root:644 root:644"),
+    ] {
+        let modes = drover.run(&format!("exec shop_{service}.1 stat -c %U:%a {paths}")).success();
+        assert_eq!(Vec::from_iter(modes.split_whitespace()).join(" "), expected, "{service}");
+        drover.run(&format!("exec shop_{service}.1 cat {paths}")).prints(&["texttexttexttext"]);
+    }
 }
 
 #[test]

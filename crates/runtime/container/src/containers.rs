@@ -385,6 +385,11 @@ impl Containers {
         }
     }
 
+    /// Returns the directory of a defined container. It is removed with the container.
+    pub fn directory(&self, id: &str) -> PathBuf {
+        self.paths(id).dir
+    }
+
     pub(crate) fn paths(&self, id: &str) -> ContainerPaths {
         ContainerPaths::new(&self.shared.config.root, &self.shared.config.run, id)
     }

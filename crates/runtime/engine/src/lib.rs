@@ -41,6 +41,7 @@ mod observation;
 mod overlays;
 mod piped_exec;
 mod port_forward;
+mod private_files;
 mod probe;
 mod program_source;
 mod project_delivery;

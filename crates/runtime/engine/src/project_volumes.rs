@@ -6,6 +6,7 @@ use container_config::mounts::{Mount, MountSource};
 use model::{EMPTY_PROJECT_SOURCE, ProjectArchive};
 use volume::{CreateOptions, VolumeId};
 
+use crate::private_files::{PrivateUpload, sole_user};
 use crate::record::Record;
 use crate::{Engine, Error};
 
@@ -36,11 +37,17 @@ impl Engine {
         Ok(image.layers.first().ok_or_else(invalid)?.join(ProjectArchive::CONTENT))
     }
 
-    /// Creates the paths that a defined container mounts from project volumes, and makes them writable for its user.
-    pub(crate) async fn prepare_project_paths(&self, record: &Record) -> Result<(), Error> {
+    /// Adapts the files of the project to the user of a defined container, which is about to get `spec`. Creates the paths
+    /// that it mounts from project volumes, makes them writable, and restricts private files.
+    pub(crate) async fn prepare_project_paths(
+        &self,
+        record: &Record,
+        spec: &mut container::Spec,
+        uploads: Vec<PrivateUpload>,
+    ) -> Result<(), Error> {
         let mounts: Vec<Mount> =
             record.mounts.iter().filter(|mount| project_source(mount).is_some()).cloned().collect();
-        if mounts.is_empty() {
+        if mounts.is_empty() && uploads.is_empty() {
             return Ok(());
         }
         let read_passwd = |root: &std::fs::File| {
@@ -50,9 +57,15 @@ impl Engine {
         // An unknown user is reported when the container starts.
         let passwd = self.containers().with_rootfs(&record.id, read_passwd).await?.unwrap_or_default();
         let (engine, uid) = (self.clone(), find_uid(&record.config.user, &passwd));
+        let sole_user = sole_user(spec, uid);
+        if let Some(uid) = sole_user {
+            self.add_private_layers(spec, uploads, uid).await?;
+        }
         crate::engine::run_blocking(move || {
             for mount in &mounts {
                 if let MountSource::Volume { name, subpath, .. } = &mount.source {
+                    let private = engine.private_paths(project_source(mount).unwrap_or_default());
+                    engine.volumes().restrict_private_files(name, private, sole_user)?;
                     let writer = uid.filter(|_| !mount.read_only);
                     engine.volumes().prepare_project_path(name, Path::new(subpath), writer)?;
                 }
@@ -71,7 +84,7 @@ pub(crate) fn project_source(mount: &Mount) -> Option<&str> {
 
 /// Returns the id of the user in `USER[:GROUP]`.
 fn find_uid(user: &str, passwd: &str) -> Option<u32> {
-    let name = user.split(':').next()?;
+    let name = user.split(':').next().filter(|name| !name.is_empty()).unwrap_or("0");
     name.parse().ok().or_else(|| {
         let fields = passwd.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
         fields.split(':').nth(1)?.parse().ok()
@@ -85,7 +98,8 @@ mod tests {
     #[test]
     fn user_is_a_number_or_a_name_of_the_image() {
         let passwd = "root:x:0:0::/:\npostgres:x:999:998::/:\n";
-        for (user, uid) in [("", None), ("472:0", Some(472)), ("postgres:root", Some(999)), ("post", None)] {
+        for (user, uid) in [("", Some(0)), ("472:0", Some(472)), ("postgres:root", Some(999)), ("post", None)]
+        {
             assert_eq!(find_uid(user, passwd), uid, "{user}");
         }
     }

@@ -212,16 +212,13 @@ impl Engine {
                 spec
             })
         };
-        if record.mounts.iter().any(|mount| {
-            matches!(mount.source, MountSource::Volume { is_populated: true, .. })
-                || project_source(mount).is_some()
-                || is_slot_directory(&record, mount)
-        }) {
+        let private_uploads = self.private_uploads(&record.mounts).await;
+        if has_volumes_to_prepare(&record) || !private_uploads.is_empty() {
             self.containers().define(&build_spec(&[], NetworkNamespace::Absent)?).await?;
             self.populate_volumes(&record).await?;
             self.prepare_slot_directories(&record).await?;
-            self.prepare_project_paths(&record).await?;
-            let spec = build_spec(&record.mounts, network_namespace)?;
+            let mut spec = build_spec(&record.mounts, network_namespace)?;
+            self.prepare_project_paths(&record, &mut spec, private_uploads).await?;
             self.containers().redefine(&spec).await?;
             if has_new_volumes && spec.verifies_program {
                 self.containers().create_process(&record.id).await?;
@@ -288,4 +285,13 @@ impl Engine {
             removed => removed,
         }
     }
+}
+
+/// Returns `true` if the preparation of a volume needs the files of the image.
+fn has_volumes_to_prepare(record: &Record) -> bool {
+    record.mounts.iter().any(|mount| {
+        matches!(mount.source, MountSource::Volume { is_populated: true, .. })
+            || project_source(mount).is_some()
+            || is_slot_directory(record, mount)
+    })
 }

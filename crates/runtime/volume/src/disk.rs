@@ -18,6 +18,7 @@ use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde::{Deserialize, Serialize};
 
 use crate::identity::Identity;
+use crate::private_files::SoleUser;
 use crate::{Error, Volume, identity, name, options};
 
 const DATA: &str = "_data";
@@ -28,6 +29,8 @@ const POPULATING: &str = "filling";
 const DELIVERING: &str = "delivering";
 /// The files that deliveries have put in a project volume.
 const MANIFEST: &str = "delivered.json";
+/// The only user that has mounted a project volume, and its private files.
+const SOLE_USER: &str = "sole-user.json";
 /// A marker file of the volumes that are reported to the cluster.
 const REPORTED: &str = "reported";
 const STAGING_PREFIX: &str = ".draft-";
@@ -59,6 +62,11 @@ pub(crate) struct StagingDir {
 impl StagingDir {
     pub(crate) fn data(&self) -> PathBuf {
         self.path.join(DATA)
+    }
+
+    /// Records that no user has mounted the volume yet.
+    pub(crate) fn create_sole_user(&self) -> Result<(), Error> {
+        write_json(&self.path.join(SOLE_USER), &SoleUser::default())
     }
 }
 
@@ -222,7 +230,7 @@ impl Disk {
     pub(crate) fn remove_without_content(&self, name: &str) {
         let dir = self.root.join(name);
         if fs::symlink_metadata(dir.join(DATA)).is_err() {
-            for file in [identity::FILE, METADATA, POPULATING, DELIVERING, MANIFEST, REPORTED] {
+            for file in [identity::FILE, METADATA, POPULATING, DELIVERING, MANIFEST, SOLE_USER, REPORTED] {
                 let _ = fs::remove_file(dir.join(file));
             }
             let _ = fs::remove_dir(dir);
@@ -285,10 +293,22 @@ impl Disk {
     }
 
     pub(crate) fn write_manifest(&self, name: &str, files: &[ProjectFile]) -> Result<(), Error> {
-        let path = self.root.join(name).join(MANIFEST);
-        let text = serde_json::to_vec(files).map_err(|error| Error::file("write", &path)(error.into()))?;
-        file_system::atomic::replace(&path, &text, 0o600, SyncMode::FileAndDirectory)
-            .map_err(|error| Error::file("write", &path)(error.source))
+        write_json(&self.root.join(name).join(MANIFEST), &files)
+    }
+
+    /// Returns `None` if the volume has had several users, or unknown ones.
+    pub(crate) fn read_sole_user(&self, name: &str) -> Option<SoleUser> {
+        serde_json::from_slice(&fs::read(self.root.join(name).join(SOLE_USER)).ok()?).ok()
+    }
+
+    pub(crate) fn write_sole_user(&self, name: &str, record: &SoleUser) -> Result<(), Error> {
+        write_json(&self.root.join(name).join(SOLE_USER), record)
+    }
+
+    pub(crate) fn remove_sole_user(&self, name: &str) -> Result<(), Error> {
+        let path = self.root.join(name).join(SOLE_USER);
+        fs::remove_file(&path).map_err(Error::file("remove", &path))?;
+        sync(&self.root.join(name))
     }
 
     pub(crate) fn end_delivery(&self, name: &str) -> Result<(), Error> {
@@ -397,6 +417,12 @@ fn exchange(one: &Path, other: &Path) -> io::Result<()> {
 /// Removes the content of a volume in the trash, and keeps its id.
 pub(crate) fn remove_content(trash: &Path) -> Result<(), Error> {
     remove_directory(&trash.join(DATA))
+}
+
+fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {
+    let text = serde_json::to_vec(value).map_err(|error| Error::file("write", path)(error.into()))?;
+    file_system::atomic::replace(path, &text, 0o600, SyncMode::FileAndDirectory)
+        .map_err(|error| Error::file("write", path)(error.source))
 }
 
 fn write_metadata(path: &Path, metadata: &Metadata) -> Result<(), Error> {

@@ -27,6 +27,7 @@ mod name;
 mod network_storage;
 mod options;
 mod pending;
+mod private_files;
 mod project;
 mod provisional;
 mod reading;

@@ -33,6 +33,7 @@ impl Volumes {
         let staging = self.disk.staging_dir()?;
         let data = staging.data();
         make_writable(&data).map_err(Error::file("create", &data))?;
+        staging.create_sole_user()?;
         if let Some(content) = content {
             copy_tree(content, &data).map_err(Error::file("copy", content))?;
         }
@@ -102,7 +103,7 @@ pub(crate) fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Er
 }
 
 /// Returns the owner of the directory that contains a path; root for the top of the volume.
-fn parent_owner(root: &Root, path: &Path) -> u32 {
+pub(crate) fn parent_owner(root: &Root, path: &Path) -> u32 {
     let path = Path::new("/").join(path);
     path.parent().and_then(|parent| root.directory_entry(parent).ok()).map_or(0, |entry| entry.uid)
 }

@@ -66,6 +66,31 @@ fn first_writer_owns_its_path_and_others_can_write() {
 }
 
 #[test]
+fn private_file_is_restricted_until_a_second_user_mounts_its_volume() {
+    let host = Host::new();
+    let (volumes, content) = (host.open(), project(&host));
+    let cases: [(&[Option<u32>], _); 6] = [
+        (&[Some(33)], (33, 0o600)),
+        (&[Some(0), Some(0)], (0, 0o600)),
+        (&[None], (0, 0o644)),
+        (&[None, Some(33)], (0, 0o644)),
+        (&[Some(33), None], (0, 0o644)),
+        (&[Some(33), Some(472), Some(33)], (0, 0o644)),
+    ];
+    for (index, (users, expected)) in cases.into_iter().enumerate() {
+        let name = format!("data{index}");
+        let volume = volumes.create_project_volume(&name, BTreeMap::new(), Some(&content)).unwrap();
+
+        for user in users {
+            volumes.restrict_private_files(&name, vec!["conf/a".into(), "removed".into()], *user).unwrap();
+        }
+
+        let metadata = fs::metadata(volume.mount_point.join("conf/a")).unwrap();
+        assert_eq!((metadata.uid(), metadata.mode() & 0o7777), expected, "{users:?}");
+    }
+}
+
+#[test]
 fn new_volume_is_removed_only_if_all_its_users_were_tasks_that_failed() {
     let host = Host::new();
     let volumes = host.open();
