@@ -9,9 +9,11 @@
 mod definitions;
 mod equivalence;
 mod field;
+mod label_keys;
 mod masking;
 mod mount;
 mod service;
+mod short_syntax;
 mod verification;
 
 use std::collections::BTreeMap;
@@ -36,6 +38,8 @@ pub struct Objects<'a> {
     pub networks: &'a [NetworkInspect],
     pub secrets: &'a [Secret],
     pub configs: &'a [Secret],
+    /// What follows a failed release, unless that is the default of the cluster.
+    pub failure_action: Option<&'a str>,
 }
 
 /// An exported stack.
@@ -74,7 +78,11 @@ pub fn export(objects: Objects<'_>) -> Result<Export, Error> {
             services[key] = service::service(key, spec, &mut definitions);
         }
     }
-    let mut body = section("services", &services);
+    let mut body = String::new();
+    if let Some(action) = objects.failure_action {
+        body = section("x-drover-release", &json!({ "failure_action": action })) + "\n";
+    }
+    body += &section("services", &services);
     for kind in ["networks", "volumes", "secrets", "configs"] {
         if let Some(definitions) = definitions.of_kind(kind) {
             body += &format!("\n{}", section(kind, definitions));

@@ -119,7 +119,7 @@ impl Project {
             let is_created = matches!(option("create_host_path").map(Node::boolean), Some(Ok(true)));
             let list = if self.sources.contains(mount) {
                 &mut mounts
-            } else if is_created || mount.text_of("source").contains("{{") {
+            } else if is_created || mount.text_of("source").contains("{{") || self.is_exported(key, mount) {
                 continue;
             } else {
                 &mut host_paths
@@ -151,6 +151,13 @@ impl Project {
             host_paths,
             host_path_warning: self.host_path_warning(),
         }
+    }
+
+    /// Returns `true` for the host path that a deployment has chosen for a path of the project, as an export has it.
+    fn is_exported(&self, service: &str, mount: &Node) -> bool {
+        let deploy = ["services", service, "deploy"].iter().try_fold(&self.node, |node, key| node.get(key));
+        let labels = model::ServiceLabels::from(deploy.map(|it| it.labels_of("labels")).unwrap_or_default());
+        labels.extensions().project_paths.0.contains_key(&mount.text_of("target"))
     }
 }
 

@@ -191,6 +191,13 @@ const fn table(keys: &'static [Key]) -> Table {
     Table { keys, parse_short: None, identity: &[] }
 }
 
+impl Key {
+    /// Returns the name with which Compose accepts the key too.
+    pub(crate) fn recommended_name(&self) -> String {
+        format!("{}{}", if self.is_extension { EXTENSION_PREFIX } else { "" }, self.name)
+    }
+}
+
 impl Table {
     /// Returns the key with this name. After the prefix of an extension, `-` may stand for `_`.
     pub(crate) fn find(&self, name: &str) -> Option<&'static Key> {
@@ -260,7 +267,7 @@ fn write_section(
             KeySupport::Unsupported(reason) => ("rejected", reason),
         };
         let sample = if key.sample.is_empty() { String::new() } else { format!("`{}`", key.sample) };
-        let name = format!("{}{}", if key.is_extension { EXTENSION_PREFIX } else { "" }, key.name);
+        let name = key.recommended_name();
         out.push_str(&format!("| `{name}` | {sample} | {status} | {description} |\n"));
         let Some(inner) = key.syntax.table() else { continue };
         let prefix = if path == "The file" { String::new() } else { format!("{path}.").replace('`', "") };

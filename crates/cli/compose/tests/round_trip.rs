@@ -39,6 +39,7 @@ struct Cluster {
     services: Vec<Service>,
     networks: Vec<NetworkInspect>,
     configs: Vec<Secret>,
+    failure_action: Option<String>,
 }
 
 impl Cluster {
@@ -62,6 +63,7 @@ impl Cluster {
                 .collect(),
             networks: networks.collect(),
             configs: configs.map(|spec| Secret { spec, ..Secret::default() }).collect(),
+            failure_action: stack.failure_action,
         }
     }
 
@@ -77,10 +79,9 @@ impl Cluster {
     }
 
     fn export(&self) -> Result<Export, Error> {
-        let Self { services, networks, configs } = self;
-        let mut export = export(Objects { stack: "s", services, networks, secrets: &[], configs })?;
-        export.warnings.retain(|warning| !warning.contains("--resolve-image never"));
-        Ok(export)
+        let Self { services, networks, configs, failure_action } = self;
+        let failure_action = failure_action.as_deref();
+        export(Objects { stack: "s", services, networks, secrets: &[], configs, failure_action })
     }
 
     /// Returns `true` if a deployment of a file writes no service.
@@ -123,6 +124,120 @@ fn every_key_survives_an_export() {
     assert!(before.networks.iter().all(|network| after.networks.contains(network)), "{file}");
     assert_eq!(after.configs, before.configs);
     assert_eq!(Cluster::deploy(&file).round_trip(), file);
+    assert!(!file.contains("drover.") && after.warnings.is_empty(), "{file}\n{:?}", after.warnings);
+}
+
+#[test]
+fn export_has_keys_instead_of_labels_and_no_defaults() {
+    let file = r#"x-drover-release:
+  failure_action: rollback
+
+services:
+  db:
+    deploy:
+      mode: replicated
+    healthcheck:
+      test: pg_isready
+    image: db:1
+    volumes:
+      - data:/data
+  report:
+    depends_on:
+      - db
+    deploy:
+      mode: replicated-job
+      x-drover-schedule: "@daily"
+    image: report:1
+  web:
+    depends_on:
+      db:
+        condition: service_completed_successfully
+    deploy:
+      update_config:
+        x-drover-check_requests: true
+    image: web:1
+    ports:
+      - "8080:80"
+      - host_ip: "127.0.0.1"
+        published: 8081
+        target: 81
+    secrets:
+      - key
+    x-drover-routes:
+      - allow:
+          - 192.0.2.0/24
+          - 2001:db8::/32
+        port: 80
+        url: a.test
+      - b.test
+
+volumes:
+  data:
+    x-drover-backup:
+      command: pg_dumpall
+
+secrets:
+  key:
+    external: true
+    name: s_key
+"#;
+
+    assert_eq!(Cluster::deploy(file).round_trip(), file);
+}
+
+#[test]
+fn each_label_with_a_key_is_exported_as_that_key() {
+    let job = "services: {a: {image: a, deploy: {schedule: '@hourly'}}}";
+    let server = "services: {a: {image: a, ports: ['80:80'], routes: [a.test], deploy: {update_config: {}}}}";
+    for label in label::CATALOGUE.iter().filter(|it| it.compose_key.is_some_and(|key| key.contains('.'))) {
+        let mut cluster =
+            Cluster::deploy(if label.name.starts_with(label::SCHEDULE.name) { job } else { server });
+        let labels = &mut cluster.services[0].spec.labels;
+        labels.insert(label.for_port(80), label.example.to_owned());
+        if label.option().starts_with("forward_auth_") {
+            labels.insert(label::ROUTE_FORWARD_AUTH.name.to_owned(), "http://auth".to_owned());
+        }
+
+        let file = cluster.round_trip();
+
+        assert!(!file.contains("drover."), "{file}");
+    }
+}
+
+#[test]
+fn label_stays_if_its_key_would_change_the_service() {
+    for labels in [
+        "drover.depends_on: 's_gone:service_started'",
+        "drover.depends_on: s_b",
+        "drover.depends_on: 's_c:service_started,s_b:service_started'",
+        "drover.route: a.test, drover.routes.admin: b.test",
+        "drover.update.check_requests: 'true'",
+        "drover.port.80.host_ip: '127.0.0.1,::1'",
+        "drover.port.80.app_protocol: tcp",
+        "drover.backups.s_data.keep: '3'",
+        "drover.schedule: '@daily', drover.schedule.paused: 'true', drover-paused-by: schedule-paused",
+    ] {
+        let other = "{image: a, volumes: ['data:/data']}";
+        let first = format!(
+            "{{image: a, ports: ['80:80'], volumes: ['data:/data'], deploy: {{labels: {{{labels}}}}}}}"
+        );
+        let cluster =
+            Cluster::deploy(&format!("services: {{a: {first}, b: {other}, c: {other}}}\nvolumes: [data]"));
+
+        assert!(cluster.round_trip().contains("labels:"), "{labels}");
+    }
+}
+
+#[test]
+fn host_path_of_the_project_is_not_expected_on_all_nodes() {
+    let mounts = ["/data", "/other"].map(|path| json!({"Type": "bind", "Source": path, "Target": path}));
+    let cluster = Cluster::deploy(WEB)
+        .with("C/Mounts", json!(mounts))
+        .with("Labels/drover.project_paths", json!("/data=./data"));
+
+    let expected = load(&cluster.round_trip()).project_mounts.host_paths;
+
+    assert_eq!(Vec::from_iter(expected.iter().map(|mount| mount.target.as_str())), ["/other"]);
 }
 
 #[test]
@@ -141,7 +256,7 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
         "x-ship",
         "file",
     ];
-    // Labels are exported without regard to their names.
+    // Another test takes these from the catalogue.
     let is_label = |key| {
         label::CATALOGUE.iter().any(|it| it.compose_key.and_then(|path| path.rsplit('.').next()) == Some(key))
             || ["backup", "service"].contains(&key)

@@ -1,10 +1,11 @@
 //! The top-level networks, volumes, secrets and configs of the file, and their keys.
 
-use engine_json::{Secret, SecretSpec};
+use engine_json::{Secret, SecretSpec, Service};
 use serde_json::{Value, json};
 
 use crate::export::Objects;
 use crate::export::field::{Field, convert, convert_each, copy, labels, unless};
+use crate::export::label_keys::VolumeBackups;
 
 const NETWORK: &[Field] = &[
     ("/Options", "driver_opts", copy),
@@ -27,6 +28,8 @@ const CONFIG: &[Field] = &[("/Labels", "labels", labels), ("/Templating/Name", "
 /// The definitions so far. A kind is a top-level key, such as `networks`.
 pub(crate) struct Definitions<'a> {
     pub stack: &'a str,
+    pub services: &'a [Service],
+    pub backups: VolumeBackups,
     /// The definitions, by kind and key.
     sections: Value,
     /// The keys of the stack's networks and configs, by kind and name in the cluster.
@@ -40,6 +43,8 @@ impl<'a> Definitions<'a> {
     pub(crate) fn new(objects: Objects<'a>) -> Self {
         let mut definitions = Self {
             stack: objects.stack,
+            services: objects.services,
+            backups: VolumeBackups::new(objects.services),
             sections: Value::Null,
             keys: Value::Null,
             config_versions: Value::Null,
@@ -95,6 +100,9 @@ impl<'a> Definitions<'a> {
 
     /// Adds a definition unless it exists, and returns its key. If the key is taken, it gets a number.
     pub(crate) fn define(&mut self, kind: &str, name: &str, mut definition: Value) -> String {
+        if kind == "volumes" {
+            self.backups.add_key(&mut definition, name);
+        }
         let is_key_character = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         // Names of volumes may have templates. A leading dot would make the key a path.
         let base = self.unscoped(name).unwrap_or(name).replace(|c| !is_key_character(c), "");
@@ -119,8 +127,9 @@ impl<'a> Definitions<'a> {
         name.strip_prefix(self.stack)?.strip_prefix('_')
     }
 
+    /// Returns the definitions of a kind, unless they are only the implicit network.
     pub(crate) fn of_kind(&self, kind: &str) -> Option<&Value> {
-        self.sections.get(kind)
+        self.sections.get(kind).filter(|it| kind != "networks" || **it != json!({"default": null}))
     }
 
     /// Returns the version that a deployment finds for a config of the file.

@@ -72,7 +72,7 @@ pub(crate) fn labels(labels: &Value) -> Value {
     labels.retain(|name, _| {
         !is_image_label(name)
             && !IMPORT_LABELS.iter().any(|label| label.name == name)
-            && ![NAMESPACE_LABEL, label::VERSION_OF.name, label::SCHEDULE_SOURCE.name, label::PAUSE_ORIGIN]
+            && ![NAMESPACE_LABEL, label::VERSION_OF.name, label::SCHEDULE_SOURCE.name]
                 .contains(&name.as_str())
     });
     labels.into()

@@ -1,17 +1,14 @@
 //! The keys of a service.
 
-use engine_json::ServiceSpec;
+use engine_json::{Condition, ServiceSpec};
 use serde_json::{Value, json};
 
 use crate::export::definitions::Definitions;
-use crate::export::field::{
-    Field, convert, convert_each, copy, duration, items, labels, set, size, text, unless,
-};
-use crate::export::mount;
+use crate::export::field::{Field, convert, convert_each, copy, duration, items, set, size, text, unless};
+use crate::export::{label_keys, mount, short_syntax};
 
 const CONTAINER: &[Field] = &[
     ("/Image", "image", copy),
-    ("/Labels", "labels", labels),
     ("/Command", "entrypoint", copy),
     ("/Args", "command", copy),
     ("/Hostname", "hostname", copy),
@@ -26,7 +23,7 @@ const CONTAINER: &[Field] = &[
     ("/TTY", "tty", copy),
     ("/OpenStdin", "stdin_open", copy),
     ("/ReadOnly", "read_only", copy),
-    ("/Healthcheck/Test", "healthcheck.test", copy),
+    ("/Healthcheck/Test", "healthcheck.test", health_test),
     ("/Healthcheck/Interval", "healthcheck.interval", duration),
     ("/Healthcheck/Timeout", "healthcheck.timeout", duration),
     ("/Healthcheck/StartPeriod", "healthcheck.start_period", duration),
@@ -44,12 +41,11 @@ const CONTAINER: &[Field] = &[
 ];
 
 const SERVICE: &[Field] = &[
-    ("/Labels", "deploy.labels", labels),
-    ("/Mode/Replicated/Replicas", "deploy.replicas", copy),
+    ("/Mode/Replicated/Replicas", "deploy.replicas", |count| unless(count, 1)),
     ("/Mode/Global", "deploy.mode", |_| "global".into()),
     ("/Mode/GlobalJob", "deploy.mode", |_| "global-job".into()),
     ("/Mode/ReplicatedJob", "deploy.mode", |_| "replicated-job".into()),
-    ("/Mode/ReplicatedJob/TotalCompletions", "deploy.replicas", copy),
+    ("/Mode/ReplicatedJob/TotalCompletions", "deploy.replicas", |count| unless(count, 1)),
     ("/UpdateConfig", "deploy.update_config", |config| convert(config, ROLLOUT)),
     ("/RollbackConfig", "deploy.rollback_config", |config| convert(config, ROLLOUT)),
     ("/EndpointSpec/Mode", "deploy.endpoint_mode", |mode| unless(mode, "vip")),
@@ -71,7 +67,7 @@ const ROLLOUT: &[Field] = &[
     ("/FailureAction", "failure_action", |action| unless(action, "pause")),
     ("/Monitor", "monitor", duration),
     ("/MaxFailureRatio", "max_failure_ratio", ratio),
-    ("/Order", "order", |order| unless(order, "")),
+    ("/Order", "order", |order| unless(order, "stop-first")),
 ];
 
 const PORT: &[Field] = &[
@@ -118,10 +114,31 @@ const FILE: &[Field] = &[
 
 /// Returns the keys of the service `key`, and defines the objects that it refers to.
 pub(crate) fn service(key: &str, spec: &ServiceSpec, definitions: &mut Definitions<'_>) -> Value {
-    let spec = json!(spec);
+    let mut keys = keys_of_fields(key, &json!(spec), definitions);
+    label_keys::add(&mut keys, spec, definitions);
+    // Without a mode, the file would make it a job.
+    if spec.mode.replicated.is_some() && is_awaited_to_complete(&spec.name, definitions) {
+        keys["deploy"]["mode"] = "replicated".into();
+    }
+    // An empty policy stays, since it differs from none.
+    for policy in ["/deploy/update_config", "/deploy/rollback_config"] {
+        if let Some(Value::Object(policy)) = keys.pointer_mut(policy) {
+            policy.retain(|name, value| name != "parallelism" || *value != 1);
+        }
+    }
+    short_syntax::apply(&mut keys);
+    keys
+}
+
+fn is_awaited_to_complete(name: &str, definitions: &Definitions<'_>) -> bool {
+    let mut all = definitions.services.iter().flat_map(|it| label_keys::dependencies(&it.spec.labels));
+    all.any(|it| it.service == name && it.condition == Condition::Completed)
+}
+
+fn keys_of_fields(key: &str, spec: &Value, definitions: &mut Definitions<'_>) -> Value {
     let container = &spec["TaskTemplate"]["ContainerSpec"];
     let mut keys = convert(container, CONTAINER);
-    for (name, value) in convert(&spec, SERVICE).as_object().into_iter().flatten() {
+    for (name, value) in convert(spec, SERVICE).as_object().into_iter().flatten() {
         keys[name] = value.clone();
     }
     set(&mut keys, "networks", networks(key, &spec["TaskTemplate"]["Networks"], definitions));
@@ -149,6 +166,13 @@ fn networks(service: &str, attachments: &Value, definitions: &mut Definitions<'_
         set(settings, "driver_opts", attachment["DriverOpts"].clone());
     }
     unless(&networks, json!({"default": null}))
+}
+
+fn health_test(test: &Value) -> Value {
+    match items(test) {
+        [kind, command] if kind == "CMD-SHELL" => command.clone(),
+        _ => test.clone(),
+    }
 }
 
 fn environment(variables: &Value) -> Value {

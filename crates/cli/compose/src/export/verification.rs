@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::export::FILE_NAME;
 use crate::export::definitions::Definitions;
-use crate::export::equivalence::{canonical, is_pinned, keep_import_labels, keep_resolution};
+use crate::export::equivalence::{canonical, keep_import_labels, keep_resolution};
 
 /// A host that has only the exported file, and no variables.
 struct Host<'a>(&'a str);
@@ -68,10 +68,6 @@ pub(crate) fn warnings(
                 "the variable {variable} has no value: a deployment takes it from its environment"
             ));
         }
-    }
-    if !services.values().all(|spec| is_pinned(spec)) {
-        warnings
-            .push("some images have no digest: deploy with --resolve-image never to keep them".to_owned());
     }
     warnings
 }

@@ -2,13 +2,17 @@
 
 use anyhow::Result;
 use clap::Args;
-use client::Context;
+use client::{Context, Route};
 use compose::export::{Objects, export, is_pinned};
+use engine_json::{ClusterInfo, ClusterLabels};
 use serde_json::json;
 
 use super::prepare::fingerprint;
+use super::release;
 use super::risks::export_warnings;
 use super::state::StackState;
+
+const UNPINNED: &str = "some images have no digest: deploy with --resolve-image never to keep them";
 
 /// Arguments of `stack export`.
 #[derive(Debug, Args)]
@@ -27,22 +31,44 @@ pub(super) enum Output {
     Editor,
 }
 
-pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let stack = &arguments.stack;
-    let state = StackState::fetch(context, stack).await?;
+pub(super) async fn run(context: &mut Context, Arguments { stack, output }: Arguments) -> Result<()> {
+    let mut state = StackState::fetch(context, &stack).await?;
+    if output == Output::Editor {
+        // The cluster has usually chosen them, and an existing network keeps them.
+        state.networks.iter_mut().for_each(|network| network.ipam.config.clear());
+    }
+    let action = failure_action(context, &stack).await?;
     let StackState { networks, secrets, configs, services } = &state;
-    let export = export(Objects { stack, services, networks, secrets, configs })?;
-    let text = match arguments.output {
-        Output::File => export.file,
+    let failure_action = action.as_deref();
+    let mut export = export(Objects { stack: &stack, services, networks, secrets, configs, failure_action })?;
+    let is_pinned = services.iter().all(|service| is_pinned(&service.spec));
+    let text = match output {
+        Output::File => {
+            if !is_pinned {
+                export.file.insert_str(0, &format!("# warning: {UNPINNED}\n"));
+                export.warnings.push(UNPINNED.to_owned());
+            }
+            export.warnings.extend(export_warnings(&state));
+            export.file
+        }
         Output::Editor => {
-            let is_pinned = services.iter().all(|service| is_pinned(&service.spec));
             json!({"File": export.file, "Index": fingerprint(&state), "IsPinned": is_pinned}).to_string()
         }
     };
     context.console.write(&text)?;
-    let of_secrets = if arguments.output == Output::File { export_warnings(&state) } else { Vec::new() };
-    for warning in export.warnings.iter().chain(&of_secrets) {
+    for warning in &export.warnings {
         context.console.write_error_line(&format!("warning: {warning}"));
     }
     Ok(())
+}
+
+/// Returns the failure action of the latest deployment, unless the cluster has the same one. Rollbacks have their own.
+async fn failure_action(context: &Context, stack: &str) -> Result<Option<String>> {
+    let releases = release::list(context, stack).await?.unwrap_or_default();
+    let Some(latest) = releases.into_iter().rfind(|release| release.restored_revision.is_none()) else {
+        return Ok(None);
+    };
+    let cluster: ClusterInfo = context.engine.get(Route::new("/swarm")).await?;
+    let default = ClusterLabels::from(cluster.spec.labels).extensions().release_failure_action;
+    Ok(Some(latest.failure_action).filter(|action| action != default.as_str()))
 }
