@@ -14,6 +14,24 @@ services:
 secrets:
   key: {file: ./key.bin}
 ";
+const PROJECT: &str = "
+x-drover-release: {failure_action: rollback}
+services:
+  web:
+    image: busybox
+    command: httpd -f -p 8080
+    stop_signal: SIGKILL
+    depends_on: [db]
+    secrets: [key]
+    volumes: ['./conf:/conf:ro', './data:/data']
+    x-drover-routes: [{url: 'http://shop.test', port: 8080}]
+    deploy: {update_config: {monitor: 100ms}}
+  db: {image: busybox, command: sleep 999, stop_signal: SIGKILL, volumes: ['db:/db']}
+volumes:
+  db: {labels: {drover.access: exclusive}}
+secrets:
+  key: {file: key}
+";
 const ENVIRONMENT: &str = ".Spec.TaskTemplate.ContainerSpec.Env";
 
 /// A browser on the interface of a cluster with one manager.
@@ -25,7 +43,10 @@ struct Session {
 
 impl Session {
     fn start(name: &str) -> Self {
-        let lab = Lab::start(name, 1, 0);
+        Self::of(Lab::start(name, 1, 0))
+    }
+
+    fn of(lab: Lab) -> Self {
         let (ui, link) = lab.open_ui(&lab.socket("m1"));
         let browser = Browser::start();
         browser.open(&link);
@@ -236,6 +257,88 @@ fn stack_is_deployed_through_its_plan() {
     page.browser.click("Remove");
     page.confirm("Remove", &["service shop_web", "secret shop_key", "drover stack rm shop"]);
     page.shows("main", &["There are no stacks"]);
+}
+
+#[test]
+fn edit_keeps_the_settings_and_files_of_a_stack_and_dialogs_accept_risks() {
+    let dir = tempfile::tempdir().unwrap();
+    let page = Session::of(Lab::start_hiding("web-edit", 1, 0, &[dir.path()]));
+    Client { lab: &page.lab, host: "m1", program: "drover" }.load("busybox");
+    page.drover("swarm update --refuse-risks");
+    std::fs::write(dir.path().join("compose.yaml"), PROJECT).unwrap();
+    let deploy = |edit: &str| {
+        let line = format!("{edit}; drover stack deploy --detach=false --message 'by {edit}' shop");
+        page.lab.workstation("m1", dir.path(), &line).success()
+    };
+    deploy("mkdir conf data && echo first | tee key conf/a data/b");
+    deploy("echo second >key");
+
+    // The return to the earlier secret needs no acceptance.
+    page.browser.go("stacks/shop");
+    page.browser.click("Roll back");
+    page.confirm("Roll back", &["shop_key.2 is replaced by shop_key"]);
+    page.lab.sh("m1", "drover stack wait shop").success();
+
+    edit_and_fail(&page);
+    page.lab.sh("m1", "drover exec shop_web cat /conf/a /data/b").prints(&["first\nfirst"]);
+    accept_risks(&page);
+}
+
+fn edit_and_fail(page: &Session) {
+    let file = plan_edit(page, "", "");
+    assert!(file.contains("x-drover-routes") && file.contains("depends_on:\n"), "{file}");
+    assert!(!file.contains("subnet") && !file.contains("warning"), "{file}");
+    let plan = page.shows("dialog .preview", &["keep", "service shop_web"]).to_lowercase();
+    assert!(!plan.contains("update") && !plan.contains("warning"), "{plan}");
+    page.browser.click("Cancel");
+
+    plan_edit(page, "- httpd", "- htpd");
+    page.confirm("Deploy", &["htpd"]);
+    page.browser.click("Revisions");
+    page.shows("table", &["by echo second >key", "shop_web: update paused", "rollback to 3\tsucceeded"]);
+    page.browser.audit("stack-revisions");
+}
+
+fn accept_risks(page: &Session) {
+    let accept = |risk: &str| page.browser.type_into(&format!("dialog [name={risk}]"), " ");
+    page.browser.go("services/shop_db");
+    page.browser.click("Scale");
+    page.fill("replicas", "2");
+    accept("two-writers");
+    page.confirm("Scale", &["drover service scale shop_db=2 --accept-risk two-writers"]);
+    page.has_field("shop_db", ".Spec.Labels", "two-writers");
+    assert!(!page.shows("body", &["2 of 2 replicas"]).contains("Dismiss"));
+
+    plan_edit(page, "port: 8080", "allow: 192.0.2.1\n        port: 8080");
+    page.confirm("Deploy", &["drover.route.allow"]);
+    plan_edit(page, "allow:", "deny:");
+    accept("removed-restriction");
+    page.confirm("Deploy", &["drover.route.deny"]);
+    page.has_field("shop_web", ".Spec.Labels", "drover.route.deny");
+
+    page.browser.go("stacks/shop/revisions?sort=Revision");
+    page.browser.click("Restore");
+    page.shows("dialog", &["Accept the risk removed-restriction"]);
+    page.browser.audit("stack-rollback-risk");
+    page.browser.type_into("[name=imagesOnly]", " ");
+    page.shows("dialog", &["The images of revision 1", "--images-only shop"]);
+    page.browser.type_into("[name=imagesOnly]", " ");
+    accept("removed-restriction");
+    page.confirm("Roll back", &["Revision 1 is restored", "shop --accept-risk removed-restriction"]);
+    page.lab.sh("m1", "drover stack wait shop").success();
+    assert!(!page.lab.sh("m1", "drover stack export shop").success().contains("192.0.2.1"));
+}
+
+/// Replaces a text in the editor of the stack, opens the plan, and returns the file as it was.
+fn plan_edit(page: &Session, from: &str, to: &str) -> String {
+    page.browser.go("stacks/shop");
+    page.browser.click("Edit");
+    page.shows("main", &["Show the plan"]);
+    let file = page.browser.run("return document.querySelector('[name=compose]').value", &[]);
+    let file = file.as_str().unwrap();
+    page.fill("compose", &file.replace(from, to));
+    page.browser.click("Show the plan");
+    file.to_owned()
 }
 
 fn edit_beside_another_client(page: &Session) {

@@ -57,7 +57,7 @@ paths:
           in: query
           schema: {type: string}
           description: '`previous` restores the previous spec instead. `none` is an alias of `resolveImage=true`.'
-        - {name: acceptRisks, in: query, schema: {type: string}, description: An extension of Drover. Comma-separated names of risks that a rollback accepts.}
+        - {name: acceptRisks, in: query, schema: {type: string}, description: An extension of Drover. Comma-separated names of risks to accept.}
         - {name: skipRequestCheck, in: query, schema: {type: boolean}, description: An extension of Drover. The update does not fail if its version answers worse.}
         - name: resolveImage
           in: query

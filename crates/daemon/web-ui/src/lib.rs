@@ -34,6 +34,7 @@ const FILES: &[(&str, &[u8])] = files![
     "components/page.js",
     "components/paging.js",
     "components/problems.js",
+    "components/risks.js",
     "components/silence.js",
     "components/table.js",
     "components/task_marks.js",

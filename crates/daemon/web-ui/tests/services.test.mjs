@@ -3,6 +3,7 @@ import test from "node:test";
 
 import { axisMaximum } from "../assets/charts/chart.js";
 import { changes, diffBlock } from "../assets/components/diff.js";
+import { advisedRisks, withAcceptances } from "../assets/components/risks.js";
 import { ClusterState } from "../assets/core/state.js";
 import { revisionRows } from "../assets/services/revision_rows.js";
 import { countReplicas, worstState } from "../assets/services/service_state.js";
@@ -69,6 +70,24 @@ test("a revision of a stack has the worst outcome of its services", () => {
 
   assert.deepEqual(rows.map((row) => `${row.number} ${row.action} ${row.outcome}`), ["3 rollback to 1 pending", "2 update failed"]);
   assert.deepEqual(rows[0].changes[0].before, { StackRevision: 2 });
+});
+
+test("a revision has the message and the commit of its release, and the reason of its failure", () => {
+  const revision = (Number, StackRevision, Outcome, Reason) => ({ Number, StackRevision, Outcome, Reason, Spec: { Name: "web" } });
+  const revisions = [revision(1, undefined, "succeeded"), revision(2, 5, "succeeded"), revision(3, 6, "failed", "exit 1")];
+  const release = { State: "failed", Message: "new prices", Commit: "abc", FailedService: "db", Reason: "unhealthy" };
+  const rows = (kind) => revisionRows(kind, revisions, [release, { ...release, Revision: 5 }]).map((it) => [it.outcome, it.commit, it.message, it.reason].join());
+
+  assert.deepEqual(rows("stack"), ["failed,,,web: exit 1", "failed,abc,new prices,db: unhealthy"]);
+  assert.deepEqual(rows("service"), ["failed,,,exit 1", "succeeded,abc,new prices,", "succeeded,,,"]);
+});
+
+test("the risks that an error advises are accepted in addition to those of the service", () => {
+  const risks = advisedRisks("accept the risk with --accept-risk host-path,two-writers, or try it with --accept-risk missing-image.");
+
+  assert.deepEqual(risks, ["host-path", "two-writers", "missing-image"]);
+  assert.deepEqual(withAcceptances({ Labels: { "drover.accept_risks": "a" } }, ["b", "c"]).Labels, { "drover.accept_risks": "a,b,c" });
+  assert.deepEqual(withAcceptances({}, []), {});
 });
 
 test("axes end at round numbers or at the limit, and cut off no value", () => {

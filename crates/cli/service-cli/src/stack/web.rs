@@ -15,10 +15,24 @@ use super::upload::Upload;
 #[derive(Deserialize)]
 #[serde(tag = "Command", rename_all = "lowercase", rename_all_fields = "PascalCase", deny_unknown_fields)]
 pub enum WebCommand {
-    Export { stack: String },
-    Plan { stack: String, project: WebProject },
-    Deploy { stack: String, project: WebProject, index: String, with_registry_auth: bool },
-    Rm { stack: String },
+    Export {
+        stack: String,
+    },
+    Plan {
+        stack: String,
+        project: WebProject,
+    },
+    Deploy {
+        stack: String,
+        project: WebProject,
+        index: String,
+        with_registry_auth: bool,
+    },
+    Rm {
+        stack: String,
+        #[serde(default)]
+        accept_risks: Vec<String>,
+    },
 }
 
 /// The input that a plan and its deployment share.
@@ -29,6 +43,8 @@ pub struct WebProject {
     files: BTreeMap<String, String>,
     prune: bool,
     resolve_image: String,
+    #[serde(default)]
+    accept_risks: Vec<String>,
 }
 
 impl WebCommand {
@@ -49,14 +65,17 @@ impl WebCommand {
             }
             Self::Export { stack } => (vec!["export".to_owned()], stack, None),
             // The user has confirmed a dialog that lists the secrets, and warns of their loss.
-            Self::Rm { stack } => {
-                (vec!["rm".to_owned(), "--accept-risk=owned-secret".to_owned()], stack, None)
+            Self::Rm { stack, accept_risks } => {
+                let mut words = vec!["rm".to_owned(), "--accept-risk=owned-secret".to_owned()];
+                words.extend(acceptances(&accept_risks));
+                (words, stack, None)
             }
         };
         ensure!(!stack.is_empty(), "the stack needs a name");
-        if let Some(WebProject { files: _, prune, resolve_image }) = &project {
+        if let Some(WebProject { files: _, prune, resolve_image, accept_risks }) = &project {
             words.push(format!("--resolve-image={resolve_image}"));
             words.extend(prune.then(|| "--prune".to_owned()));
+            words.extend(acceptances(accept_risks));
         }
         words.extend(["--".to_owned(), stack]);
         let parser = Command::augment_subcommands(clap::Command::new("stack").no_binary_name(true));
@@ -73,15 +92,23 @@ impl WebCommand {
     }
 }
 
+fn acceptances(risks: &[String]) -> impl Iterator<Item = String> {
+    risks.iter().map(|risk| format!("--accept-risk={risk}"))
+}
+
 #[cfg(test)]
 mod tests {
+    use engine_json::Risk;
+
     use super::*;
 
     #[test]
-    fn confirmed_removal_accepts_only_the_loss_of_secrets() {
-        let command = WebCommand::Rm { stack: "shop".to_owned() }.into_command().unwrap();
+    fn confirmed_removal_accepts_only_the_loss_of_secrets_and_the_chosen_risks() {
+        let accept_risks = vec![Risk::RemovedRestriction.to_string()];
+
+        let command = WebCommand::Rm { stack: "shop".to_owned(), accept_risks }.into_command().unwrap();
 
         let Command::Rm(arguments) = command else { panic!("not a removal") };
-        assert_eq!(arguments.risks.accept_risk, [engine_json::Risk::OwnedSecret]);
+        assert_eq!(arguments.risks.accept_risk, [Risk::OwnedSecret, Risk::RemovedRestriction]);
     }
 }

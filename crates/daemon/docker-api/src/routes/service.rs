@@ -165,7 +165,8 @@ async fn update(
     (Auth(credentials), EncodedAuth(auth)): (Auth, EncodedAuth),
     Json(spec): Json<json::ServiceSpec>,
 ) -> RouteResult {
-    let control = control.with_registry_auth(auth);
+    let accepted = model::Risk::parse_list(query.text("acceptRisks"))?;
+    let control = control.with_registry_auth(auth).with_accepted_risks(accepted.clone());
     let control =
         if query.strict_flag("skipRequestCheck")? { control.without_request_check() } else { control };
     let based_on = query.version("service")?;
@@ -199,7 +200,7 @@ async fn update(
                 }
             }
             let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
-            warnings.extend(control::risk_warnings(&view, &spec, &facts));
+            warnings.extend(control::risk_warnings(&view, &accepting(&spec, &accepted), &facts));
             warnings.extend(super::docker_volumes::warnings(&app, &view, &spec).await);
             let control = app.stack_deploy.control_for(control.clone().with_risk_facts(facts), &spec);
             if control.is_deployment() {
@@ -217,8 +218,6 @@ async fn update(
             warnings
         }
         "previous" => {
-            let control =
-                control.clone().with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
             control.rollback_service(id, based_on).await?;
             app.docker_command.record_write(id, Write::Update);
             service
@@ -233,6 +232,16 @@ async fn update(
     warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
+}
+
+/// Returns a spec that gets no warnings about these risks.
+fn accepting<'a>(
+    spec: &model::ServiceSpec,
+    risks: impl IntoIterator<Item = &'a model::Risk>,
+) -> model::ServiceSpec {
+    let mut spec = spec.clone();
+    risks.into_iter().for_each(|risk| spec.labels.edit(|labels| risk.accept_in(labels)));
+    spec
 }
 
 /// Updates or only scales a service. Returns a warning if a scaling leaves an update unfinished.

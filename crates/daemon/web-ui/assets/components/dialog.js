@@ -2,7 +2,9 @@
 
 import { ApiError, message } from "../core/api.js";
 import { element, render, visible } from "../core/dom.js";
+import { checkbox } from "./fields.js";
 import { commandBlock, notice } from "./page.js";
+import { advisedRisks } from "./risks.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -16,13 +18,14 @@ import { commandBlock, notice } from "./page.js";
  * @property {string} title
  * @property {string} confirm The label of the button.
  * @property {boolean} [isDangerous]
+ * @property {boolean} [acceptsRisks] Offers the risks that errors advise to accept. `preview` and `apply` get the chosen ones.
  * @property {string} [className]
  * @property {(update: () => void) => Child[]} [fields] `update` repeats the preview, as each input event does.
- * @property {() => Promise<Effect[]>} preview Returns what would happen. If it fails, the change cannot be confirmed;
+ * @property {(accepted: string[]) => Promise<Effect[]>} preview Returns what would happen. If it fails, the change cannot be confirmed;
  *   an error without a message means that input is missing.
  * @property {() => string} command The same change on the command line.
  * @property {() => string} [shownCommand] The command with hidden values.
- * @property {() => Promise<unknown>} apply
+ * @property {(accepted: string[]) => Promise<unknown>} apply
  */
 
 /** The pause in typing after which the preview is requested. */
@@ -80,6 +83,8 @@ class ChangeDialog {
   error = "";
   /** Counts the inputs, so that the preview of an earlier one is ignored. */
   round = 0;
+  /** @type {Record<string, boolean>} The offered risks, and whether each is accepted. */
+  risks = {};
 
   /**
    * @param {App} app
@@ -96,9 +101,14 @@ class ChangeDialog {
     return this.step === "ready" && this.app.isLive;
   }
 
+  get accepted() {
+    return Object.keys(this.risks).filter((risk) => this.risks[risk]);
+  }
+
   /** @param {ChangeDialog["step"]} step */
   enter(step, error = "") {
     [this.step, this.error] = [step, error];
+    if (this.change.acceptsRisks) for (const risk of advisedRisks(error)) this.risks[risk] ??= false;
     this.dialog.refresh();
   }
 
@@ -112,7 +122,7 @@ class ChangeDialog {
   /** @param {number} round */
   async preview(round) {
     try {
-      const effects = await this.change.preview();
+      const effects = await this.change.preview(this.accepted);
       if (round !== this.round) return;
       this.effects = effects;
       this.enter("ready");
@@ -131,7 +141,7 @@ class ChangeDialog {
     if (!this.canConfirm) return;
     this.enter("applying");
     try {
-      await this.change.apply();
+      await this.change.apply(this.accepted);
       this.dialog.close();
     } catch (reason) {
       if (openDialogs.has(this.dialog)) this.enter("ready", message(reason));
@@ -146,13 +156,16 @@ class ChangeDialog {
     const update = () => this.update();
     const isApplying = this.step === "applying";
     const line = command();
+    const flag = this.accepted.length > 0 ? ` --accept-risk ${this.accepted.join(",")}` : "";
+    const risks = Object.keys(this.risks).map((risk) => checkbox(`Accept the risk ${risk}`, this.risks, risk));
     return element(
       "form",
       { onsubmit: (event) => this.submit(event), oninput: update },
       element("h2", {}, title),
       fields && element("fieldset", { class: "column", disabled: isApplying }, fields(update)),
       this.renderPreview(),
-      line && element("div", { key: "command" }, element("h3", {}, "Command line"), commandBlock(line, shownCommand?.())),
+      risks.length > 0 && element("fieldset", { class: "column", key: "risks", disabled: isApplying }, risks),
+      line && element("div", { key: "command" }, element("h3", {}, "Command line"), commandBlock(line + flag, shownCommand && shownCommand() + flag)),
       !this.app.isLive && notice("Changes are disabled until the page is live again.", "progress"),
       element(
         "div",

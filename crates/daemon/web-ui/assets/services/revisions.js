@@ -2,6 +2,7 @@
 
 import { openChangeDialog, openDialog } from "../components/dialog.js";
 import { changes, diffBlock } from "../components/diff.js";
+import { checkbox } from "../components/fields.js";
 import { actionButton, loaded, relativeTime, tag } from "../components/page.js";
 import { table } from "../components/table.js";
 import { request } from "../core/api.js";
@@ -43,8 +44,12 @@ export function readRevisions(app, kind, name) {
  * @param {string | undefined} stack
  */
 export function revisions(app, kind, name, stack) {
+  // A cluster of an earlier format has no releases.
+  const releases = stack ? app.resource(`/drover/stacks/${encodeURIComponent(stack)}/releases`).value : undefined;
   return loaded(readRevisions(app, kind, name), (all) => {
-    const rows = revisionRows(kind, all);
+    const rows = revisionRows(kind, all, releases);
+    /** @type {(title: string, field: "commit" | "message" | "reason", className: string) => import("../components/table.js").Column<Row>[]} */
+    const optional = (title, field, className) => (rows.some((row) => row[field]) ? [{ title, class: className, value: (row) => row[field] }] : []);
     const subject = (/** @type {{ Spec: Spec }} */ { Spec }) => (kind === "stack" ? Spec.Name : image(Spec.TaskTemplate.ContainerSpec.Image));
     const actions = (/** @type {Row} */ row) => [
       element("button", { class: "small", "aria-label": `Changes of revision ${row.number}`, onclick: () => showChanges(row) }, "Changes"),
@@ -65,6 +70,9 @@ export function revisions(app, kind, name, stack) {
         { title: "Action", class: "hide-small", value: ({ action }) => action },
         { title: "Outcome", value: ({ outcome }) => outcome, cell: ({ outcome }) => tag(outcome, MEANINGS[outcome]) },
         { title: kind === "stack" ? "Services" : "Image", class: "wide hide-small", value: (row) => row.changes.map(subject).join(", ") },
+        ...optional("Commit", "commit", "hide-small"),
+        ...optional("Message", "message", "wide sentence"),
+        ...optional("Reason", "reason", "wide sentence"),
         { title: "Actions", isTitleHidden: true, cell: (row) => element("div", { class: "actions" }, actions(row)) },
       ],
     });
@@ -95,16 +103,24 @@ export function openRestoreDialog(app, kind, name, number) {
   const path = `/drover/${kind}s/${encodeURIComponent(name)}/rollback`;
   /** @type {{ To: number, Latest: number, Steps: Step[] }} */
   let plan;
+  const options = { imagesOnly: false };
+  const choices = (/** @type {string[]} */ accepted) => `imagesOnly=${options.imagesOnly}&acceptRisks=${accepted}`;
   openChangeDialog(app, {
     title: `Roll back ${name}`,
     confirm: "Roll back",
     className: "large",
-    preview: async () => {
-      plan = await request("GET", number ? `${path}?to=${number}` : path);
-      return [`Revision ${plan.To} is restored. The data in volumes is not.`, ...plan.Steps.flatMap(stepEffects)];
+    acceptsRisks: true,
+    fields: kind === "stack" ? () => [checkbox("Restore only the images", options, "imagesOnly")] : undefined,
+    preview: async (accepted) => {
+      plan = await request("GET", `${path}?${number ? `to=${number}&` : ""}${choices(accepted)}`);
+      const restored = options.imagesOnly ? `The images of revision ${plan.To} are` : `Revision ${plan.To} is`;
+      return [`${restored} restored. The data in volumes is not.`, ...plan.Steps.flatMap(stepEffects)];
     },
-    command: () => (plan ? commandLine(kind, "rollback", "--to", String(plan.To), name) : ""),
-    apply: () => request("POST", `${path}?to=${plan.To}&latest=${plan.Latest}`),
+    command: () => {
+      const to = plan?.To ?? number;
+      return commandLine(kind, "rollback", ...(to ? ["--to", String(to)] : []), ...(options.imagesOnly ? ["--images-only"] : []), name);
+    },
+    apply: (accepted) => request("POST", `${path}?to=${plan.To}&latest=${plan.Latest}&${choices(accepted)}`),
   });
 }
 

@@ -191,21 +191,22 @@ function rollBack(app, service) {
   openChangeDialog(app, {
     title: `Roll back ${service.Name}`,
     confirm: "Roll back",
-    preview: async () => {
+    acceptsRisks: true,
+    preview: async (accepted) => {
       current = await readService(service.ID);
       /** @type {import("./revision_rows.js").Revision[]} */
       const revisions = await request("GET", `${path}/revisions`);
-      plan = revisions.some((revision) => revision.IsRollbackTarget) ? await request("GET", `${path}/rollback`) : undefined;
+      plan = revisions.some((revision) => revision.IsRollbackTarget) ? await request("GET", `${path}/rollback?acceptRisks=${accepted}`) : undefined;
       if (plan) return [`Revision ${plan.To} is restored. The scaling stays.`, ...plan.Steps.flatMap(stepEffects)];
       if (!current.PreviousSpec) throw new Error("There is no previous specification: restore a revision instead.");
-      const effects = isJob(service) ? [replacement(service)] : await forecast(current.PreviousSpec);
+      const effects = isJob(service) ? [replacement(service)] : await forecast(current.PreviousSpec, accepted);
       return [diffBlock(changes(current.Spec, current.PreviousSpec)), ...effects];
     },
     command: () => commandLine("service", "rollback", service.Name),
-    apply: () =>
+    apply: (accepted) =>
       plan
-        ? request("POST", `${path}/rollback?latest=${plan.Latest}`)
-        : request("POST", `/services/${service.ID}/update?version=${current.Version.Index}&rollback=previous`, {}),
+        ? request("POST", `${path}/rollback?latest=${plan.Latest}&acceptRisks=${accepted}`)
+        : request("POST", `/services/${service.ID}/update?version=${current.Version.Index}&rollback=previous&acceptRisks=${accepted}`, {}),
   });
 }
 
@@ -218,12 +219,13 @@ function remove(app, service) {
     title: `Remove ${service.Name}`,
     confirm: "Remove",
     isDangerous: true,
+    acceptsRisks: true,
     preview: async () => {
       await request("POST", "/drover/forecast", { Removed: [service.ID] });
       const tasks = plural(activeTasks(service, app.state).length, "task");
       return [`Warning: this stops ${tasks}, closes the ports and routes of the service, and deletes its logs.`, "Named volumes stay."];
     },
     command: () => commandLine("service", "rm", service.Name),
-    apply: () => app.navigateAfter(request("DELETE", `/services/${service.ID}`), href(sectionOf(service))),
+    apply: (accepted) => app.navigateAfter(request("DELETE", `/services/${service.ID}?acceptRisks=${accepted}`), href(sectionOf(service))),
   });
 }

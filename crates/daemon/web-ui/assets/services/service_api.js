@@ -1,6 +1,7 @@
 // Services in the Engine API.
 
 import { serviceEffects } from "../components/forecast.js";
+import { withAcceptances } from "../components/risks.js";
 import { request } from "../core/api.js";
 
 /**
@@ -51,9 +52,10 @@ export function readService(id) {
  * Returns on which nodes the tasks of a specification would run, and why some would wait.
  *
  * @param {Spec} spec
+ * @param {string[]} [accepted] the risks that are not refused
  */
-export async function forecast(spec) {
-  const [result] = await request("POST", "/drover/forecast", { Services: [spec], Names: [spec.Name] });
+export async function forecast(spec, accepted = []) {
+  const [result] = await request("POST", "/drover/forecast", { Services: [withAcceptances(spec, accepted)], Names: [spec.Name] });
   return serviceEffects(result);
 }
 

@@ -30,14 +30,14 @@ export class NoInput extends Error {}
  * @param {Update & Omit<import("../components/dialog.js").Change, "preview" | "apply">} update
  */
 export function openUpdateDialog(app, { ID, UpdateState }, { effect, edit, finish, ...change }) {
-  const prepare = async () => {
+  const prepare = async (/** @type {string[]} */ accepted) => {
     const current = await readService(ID);
     if (hasRoundedNumber(current.Spec)) throw new Error("The specification has a number that a browser would round: use the command line.");
     const spec = structuredClone(current.Spec);
     edit(spec);
     const changed = changes(current.Spec, spec);
     if (changed.length === 0 && !finish) throw new NoInput();
-    const placement = current.ScheduleStatus ? [] : await forecast(spec);
+    const placement = current.ScheduleStatus ? [] : await forecast(spec, accepted);
     const warning = UpdateState?.endsWith("paused") && "Warning: this is based on the specification whose update is paused.";
     const pending = current.PendingUpdate && "Warning: an update waits for its dependencies, and this change may wait with it.";
     const effects = [changed.length > 0 && diffBlock(changed), warning, pending, effect, ...placement].flatMap((entry) => entry || []);
@@ -47,11 +47,12 @@ export function openUpdateDialog(app, { ID, UpdateState }, { effect, edit, finis
   let prepared;
   openChangeDialog(app, {
     ...change,
-    preview: async () => (await (prepared = prepare())).effects,
-    apply: async () => {
+    acceptsRisks: true,
+    preview: async (accepted) => (await (prepared = prepare(accepted))).effects,
+    apply: async (accepted) => {
       const { version, spec, effects } = await prepared;
       /** @type {{ Warnings?: string[] }} */
-      const { Warnings } = await request("POST", `/services/${ID}/update?version=${version}`, (await finish?.(spec)) ?? spec);
+      const { Warnings } = await request("POST", `/services/${ID}/update?version=${version}&acceptRisks=${accepted}`, (await finish?.(spec)) ?? spec);
       for (const text of Warnings ?? []) if (!effects.includes(`Warning: ${text}`)) app.showError(`Warning: ${text}`);
     },
   });

@@ -43,6 +43,15 @@ function run(command) {
 }
 
 /**
+ * Returns the field of a command with these risks. A client of an earlier release refuses even an empty one.
+ *
+ * @param {string[]} accepted
+ */
+function acceptances(accepted) {
+  return accepted.length > 0 ? { AcceptRisks: accepted } : {};
+}
+
+/**
  * @param {string} Stack
  * @returns {Promise<{ File: string, Index: string, IsPinned: boolean }>}
  */
@@ -75,9 +84,10 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth, exportIn
     title: `Deploy ${Stack}`,
     confirm: "Deploy",
     className: "large",
+    acceptsRisks: true,
     fields: () => [isOutdated() && checkbox("Plan anyway, which may undo the other change", options, "overwrite")],
-    preview: async () => {
-      const { Output, Warnings } = await run({ Command: "plan", Stack, Project });
+    preview: async (accepted) => {
+      const { Output, Warnings } = await run({ Command: "plan", Stack, Project: { ...Project, ...acceptances(accepted) } });
       /** @type {{ Index: string, Steps: Step[] }} */
       const plan = JSON.parse(Output);
       [Index, shownWarnings] = [plan.Index, Warnings];
@@ -85,8 +95,9 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth, exportIn
       return [...(Warnings ? [notice(Warnings.trim(), "progress")] : []), ...plan.Steps.map(stepBlock)];
     },
     command: () => commandLine("stack", "deploy", "-c", COMPOSE_FILE, ...flags().flatMap((flag) => flag || []), Stack),
-    apply: async () => {
-      const { Warnings } = await app.navigateAfter(run({ Command: "deploy", Stack, Project, Index, WithRegistryAuth }), href("stacks", Stack));
+    apply: async (accepted) => {
+      const command = { Command: "deploy", Stack, Project: { ...Project, ...acceptances(accepted) }, Index, WithRegistryAuth };
+      const { Warnings } = await app.navigateAfter(run(command), href("stacks", Stack));
       const unseen = Warnings.split("\n").filter((line) => !shownWarnings.includes(line));
       if (unseen.length > 0) app.showError(`${Stack} is deployed, with warnings:\n${unseen.join("\n")}`);
     },
@@ -128,6 +139,7 @@ export function openRemoveDialog(app, name) {
     title: `Remove ${name}`,
     confirm: "Remove",
     isDangerous: true,
+    acceptsRisks: true,
     preview: async () => {
       if (!hasClient()) throw new Error(NEEDS_CLIENT);
       const removed = await Promise.all(["service", "secret", "config", "network"].map(steps));
@@ -135,6 +147,6 @@ export function openRemoveDialog(app, name) {
       return [warning, "Named volumes stay.", ...removed.flat()];
     },
     command: () => commandLine("stack", "rm", name),
-    apply: () => app.navigateAfter(run({ Command: "rm", Stack: name }), href("stacks")),
+    apply: (accepted) => app.navigateAfter(run({ Command: "rm", Stack: name, ...acceptances(accepted) }), href("stacks")),
   });
 }
