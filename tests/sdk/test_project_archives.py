@@ -69,17 +69,28 @@ class ProjectArchives(TestCase):
         self.assertEqual([file["Digest"] for file in send(manager, "GET", path).json()], [digest(b"uploaded\n")])
         self.assertNotIn(identifier, worker.api.images(quiet=True, all=True))
 
-    def test_manager_returns_the_delivery_plan_of_the_node_with_the_volume(self) -> None:
+    def test_node_returns_the_delivery_plan_of_its_volume(self) -> None:
         self.remove_later(worker.volumes.create("files_site"))
         send(worker, "POST", "/drover/volumes/files_site/import", data=pack({"written": b"application"}))
         file = {"Kind": "file", "Digest": digest(b"project"), "Size": len(b"project"), "GitStatus": "tracked"}
         request = {"Files": [{"Path": path, **file} for path in ["new", "written"]]}
 
-        def of_cluster() -> object:
-            return send(manager, "POST", "/drover/stacks/files/volumes/files_site/plan", json=request).json()
-
         plan = send(worker, "POST", "/drover/volumes/files_site/plan", json=request).json()
 
         actions = {change["Path"]: change["Action"] for change in plan["Changes"]}
         self.assertEqual(actions, {"new": "add", "written": "conflict"})
-        self.assertEqual(eventually("the manager knows the volume", of_cluster), [plan])
+
+    def test_stack_is_planned_once_its_image_is_resolved_and_deployed_once(self) -> None:
+        labels, task = {"com.docker.stack.namespace": "planned"}, {"ContainerSpec": {"Image": "app:1"}}
+        spec = {"Name": "planned_web", "Labels": labels, "Mode": {"Replicated": {"Replicas": 0}}, "TaskTemplate": task}
+        request = {"Release": {"ID": "0" * 24 + "7", "Services": [{"Spec": spec}]}}
+        answered = {**request, "Images": {"Resolved": {"app:1": None}}}
+
+        queries = send(manager, "POST", "/drover/stacks/planned/plan", json=request).json()["Queries"]
+        plan = send(manager, "POST", "/drover/stacks/planned/plan?forecast=1", json=answered).json()
+        first, second = (send(manager, "POST", "/drover/stacks/planned/deploy", json=answered).json() for _ in range(2))
+        self.addCleanup(manager.api.remove_service, "planned_web")
+
+        self.assertEqual(queries["Images"], ["app:1"])
+        self.assertEqual([(step["Action"], step["Name"]) for step in plan["Steps"]], [("create", "planned_web")])
+        self.assertEqual(first["Release"]["Services"][0]["ID"], second["Release"]["Services"][0]["ID"])

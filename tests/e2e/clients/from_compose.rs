@@ -160,7 +160,7 @@ impl OldServer {
         // Only `w1` has the images.
         self.sh("docker compose stop && drover node update --availability pause m1").success();
 
-        self.sh("drover stack deploy --detach=false shop 2>&1").success();
+        self.sh("drover stack deploy --detach=false shop 2>&1").prints(&[WARNING]);
 
         self.sh("drover node update --availability active m1 && drover stack rm --detach=false shop")
             .success();

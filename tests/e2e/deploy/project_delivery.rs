@@ -98,4 +98,75 @@ fn edits_arrive_and_written_files_stay() {
     shop.wait_for_files("conf/a:own uploads/photo:real");
     shop.deploy_after(overwrite).success();
     shop.wait_for_files("conf/a:4 conf/b:1 uploads/photo:real");
+
+    // Docker's client sends paths of its own computer, where the nodes have nothing.
+    let file = "version: '3.8'\nservices: {web: {image: busybox, command: sleep 999, volumes: ['.:/app']}}";
+    fs::write(project.join("docker.yaml"), file).unwrap();
+    let docker = shop.sh("docker stack deploy --resolve-image never -c docker.yaml shop");
+    assert!(docker.is_success() && docker.stderr.contains("stays in volume shop_"), "{docker:?}");
+    drover.wait_for_output("service inspect -f {{.UpdateStatus.State}} shop_web", "completed");
+    shop.wait_for_files("conf/a:4 conf/b:1 uploads/photo:real");
+}
+
+const WORKING_COPY: &str = "
+services:
+  web:
+    image: busybox
+    init: true
+    command: sh -c 'grep -q . /conf/a && exec httpd -f -p 3000'
+    volumes: ['./src:/app', './conf:/conf']
+    x-drover-routes: [{url: 'http://shop.test', port: 3000}]
+    deploy: {update_config: {monitor: 1s}}
+";
+
+#[test]
+fn working_copy_is_deployed_without_needless_refusals() {
+    let dir = tempfile::tempdir().unwrap();
+    let project = dir.path().join("shop");
+    fs::create_dir(&project).unwrap();
+    fs::write(project.join("compose.yaml"), WORKING_COPY).unwrap();
+    fs::write(project.join(".gitignore"), ".venv\nenv\n*.sqlite3\n").unwrap();
+    let lab = Lab::start_hiding("working-copy", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    drover.run("swarm update --refuse-risks").success();
+    let shop = Shop { lab: &lab, project: &project };
+    let files =
+        "mkdir -p src/.venv conf && echo 1 | tee src/main src/env conf/a && ln -s /bin/sh src/.venv/sh";
+    shop.sh(&format!("git init -q && {files} && {COMMIT}")).success();
+
+    let database = r"printf 'SQLite format 3\0' >src/db.sqlite3";
+    shop.deploy_after(database).fails_with(&["local-database", "./src/db.sqlite3"]);
+    let first = shop.deploy_after("rm src/db.sqlite3");
+    assert!(first.is_success() && first.stderr.contains("./src/.venv are not uploaded"), "{first:?}");
+    assert!(first.stderr.contains("http://shop.test: ready"), "{first:?}");
+
+    // A log beside an ignored file does not hold back its edits.
+    drover.run("exec shop_web touch /app/debug.log").success();
+    shop.deploy_after(&format!("{database} && echo 2 >src/env")).prints(&["changed ./src/env"]);
+    assert_eq!(drover.run("exec shop_web grep -r . /app/env").success(), "2");
+    drover.run("exec shop_web test ! -e /app/db.sqlite3").success();
+
+    // The advised command also works if the written file keeps the service from starting.
+    drover.run("exec shop_web sh -c ': >/conf/a; killall httpd'");
+    drover.wait_for_output("service ps shop_web", "Failed");
+    let overwrite = "drover cp ./conf/a shop_web:/conf/a";
+    shop.deploy_after("echo 2 >conf/a").fails_with(&["file-conflict", overwrite]);
+    eventually("the file is copied", || shop.sh(overwrite).into_result());
+    shop.deploy_after("true").success();
+
+    // Only a volume with written files has data to lose.
+    shop.deploy_after("sed -i 's,:/conf,&:ro,' compose.yaml").prints(&["./conf: uploaded read-only"]);
+    shop.deploy_after("sed -i 's,:/app,&:ro,' compose.yaml && rm -r src/.venv")
+        .fails_with(&["abandoned-data"]);
+
+    let misrouted = shop.deploy_after("sed -i 's,/app:ro,/app,; s,port: 3000,port: 80,' compose.yaml");
+    assert!(misrouted.stderr.contains("http://shop.test: no replica listens on port 80"), "{misrouted:?}");
+
+    // The nodes lack the path that Docker's client sends for the uploaded directory.
+    let web = "{image: busybox, command: sleep 999, volumes: ['./src:/app', './conf:/conf:ro']}";
+    fs::write(project.join("docker.yaml"), format!("version: '3.8'\nservices: {{web: {web}}}")).unwrap();
+    shop.sh("docker stack deploy --resolve-image never -c docker.yaml shop").success();
+    drover.wait_for_output("exec shop_web ps", "sleep 999");
+    assert_eq!(drover.run("exec shop_web cat /conf/a /app/env").success(), "2\n2");
 }

@@ -100,6 +100,30 @@ fn stack_is_built_and_runs_on_all_nodes() {
 }
 
 #[test]
+fn build_of_another_stack_is_deployed_with_a_warning() {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("stack-promotion", 1, 0, &[dir.path()]);
+    Client::both(&lab, "m1")[0].load("busybox");
+    let file = "services: {web: {build: ., image: 'localhost:5000/app', deploy: {replicas: 0}}}";
+    fs::write(dir.path().join("compose.yaml"), file).unwrap();
+    let deploy = |version: &str, arguments: &str| {
+        fs::write(dir.path().join("Dockerfile"), format!("FROM busybox\nLABEL version={version}\n")).unwrap();
+        let output = lab.workstation("m1", dir.path(), &format!("drover stack deploy {arguments} 2>&1"));
+        output.success()
+    };
+    deploy("main", "--build shop");
+    let own_build = deploy("main", "shop");
+    deploy("branch", "--build staging");
+
+    let other_build = deploy("main", "shop");
+
+    assert!(!own_build.contains("gets the build"), "{own_build}");
+    for text in ["that stack staging runs", "built on m1", "Updating service shop_web"] {
+        assert!(other_build.contains(text), "{other_build}");
+    }
+}
+
+#[test]
 fn mounted_image_is_pinned_and_follows_its_tag() {
     let dir = tempfile::tempdir().unwrap();
     let lab = Lab::start_hiding("mounted-image", 1, 0, &[dir.path()]);

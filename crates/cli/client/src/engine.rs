@@ -41,6 +41,7 @@ pub struct EngineClient {
 thread_safe::declare!(EngineClient { host, version });
 
 /// The path and the query of a request, and further headers.
+#[derive(Clone)]
 pub struct Route {
     path: String,
     headers: Vec<(&'static str, String)>,

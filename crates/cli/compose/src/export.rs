@@ -2,12 +2,10 @@
 //!
 //! * [`export`] converts the [`Objects`] of a stack to a file. It then loads that file as a deployment does, and names
 //!   each field that differs, so that a field without a compose key cannot get lost silently.
-//! * [`keep_equivalent`] lets a deployment keep what a file only spells differently.
 //!
 //! It does no I/O.
 
 mod definitions;
-mod equivalence;
 mod field;
 mod label_keys;
 mod masking;
@@ -24,7 +22,6 @@ use engine_json::{NetworkInspect, Secret, Service};
 use serde_json::{Value, json};
 
 use definitions::Definitions;
-pub use equivalence::{is_pinned, keep_equivalent, keep_import_labels};
 
 /// The name of the exported file in messages.
 const FILE_NAME: &str = "compose.yaml";
@@ -40,6 +37,15 @@ pub struct Objects<'a> {
     pub configs: &'a [Secret],
     /// What follows a failed release, unless that is the default of the cluster.
     pub failure_action: Option<&'a str>,
+}
+
+/// The way in which a file has the settings that Docker lacks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// As labels, which `docker stack deploy` accepts.
+    Docker,
+    /// As the keys that people write, without defaults.
+    Drover,
 }
 
 /// An exported stack.
@@ -61,7 +67,7 @@ pub enum Error {
 }
 
 /// Returns the compose file of a stack.
-pub fn export(objects: Objects<'_>) -> Result<Export, Error> {
+pub fn export(objects: Objects<'_>, dialect: Dialect) -> Result<Export, Error> {
     let stack = objects.stack;
     if objects.services.is_empty() {
         return Err(Error::NoServices(stack.to_owned()));
@@ -69,7 +75,7 @@ pub fn export(objects: Objects<'_>) -> Result<Export, Error> {
     if masking::is_masked(objects) {
         return Err(Error::Masked(stack.to_owned()));
     }
-    let mut definitions = Definitions::new(objects);
+    let mut definitions = Definitions::new(objects, dialect);
     let mut services = json!({});
     let by_name: BTreeMap<_, _> =
         objects.services.iter().map(|it| (it.spec.name.as_str(), &it.spec)).collect();

@@ -46,7 +46,7 @@ pub use host::HostEnvironment;
 pub use load::load;
 pub use location::{Location, Problem, Problems};
 pub use project::Project;
-pub use project_mounts::{ProjectMount, ProjectMounts};
+pub use project_mounts::ProjectMounts;
 pub use request::LoadRequest;
 pub use schema::{Key, KeySupport, documentation};
 pub use secret_content::SecretContent;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
+use engine_json::ProjectMount;
+
 use crate::convert::object_name;
 use crate::host::HostEnvironment;
 use crate::host_paths::is_of_system;
@@ -27,26 +29,6 @@ pub struct ProjectMounts {
     pub host_paths: Vec<ProjectMount>,
     /// The warning about `host_paths` if the nodes cannot be asked.
     pub host_path_warning: Option<Problem>,
-}
-
-/// One of [`ProjectMounts`].
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ProjectMount {
-    /// The name of the service in the cluster.
-    pub service: String,
-    /// The absolute path on this computer.
-    pub source: PathBuf,
-    pub target: String,
-    pub is_read_only: bool,
-    /// Set if the source is written with a leading `.`, `~` or `$PWD`.
-    pub is_relative: bool,
-    /// The home directory, if the source is written with `~`.
-    pub home: Option<PathBuf>,
-    /// Set if the mount has `create_host_path` or `propagation`.
-    pub has_host_options: bool,
-    /// The value of `x-ship`.
-    pub upload: Option<bool>,
-    pub at: Location,
 }
 
 /// What identifies the sources of the project once all paths are absolute.
@@ -133,7 +115,7 @@ impl Project {
                 home: self.sources.home.clone().filter(|_| self.sources.in_home.contains(&mount.at)),
                 has_host_options: option("create_host_path").is_some() || option("propagation").is_some(),
                 upload: option(UPLOAD_KEY).and_then(|upload| diagnostics.record_error(upload.boolean())),
-                at: mount.at.clone(),
+                location: mount.at.to_string(),
             });
         }
         let mut boundary = self.boundary.resolved(host);

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use engine_json::{NetworkCreate, SecretKind, ServiceSpec};
+pub use engine_json::ObjectKind;
+pub use engine_json::equivalence::IMAGE_LABEL;
+use engine_json::{ConfigReference, FileTarget, NetworkCreate, SecretReference, ServiceSpec};
 
 use crate::build::Build;
 use crate::location::{Location, Problem};
@@ -11,8 +13,6 @@ use crate::secret_content::SecretContent;
 
 /// The label with the name of the stack that an object belongs to.
 pub const NAMESPACE_LABEL: &str = "com.docker.stack.namespace";
-/// The label with the image name of a service, as it is written in the compose file.
-pub const IMAGE_LABEL: &str = "com.docker.stack.image";
 
 /// The objects of a stack.
 #[derive(Debug, Clone, PartialEq)]
@@ -39,48 +39,6 @@ pub struct Stack {
     pub warnings: Vec<Problem>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
     pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
-}
-
-impl Stack {
-    /// Returns the location at which the files define an object.
-    pub fn definition(&self, kind: ObjectKind, name: &str) -> Option<&Location> {
-        self.definitions.get(&(kind, name.to_owned()))
-    }
-
-    /// Returns a message about an object, prefixed with its location.
-    pub fn message(&self, kind: ObjectKind, name: &str, text: &str) -> String {
-        self.definition(kind, name).map_or_else(|| text.to_owned(), |at| at.problem(text).to_string())
-    }
-}
-
-/// The kinds of objects that a stack has in the cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ObjectKind {
-    Service,
-    Network,
-    Secret,
-    Config,
-}
-
-impl ObjectKind {
-    /// Returns the name in the singular; with an `s`, it is the key in a compose file and the path in the API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Service => "service",
-            Self::Network => "network",
-            Self::Secret => "secret",
-            Self::Config => "config",
-        }
-    }
-}
-
-impl From<SecretKind> for ObjectKind {
-    fn from(kind: SecretKind) -> Self {
-        match kind {
-            SecretKind::Secret => Self::Secret,
-            SecretKind::Config => Self::Config,
-        }
-    }
 }
 
 /// A network of a stack.
@@ -125,8 +83,27 @@ pub struct FileReference {
 }
 
 impl Service {
-    /// Returns `true` if the file specifies the number of replicas. Otherwise, a manual scale is preserved.
-    pub fn has_replicas(&self) -> bool {
-        self.spec.mode.replicated.is_none_or(|mode| mode.replicas.is_some())
+    /// Returns the spec with its secrets and configs, which lack their ids.
+    pub fn spec_with_references(&self) -> ServiceSpec {
+        let target = |reference: &FileReference| {
+            let FileReference { name: _, file, uid, gid, mode } = reference.clone();
+            Some(FileTarget { name: file, uid, gid, mode })
+        };
+        let mut spec = self.spec.clone();
+        let container = spec.task_template.container_spec.get_or_insert_default();
+        for secret in &self.secrets {
+            let (file, secret_name) = (target(secret), secret.name.clone());
+            container.secrets.push(SecretReference { file, secret_id: String::new(), secret_name });
+        }
+        for config in &self.configs {
+            let (file, config_name) = (target(config), config.name.clone());
+            container.configs.push(ConfigReference {
+                file,
+                runtime: None,
+                config_id: String::new(),
+                config_name,
+            });
+        }
+        spec
     }
 }

@@ -4,8 +4,9 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use compose::export::{Error, Export, Objects, export, keep_equivalent};
+use compose::export::{Dialect, Error, Export, Objects, export};
 use compose::{FileReference, HostEnvironment, LoadRequest, Stack};
+use engine_json::equivalence::keep_equivalent;
 use engine_json::{NetworkInspect, Secret, Service, ServiceSpec};
 use proptest::prelude::*;
 use serde_json::{Value, from_value, json};
@@ -79,9 +80,13 @@ impl Cluster {
     }
 
     fn export(&self) -> Result<Export, Error> {
+        self.export_in(Dialect::Drover)
+    }
+
+    fn export_in(&self, dialect: Dialect) -> Result<Export, Error> {
         let Self { services, networks, configs, failure_action } = self;
         let failure_action = failure_action.as_deref();
-        export(Objects { stack: "s", services, networks, secrets: &[], configs, failure_action })
+        export(Objects { stack: "s", services, networks, secrets: &[], configs, failure_action }, dialect)
     }
 
     /// Returns `true` if a deployment of a file writes no service.
@@ -90,7 +95,7 @@ impl Cluster {
         assert_eq!(written.len(), self.services.len());
         written.iter().zip(&self.services).all(|(written, current)| {
             let mut spec = stored(written);
-            keep_equivalent(&mut spec, written, &current.spec);
+            keep_equivalent(&mut spec, &written.spec, &current.spec);
             spec == current.spec
         })
     }
@@ -114,6 +119,19 @@ fn stored(service: &compose::Service) -> ServiceSpec {
             references.iter().map(reference).collect();
     }
     from_value::<ServiceSpec>(spec).unwrap().normalized().unwrap()
+}
+
+#[test]
+fn export_for_docker_has_labels_instead_of_the_keys_that_it_rejects() {
+    let cluster = Cluster::deploy(EVERY_KEY);
+
+    let Export { file, warnings } = cluster.export_in(Dialect::Docker).unwrap();
+
+    assert!(warnings.is_empty() && cluster.is_kept_by(&file), "{file}");
+    assert!(
+        file.contains("drover.") && !file.contains(" x-drover-") && !file.contains(" depends_on:"),
+        "{file}"
+    );
 }
 
 #[test]

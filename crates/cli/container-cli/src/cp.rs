@@ -58,11 +58,11 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         ((Some(_), _), (Some(_), _)) => bail!("copying between containers is not supported"),
         ((None, _), (None, _)) => bail!("must specify at least one container source"),
         ((Some(container), path), (None, local_path)) => {
-            let container = service::resolve_container(&context.engine, container).await?;
+            let container = service::resolve_for_copy(&context.engine, container).await?;
             fetch(context, &arguments, &container, path, local_path).await
         }
         ((None, local_path), (Some(container), path)) => {
-            let container = service::resolve_container(&context.engine, container).await?;
+            let container = service::resolve_for_copy(&context.engine, container).await?;
             send(context, &arguments, local_path, &container, path).await
         }
     }

@@ -40,6 +40,16 @@ pub(crate) async fn resolve_container(engine: &EngineClient, name: &str) -> Resu
     }
 }
 
+/// Like [`resolve_container`], but a service without a running task has its latest one that has had a container. Its
+/// files can be copied, which may be what repairs the service.
+pub(crate) async fn resolve_for_copy(engine: &EngineClient, name: &str) -> Result<String> {
+    let Some(service) = find(engine, name).await? else { return Ok(name.to_owned()) };
+    let tasks = tasks_of(engine, &service).await?;
+    let ended = tasks.iter().filter(|task| matches!(task.status.state.as_str(), "failed" | "complete"));
+    let task = first_running(&tasks).or_else(|| ended.max_by_key(|task| task.created_at));
+    Ok(task.with_context(|| no_running_task(&service))?.id.clone())
+}
+
 /// Returns `true` if the daemon is a node of a cluster that does not know its services.
 pub(crate) async fn is_worker(engine: &EngineClient) -> bool {
     let system = engine.get::<serde_json::Value>(Route::new("/info")).await.unwrap_or_default();
@@ -48,13 +58,18 @@ pub(crate) async fn is_worker(engine: &EngineClient) -> bool {
 
 /// Returns the id of the running task with the lowest slot, or else of a starting one. Managers accept it as the name of its container.
 pub async fn running_task(engine: &EngineClient, service: &Service) -> Result<String> {
+    let tasks = tasks_of(engine, service).await?;
+    Ok(first_running(&tasks).with_context(|| no_running_task(service))?.id.clone())
+}
+
+async fn tasks_of(engine: &EngineClient, service: &Service) -> Result<Vec<Task>, Error> {
     let mut filters = Filters::default();
     filters.add("service", service.id.clone());
-    let tasks: Vec<Task> = engine.get(Route::new("/tasks").with_filters(&filters)).await?;
-    let name = &service.spec.name;
-    let task = first_running(&tasks)
-        .with_context(|| format!("service {name} has no running task: see `drover service why {name}`"))?;
-    Ok(task.id.clone())
+    engine.get(Route::new("/tasks").with_filters(&filters)).await
+}
+
+fn no_running_task(service: &Service) -> String {
+    format!("service {0} has no running task: see `drover service why {0}`", service.spec.name)
 }
 
 fn first_running(tasks: &[Task]) -> Option<&Task> {

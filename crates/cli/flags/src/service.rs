@@ -15,7 +15,7 @@ mod health;
 mod host;
 mod label_value;
 mod pairs;
-pub mod pause;
+mod pause;
 mod port;
 mod rollout;
 mod routes;

@@ -9,8 +9,9 @@ use engine_json::{Revision, ServiceSpec};
 use format::{Listing, escape};
 use serde_json::{Value, json};
 
-use crate::difference::{Difference, diff_json, diff_lines};
-use crate::service::image::image_of;
+use engine_json::{Difference, diff_json};
+
+use crate::difference::diff_lines;
 
 const CHANGES_CHARACTERS_MAX: usize = 60;
 
@@ -122,7 +123,7 @@ fn comparable(spec: &ServiceSpec) -> Value {
 
 /// Describes the image of a spec, and its differences.
 pub(crate) fn details(before: Option<&ServiceSpec>, after: &ServiceSpec) -> Vec<String> {
-    let mut lines = vec![format!("image {}", image_of(after))];
+    let mut lines = vec![format!("image {}", after.image())];
     for Difference { field, from, to } in differences(before, after) {
         lines.extend(diff_lines(&from, &to).iter().map(|line| format!("{field}: {line}")));
     }

@@ -173,9 +173,7 @@ fn update_route(
         .with("version", service.version.index.to_string());
     let route = match kind {
         UpdateKind::Change => route.with("registryAuthFrom", "spec"),
-        UpdateKind::ChangeWithAuth => {
-            route.with_registry_auth(credentials::auth_header(image::image_of(spec)))
-        }
+        UpdateKind::ChangeWithAuth => route.with_registry_auth(credentials::auth_header(spec.image())),
         UpdateKind::Rollback(accepted) => {
             let route = route.with("registryAuthFrom", "previous-spec").with("rollback", "previous");
             if accepted.is_empty() {

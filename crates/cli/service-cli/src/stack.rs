@@ -3,42 +3,35 @@
 mod cancel;
 mod config;
 mod deploy;
-mod dry_run;
 mod export;
 mod files;
 mod git;
 mod history;
-mod images;
 mod logs;
 mod ls;
-mod middleware_order;
-mod objects;
+mod only_copies;
+mod options;
 mod plan;
-mod port_transfer;
-mod prepare;
+mod planning;
 mod progress;
-mod project_files;
-mod prune;
 mod ps;
 mod release;
 mod restart_hint;
-mod retry;
-mod risks;
 mod rm;
 mod rollback;
 mod services;
-mod shared_volumes;
+mod sources;
 mod state;
-mod summary;
 mod upload;
-mod versions;
+mod volume_source;
 mod wait;
 mod web;
-mod write_order;
+
+use std::io;
 
 use anyhow::Result;
 use clap::Subcommand;
-use client::Context;
+use client::{Console, Context};
 use compose::NAMESPACE_LABEL;
 use engine_json::Filters;
 
@@ -96,6 +89,12 @@ impl Command {
             Self::Wait(arguments) => wait::run(context, arguments).await,
         }
     }
+}
+
+/// Returns a context for requests that run beside those which may print.
+fn without_output(context: &Context) -> Context {
+    let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
+    Context { engine: context.engine.clone(), console }
 }
 
 /// Returns the filter that matches the objects of a stack.

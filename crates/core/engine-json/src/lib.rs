@@ -5,6 +5,7 @@
 //! * [`Service`], [`Task`], [`Node`], [`Network`] and [`Swarm`] are made from objects of the model.
 //! * [`Filters`], [`RegistryAuth`] and [`Frame`] are the encodings beside the bodies.
 //! * [`container`] has the types of containers and volumes, [`extension`] and [`import`] those of Drover's own routes.
+//! * [`equivalence`] finds the specs that differ only in their spelling.
 //! * [`ignored_fields`] finds the fields of a request that have no effect.
 //!
 //! It does no I/O, except that [`Time::now`] reads the clock, and knows no HTTP; paths, status codes and headers belong
@@ -21,10 +22,12 @@ mod cluster_settings;
 pub mod container;
 mod container_spec;
 mod decode;
+mod difference;
 mod driver;
 mod dry_run;
 mod encryption;
 mod endpoint;
+pub mod equivalence;
 mod error;
 mod event;
 mod explanation;
@@ -60,7 +63,11 @@ mod route;
 mod schedule;
 mod secret;
 mod service;
+mod spec_images;
+mod stack_objects;
+mod stack_plan;
 mod stack_project;
+mod stack_request;
 mod stream;
 mod swarm;
 mod swarm_spec;
@@ -86,6 +93,7 @@ pub use container_spec::{
     AppArmor, ContainerSpec, CredentialSpec, DnsConfig, Healthcheck, Privileges, Seccomp, Ulimit,
 };
 pub use decode::{DecodeError, GoDeserializer, decode};
+pub use difference::{Difference, diff_json};
 pub use driver::Driver;
 pub use dry_run::{DryRunRequest, DryRunResult};
 pub use encryption::{DataPathEncryption, EncryptionPhase, EncryptionState, NodeTunnel};
@@ -144,7 +152,15 @@ pub use service::{
     EmptyObject, JobStatus, Mode, Replicated, ReplicatedJob, Service, ServiceCreated, ServiceSpec,
     ServiceStatus, ServiceUpdated,
 };
+pub use stack_objects::StackObjects;
+pub use stack_plan::{
+    ClientQueries, PlanAction, PlanEffects, PlanStep, PlannedMount, StackDeployment, StackPlan,
+};
 pub use stack_project::{DeploymentFacts, DirectoryFacts, MountFacts, StackProject, WrittenPath};
+pub use stack_request::{
+    LocalPath, ObjectKind, Omission, PackedSource, PinnedImage, ProjectFacts, ProjectMount, ResolveImage,
+    SourceContent, SourceQuery, StackImages, StackObject, StackRequest,
+};
 pub use stream::{Channel, Frame, InvalidFrame};
 pub use swarm::{ClusterInfo, FormatStatus, InitRequest, JoinRequest, JoinTokens, Swarm, UnlockKey};
 pub use swarm_spec::{

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ProjectFile;
 
-/// The body of `POST /drover/stacks/{name}/volumes/{volume}/plan` and of `POST /drover/volumes/{name}/plan`.
+/// The body of `POST /drover/volumes/{name}/plan`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct DeliveryRequest {
@@ -21,6 +21,8 @@ pub struct DeliveryPlan {
     /// The archive that was last delivered; empty if it is unknown.
     pub last_source: String,
     pub changes: Vec<FileChange>,
+    /// Set if the copy has nothing but delivered files.
+    pub is_unwritten: bool,
     /// The reason why the node has not answered.
     pub error: String,
 }

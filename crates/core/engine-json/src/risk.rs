@@ -1,6 +1,6 @@
 //! The risks of planned changes; an extension to Docker's API.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::RiskFinding;
 use serde::{Deserialize, Serialize};
@@ -46,6 +46,25 @@ impl ServiceRisk {
             warning: finding.warning(service),
             is_new: true,
         }
+    }
+
+    /// Returns the warnings of risks, and the advice on those that a flag can accept.
+    pub fn describe(risks: &[Self], can_accept: impl Fn(&Self) -> bool) -> Vec<String> {
+        let names: BTreeSet<&str> =
+            risks.iter().filter(|risk| can_accept(risk)).map(|risk| risk.name.as_str()).collect();
+        let advice = (!names.is_empty()).then(|| {
+            format!("Make these edits, or accept with --accept-risk {}", Vec::from_iter(names).join(","))
+        });
+        let all = risks.iter().map(|risk| &risk.warning).chain(&advice);
+        all.map(|line| format::escape::line(line).into_owned()).collect()
+    }
+
+    /// Returns the message of a command that changes nothing because of these risks.
+    pub fn refusal(risks: &[Self], can_accept: impl Fn(&Self) -> bool) -> String {
+        format!(
+            "risks are refused, so nothing was changed:\n{}",
+            Self::describe(risks, can_accept).join("\n")
+        )
     }
 }
 

@@ -30,4 +30,4 @@ pub use listing::{Listing, object};
 pub use log_excerpt::{EXCERPT_INPUT_LINES, log_excerpt, plain_log_line};
 pub use table::align_columns;
 pub use template::{Budget, Error, Functions, expand};
-pub use truncate::{SHORT_ID_LENGTH, capitalized, ellipsize, short_id, truncate};
+pub use truncate::{SHORT_ID_LENGTH, abridged, capitalized, ellipsize, short_id, truncate};

@@ -27,6 +27,16 @@ pub fn capitalized(text: &str) -> String {
     chars.next().map(|first| first.to_uppercase().chain(chars).collect()).unwrap_or_default()
 }
 
+/// Replaces the end of a list with more than ten items by its length.
+pub fn abridged(mut items: Vec<String>) -> Vec<String> {
+    const LISTED_MAX: usize = 10;
+    if items.len() > LISTED_MAX {
+        let omitted = items.split_off(LISTED_MAX).len();
+        items.push(format!("and {omitted} more"));
+    }
+    items
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

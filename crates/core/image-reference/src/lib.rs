@@ -17,6 +17,6 @@ mod repository_name;
 
 pub use digest::{Digest, Digester, ParseError as DigestError};
 pub use project_archive::ProjectArchive;
-pub use reference::{Error as ReferenceError, Reference, familiar, familiar_name, without_digest};
+pub use reference::{Error as ReferenceError, Reference, familiar, familiar_name, has_name, without_digest};
 pub use registry_location::RegistryLocation;
 pub use repository_name::{InvalidName, RepositoryName, Tag};

@@ -171,6 +171,12 @@ pub fn familiar(text: &str) -> String {
     text.parse::<Reference>().map_or_else(|_| text.to_owned(), |reference| reference.familiar())
 }
 
+/// Returns `true` if an image is this name, or this name with a digest.
+pub fn has_name(image: &str, name: &str) -> bool {
+    let tag = image.split_once('@').map_or(image, |(tag, _digest)| tag);
+    [image, tag].map(familiar).contains(&familiar(name))
+}
+
 /// Returns the short name of a reference, without tag and digest. Returns any other text unchanged.
 pub fn familiar_name(text: &str) -> String {
     Reference::parse_normalized(text).map_or_else(|_| text.to_owned(), |reference| reference.familiar_name())

@@ -60,6 +60,14 @@ pub fn compare(last: &[ProjectFile], project: &[ProjectFile], volume: &VolumeFil
         .collect()
 }
 
+/// Returns `true` if a volume has nothing but files of its last delivery.
+pub fn is_unwritten(last: &[ProjectFile], volume: &VolumeFiles) -> bool {
+    let delivered: Files<'_> = last.iter().map(|file| (file.path.as_str(), file)).collect();
+    volume
+        .iter()
+        .all(|(path, entry)| delivered.get(path.as_str()).is_some_and(|file| VolumeEntry::of(file) == *entry))
+}
+
 /// Returns the manifest after these changes. A file that has not arrived or was not removed keeps its earlier entry, so that it
 /// neither counts as written nor is forgotten.
 pub fn next_manifest(
@@ -153,7 +161,7 @@ impl Comparison<'_> {
         }
         // The uploads and caches of a workstation must not mix with those of production.
         let may_be_data = is_ignored || old.is_none() && new.git_status != Some(GitStatus::Tracked);
-        if may_be_data && self.written_folders.contains(parent(path)) {
+        if may_be_data && !is_as_delivered && self.written_folders.contains(parent(path)) {
             return FileAction::Skip;
         }
         if self.volume.contains_key(path) { FileAction::Update } else { FileAction::Add }

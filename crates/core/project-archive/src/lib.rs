@@ -5,6 +5,7 @@
 //! which files of an archive are delivered to a project volume. The crate holds no content in memory, and stores nothing.
 
 mod comparison;
+mod content_digest;
 mod git_status;
 mod header;
 mod list;
@@ -18,12 +19,16 @@ pub mod tree;
 use std::io;
 use std::path::PathBuf;
 
-pub use comparison::{VolumeEntry, VolumeFiles, compare, next_manifest};
+pub use comparison::{VolumeEntry, VolumeFiles, compare, is_unwritten, next_manifest};
+pub use content_digest::content_digest;
 pub use list::list;
 pub use pack::{Packed, pack, pack_with_git_status};
 pub use private_files::{PrivateFiles, read_private_files};
 pub use stream::TarStream;
 pub use tree::{Entry, Tree};
+
+/// The name of the file in the project volume of a file.
+pub const FILE_NAME: &str = "file";
 
 /// The maximum size of all files of an archive.
 pub const BYTES_MAX: u64 = 100_000_000;

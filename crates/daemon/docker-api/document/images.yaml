@@ -193,17 +193,6 @@ paths:
       responses:
         '204': {description: The archive is verified and stored.}
 
-  /drover/stacks/{name}/volumes/{volume}/plan:
-    post:
-      operationId: planDelivery
-      summary: Compare the files of a project with each copy of its project volume
-      x-drover-extension: true
-      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DeliveryRequest'}}}}
-      responses:
-        '200':
-          description: A plan for each copy.
-          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DeliveryPlan'}}}}
-
   /drover/volumes/{name}/plan:
     post:
       operationId: planNodeDelivery
@@ -302,6 +291,7 @@ components:
             properties:
               Path: {type: string}
               Action: {type: string, enum: [add, update, remove, present, conflict, skip]}
+        IsUnwritten: {type: boolean, description: Set if the copy has nothing but delivered files.}
         Error: {type: string, description: The reason why the node has not answered.}
     ClusterTag:
       type: object

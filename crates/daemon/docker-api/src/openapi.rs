@@ -39,6 +39,7 @@ const FILES: &[(&str, &str)] = files![
     "routes",
     "secrets",
     "services",
+    "stack-plans",
     "swarm",
     "swarm-import",
     "system",

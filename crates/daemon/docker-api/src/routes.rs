@@ -62,6 +62,7 @@ mod service_removal;
 mod service_routes;
 mod service_runs;
 mod silence;
+mod stack_plan;
 mod stats;
 mod swarm;
 mod swarm_import;
@@ -167,6 +168,7 @@ fn all() -> Routes {
         .merge(volume_move::routes())
         .merge(volume_restore::routes())
         .merge(host_paths::routes())
+        .merge(stack_plan::routes())
         .merge(user::routes())
         .merge(registry_login::routes())
         .merge(metrics::routes())

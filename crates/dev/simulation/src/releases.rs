@@ -1,5 +1,6 @@
 //! Overlapping releases of a stack with failing migrations and replicas, while clients and leaders are killed.
 
+mod deployment;
 mod invariants;
 mod later_writes;
 mod programs;
@@ -9,8 +10,8 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use control::{ReleaseRequest, RollbackTarget};
-use model::{ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, ReleaseStep};
+use control::RollbackTarget;
+use model::{ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use store::View;
@@ -22,11 +23,6 @@ use crate::convergence::require;
 use crate::host::Crash;
 use crate::{clock, history, workload};
 
-const SERVICES: [&str; 3] = [
-    "shop_migrate job restart=failure delay=1s",
-    "web x2 order=start-first monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
-    "worker x1 monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
-];
 const LIMIT: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Clone, Copy)]
@@ -153,16 +149,11 @@ impl Scenario<'_> {
 
     fn deploy(&mut self, client_lifetime: Duration) {
         self.latest += 1;
-        let steps = SERVICES.map(|notation| {
-            let mut spec = testkit::notation::service(&format!("{notation} stack={STACK}")).spec;
-            spec.task.container.env = vec![format!("RELEASE={}", self.latest)];
-            ReleaseStep { keeps_replicas: true, ..ReleaseStep::put(spec) }
-        });
-        let mut request = ReleaseRequest::new(ReleaseId::from_bits(self.latest), STACK, steps.into());
-        request.failure_action = Some(self.failure_action);
+        let (number, failure_action) = (self.latest, self.failure_action);
         self.cluster.on_manager(|control| async move {
-            if let Ok(result) = tokio::time::timeout(client_lifetime, control.create_release(request)).await {
-                workload::log("create a release", result);
+            let deployment = deployment::deploy(&control, number, failure_action);
+            if let Ok(result) = tokio::time::timeout(client_lifetime, deployment).await {
+                workload::log("deploy a stack", result);
             }
         });
     }

@@ -21,9 +21,6 @@ use store::{Change, Object, View};
 use tempfile::TempDir;
 use testkit::notation;
 
-/// For tests of clients against the pure decisions of managers.
-pub use control;
-
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The leader of an initialized cluster. It listens on no address.

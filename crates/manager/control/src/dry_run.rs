@@ -1,11 +1,18 @@
 //! Dry runs of operations.
 
-use model::{Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, ServiceId, ServiceSpec};
+use std::collections::BTreeSet;
+
+use model::{
+    Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, Secret, ServiceId, ServiceSpec,
+    VolumeContent,
+};
 use store::{Change, Key, View};
 
-use crate::{Control, Error, find, network, node, node_drain, volume_release};
+use crate::step_order::written_services;
+use crate::{Control, Error, RiskFacts, find, network, node, node_drain, volume_release};
 
 /// A copy of the cluster state to which operations are applied with all their checks, without proposing them.
+#[derive(Clone)]
 pub struct DryRun {
     control: Control,
     view: View,
@@ -30,11 +37,36 @@ impl DryRun {
 
     /// Creates a service, or updates the existing one with this name.
     pub fn put_service(&mut self, spec: ServiceSpec) -> Result<(), Error> {
-        let changes = match self.view.service_by_name(&spec.name) {
+        let mut changes = match self.view.service_by_name(&spec.name) {
             Some(service) => self.control.update_changes(&self.view, service, service.meta.version, spec)?,
             None => self.control.create_changes(&self.view, ServiceId::from_bits(rand::random()), spec)?,
         };
+        // The leader would release the ports of the former spec, which another service may take.
+        written_services(&mut changes).for_each(|service| service.endpoint.ports.clear());
         self.apply(changes)
+    }
+
+    /// Like [`Control::put_secret`].
+    pub fn put_secret(&mut self, secret: Secret) -> Result<(), Error> {
+        secret.spec.validate(secret.kind)?;
+        self.apply([Change::Put(secret.into())])
+    }
+
+    /// Lets later writes pass whatever their risks, which the caller assesses itself.
+    pub fn without_refusal_of_risks(self) -> Self {
+        let facts = RiskFacts { is_automatic: true, ..RiskFacts::default() };
+        Self { control: self.control.with_risk_facts(facts), ..self }
+    }
+
+    /// Lets later operations see these volumes as empty on all nodes.
+    pub fn assume_empty(&mut self, volumes: &BTreeSet<String>) {
+        let view = self.view.clone();
+        for node in view.nodes().filter(|node| volumes.iter().any(|name| node.volume(name).is_some())) {
+            let mut node = Node::clone(node);
+            let copies = node.description.iter_mut().flat_map(|it| &mut it.volumes.volumes);
+            copies.filter(|it| volumes.contains(&it.name)).for_each(|it| it.content = VolumeContent::Empty);
+            self.apply([Change::Put(node.into())]).expect("the node has the version of the view");
+        }
     }
 
     /// Removes a service.

@@ -42,6 +42,7 @@ mod former_node;
 mod host_ips;
 mod image_registry;
 mod image_tag;
+mod kept_settings;
 mod manual_run;
 mod manual_scaling;
 mod network;
@@ -110,6 +111,7 @@ pub use error::{Error, ErrorKind};
 pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
 pub use image_tag::ImageTags;
+pub use kept_settings::{drops_project_paths, keep_project_data, keep_settings};
 pub use manual_scaling::{ScalingProgress, ScalingStart, scaled_replicas};
 pub use network::is_used;
 pub use node_drain::Quorum;
@@ -126,8 +128,9 @@ pub use release::{
 };
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
-    OpenRisk, RiskFacts, UnpushedBuild, deployment_report, exposure_warnings, former_server,
-    is_second_writer, notes, removal_risks, renamed_database, risk_warnings, risks,
+    OpenRisk, RiskFacts, TriedWrite, UnpushedBuild, assess, created_services, deployment_report,
+    exposure_warnings, former_server, is_second_writer, notes, removal_risks, renamed_database,
+    risk_warnings, risks,
 };
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};

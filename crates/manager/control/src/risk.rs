@@ -4,6 +4,7 @@
 //! one line for the command that causes it.
 
 mod anonymous_volume;
+mod assessment;
 mod deployment;
 mod directory;
 mod enforcement;
@@ -24,6 +25,7 @@ use engine_json::DeploymentFacts;
 use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
 use store::View;
 
+pub use assessment::{TriedWrite, assess, created_services};
 pub use deployment::deployment_report;
 pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};

@@ -25,6 +25,8 @@ pub enum RouteFault {
     /// A node cannot listen on its port.
     PortTaken,
     NoTask,
+    /// No replica has opened the port to which it leads.
+    NotListening,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -65,6 +65,9 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             );
             if !route.is_redirect() && !has_running_task(view, service) {
                 problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
+            } else if !route.is_redirect() && is_port_closed(view, service, route.port) {
+                let text = format!("no replica listens on port {}", route.port);
+                problems.push(RouteProblem::new(RouteFault::NotListening, text));
             }
             problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
             RouteStatus {
@@ -225,6 +228,12 @@ fn node_problems(view: &View, scheme: Scheme) -> Vec<RouteProblem> {
         Some(RouteProblem::new(RouteFault::PortTaken, text))
     });
     problems.take(NODES_MAX).collect()
+}
+
+/// Returns `true` if the sockets of all tasks in service are observed, and none has opened a port.
+fn is_port_closed(view: &View, service: &Service, port: u16) -> bool {
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_in_service());
+    tasks.all(|task| task.status.listeners.as_ref().is_some_and(|it| it.open.iter().all(|open| open != port)))
 }
 
 pub(crate) fn has_running_task(view: &View, service: &Service) -> bool {

@@ -1,19 +1,13 @@
 //! What bind mounts would find on this host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::{ErrorKind, Read as _};
-use std::os::unix::fs::MetadataExt as _;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use engine_json::{PathKind, PathStatus, PathStorage};
 use image::Digest;
 
 use crate::engine::{Engine, run_blocking};
-
-/// The limits of the content that gets a digest.
-const DIGEST_BYTES_MAX: u64 = 1 << 20;
-const DIGEST_ENTRIES_MAX: usize = 1000;
 
 impl Engine {
     /// Returns the warnings about running containers that mount the files of Docker.
@@ -62,55 +56,18 @@ fn status(path: &Path) -> PathStatus {
         Ok(false) => PathStorage::Local,
         Err(_) => PathStorage::Unknown,
     };
-    let content = match kind {
-        PathKind::File => read_file(path, DIGEST_BYTES_MAX),
-        PathKind::Directory => list_files(path).map(String::into_bytes),
-        PathKind::Other | PathKind::Missing | PathKind::Unknown => {
-            return PathStatus { kind, storage, ..PathStatus::default() };
-        }
-    };
-    let has_content = content.as_ref().is_none_or(|bytes| !bytes.is_empty());
-    PathStatus { kind, storage, has_content, digest: content.map(|bytes| Digest::of(&bytes).to_string()) }
-}
-
-fn read_file(path: &Path, bytes_max: u64) -> Option<Vec<u8>> {
-    let metadata = path.metadata().ok().filter(|it| it.is_file() && it.len() <= bytes_max)?;
-    let mut bytes = Vec::new();
-    // The files of the kernel have no blocks, and reading them can have effects.
-    if metadata.blocks() > 0 {
-        File::open(path).ok()?.take(metadata.len()).read_to_end(&mut bytes).ok()?;
+    if !matches!(kind, PathKind::File | PathKind::Directory) {
+        return PathStatus { kind, storage, ..PathStatus::default() };
     }
-    (bytes.len() as u64 == metadata.len()).then_some(bytes)
-}
-
-/// Returns the names and digests of the files in a small directory of one file system.
-fn list_files(root: &Path) -> Option<String> {
-    let device = root.metadata().ok()?.dev();
-    let (mut bytes_left, mut entries_left) = (DIGEST_BYTES_MAX, DIGEST_ENTRIES_MAX);
-    let (mut directories, mut lines) = (vec![root.to_owned()], Vec::new());
-    while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory).ok()? {
-            entries_left = entries_left.checked_sub(1)?;
-            let path = entry.ok()?.path();
-            let metadata = path.symlink_metadata().ok()?;
-            if metadata.is_dir() {
-                directories.push((metadata.dev() == device).then_some(path)?);
-                continue;
-            }
-            let bytes = match fs::read_link(&path) {
-                Ok(link) => link.into_os_string().into_encoded_bytes(),
-                Err(_) => read_file(&path, bytes_left)?,
-            };
-            bytes_left = bytes_left.checked_sub(bytes.len() as u64)?;
-            lines.push(format!("{} {}\0", Digest::of(&bytes), path.strip_prefix(root).ok()?.display()));
-        }
-    }
-    lines.sort();
-    Some(lines.concat())
+    let digest = project_archive::content_digest(path);
+    let has_content = digest != Some(Digest::of(b""));
+    PathStatus { kind, storage, has_content, digest: digest.map(|digest| digest.to_string()) }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -124,7 +81,7 @@ mod tests {
         }
         assert!(status(&a).digest.is_some() && status(&a) == status(&b));
 
-        fs::write(b.join("large"), vec![1; DIGEST_BYTES_MAX as usize]).unwrap();
+        fs::write(b.join("large"), vec![1; 1 << 20]).unwrap();
 
         assert!(status(&b).has_content && status(&b).digest.is_none());
     }

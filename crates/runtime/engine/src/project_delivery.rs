@@ -62,8 +62,8 @@ impl Engine {
         let _guard = self.inner.deliveries.in_progress.lock().await;
         let (last_source, last) = self.last_delivery(name).await?;
         let (volumes, name) = (self.volumes().clone(), name.to_owned());
-        let changes = run_blocking(move || volumes.plan_delivery(&name, &last, &files)).await?;
-        Ok(DeliveryPlan { last_source, changes, error: String::new() })
+        let plan = run_blocking(move || volumes.plan_delivery(&name, &last, &files)).await?;
+        Ok(DeliveryPlan { last_source, ..plan })
     }
 
     /// Returns the entries of a project archive, which it copies from another node if necessary.

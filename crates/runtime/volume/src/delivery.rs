@@ -9,7 +9,7 @@ mod writer;
 
 use std::path::Path;
 
-use engine_json::{FileAction, FileChange, ProjectFile};
+use engine_json::{DeliveryPlan, FileAction, FileChange, ProjectFile};
 
 use self::listing::Listing;
 use self::writer::Writer;
@@ -29,16 +29,20 @@ pub struct Delivery<'a> {
 }
 
 impl Volumes {
-    /// Returns what the delivery of some files would change.
+    /// Returns what the delivery of some files would change, without the name of the last archive.
     pub fn plan_delivery(
         &self,
         name: &str,
         last: &[ProjectFile],
         files: &[ProjectFile],
-    ) -> Result<Vec<FileChange>, Error> {
+    ) -> Result<DeliveryPlan, Error> {
         let listing =
             Listing::read(&self.get(name)?.mount_point, last, files).map_err(Error::content("read", name))?;
-        Ok(project_archive::compare(last, files, &listing.entries))
+        Ok(DeliveryPlan {
+            changes: project_archive::compare(last, files, &listing.entries),
+            is_unwritten: project_archive::is_unwritten(last, &listing.entries),
+            ..DeliveryPlan::default()
+        })
     }
 
     /// Delivers a project archive, and returns the changes. After an interruption, the same call completes it.

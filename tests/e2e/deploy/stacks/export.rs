@@ -64,7 +64,7 @@ fn deployment_of_an_exported_stack_changes_nothing() {
 
     // Scaling in the file keeps the tasks, and the labels of an import.
     let plan = sh(&format!(
-        "drover stack export s | sed 's/^      resources:/      replicas: 2\\n&/' | drover stack plan {NEVER} -c - s"
+        "drover stack export s | sed 's/replicas: 1/replicas: 2/' | drover stack plan {NEVER} -c - s"
     ));
     let plan = plan.prints(&["update service s_web\n", "Mode.Replicated.Replicas"]);
     assert!(!plan.contains("TaskTemplate") && !plan.contains("drover.import"), "{plan}");
@@ -93,5 +93,5 @@ fn imported_and_exported_stack_is_kept_by_a_deployment() {
 
     let file = deploy_export(&swarm.lab, "s", "--resolve-image never");
 
-    assert!(file.contains("published: 30000") && !file.contains("drover.import"), "{file}");
+    assert!(file.contains("30000:81") && !file.contains("drover.import"), "{file}");
 }

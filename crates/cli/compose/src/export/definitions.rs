@@ -3,9 +3,9 @@
 use engine_json::{Secret, SecretSpec, Service};
 use serde_json::{Value, json};
 
-use crate::export::Objects;
 use crate::export::field::{Field, convert, convert_each, copy, labels, unless};
 use crate::export::label_keys::VolumeBackups;
+use crate::export::{Dialect, Objects};
 
 const NETWORK: &[Field] = &[
     ("/Options", "driver_opts", copy),
@@ -29,6 +29,7 @@ const CONFIG: &[Field] = &[("/Labels", "labels", labels), ("/Templating/Name", "
 pub(crate) struct Definitions<'a> {
     pub stack: &'a str,
     pub services: &'a [Service],
+    pub dialect: Dialect,
     pub backups: VolumeBackups,
     /// The definitions, by kind and key.
     sections: Value,
@@ -40,11 +41,12 @@ pub(crate) struct Definitions<'a> {
 
 impl<'a> Definitions<'a> {
     /// Defines the objects of a stack. That includes unused ones, which `--prune` would remove otherwise.
-    pub(crate) fn new(objects: Objects<'a>) -> Self {
+    pub(crate) fn new(objects: Objects<'a>, dialect: Dialect) -> Self {
         let mut definitions = Self {
             stack: objects.stack,
             services: objects.services,
-            backups: VolumeBackups::new(objects.services),
+            dialect,
+            backups: VolumeBackups::new(if dialect == Dialect::Drover { objects.services } else { &[] }),
             sections: Value::Null,
             keys: Value::Null,
             config_versions: Value::Null,

@@ -1,11 +1,11 @@
 //! Conversion of fields of the Engine API to compose keys, by tables.
 
+use crate::NAMESPACE_LABEL;
 use crate::syntax::location::Location;
 use crate::syntax::yaml::{self, Node};
-use crate::{IMAGE_LABEL, NAMESPACE_LABEL};
 use serde_json::Value;
 
-use crate::export::equivalence::IMPORT_LABELS;
+use engine_json::equivalence::{IMPORT_LABELS, is_empty, is_image_label};
 
 /// The JSON pointer of a field, the path of its compose key, and the conversion of its value.
 pub(crate) type Field = (&'static str, &'static str, fn(&Value) -> Value);
@@ -28,12 +28,6 @@ pub(crate) fn set(keys: &mut Value, path: &str, value: Value) {
     if !is_empty(&value) {
         *path.split('.').fold(keys, |parent, key| &mut parent[key]) = value;
     }
-}
-
-pub(crate) fn is_empty(value: &Value) -> bool {
-    value.is_null()
-        || value.as_array().is_some_and(Vec::is_empty)
-        || value.as_object().is_some_and(|map| map.is_empty())
 }
 
 pub(crate) fn items(list: &Value) -> &[Value] {
@@ -76,11 +70,6 @@ pub(crate) fn labels(labels: &Value) -> Value {
                 .contains(&name.as_str())
     });
     labels.into()
-}
-
-/// Returns `true` for the labels that record how a file names the image of a service or of a mount.
-pub(crate) fn is_image_label(name: &str) -> bool {
-    name.strip_prefix(IMAGE_LABEL).is_some_and(|target| target.is_empty() || target.starts_with('/'))
 }
 
 /// Converts keys to YAML, with file modes in octal.

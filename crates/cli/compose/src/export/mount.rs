@@ -4,7 +4,9 @@ use crate::NAMESPACE_LABEL;
 use serde_json::Value;
 
 use crate::export::definitions::Definitions;
-use crate::export::field::{Field, convert, copy, is_empty, items, labels, set, text};
+use engine_json::equivalence::is_empty;
+
+use crate::export::field::{Field, convert, copy, items, labels, set, text};
 
 const MOUNT: &[Field] = &[
     ("/Type", "type", copy),

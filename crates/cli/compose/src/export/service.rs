@@ -1,11 +1,14 @@
 //! The keys of a service.
 
+use engine_json::equivalence::{extra_hosts, is_empty};
 use engine_json::{Condition, ServiceSpec};
 use serde_json::{Value, json};
 
 use crate::export::definitions::Definitions;
-use crate::export::field::{Field, convert, convert_each, copy, duration, items, set, size, text, unless};
-use crate::export::{label_keys, mount, short_syntax};
+use crate::export::field::{
+    Field, convert, convert_each, copy, duration, items, labels, set, size, text, unless,
+};
+use crate::export::{Dialect, label_keys, mount, short_syntax};
 
 const CONTAINER: &[Field] = &[
     ("/Image", "image", copy),
@@ -41,11 +44,11 @@ const CONTAINER: &[Field] = &[
 ];
 
 const SERVICE: &[Field] = &[
-    ("/Mode/Replicated/Replicas", "deploy.replicas", |count| unless(count, 1)),
+    ("/Mode/Replicated/Replicas", "deploy.replicas", copy),
     ("/Mode/Global", "deploy.mode", |_| "global".into()),
     ("/Mode/GlobalJob", "deploy.mode", |_| "global-job".into()),
     ("/Mode/ReplicatedJob", "deploy.mode", |_| "replicated-job".into()),
-    ("/Mode/ReplicatedJob/TotalCompletions", "deploy.replicas", |count| unless(count, 1)),
+    ("/Mode/ReplicatedJob/TotalCompletions", "deploy.replicas", copy),
     ("/UpdateConfig", "deploy.update_config", |config| convert(config, ROLLOUT)),
     ("/RollbackConfig", "deploy.rollback_config", |config| convert(config, ROLLOUT)),
     ("/EndpointSpec/Mode", "deploy.endpoint_mode", |mode| unless(mode, "vip")),
@@ -115,7 +118,18 @@ const FILE: &[Field] = &[
 /// Returns the keys of the service `key`, and defines the objects that it refers to.
 pub(crate) fn service(key: &str, spec: &ServiceSpec, definitions: &mut Definitions<'_>) -> Value {
     let mut keys = keys_of_fields(key, &json!(spec), definitions);
+    if definitions.dialect == Dialect::Docker {
+        set(&mut keys, "deploy.labels", labels(&json!(spec.labels)));
+        set(&mut keys, "labels", labels(&json!(spec.task_template.container_spec)["Labels"]));
+        return keys;
+    }
     label_keys::add(&mut keys, spec, definitions);
+    if let Some(deploy) = keys["deploy"].as_object_mut() {
+        deploy.retain(|name, value| name != "replicas" || *value != 1);
+    }
+    if let Some(keys) = keys.as_object_mut() {
+        keys.retain(|name, value| name != "deploy" || !is_empty(value));
+    }
     // Without a mode, the file would make it a job.
     if spec.mode.replicated.is_some() && is_awaited_to_complete(&spec.name, definitions) {
         keys["deploy"]["mode"] = "replicated".into();
@@ -184,17 +198,6 @@ fn environment(variables: &Value) -> Value {
         }
     }
     environment
-}
-
-/// Converts lines of `/etc/hosts` to `NAME:ADDRESS`.
-pub(crate) fn extra_hosts(lines: &Value) -> Value {
-    let mut hosts = Vec::new();
-    for line in items(lines) {
-        let mut words = text(line).split_whitespace();
-        let address = words.next().unwrap_or_default();
-        hosts.extend(words.map(|name| format!("{name}:{address}")));
-    }
-    hosts.into()
 }
 
 fn security_options(privileges: &Value) -> Value {

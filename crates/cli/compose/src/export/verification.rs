@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::{FileReference, HostEnvironment, LoadRequest};
-use engine_json::{ConfigReference, FileTarget, SecretReference, ServiceSpec};
+use crate::{HostEnvironment, LoadRequest};
+use engine_json::ServiceSpec;
 use serde_json::Value;
 
 use crate::export::FILE_NAME;
 use crate::export::definitions::Definitions;
-use crate::export::equivalence::{canonical, keep_import_labels, keep_resolution};
+use engine_json::equivalence::{canonical, keep_import_labels, keep_resolution};
 
 /// A host that has only the exported file, and no variables.
 struct Host<'a>(&'a str);
@@ -74,31 +74,13 @@ pub(crate) fn warnings(
 
 /// Returns the spec that a deployment compares with the current one.
 fn deployed(written: &crate::Service, current: &ServiceSpec, definitions: &Definitions<'_>) -> ServiceSpec {
-    let target = |reference: &FileReference| {
-        let FileReference { name: _, file, uid, gid, mode } = reference.clone();
-        Some(FileTarget { name: file, uid, gid, mode })
-    };
-    let mut spec = written.spec.clone();
-    let container = spec.task_template.container_spec.get_or_insert_default();
-    for secret in &written.secrets {
-        container.secrets.push(SecretReference {
-            file: target(secret),
-            secret_id: String::new(),
-            secret_name: secret.name.clone(),
-        });
-    }
-    for config in &written.configs {
-        let config_name = definitions.config_version(&config.name).to_owned();
-        container.configs.push(ConfigReference {
-            file: target(config),
-            runtime: None,
-            config_id: String::new(),
-            config_name,
-        });
+    let mut spec = written.spec_with_references();
+    for config in &mut spec.task_template.container_spec.get_or_insert_default().configs {
+        config.config_name = definitions.config_version(&config.config_name).to_owned();
     }
     spec.task_template.force_update = current.task_template.force_update;
     keep_import_labels(&mut spec.labels, &current.labels);
-    keep_resolution(&mut spec, written, current);
+    keep_resolution(&mut spec, &written.spec, current);
     spec
 }
 

@@ -1,6 +1,6 @@
 //! The origin of the pause of a schedule. A deployment ends the pause of a file, and keeps that of a command.
 
-use engine_json::{Labels, ServiceLabels};
+use engine_json::Labels;
 
 pub(super) const BY_PAUSE: &str = "schedule-paused";
 
@@ -13,26 +13,6 @@ pub(super) fn origin(labels: &Labels) -> Option<&str> {
 pub(super) fn set(labels: &mut Labels, origin: &str) {
     labels.insert(label::SCHEDULE_PAUSED.name.to_owned(), true.to_string());
     labels.insert(label::PAUSE_ORIGIN.to_owned(), origin.to_owned());
-}
-
-/// Copies the pause of a command to the labels of a file that has a schedule, and no setting for its pause. Returns
-/// `true` if it did.
-pub fn keep(labels: &mut Labels, current: &Labels) -> bool {
-    let Some(origin) = origin(current) else { return false };
-    if labels.contains_key(label::SCHEDULE_PAUSED.name) {
-        return false;
-    }
-    let mut stored = labels.clone();
-    set(&mut stored, origin);
-    // Managers add this label again, which makes the schedule of swarm-cronjob apply.
-    if let Some(source) = current.get(label::SCHEDULE_SOURCE.name) {
-        stored.insert(label::SCHEDULE_SOURCE.name.to_owned(), source.clone());
-    }
-    let has_schedule = ServiceLabels::from(stored).extensions().schedule.unused_option.is_none();
-    if has_schedule {
-        set(labels, origin);
-    }
-    has_schedule
 }
 
 #[cfg(test)]
@@ -80,27 +60,6 @@ mod tests {
             program.change.apply(&mut spec, &|_| None).unwrap();
 
             assert_eq!(spec.labels, labels(after), "{before}: {flags}");
-        }
-    }
-
-    #[test]
-    fn deployment_keeps_only_the_pause_of_a_command() {
-        for (current, file, expected) in [
-            ("@daily true by-pause", "@hourly", "@hourly true by-pause"),
-            ("@daily true by-pause", "@daily false", "@daily false"),
-            ("@daily true by-pause", "@daily true", "@daily true"),
-            ("@daily true by-pause", "", ""),
-            ("@daily true", "@daily", "@daily"),
-            ("@daily by-pause", "@daily", "@daily"),
-            ("@daily false by-pause", "@daily", "@daily"),
-            ("cronjob converted true by-pause", "cronjob", "cronjob true by-pause"),
-            ("cronjob converted true by-pause", "", ""),
-        ] {
-            let mut deployed = labels(file);
-
-            let is_kept = keep(&mut deployed, &labels(current));
-
-            assert_eq!((deployed, is_kept), (labels(expected), file != expected), "{current}: {file}");
         }
     }
 }

@@ -40,7 +40,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     arguments.risks.check(context, std::slice::from_ref(&spec), Direction::Update).await?;
     let mut route = Route::new("/services/create");
     if arguments.registry.with_registry_auth {
-        route = route.with_registry_auth(credentials::auth_header(image::image_of(&spec)));
+        route = route.with_registry_auth(credentials::auth_header(spec.image()));
     }
     let created: ServiceCreated = context.engine.post(route, &spec).await?;
     unresolved_image.iter().for_each(|unresolved| unresolved.warn(context));

@@ -5,7 +5,6 @@ use clap::Args;
 use client::Context;
 use format::Listing;
 
-use super::image::image_of;
 use crate::revision::{self, HistoryOptions, Subject};
 
 const COLUMNS: &[(&str, &str)] = &[
@@ -37,7 +36,7 @@ pub(super) async fn run(context: &mut Context, Arguments { service, options }: A
             differences.iter().map(|difference| section_of(&difference.field)).collect();
         changes.dedup();
         let mut row = options.row(context, revision.number, revision, &changes);
-        let image = image_of(&revision.spec);
+        let image = revision.spec.image();
         row["Image"] = match image.split_once("@sha256:").filter(|_| !options.no_trunc) {
             Some((name, digest)) => format!("{name}@sha256:{}", format::short_id(digest)).into(),
             None => image.into(),

@@ -1,17 +1,8 @@
 //! Pins images to the digest that their registry reports.
 
 use client::{Context, Error, Route, credentials, percent_encode_path};
-use engine_json::{Distribution, Platform, ServiceSpec};
+use engine_json::{Distribution, PinnedImage, Platform, ServiceSpec};
 use image_reference::Reference;
-
-/// An image pinned to its digest.
-#[derive(Clone)]
-pub(crate) struct PinnedImage {
-    /// The name with the digest.
-    pub image: String,
-    /// The platforms that the image supports.
-    pub platforms: Vec<Platform>,
-}
 
 /// An image whose registry could not be queried.
 pub(crate) struct UnresolvedImage {
@@ -22,16 +13,16 @@ pub(crate) struct UnresolvedImage {
 impl UnresolvedImage {
     /// Returns `true` if a spec has this tag with a digest.
     pub(crate) fn is_pinned_in(&self, spec: &ServiceSpec) -> bool {
-        image_of(spec).starts_with(&format!("{}@", self.image))
+        spec.image().starts_with(&format!("{}@", self.image))
     }
 
     /// Warns that a service keeps its digest if it has one for this tag, and otherwise that it gets none.
     pub(crate) fn warn_of_update(&self, context: &mut Context, current: Option<&ServiceSpec>) {
         if let Some(current) = current.filter(|spec| self.is_pinned_in(spec)) {
-            return self.warn_of_kept_image(context, image_of(current));
+            return self.warn_of_kept_image(context, current.image());
         }
         self.warn(context);
-        if current.is_some_and(|spec| image_of(spec) == self.image) {
+        if current.is_some_and(|spec| spec.image() == self.image) {
             context.console.write_error_line(
                 "The service already has this tag: its tasks keep their image until they are replaced, as by --force.\n",
             );
@@ -55,11 +46,6 @@ impl UnresolvedImage {
              Cause: {cause}\n"
         ));
     }
-}
-
-/// Returns the image of a service.
-pub(crate) fn image_of(spec: &ServiceSpec) -> &str {
-    spec.task_template.container_spec.as_ref().map(|container| container.image.as_str()).unwrap_or_default()
 }
 
 /// Writes the image's digest and platforms into a spec. If the registry cannot be queried, leaves the spec unchanged
@@ -107,14 +93,4 @@ pub(crate) async fn query_registry(
     let has_digest = reference.digest().is_some() || distribution.descriptor.digest.is_empty();
     let image = if has_digest { image } else { format!("{image}@{}", distribution.descriptor.digest) };
     Ok(Ok(PinnedImage { image, platforms }))
-}
-
-/// Returns `true` if an image is this name, or this name with a digest.
-pub(crate) fn has_name(image: &str, name: &str) -> bool {
-    let tag = image.split_once('@').map_or(image, |(tag, _digest)| tag);
-    [image, tag].map(familiar).contains(&familiar(name))
-}
-
-pub(crate) fn familiar(name: &str) -> String {
-    name.parse::<Reference>().map_or_else(|_| name.to_owned(), |reference| reference.familiar())
 }

@@ -80,8 +80,8 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let mut spec = changed_spec(context, service, &arguments.change).await?;
     secret::resolve(context, &mut spec).await?;
     let is_forced = spec.task_template.force_update != service.spec.task_template.force_update;
-    let is_literal = arguments.registry.no_resolve_image
-        || (arguments.change.has_image() && image::image_of(&spec).contains('@'));
+    let is_literal =
+        arguments.registry.no_resolve_image || (arguments.change.has_image() && spec.image().contains('@'));
     let mut unresolved_image = None;
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
         unresolved_image = image::pin_digest(context, &mut spec).await?;
@@ -92,8 +92,7 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     arguments.risks.accept(&mut spec);
     // Otherwise the update would stop tasks whose replacements cannot pull the tag.
     if unresolved_image.as_ref().is_some_and(|unresolved| unresolved.is_pinned_in(&service.spec)) {
-        spec.task_template.container_spec.get_or_insert_default().image =
-            image::image_of(&service.spec).to_owned();
+        spec.task_template.container_spec.get_or_insert_default().image = service.spec.image().to_owned();
     }
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };

@@ -1,24 +1,26 @@
 //! `stack deploy`
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
-use client::{Context, Route, credentials};
+use client::{Context, Error, Route, credentials};
 use engine_json::{
-    Release, ReleaseAction, ReleaseRequest, ReleaseServiceRequest, ReleaseState, RouteSummary, ServiceSpec,
+    ObjectKind, PlanAction, PlanStep, Release, ReleaseAction, ReleaseState, RouteSummary, Service,
+    StackDeployment, StackPlan, StackRequest,
 };
 use format::escape;
+use http::StatusCode;
 
-use super::objects::{self, CreatedIds, KnownObjects};
-use super::prepare::{BuiltProject, DeployOptions, DeploymentPlan, ServiceChange, without_output};
-use super::prune::{self, WaitPolicy};
-use super::state::StackState;
+use super::options::DeployOptions;
+use super::planning::{Planning, print_changes};
 use super::wait::{self, AwaitedStage, ReleaseWait};
-use super::{progress, release, summary, write_order};
+use super::{git, progress, release, without_output};
 use crate::service::converge::until_interrupted;
-use crate::service::image::image_of;
+
+/// The number of times that a deployment plans again because of simultaneous ones.
+const RETRIES_MAX: usize = 10;
 
 /// Arguments of `stack deploy`.
 #[derive(Debug, Args)]
@@ -56,247 +58,187 @@ impl Arguments {
         self.detach.unwrap_or(!context.console.is_terminal())
     }
 
-    fn failure_action<'a>(&'a self, plan: &'a DeploymentPlan) -> Option<&'a str> {
-        self.failure_action.as_deref().or(plan.stack.failure_action.as_deref())
+    fn complete(&self, request: &mut StackRequest, commit: String) {
+        request.check_index.clone_from(&self.check_index);
+        let release = &mut request.release;
+        release.id = release::new_id();
+        release.message = self.message.clone().unwrap_or_default();
+        release.commit = commit;
+        release.skip_request_check = self.skip_request_check;
+        release.stop_jobs = self.stop_jobs;
+        release.remove_first = self.detach == Some(true);
+        if let Some(action) = &self.failure_action {
+            release.failure_action.clone_from(action);
+        }
+        for service in release.services.iter_mut().filter(|_| self.with_registry_auth) {
+            service.registry_auth = credentials::auth_header(service.spec.image());
+        }
     }
 }
 
-struct CommittedRelease {
-    release: Release,
+/// A committed deployment.
+struct Deployment {
+    plan: StackPlan,
+    result: StackDeployment,
+    /// The services of the stack before it.
+    before: Vec<Service>,
     /// Set if it has succeeded without a change, and its services are known to have converged.
     is_settled: bool,
+    /// Set if an existing service has dependencies, for which its update may wait.
+    may_wait: bool,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let began = Instant::now();
-    let commit = arguments.options.commit().await.unwrap_or_default();
-    let (project, mut state) = arguments.options.load(context, arguments.quiet).await?;
-    let request = ReleaseRequest {
-        id: release::new_id(),
-        message: arguments.message.clone().unwrap_or_default(),
-        commit,
-        skip_request_check: arguments.skip_request_check,
-        stop_jobs: arguments.stop_jobs,
-        ..ReleaseRequest::default()
-    };
-    let mut known = KnownObjects::new(&arguments.options.stack, &state);
-    let (plan, committed) = loop {
-        let result = submit(context, &arguments, &project, state, &request, &mut known).await;
-        if result.is_ok() || arguments.check_index.is_some() {
-            break result?;
+    let (began, options) = (Instant::now(), &arguments.options);
+    let commit = git::commit(options.files.directory()).await;
+    let mut planning = Planning::load(context, options).await?;
+    arguments.complete(&mut planning.request, commit.unwrap_or_default());
+    planning.build(context, options.build_node.as_deref(), arguments.quiet).await?;
+    let mut retries = 0;
+    let deployment = loop {
+        match Box::pin(submit(context, &arguments, &mut planning)).await {
+            Err(error) if is_conflict(&error) && retries < RETRIES_MAX => retries += 1,
+            result => break result?,
         }
-        let Some(present) = known.state_for_retry(context).await else { break result? };
-        state = present;
-        context.console.write_error_line("Another command has changed the stack: planning again");
     };
-    let command = wait::resume_command(&committed.release.stack, &committed.release.id);
+    let command = wait::resume_command(&options.stack, &deployment.result.release.id);
     let result = until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
-        follow(context, &arguments, &plan, committed, began).await
+        follow(context, &arguments, &deployment, began).await
     })
     .await;
-    plan.risks.warn(context);
+    deployment.plan.notes.iter().for_each(|line| context.console.write_error_line(line));
     result
 }
 
-/// Plans a deployment, writes what its services refer to, and commits its release.
-async fn submit(
-    context: &mut Context,
-    arguments: &Arguments,
-    project: &BuiltProject,
-    state: StackState,
-    request: &ReleaseRequest,
-    known: &mut KnownObjects<'_>,
-) -> Result<(DeploymentPlan, CommittedRelease)> {
-    let stack = &arguments.options.stack;
-    let silent = without_output(context);
-    let planning = Box::pin(arguments.options.plan(context, project, state, arguments.quiet));
-    let (plan, releases) = tokio::join!(planning, release::list(&silent, stack));
-    let plan = plan?;
-    let missing_builds = plan.missing_builds();
-    ensure!(missing_builds.is_empty(), "{}", missing_builds.join("\n"));
-    ensure!(
-        arguments.check_index.as_ref().is_none_or(|index| *index == plan.fingerprint),
-        "stack {stack} has changed since it was planned: look at `stack plan` again"
-    );
-    let Some(releases) = releases? else {
-        bail!(
-            "{}: `drover info` shows what that waits for. Until then, deploy with the former client or with `docker stack deploy`",
-            release::UNSUPPORTED
-        );
-    };
-    warn_of_older_commit(context, arguments, &request.commit, &releases).await;
-    if !arguments.quiet && !plan.current.services.is_empty() {
-        print_changes(context, &plan);
-    }
-    plan.files.upload(context).await?;
-    let ids = objects::write(context, &plan, known).await?;
-    let request = complete_request(request.clone(), arguments, &plan, &ids);
-    let committed = Box::pin(commit_release(context, arguments, &plan, &request)).await?;
-    Ok((plan, committed))
+fn is_conflict(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Error::ErrorResponse { status: StatusCode::CONFLICT, .. }))
 }
 
-async fn warn_of_older_commit(
-    context: &mut Context,
-    arguments: &Arguments,
-    commit: &str,
-    releases: &[Release],
-) {
-    let Some(running) = releases.iter().rfind(|release| release.state == ReleaseState::Succeeded) else {
-        return;
-    };
-    if !commit.is_empty() && running.commit != commit && arguments.options.lacks_commit(&running.commit).await
-    {
-        let line = format!(
-            "warning: this checkout ({commit}) lacks the commit {}, which {} has deployed",
-            running.commit, running.user
-        );
-        context.console.write_error_line(&escape::line(&line));
+/// Gets the plan, uploads its archives, and lets the manager commit it.
+async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Planning) -> Result<Deployment> {
+    let (stack, silent) = (&arguments.options.stack, without_output(context));
+    let route = Route::new(planning.path("plan"));
+    let (plan, before) =
+        tokio::join!(planning.fetch(context, route), silent.engine.get(progress::services_route(stack)));
+    let plan = plan?;
+    let shown = planning.request.expected.replace(plan.effects());
+    if shown.is_none() || !plan.refusals.is_empty() {
+        planning.report(context, &plan)?;
     }
+    ensure!(plan.missing_builds.is_empty(), "{}", plan.missing_builds.join("\n"));
+    if shown != planning.request.expected {
+        print_changes(context, &plan, arguments.options.files.directory(), arguments.quiet).await;
+        print_mounts(context, &plan)?;
+    }
+    planning.archives.upload(context, &plan.archives).await?;
+    // The tasks of an unchanged stack do not depend on its release, so they are read in the same round trip.
+    let convergence = async {
+        let services = plan.steps.iter().filter(|step| step.kind == ObjectKind::Service);
+        if services.clone().any(|step| step.action != PlanAction::Keep) || arguments.is_detached(context) {
+            return false;
+        }
+        let names = services.map(|step| step.name.clone()).collect();
+        progress::unfinished_by_name(context, stack, &names).await.is_ok_and(|it| it.is_empty())
+    };
+    let (result, has_converged) = tokio::join!(release::deploy(context, planning), convergence);
+    let result = result?;
+    let is_settled = has_converged
+        && result.release.state == ReleaseState::Succeeded
+        && result.release.services.iter().all(|service| service.action == ReleaseAction::Keep);
+    let before: Vec<Service> = before.unwrap_or_default();
+    let mut specs = planning.stack.services.iter().map(|service| &service.spec);
+    let may_wait = !before.is_empty() && specs.any(|spec| spec.labels.contains_key(label::DEPENDS_ON.name));
+    Ok(Deployment { plan, result, before, is_settled, may_wait })
 }
 
 /// Standard output keeps the lines of Docker, which scripts read.
-fn print_changes(context: &mut Context, plan: &DeploymentPlan) {
-    for change in plan.services.iter().filter(|change| change.is_written()) {
-        for line in summary::changes(change.current.as_ref().map(|service| &service.spec), &change.spec) {
-            context.console.write_error_line(&line);
+fn print_mounts(context: &mut Context, plan: &StackPlan) -> Result<()> {
+    let mut sources: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
+    for mount in plan.steps.iter().flat_map(|step| &step.project_mounts) {
+        sources.entry((&mount.source, &mount.description)).or_default().extend(&mount.changes);
+    }
+    for ((source, description), changes) in sources {
+        context.console.write_line(&format!("Mounting {source}: {description}"))?;
+        for change in format::abridged(changes.into_iter().cloned().collect()) {
+            context.console.write_line(&format!("  {change}"))?;
         }
     }
+    Ok(())
 }
 
-/// The release has succeeded, so that a failure to read the routes is no error.
-async fn print_result(context: &mut Context, release: &Release, began: Instant) {
-    let routes: Vec<RouteSummary> =
-        context.engine.get(Route::new("/drover/routes")).await.unwrap_or_default();
-    for line in summary::result(release, began.elapsed(), &routes) {
-        context.console.write_error_line(&line);
-    }
-}
-
-/// Commits a release. The tasks of an unchanged stack do not depend on it, so they are read in the same round trip.
-async fn commit_release(
-    context: &Context,
-    arguments: &Arguments,
-    plan: &DeploymentPlan,
-    request: &ReleaseRequest,
-) -> Result<CommittedRelease> {
-    let stack = &arguments.options.stack;
-    let has_changes = !plan.removed.is_empty() || plan.services.iter().any(ServiceChange::is_written);
-    let names: BTreeSet<String> = plan.services.iter().map(|change| change.spec.name.clone()).collect();
-    let convergence = async {
-        if has_changes || arguments.is_detached(context) {
-            return anyhow::Ok(false);
-        }
-        // An error must not cancel the other request. The wait repeats these reads.
-        Ok(progress::unfinished_by_name(context, stack, &names).await.is_ok_and(|it| it.is_empty()))
-    };
-    let (release, has_converged) = tokio::try_join!(release::create(context, stack, request), convergence)?;
-    let is_settled = has_converged
-        && release.state == ReleaseState::Succeeded
-        && release.services.iter().all(|service| service.action == ReleaseAction::Keep);
-    Ok(CommittedRelease { release, is_settled })
-}
-
-fn complete_request(
-    request: ReleaseRequest,
-    arguments: &Arguments,
-    plan: &DeploymentPlan,
-    ids: &CreatedIds,
-) -> ReleaseRequest {
-    let service = |change: &ServiceChange| {
-        let auth = arguments.with_registry_auth.then(|| credentials::auth_header(image_of(&change.spec)));
-        let desired = plan.stack.services.iter().find(|service| service.spec.name == change.spec.name);
-        let unchanged = change.current.as_ref().filter(|_| change.differences.is_empty());
-        ReleaseServiceRequest {
-            spec: objects::with_ids(&change.spec, ids),
-            registry_auth: auth.unwrap_or_default(),
-            keep_replicas: desired.is_some_and(|service| !service.has_replicas()),
-            unchanged_at: unchanged.map(|service| service.version.index),
-        }
-    };
-    ReleaseRequest {
-        failure_action: arguments.failure_action(plan).unwrap_or_default().to_owned(),
-        services: write_order::sorted(&plan.services).map(service).collect(),
-        remove_first: arguments.detach == Some(true),
-        remove: plan.removed.iter().map(|service| service.spec.name.clone()).collect(),
-        ..request
-    }
-}
-
-/// Reports a committed release, waits for it if that is asked for, and removes the objects that it no longer uses.
+/// Reports a committed release, and waits for it if that is asked for.
 async fn follow(
     context: &mut Context,
     arguments: &Arguments,
-    plan: &DeploymentPlan,
-    CommittedRelease { release, is_settled }: CommittedRelease,
+    deployment: &Deployment,
     began: Instant,
 ) -> Result<()> {
-    let stack = &arguments.options.stack;
-    let mut wait = ReleaseWait::new(stack, Some(plan), arguments.quiet);
-    wait.report_writes(context, &release).await?;
-    print_warnings(context, plan, &release);
-    if arguments.detach != Some(true) && has_pruned_before_migration(plan, &release) {
-        context.console.write_error_line("warning: services are removed before the jobs have run, since a dependency takes over a volume, port or route");
+    let (stack, StackDeployment { written, release, warnings, pruned }) =
+        (&arguments.options.stack, &deployment.result);
+    print_objects(context, written)?;
+    let mut wait = ReleaseWait::new(stack, Some(&deployment.before), arguments.quiet);
+    wait.report_writes(context, release)?;
+    for line in release.services.iter().flat_map(|service| &service.warnings).chain(warnings) {
+        context.console.write_error_line(line);
     }
-    if objects::has_unused_versions(plan) && !release::is_another_unwritten(context, &release).await {
-        objects::remove_unused_versions(context, stack, plan).await;
-    }
-    let is_detached = arguments.is_detached(context);
-    if !is_detached {
-        if !is_settled {
-            let ended = wait.run(context, release.clone(), AwaitedStage::Ended).await?;
-            if !arguments.quiet {
-                print_result(context, &ended, began).await;
-            }
+    print_objects(context, pruned)?;
+    let has_removals = deployment
+        .plan
+        .steps
+        .iter()
+        .any(|it| it.kind == ObjectKind::Service && it.action == PlanAction::Remove);
+    if !arguments.is_detached(context) {
+        let ended = match deployment.is_settled {
+            true => release.clone(),
+            false => wait.run(context, release.clone(), AwaitedStage::Ended).await?,
+        };
+        if !arguments.quiet {
+            print_result(context, &ended, began).await;
         }
-    } else if arguments.detach.is_none() && !plan.removed.is_empty() && !release::is_written(&release) {
+    } else if arguments.detach.is_none() && has_removals && !release::is_written(release) {
         // Scripts rely on pruned services being gone when the command ends.
         wait.run(context, release.clone(), AwaitedStage::Written).await?;
     } else if release.state == ReleaseState::Failed {
         let warning =
             format!("WARNING: the release has failed: {}: {}", release.failed_service, release.reason);
         context.console.write_error_line(&escape::line(&warning));
-    } else if !release::is_written(&release) {
-        let (status, command) = (release::waiting_line(&release), wait::resume_command(stack, &release.id));
+    } else if !release::is_written(release) {
+        let (status, command) = (release::waiting_line(release), wait::resume_command(stack, &release.id));
         context.console.write_line(&format!("{status}; `{command}` shows its outcome"))?;
     }
-    if is_detached && arguments.detach.is_none() {
-        progress::warn_of_pending_updates(context, stack, &plan.services).await;
+    if arguments.is_detached(context) && arguments.detach.is_none() && deployment.may_wait {
+        progress::warn_of_pending_updates(context, stack).await;
     }
-    if !plan.orphans.is_empty() && release::is_another_unwritten(context, &release).await {
-        let line = "Keeping networks, secrets and configs until a later --prune: another release is queued";
-        return Ok(context.console.write_line(line)?);
-    }
-    let policy = if is_detached { WaitPolicy::Never } else { WaitPolicy::UntilTasksStop };
-    prune::remove(context, stack, &plan.orphans, policy).await
+    Ok(())
 }
 
-/// Returns `true` if a new release has removed a service already, although it runs a job on which others depend.
-fn has_pruned_before_migration(plan: &DeploymentPlan, release: &Release) -> bool {
-    let runs_once = |spec: &ServiceSpec| {
-        (spec.mode.replicated_job.is_some() || spec.mode.global_job.is_some())
-            && !spec.labels.contains_key(label::SCHEDULE.name)
-    };
-    let removed = release.services.iter().filter(|service| service.action == ReleaseAction::Remove);
-    let mut removed = removed.filter_map(|service| plan.current.service(&service.name));
-    let mut awaited = write_order::dependencies(&plan.services).into_iter().map(|(_, to)| &plan.services[to]);
-    removed.any(|service| !runs_once(&service.spec))
-        && awaited.any(|change| change.is_written() && runs_once(&change.spec))
-}
-
-fn print_warnings(context: &mut Context, plan: &DeploymentPlan, release: &Release) {
-    for service in release.services.iter().filter(|service| !service.warnings.is_empty()) {
-        let Some(change) = plan.services.iter().find(|change| change.spec.name == service.name) else {
-            continue;
-        };
-        let warnings = unreported(Some(service.warnings.clone()), &change.spec);
-        for warning in warnings.iter().filter(|warning| !plan.risks.covers(warning)) {
-            context.console.write_error_line(warning);
-        }
+fn print_objects(context: &mut Context, steps: &[PlanStep]) -> Result<()> {
+    for step in steps {
+        let object = step.kind.key(&step.name);
+        context.console.write_line(&match step.action {
+            PlanAction::Create => format!("Creating {object}"),
+            PlanAction::Update => format!("Updating {object}"),
+            PlanAction::Remove => format!("Removing {object}"),
+            PlanAction::Keep => {
+                format!("Keeping {object} until a later --prune: {}", step.warnings.join("; "))
+            }
+        })?;
     }
+    Ok(())
 }
 
-/// Returns the daemon's warnings except those about labels, which were printed with their places in the files.
-fn unreported(warnings: Option<Vec<String>>, spec: &ServiceSpec) -> Vec<String> {
-    let reported = spec.label_warnings();
-    warnings.into_iter().flatten().filter(|warning| !reported.contains(warning)).collect()
+/// The release has succeeded, so that a failure to read the routes is no error.
+async fn print_result(context: &mut Context, release: &Release, began: Instant) {
+    let routes: Vec<RouteSummary> =
+        context.engine.get(Route::new("/drover/routes")).await.unwrap_or_default();
+    let (stack, seconds) = (&release.stack, began.elapsed().as_secs());
+    context.console.write_error_line(&match release.revision {
+        Some(number) => format!("Deployed {stack} as revision {number} in {seconds} s"),
+        None => format!("Stack {stack} is up to date"),
+    });
+    for route in routes.iter().filter(|route| release.services.iter().any(|it| it.name == route.service_name))
+    {
+        let state = if route.problems.is_empty() { "ready".to_owned() } else { route.problems.join("; ") };
+        context.console.write_error_line(&escape::line(&format!("  {}: {state}", route.url)));
+    }
 }

@@ -3,14 +3,13 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
-use compose::export::{Objects, export, is_pinned};
-use engine_json::{ClusterInfo, ClusterLabels};
+use compose::export::{Dialect, Objects, export};
+use engine_json::equivalence::is_pinned;
+use engine_json::{ClusterInfo, ClusterLabels, StackObjects};
 use serde_json::json;
 
-use super::prepare::fingerprint;
-use super::release;
-use super::risks::export_warnings;
-use super::state::StackState;
+use super::only_copies::export_warnings;
+use super::{release, state};
 
 const UNPINNED: &str = "some images have no digest: deploy with --resolve-image never to keep them";
 
@@ -32,15 +31,17 @@ pub(super) enum Output {
 }
 
 pub(super) async fn run(context: &mut Context, Arguments { stack, output }: Arguments) -> Result<()> {
-    let mut state = StackState::fetch(context, &stack).await?;
+    let mut state = state::fetch(context, &stack).await?;
     if output == Output::Editor {
         // The cluster has usually chosen them, and an existing network keeps them.
         state.networks.iter_mut().for_each(|network| network.ipam.config.clear());
     }
     let action = failure_action(context, &stack).await?;
-    let StackState { networks, secrets, configs, services } = &state;
+    let StackObjects { networks, secrets, configs, services } = &state;
     let failure_action = action.as_deref();
-    let mut export = export(Objects { stack: &stack, services, networks, secrets, configs, failure_action })?;
+    let dialect = if output == Output::Editor { Dialect::Drover } else { Dialect::Docker };
+    let mut export =
+        export(Objects { stack: &stack, services, networks, secrets, configs, failure_action }, dialect)?;
     let is_pinned = services.iter().all(|service| is_pinned(&service.spec));
     let text = match output {
         Output::File => {
@@ -52,7 +53,7 @@ pub(super) async fn run(context: &mut Context, Arguments { stack, output }: Argu
             export.file
         }
         Output::Editor => {
-            json!({"File": export.file, "Index": fingerprint(&state), "IsPinned": is_pinned}).to_string()
+            json!({"File": export.file, "Index": state.fingerprint(), "IsPinned": is_pinned}).to_string()
         }
     };
     context.console.write(&text)?;

@@ -1,7 +1,7 @@
 //! What Git knows about the project: the commit from which a stack is deployed, and the status of its files.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -13,14 +13,16 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the abbreviated commit of a directory, with `-dirty` if tracked files differ from it. Returns `None` without
 /// a repository, or without Git.
-pub(super) async fn commit(dir: &Path) -> Option<String> {
+pub(super) async fn commit(dir: Option<PathBuf>) -> Option<String> {
+    let dir = &dir?;
     let commit = git(dir, &["rev-parse", "--short=12", "HEAD"]).await?;
     let changes = git(dir, &["status", "--porcelain", "--untracked-files=no"]).await?;
     Some(if changes.is_empty() { commit } else { format!("{commit}-dirty") })
 }
 
 /// Returns `true` if `HEAD` does not include a commit, as [`commit`] writes it. A shallow clone cannot tell.
-pub(super) async fn lacks_commit(dir: &Path, commit: &str) -> bool {
+pub(super) async fn lacks_commit(dir: Option<PathBuf>, commit: &str) -> bool {
+    let Some(dir) = &dir else { return false };
     // Another user has stored that text.
     let commit = commit.trim_end_matches("-dirty");
     if commit.is_empty() || !commit.bytes().all(|byte| byte.is_ascii_hexdigit()) {

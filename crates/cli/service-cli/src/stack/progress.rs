@@ -7,7 +7,6 @@ use anyhow::Result;
 use client::{Context, Route};
 use engine_json::{Service, Task, Time};
 
-use super::prepare::ServiceChange;
 use super::restart_hint::RestartHints;
 use super::stack_filter;
 use crate::service::converge::image::{AwaitedImages, wait_for_copies};
@@ -64,13 +63,7 @@ impl Awaited<'_> {
 }
 
 /// Warns of updates that have not started, and may never start although the command exits with 0.
-pub(super) async fn warn_of_pending_updates(context: &mut Context, stack: &str, changes: &[ServiceChange]) {
-    if !changes
-        .iter()
-        .any(|change| change.current.is_some() && change.spec.labels.contains_key(label::DEPENDS_ON.name))
-    {
-        return;
-    }
+pub(super) async fn warn_of_pending_updates(context: &mut Context, stack: &str) {
     let services: Vec<Service> = context.engine.get(services_route(stack)).await.unwrap_or_default();
     for service in &services {
         if let Some(reason) = dependencies::wait_reason(service) {
@@ -82,7 +75,7 @@ pub(super) async fn warn_of_pending_updates(context: &mut Context, stack: &str, 
     }
 }
 
-fn services_route(stack: &str) -> Route {
+pub(super) fn services_route(stack: &str) -> Route {
     Route::new("/services").with_filters(&stack_filter(stack))
 }
 

@@ -2,22 +2,17 @@
 
 use std::hash::{BuildHasher, RandomState};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use client::{Context, Error, Route, percent_encode};
-use engine_json::{Release, ReleaseAction, ReleaseRequest, ReleaseState};
+use engine_json::{Release, ReleaseAction, ReleaseState, StackDeployment};
 use format::escape;
 use http::StatusCode;
 
-use super::dry_run;
+use super::planning::Planning;
 use crate::service::converge::poll;
 
 pub(super) const UNSUPPORTED: &str =
     "the cluster has no releases until it is upgraded to the active format 5";
-
-/// The size limit of a daemon for the request. It closes the connection of a larger one, which looks like an outage.
-const REQUEST_BYTES_MAX: usize = 16 << 20;
-/// The size from which managers of format 5 may refuse a spec in a release.
-const FORMAT_5_SPEC_BYTES_MAX: usize = 50_000;
 
 fn route(stack: &str, suffix: &str) -> Route {
     Route::new(format!("/drover/stacks/{}/releases{suffix}", percent_encode(stack)))
@@ -71,36 +66,19 @@ fn unknown_outcome(stack: &str, id: &str) -> String {
     format!("the outcome is unknown until `{}` shows it", super::wait::resume_command(stack, id))
 }
 
-/// Commits a release. Its id makes it safe to repeat the request.
-pub(super) async fn create(context: &Context, stack: &str, request: &ReleaseRequest) -> Result<Release> {
-    let size = serde_json::to_vec(request)?.len();
-    ensure!(
-        size <= REQUEST_BYTES_MAX,
-        "stack {stack} takes {size} bytes as JSON, and may take {REQUEST_BYTES_MAX}: split it"
-    );
+/// Lets a manager commit a plan. The id of its release makes it safe to repeat the request.
+pub(super) async fn deploy(context: &Context, planning: &Planning) -> Result<StackDeployment> {
     let answer = poll::retry(|| async {
-        let result: Result<Release, Error> = context.engine.post(route(stack, ""), request).await;
-        match result {
-            Ok(release) => Ok(Ok(release)),
+        match context.engine.post(Route::new(planning.path("deploy")), &planning.request).await {
+            Ok(deployment) => Ok(Ok(deployment)),
             Err(error @ Error::ErrorResponse { status: StatusCode::SERVICE_UNAVAILABLE, .. }) => Err(error),
             Err(refusal @ Error::ErrorResponse { .. }) => Ok(Err(refusal)),
             Err(error) => Err(error),
         }
     });
-    let result = answer.await.with_context(|| unknown_outcome(stack, &request.id));
-    // Managers of format 5 refuse a size with the statuses of other errors.
-    let is_large = match &result {
-        Ok(Err(Error::ErrorResponse { status: StatusCode::NOT_IMPLEMENTED, .. })) => {
-            size > FORMAT_5_SPEC_BYTES_MAX
-        }
-        _ => size > dry_run::REQUEST_BYTES_MAX,
-    };
-    match result.and_then(|answer| Ok(answer?)) {
-        Err(error) if is_large => bail!(
-            "{error:#}\nIf a manager still has format version 5, a stack of this size needs `drover upgrade` or the former client"
-        ),
-        result => result,
-    }
+    Ok(answer
+        .await
+        .with_context(|| unknown_outcome(&planning.stack.name, &planning.request.release.id))??)
 }
 
 pub(super) async fn cancel(context: &Context, release: &Release) -> Result<Release> {
@@ -119,12 +97,6 @@ pub(super) async fn stop_jobs(context: &Context, stack: &str) -> Result<Vec<Stri
 pub(super) fn is_written(release: &Release) -> bool {
     release.state != ReleaseState::Queued
         && release.services.iter().all(|service| service.action != ReleaseAction::Undecided)
-}
-
-/// Returns `true` if another release may need objects to which no service refers yet.
-pub(super) async fn is_another_unwritten(context: &Context, own: &Release) -> bool {
-    let Ok(Some(releases)) = list(context, &own.stack).await else { return true };
-    releases.iter().any(|it| it.id != own.id && !it.state.has_ended() && !is_written(it))
 }
 
 /// Returns the name by which commands accept a release.

@@ -6,18 +6,17 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, combine_failures};
-use engine_json::{Node, Risk, SecretKind, Service, Task};
+use engine_json::{Node, Risk, SecretKind, Service, StackObjects, Task};
 
-use super::risks::may_be_only_copy;
-use super::state::StackState;
+use super::only_copies::may_be_only_copy;
+use super::state;
 use super::{release, stack_filter};
 use crate::risk::{RiskOptions, RiskReport};
 
 /// The polling interval while tasks stop.
 const POLL: Duration = Duration::from_millis(100);
 /// The terminal states of tasks.
-pub(super) const TERMINAL_STATES: [&str; 6] =
-    ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
+const TERMINAL_STATES: [&str; 6] = ["complete", "shutdown", "failed", "rejected", "remove", "orphaned"];
 
 /// Arguments of `stack rm`.
 #[derive(Debug, Args)]
@@ -36,7 +35,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let mut removed = Vec::new();
     for stack in &arguments.stacks {
-        let state = StackState::fetch(context, stack).await?;
+        let state = state::fetch(context, stack).await?;
         removed.extend(state.services.iter().map(|service| service.id.clone()));
     }
     let risks = arguments.risks.check_removal(context, removed).await?;
@@ -44,7 +43,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;
-        let current_state = StackState::fetch(context, stack).await?;
+        let current_state = state::fetch(context, stack).await?;
         if current_state.is_empty() {
             context.console.write_error_line(&format!("Nothing found in stack: {stack}"));
             continue;
@@ -122,7 +121,7 @@ fn split_by_dependents(services: Vec<&Service>) -> (Vec<&Service>, Vec<&Service>
 /// Removes secrets, configs and networks.
 async fn remove_secrets_and_networks(
     context: &mut Context,
-    current_state: &StackState,
+    current_state: &StackObjects,
     keeps_only_copies: bool,
     failures: &mut Vec<String>,
 ) -> Result<()> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::Context;
@@ -45,10 +45,12 @@ impl Upload {
         // A deployment would read their sources from this computer.
         let mounts = std::mem::take(&mut stack.project_mounts.mounts);
         match mounts.iter().find(|mount| mount.upload == Some(true)) {
-            Some(mount) => Err(mount
-                .at
-                .problem("the web interface uploads no files: use `configs`, or `drover stack deploy`")
-                .into()),
+            Some(mount) => {
+                bail!(
+                    "{}: the web interface uploads no files: use `configs`, or `drover stack deploy`",
+                    mount.location
+                )
+            }
             None => Ok(stack),
         }
     }

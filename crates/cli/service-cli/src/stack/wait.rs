@@ -9,7 +9,6 @@ use clap::Args;
 use client::Context;
 use engine_json::{Release, ReleaseAction, ReleaseService, ReleaseState, Revision, Service};
 
-use super::prepare::DeploymentPlan;
 use super::progress::{self, Awaited, Expectation, POLL, StackProgress};
 use super::release;
 use crate::revision;
@@ -81,8 +80,8 @@ pub(super) enum AwaitedStage {
 /// The wait for one release.
 pub(super) struct ReleaseWait<'a> {
     stack: &'a str,
-    /// The plan, if this command has deployed the release.
-    plan: Option<&'a DeploymentPlan>,
+    /// The services before the release, if this command has deployed it.
+    before: Option<&'a [Service]>,
     is_quiet: bool,
     /// The services whose writes are reported.
     reported: BTreeSet<String>,
@@ -93,20 +92,19 @@ pub(super) struct ReleaseWait<'a> {
 }
 
 impl<'a> ReleaseWait<'a> {
-    pub(super) fn new(stack: &'a str, plan: Option<&'a DeploymentPlan>, is_quiet: bool) -> Self {
+    pub(super) fn new(stack: &'a str, before: Option<&'a [Service]>, is_quiet: bool) -> Self {
         let (awaited, progress) = (Awaited(BTreeMap::new()), StackProgress::new(stack, is_quiet));
-        Self { stack, plan, is_quiet, reported: BTreeSet::new(), kept: BTreeSet::new(), awaited, progress }
+        Self { stack, before, is_quiet, reported: BTreeSet::new(), kept: BTreeSet::new(), awaited, progress }
     }
 
-    /// Notes the services that were written since the last call. A deployment prints them, and records their risks.
-    pub(super) async fn report_writes(&mut self, context: &mut Context, release: &Release) -> Result<()> {
-        let mut written = Vec::new();
+    /// Notes the services that were written since the last call. A deployment prints them.
+    pub(super) fn report_writes(&mut self, context: &mut Context, release: &Release) -> Result<()> {
         for service in &release.services {
             let name = &service.name;
             let Some(line) = write_line(service).filter(|_| self.reported.insert(name.clone())) else {
                 continue;
             };
-            if self.plan.is_some() {
+            if self.before.is_some() {
                 context.console.write_line(&line)?;
                 // Redrawing would overwrite the line.
                 self.progress.display = ProgressDisplay::new(self.is_quiet);
@@ -119,18 +117,16 @@ impl<'a> ReleaseWait<'a> {
                 ReleaseAction::Keep => {
                     self.kept.insert(name.clone());
                 }
-                ReleaseAction::Remove | ReleaseAction::Cancel | ReleaseAction::Undecided => continue,
+                ReleaseAction::Remove | ReleaseAction::Cancel | ReleaseAction::Undecided => {}
             }
-            written.push(name.as_str());
-        }
-        if let Some(plan) = self.plan {
-            plan.risks.record(context, &written).await;
         }
         Ok(())
     }
 
     fn await_existing(&mut self, name: &str) {
-        let deployed = self.plan.map(|plan| Expectation::Deployed { before: plan.current.service(name) });
+        let deployed = self
+            .before
+            .map(|all| Expectation::Deployed { before: all.iter().find(|it| it.spec.name == name) });
         self.awaited.0.insert(name.to_owned(), deployed.unwrap_or(Expectation::Existing));
     }
 
@@ -194,7 +190,7 @@ impl<'a> ReleaseWait<'a> {
         let mut remedies = Remedies::new();
         let mut waiting_line = String::new();
         loop {
-            self.report_writes(context, &release).await?;
+            self.report_writes(context, &release)?;
             self.await_unfinished(context).await?;
             if release.state.has_ended() || stage == AwaitedStage::Written && release::is_written(&release) {
                 return Ok(release);
@@ -231,7 +227,7 @@ impl<'a> ReleaseWait<'a> {
 
     /// Reports a success, and warns of the services that lack replicas nevertheless.
     async fn report_success(&mut self, context: &mut Context, release: &Release) -> Result<()> {
-        if self.awaited.0.is_empty() && self.plan.is_some() {
+        if self.awaited.0.is_empty() && self.before.is_some() {
             return Ok(());
         }
         self.poll_own_services(context, release).await?;

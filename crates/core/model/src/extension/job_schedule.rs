@@ -60,6 +60,11 @@ pub struct ScheduleSettings {
 }
 
 impl ScheduleSettings {
+    /// Returns `true` if there is a schedule, and it is paused.
+    pub fn is_paused(&self) -> bool {
+        self.schedule.as_ref().is_some_and(|schedule| schedule.is_paused)
+    }
+
     /// Describes how the schedule is read, by its next due times after `now_seconds`.
     pub fn preview(&self, now_seconds: i64) -> Option<String> {
         let schedule = self.schedule.as_ref()?;

@@ -61,6 +61,7 @@ fn changes_of_the_project_are_delivered() {
         ["a/b=1", "a=1", "a/b=1", "Update a, Remove a/b"],
         ["!dist/a=1", "!dist/a=2 !dist/b=1", "dist/a=1 log=9", "Update dist/a, Add dist/b"],
         ["?a=1", "?a=2 b=1", "a=1 log=9", "Update a, Add b"],
+        ["!env=1", "!env=2", "env=1 log=9", "Update env"],
     ]);
 }
 
@@ -123,8 +124,24 @@ fn deliver(manifest: &mut Vec<ProjectFile>, words: &str, volume: &mut VolumeFile
 fn skipped_file_arrives_once_git_tracks_it() {
     let (mut manifest, mut volume) = (files("!env=1"), volume("env=1 log=9"));
 
-    assert_eq!(deliver(&mut manifest, "!env=2 ?new=1", &mut volume), ["env", "new"]);
-    assert_eq!(deliver(&mut manifest, "env=2 new=1", &mut volume), [""; 0]);
+    assert_eq!(deliver(&mut manifest, "!env=2 ?new=1", &mut volume), ["new"]);
+    assert_eq!(deliver(&mut manifest, "!env=2 new=1", &mut volume), [""; 0]);
+}
+
+#[test]
+fn any_entry_that_was_not_delivered_counts_as_written() {
+    let last = files("a=1 d/b=1");
+
+    for (present, expected) in [
+        ("a=1 d/b=1", true),
+        ("a=1", true),
+        ("a=9", false),
+        ("d/c=1", false),
+        ("e/", false),
+        ("d=database", false),
+    ] {
+        assert_eq!(is_unwritten(&last, &volume(present)), expected, "{present}");
+    }
 }
 
 proptest! {

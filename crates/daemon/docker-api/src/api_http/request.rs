@@ -239,14 +239,14 @@ impl<T: RequestBody, S: Send + Sync> FromRequest<S> for Json<T> {
 }
 
 /// A JSON body with all services of a stack.
-pub struct StackJson<T>(pub T);
+pub struct StackJson<T, const BYTES_MAX: usize = STACK_JSON_BYTES_MAX>(pub T);
 
-impl<T: RequestBody, S: Send + Sync> FromRequest<S> for StackJson<T> {
+impl<T: RequestBody, S: Send + Sync, const BYTES_MAX: usize> FromRequest<S> for StackJson<T, BYTES_MAX> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request<Body>, _: &S) -> Result<Self, ApiError> {
         let (parts, body) = request.into_parts();
-        decode_body(&parts, &read_body(body, STACK_JSON_BYTES_MAX).await?).map(Self)
+        decode_body(&parts, &read_body(body, BYTES_MAX).await?).map(Self)
     }
 }
 

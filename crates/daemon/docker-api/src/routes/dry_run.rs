@@ -47,6 +47,32 @@ struct AppliedRequest {
     warnings: BTreeMap<String, Vec<String>>,
 }
 
+impl AppliedRequest {
+    fn warn_of_ambiguous_names(&mut self) {
+        let specs: Vec<_> =
+            self.names.iter().filter_map(|name| Some(&self.view.service_by_name(name)?.spec)).collect();
+        let ambiguous_names = diagnosis::AmbiguousNames::new(&self.view, &specs);
+        for spec in specs {
+            self.warnings.entry(spec.name.clone()).or_default().extend(ambiguous_names.warnings(spec));
+        }
+    }
+}
+
+/// Returns the nodes on which the tasks of these services would run.
+pub(super) async fn forecast_services(
+    view: View,
+    names: Vec<String>,
+) -> Result<Vec<json::DryRunResult>, ApiError> {
+    let applied = AppliedRequest {
+        view,
+        names,
+        nodes: Vec::new(),
+        affected: BTreeMap::new(),
+        warnings: BTreeMap::new(),
+    };
+    dry_run_pool::forecast(move |should_stop| forecast(applied, should_stop)).await
+}
+
 fn apply(
     mut trial: control::DryRun,
     request: json::DryRunRequest,
@@ -83,12 +109,6 @@ fn apply(
         }
         trial.put_service(spec)?;
     }
-    let specs: Vec<_> =
-        names.iter().filter_map(|name| Some(&trial.view().service_by_name(name)?.spec)).collect();
-    let ambiguous_names = diagnosis::AmbiguousNames::new(trial.view(), &specs);
-    for spec in specs {
-        warnings.entry(spec.name.clone()).or_default().extend(ambiguous_names.warnings(spec));
-    }
     let mut nodes = Vec::new();
     for (node, availability) in &availability {
         nodes.push(trial.set_availability(node, json::read_availability(availability)?)?);
@@ -108,8 +128,9 @@ fn apply(
     Ok(AppliedRequest { view: trial.into_view(), names, nodes, affected, warnings })
 }
 
-fn forecast(applied: AppliedRequest, should_stop: &dyn Fn() -> bool) -> Vec<json::DryRunResult> {
+fn forecast(mut applied: AppliedRequest, should_stop: &dyn Fn() -> bool) -> Vec<json::DryRunResult> {
     let now = json::Time::now().into();
+    applied.warn_of_ambiguous_names();
     let forecast = match leader::forecast(applied.view.clone(), now, should_stop) {
         Ok(forecast) => forecast,
         Err(error) => return without_placement(applied, error),

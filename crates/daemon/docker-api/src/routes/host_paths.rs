@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{HostPathQuery, HostPaths, HostPathsRequest, NodePaths, NodePathsRequest, PathStatus};
 use futures_util::future::join_all;
-use model::{Availability, Constraint, Node, NodeId, NodeState, Placement};
+use model::{Availability, Node, NodeId, NodeState};
+use stack_planner::eligible_nodes;
 use store::View;
 
 use super::route_table::Routes;
@@ -34,18 +35,26 @@ async fn of_node(app: App, Json(NodePathsRequest { paths }): Json<NodePathsReque
 async fn of_cluster(app: App, Json(HostPathsRequest { queries }): Json<HostPathsRequest>) -> RouteResult {
     check_count(queries.len())?;
     check_paths(queries.iter().flat_map(|query| &query.paths))?;
+    Ok(respond::ok(&HostPaths { results: ask_nodes(&app, &queries).await? }))
+}
+
+/// Returns the answers of the eligible nodes to each query.
+pub(super) async fn ask_nodes(app: &App, queries: &[HostPathQuery]) -> Result<Vec<Vec<NodePaths>>, ApiError> {
     let view = app.control()?.linearizable_view().await?;
     let client = &node_client(app.backend.clone());
     let mut calls = Vec::new();
-    for (node, paths) in paths_by_node(&view, &queries) {
-        // The paths of a node that does not answer are unknown.
+    for (node, paths) in paths_by_node(&view, queries) {
         calls.push(async move {
-            (node, client.host_paths(node, Vec::from_iter(paths)).await.unwrap_or_default())
+            let mut statuses = BTreeMap::new();
+            for paths in Vec::from_iter(paths).chunks(PATHS_MAX) {
+                // The paths of a node that does not answer are unknown.
+                statuses.extend(client.host_paths(node, paths.to_vec()).await.unwrap_or_default());
+            }
+            (node, statuses)
         });
     }
     let answers = Answers::from_iter(join_all(calls).await);
-    let results = queries.iter().map(|query| result(&view, query, &answers)).collect();
-    Ok(respond::ok(&HostPaths { results }))
+    Ok(queries.iter().map(|query| result(&view, query, &answers)).collect())
 }
 
 fn check_count(count: usize) -> Result<(), ApiError> {
@@ -68,27 +77,14 @@ fn check_paths<'a>(paths: impl IntoIterator<Item = &'a String>) -> Result<(), Ap
 fn paths_by_node(view: &View, queries: &[HostPathQuery]) -> BTreeMap<NodeId, BTreeSet<String>> {
     let mut paths: BTreeMap<NodeId, BTreeSet<String>> = BTreeMap::new();
     for query in queries {
-        for node in
-            eligible_nodes(view, query).into_iter().filter(|node| node.status.state != NodeState::Down)
+        for node in eligible_nodes(view, query.placement.as_ref())
+            .into_iter()
+            .filter(|node| node.status.state != NodeState::Down)
         {
             paths.entry(node.id).or_default().extend(query.paths.iter().cloned());
         }
     }
     paths
-}
-
-/// Returns the nodes that match the constraints and platforms. An invalid constraint matches none.
-fn eligible_nodes<'a>(view: &'a View, query: &HostPathQuery) -> Vec<&'a Node> {
-    let placement = Placement::from(query.placement.clone().unwrap_or_default());
-    let constraints: Result<Vec<Constraint>, _> =
-        placement.constraints.iter().map(|text| text.parse()).collect();
-    let Ok(constraints) = constraints else { return Vec::new() };
-    let has_platform = |node: &Node| {
-        let description = node.description.as_ref().filter(|_| !placement.platforms.is_empty());
-        description.is_none_or(|it| placement.platforms.iter().any(|platform| platform.runs_on(&it.platform)))
-    };
-    let nodes = view.nodes().map(|node| &**node);
-    nodes.filter(|node| has_platform(node) && constraints.iter().all(|it| it.matches(node))).collect()
 }
 
 fn result(view: &View, query: &HostPathQuery, answers: &Answers) -> Vec<NodePaths> {
@@ -102,7 +98,7 @@ fn result(view: &View, query: &HostPathQuery, answers: &Answers) -> Vec<NodePath
             paths: query.paths.iter().map(|path| (path.clone(), status(path).unwrap_or_default())).collect(),
         }
     };
-    eligible_nodes(view, query).into_iter().map(describe).collect()
+    eligible_nodes(view, query.placement.as_ref()).into_iter().map(describe).collect()
 }
 
 #[cfg(test)]

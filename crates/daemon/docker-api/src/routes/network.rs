@@ -72,15 +72,7 @@ async fn report(app: App) -> RouteResult {
 }
 
 async fn create(app: App, Json(body): Json<json::NetworkCreate>) -> RouteResult {
-    // Containers refer to their default network by this name.
-    if is_predefined(&body.name) || body.name == "default" {
-        let text = format!("operation is not permitted on predefined {} network", body.name);
-        return Err(ApiError::new(Status::Forbidden, text));
-    }
-    if network_lookup::is_name_taken(&app, &body.name).await {
-        let text = format!("network with name {} already exists", body.name);
-        return Err(ApiError::new(Status::Conflict, text));
-    }
+    check_new_name(&app, &body.name).await?;
     let created = if !body.config_only && is_for_cluster(&body)? {
         create_in_cluster(&app, body).await?
     } else {
@@ -88,6 +80,18 @@ async fn create(app: App, Json(body): Json<json::NetworkCreate>) -> RouteResult 
         app.engine.create_network(body).await?
     };
     Ok(respond::json(StatusCode::CREATED, &created))
+}
+
+pub(super) async fn check_new_name(app: &App, name: &str) -> Result<(), ApiError> {
+    // Containers refer to their default network by this name.
+    if is_predefined(name) || name == "default" {
+        let text = format!("operation is not permitted on predefined {name} network");
+        return Err(ApiError::new(Status::Forbidden, text));
+    }
+    if network_lookup::is_name_taken(app, name).await {
+        return Err(ApiError::new(Status::Conflict, format!("network with name {name} already exists")));
+    }
+    Ok(())
 }
 
 /// Returns `true` if a network is to be one of the cluster.

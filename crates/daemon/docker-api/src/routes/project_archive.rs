@@ -4,7 +4,7 @@ use authorization::Operation;
 use axum::body::Body;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives, StackProject};
+use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives};
 use futures_util::future::join_all;
 use image_reference::{Digest, ProjectArchive};
 use model::{FormatVersion, Node, NodeState};
@@ -15,7 +15,7 @@ use crate::permission::Permission;
 use crate::request::{App, Json, Name, RouteResult, StackJson, body_stream};
 use crate::{ApiError, Status, respond};
 
-/// The stack, and a digest or a volume.
+/// The stack and a digest.
 type StackPath = Result<Path<(String, String)>, PathRejection>;
 
 pub(super) fn routes() -> Routes {
@@ -24,7 +24,6 @@ pub(super) fn routes() -> Routes {
         .post(Permission::Validate, "/drover/stacks/{name}/archives/missing", missing)
         .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}", files)
         .put(Permission::Write, "/drover/stacks/{name}/archives/{digest}", upload)
-        .post(Permission::Validate, "/drover/stacks/{name}/volumes/{volume}/plan", plan_in_cluster)
         .post(Permission::Inspect, "/drover/volumes/{name}/plan", plan_on_node)
 }
 
@@ -33,17 +32,7 @@ async fn project(app: App, Name(stack): Name) -> RouteResult {
     // Users cannot write the key of the cluster.
     let salt = app.control()?.with_principal(None).archive_salt(&stack).await?;
     let view = app.control()?.linearizable_view().await?;
-    let paths = control::stack_record(&view, &stack).paths.into_iter().map(Into::into).collect();
-    let sources = view.project_sources(view.services_of_stack(&stack));
-    let sources =
-        sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect();
-    let failed = view.services_of_stack(&stack).flat_map(|service| view.failed_project_sources(service));
-    Ok(respond::ok(&StackProject {
-        salt,
-        paths,
-        sources: (view.format() >= FormatVersion::V6).then_some(sources),
-        failed_sources: failed.map(str::to_owned).collect(),
-    }))
+    Ok(respond::ok(&stack_planner::stack_project(&view, &stack, salt)))
 }
 
 async fn plan_on_node(
@@ -55,18 +44,17 @@ async fn plan_on_node(
 }
 
 /// Returns a plan for each copy of a volume that replicas may use.
-async fn plan_in_cluster(
-    app: App,
-    path: StackPath,
-    StackJson(request): StackJson<DeliveryRequest>,
-) -> RouteResult {
-    let Path((stack, name)) = path.map_err(|error| ApiError::bad_request(error.body_text()))?;
-    authorize(&app, &stack)?;
+pub(super) async fn plan_delivery(
+    app: &App,
+    stack: &str,
+    name: &str,
+    request: &DeliveryRequest,
+) -> Result<Vec<DeliveryPlan>, ApiError> {
     let view = app.control()?.view();
     let has_copy = |node: &Node| {
         // A plan reveals the names of files, and confirms guesses of their content.
-        node.volume(&name).is_some_and(|volume| app.principal.is_none() || volume.stack() == Some(&stack))
-            && view.volume_binding(&name).is_none_or(|binding| binding.copies.contains_key(&node.id))
+        node.volume(name).is_some_and(|volume| app.principal.is_none() || volume.stack() == Some(stack))
+            && view.volume_binding(name).is_none_or(|binding| binding.copies.contains_key(&node.id))
     };
     let client = node_client(app.backend.clone());
     let plan = async |node: &Node| {
@@ -78,7 +66,7 @@ async fn plan_in_cluster(
             return failed("it is down".to_owned());
         }
         client
-            .plan_delivery(node.id, &name, &request)
+            .plan_delivery(node.id, name, request)
             .await
             .unwrap_or_else(|error| failed(format::error_chain(&error)))
     };
@@ -86,7 +74,7 @@ async fn plan_in_cluster(
     for node in view.nodes().filter(|node| has_copy(node)) {
         plans.push(plan(node));
     }
-    Ok(respond::ok(&join_all(plans).await))
+    Ok(join_all(plans).await)
 }
 
 /// Copies the archives to this manager: the copy of another node could expire before the services are written.

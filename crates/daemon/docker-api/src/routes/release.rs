@@ -57,7 +57,7 @@ fn parse_id(id: &str) -> Result<ReleaseId, ApiError> {
     id.parse().map_err(|_| ApiError::not_found(format!("release {id} not found")))
 }
 
-fn release_json(control: &Control, view: &View, release: &model::Release) -> json::Release {
+pub(super) fn release_json(control: &Control, view: &View, release: &model::Release) -> json::Release {
     let waits_for = control::release_wait_reason(view, release, control.proposer().now()).unwrap_or_default();
     let remedy = control::release_remedy(view, release).unwrap_or_default();
     json::Release { waits_for, remedy, ..json::Release::from(release) }
@@ -85,16 +85,29 @@ async fn create(
         request.steps.push(step);
     }
     let release = control.create_release(request).await.map_err(ApiError::without_prefix)?;
-    let mut response = release_json(&control, &control.view(), &release);
+    Ok(respond::json(StatusCode::CREATED, &with_warnings(&control, &view, &release, warnings).await))
+}
+
+/// The warnings about the steps of a release, by the names of their services.
+pub(super) type StepWarnings = BTreeMap<String, Vec<String>>;
+
+/// Converts a new release, and adds the warnings that follow its writes. `before` is the state without it.
+pub(super) async fn with_warnings(
+    control: &Control,
+    before: &View,
+    release: &model::Release,
+    mut warnings: StepWarnings,
+) -> json::Release {
+    let mut response = release_json(control, &control.view(), release);
     for service in &mut response.services {
         service.warnings = warnings.remove(&service.name).unwrap_or_default();
     }
-    add_diagnosis_warnings(&control, &view, &mut response.services).await;
-    Ok(respond::json(StatusCode::CREATED, &response))
+    add_diagnosis_warnings(control, before, &mut response.services).await;
+    response
 }
 
 /// Returns a warning if a step lowers the number of replicas of its service, or of a removed one that it replaces.
-fn scale_down_warning(view: &View, step: &ReleaseStep, removed: &[String]) -> Option<String> {
+pub(super) fn scale_down_warning(view: &View, step: &ReleaseStep, removed: &[String]) -> Option<String> {
     let mut spec = step.spec()?.clone();
     let service = match view.service_by_name(&step.name) {
         Some(_) if step.keeps_replicas => return None,
@@ -108,7 +121,7 @@ fn scale_down_warning(view: &View, step: &ReleaseStep, removed: &[String]) -> Op
     control::scale_down_warning(service, &spec)
 }
 
-fn without_services(stack: &str, body: &json::ReleaseRequest) -> Result<ReleaseRequest, ApiError> {
+pub(super) fn without_services(stack: &str, body: &json::ReleaseRequest) -> Result<ReleaseRequest, ApiError> {
     let json::ReleaseRequest {
         id,
         message,
@@ -154,7 +167,7 @@ async fn prepare(
     request: json::ReleaseServiceRequest,
     version: json::ApiVersion,
 ) -> Result<PreparedStep, ApiError> {
-    let json::ReleaseServiceRequest { spec, registry_auth, keep_replicas, unchanged_at } = request;
+    let json::ReleaseServiceRequest { mut spec, registry_auth, keep_replicas, unchanged_at } = request;
     let credentials =
         json::RegistryAuth::from_header(&registry_auth).ok().filter(|_| !registry_auth.is_empty());
     let registry_auth = credentials.is_some().then_some(model::RegistryAuth(registry_auth));
@@ -171,12 +184,16 @@ async fn prepare(
         }
     }
     let mut warnings = spec.label_warnings();
+    if let Some(current) = current {
+        control::keep_settings(&mut spec.labels, current.requested_spec());
+    }
     let mut spec: model::ServiceSpec = service::check_spec(spec, version)?.try_into()?;
     service::resolve_networks(app, &mut spec).await?;
     let credentials = credentials.or_else(|| current.map(|_| json::RegistryAuth::default()));
     if let Some((current, credentials)) = current.zip(credentials.as_ref()) {
         warnings.extend(service_image::resolve_again(app, view, current, &mut spec, credentials).await);
     }
+    warnings.extend(super::docker_volumes::warnings(app, view, &spec).await);
     let facts = risk::facts(app, view, &spec, credentials.as_ref()).await;
     Ok(PreparedStep { step: step(spec), facts: Some(facts), warnings })
 }
@@ -186,10 +203,10 @@ async fn spec_warnings(
     control: &Control,
     removed: &[String],
     prepared: &[PreparedStep],
-) -> Result<BTreeMap<String, Vec<String>>, ApiError> {
+) -> Result<StepWarnings, ApiError> {
     // The release reports refusals.
     let mut trial = control.dry_run().await?;
-    let created = risk::created(trial.view(), prepared.iter().filter_map(|it| it.step.spec()));
+    let created = control::created_services(trial.view(), prepared.iter().filter_map(|it| it.step.spec()));
     for name in removed {
         let _ = trial.remove_service(name);
     }

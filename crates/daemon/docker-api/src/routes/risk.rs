@@ -1,15 +1,14 @@
 //! The risks of changes to services, before anything is written.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use control::{OpenRisk, RiskFacts};
+use control::{RiskFacts, TriedWrite};
 use engine_json as json;
 use futures_util::{StreamExt, stream};
-use model::{Risk, RiskFinding, ServiceSpec};
+use model::{RiskFinding, ServiceSpec};
 use store::View;
 
-use super::{network, service, service_image};
+use super::{dry_run_pool, network, service, service_image};
 use crate::request::{App, Json, Name, Query, RouteResult, StackJson, Version};
 use crate::{ApiError, respond};
 
@@ -67,9 +66,9 @@ pub(super) async fn assess(
             "risks are checked for at most {PROJECT_MOUNTS_MAX} mounts of a project"
         )));
     }
-    let is_rollback = query.strict_flag("rollback")?;
-    let never_refused = RiskFacts { is_automatic: true, ..RiskFacts::default() };
-    let mut trial = app.control()?.with_risk_facts(never_refused).dry_run().await?;
+    let common =
+        RiskFacts { deployment, is_rollback: query.strict_flag("rollback")?, ..RiskFacts::default() };
+    let mut trial = app.control()?.dry_run().await?.without_refusal_of_risks();
     let initial = trial.view().clone();
     for name in &request.removed {
         let _ = trial.remove_service(name);
@@ -77,85 +76,26 @@ pub(super) async fn assess(
     for body in request.networks {
         let _ = trial.create_network(network::spec(body)?);
     }
-    let mut steps = Vec::new();
+    let mut tried = Vec::new();
     for spec in request.services {
         // Lets the server end the request if its client has disconnected.
         tokio::task::yield_now().await;
         let spec: ServiceSpec = service::check_spec(spec, version)?.try_into()?;
         let before = trial.view().clone();
         let is_allowed = trial.put_service(spec.clone()).is_ok();
-        steps.push(Step { before, spec, is_allowed });
+        let (app, mut facts) = (&app, common.clone());
+        tried.push(async move {
+            if is_allowed {
+                facts.unpushed_builds = service_image::unpushed_builds(app, &before, &spec, None).await;
+            }
+            TriedWrite { before, spec, facts }
+        });
     }
-    let lookups: Vec<_> = steps.iter().map(|step| step.facts(&app)).collect();
-    let found: Vec<_> = stream::iter(lookups).buffered(CONCURRENT_LOOKUPS).collect().await;
-    let view = trial.into_view();
-    let refuses_risks = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
-    let specs: Vec<&ServiceSpec> = steps.iter().map(|step| &step.spec).collect();
-    let created = created(&initial, specs.iter().copied());
-    let (mut risks, mut reports) = (Vec::new(), BTreeMap::<String, json::ReportedRisks>::new());
-    let (mut notes, mut second_writers) = (Vec::new(), Vec::new());
-    for (step, facts) in steps.iter().zip(found) {
-        tokio::task::yield_now().await;
-        let abandoned = reports.values().flat_map(|report| report.abandoned.clone()).collect();
-        let (deployment, created) = (deployment.clone(), created.clone());
-        let facts = RiskFacts { deployment, abandoned, is_rollback, created, ..facts };
-        reports.insert(step.spec.name.clone(), control::deployment_report(&step.before, &step.spec, &facts));
-        let all_notes = control::notes(&step.before, &step.spec, &facts);
-        notes.extend(all_notes.iter().filter(|it| it.is_new).map(|it| it.finding.note(&step.spec.name)));
-        let former =
-            facts.deployment.as_ref().and_then(|it| control::former_server(&view, &step.spec, &it.services));
-        risks.extend(step.risks(&facts, former.as_deref()));
-        let renamed = facts
-            .deployment
-            .as_ref()
-            .and_then(|it| control::renamed_database(&initial, &step.spec, &it.services));
-        risks.extend(renamed.map(|finding| json::ServiceRisk::new(&step.spec.name, &finding)));
-        if former.is_none() && control::is_second_writer(&view, &step.spec) {
-            second_writers.push(step.spec.name.clone());
-        }
-    }
-    for (name, finding) in control::removal_risks(&initial, &request.removed, &specs) {
-        risks.push(json::ServiceRisk::new(&name, &finding));
-    }
-    reports.retain(|_, report| *report != json::ReportedRisks::default());
-    let stores_acceptance = view.format() >= model::FormatVersion::V5;
-    Ok(respond::ok(&json::RiskAssessment {
-        risks,
-        notes,
-        second_writers: Some(second_writers),
-        refuses_risks,
-        stores_acceptance,
-        reports,
-    }))
-}
-
-/// Returns the names of the specs that have no service yet.
-pub(super) fn created<'s>(view: &View, specs: impl Iterator<Item = &'s ServiceSpec>) -> Arc<[String]> {
-    specs.filter(|it| view.service_by_name(&it.name).is_none()).map(|it| it.name.clone()).collect()
-}
-
-/// The write of one service in a dry run.
-struct Step {
-    before: View,
-    spec: ServiceSpec,
-    is_allowed: bool,
-}
-
-impl Step {
-    async fn facts(&self, app: &App) -> RiskFacts {
-        let Self { before, spec, is_allowed } = self;
-        if *is_allowed { facts(app, before, spec, None).await } else { RiskFacts::default() }
-    }
-
-    /// Attributes `two-writers` to the former server, if there is one, so that no client stores an acceptance in the new one.
-    fn risks(&self, facts: &RiskFacts, former: Option<&str>) -> Vec<json::ServiceRisk> {
-        let name = self.spec.name.as_str();
-        let convert = |OpenRisk { finding, is_new }: OpenRisk| {
-            let service = former.filter(|_| finding.risk == Risk::TwoWriters).unwrap_or(name).to_owned();
-            json::ServiceRisk { service, is_new, ..json::ServiceRisk::new(name, &finding) }
-        };
-        control::risks(&self.before, &self.spec, facts).into_iter().map(convert).collect()
-    }
+    let writes: Vec<_> = stream::iter(tried).buffered(CONCURRENT_LOOKUPS).collect().await;
+    let removed = request.removed;
+    let assessment =
+        dry_run_pool::validate(move |_| control::assess(&initial, &removed, &writes, trial.view()));
+    Ok(respond::ok(&assessment.await?))
 }
 
 pub(super) async fn report(

@@ -184,8 +184,7 @@ async fn update(
             {
                 spec.mode = Mode::Replicated { replicas };
             }
-            resolve_networks(&app, &mut spec).await?;
-            let mut warnings = super::risk::spec_warnings(&view, &spec);
+            let mut warnings = complete_update(&app, &view, &headers, service, &mut spec).await?;
             let is_requested = query.strict_flag("resolveImage")?;
             if is_requested || query.text("resolveImage").is_empty() {
                 service_image::authorize(&app, &view, service)?;
@@ -242,6 +241,26 @@ fn accepting<'a>(
     let mut spec = spec.clone();
     risks.into_iter().for_each(|risk| spec.labels.edit(|labels| risk.accept_in(labels)));
     spec
+}
+
+/// Resolves the networks of a spec, and adds what a deployment keeps. Returns the warnings about it.
+async fn complete_update(
+    app: &App,
+    view: &View,
+    headers: &http::HeaderMap,
+    service: &model::Service,
+    spec: &mut model::ServiceSpec,
+) -> Result<Vec<String>, ApiError> {
+    resolve_networks(app, spec).await?;
+    let mut warnings = Vec::new();
+    // Behind some proxies, the requests of one command have different connections.
+    let is_by_docker = !service_overrides::is_own_client(headers)
+        && control::drops_project_paths(spec, service.requested_spec());
+    if app.stack_deploy.is_active() || is_by_docker {
+        warnings = control::keep_project_data(view, spec, service.requested_spec());
+    }
+    warnings.extend(super::risk::spec_warnings(view, spec));
+    Ok(warnings)
 }
 
 /// Updates or only scales a service. Returns a warning if a scaling leaves an update unfinished.

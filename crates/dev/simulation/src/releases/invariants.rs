@@ -3,7 +3,8 @@
 use model::{ReleaseId, ReleaseState, RevisionId, RevisionState, TaskSpec};
 use store::View;
 
-use super::{SERVICES, version_of};
+use super::deployment::SERVICES;
+use super::version_of;
 
 pub fn check<'a>(views: impl Iterator<Item = &'a View> + Clone) {
     for (before, after) in views.clone().zip(views.skip(1)) {

@@ -1,4 +1,4 @@
-//! The risks that depend on the facts of a client. Writes lack these, so the client has the result recorded.
+//! The risks that depend on the facts of a client. Writes lack these, so the result is recorded separately.
 
 use engine_json::ReportedRisks;
 use model::{Risk, ServiceSpec};

@@ -146,7 +146,9 @@ impl Check<'_> {
         Some(RiskFinding::new(
             Risk::FileConflict,
             format!("your version of {names} does not arrive, since the application has written another one"),
-            format!("overwrite that with `{overwrite}`, or take it with `{take}`"),
+            format!(
+                "take that with `{take}` or, if it has no data that you need, overwrite it with `{overwrite}`"
+            ),
         ))
     }
 
@@ -157,7 +159,7 @@ impl Check<'_> {
             format!(
                 "it would start on a copy of the database in {names} of this computer, with its passwords"
             ),
-            "to start empty, move that directory out of the project for this deployment",
+            "to start empty, move it out of the project for this deployment",
         ))
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use authorization::Operation;
-use model::{RecordedRisk, RiskFinding, Service};
+use model::{RecordedRisk, RiskFinding, Service, ServiceSpec};
 use store::{Change, View};
 
 use super::settings;
@@ -33,13 +33,19 @@ impl Control {
         found: &[RiskFinding],
         ended: &[RiskFinding],
     ) -> Result<(), Error> {
-        self.proposer.update(|view: &View| changes(view, name, found, ended)).await.map(|_| ())
+        self.proposer.update(|view: &View| changes(view, name, None, found, ended)).await.map(|_| ())
+    }
+
+    /// Like [`Self::report_risks`], for a spec that a release may not have written yet.
+    pub async fn report_planned_risks(&self, spec: &ServiceSpec, found: &[RiskFinding]) -> Result<(), Error> {
+        self.proposer.update(|view: &View| changes(view, &spec.name, Some(spec), found, &[])).await.map(drop)
     }
 }
 
 fn changes(
     view: &View,
     name: &str,
+    planned: Option<&ServiceSpec>,
     found: &[RiskFinding],
     ended: &[RiskFinding],
 ) -> Result<Vec<Change>, Error> {
@@ -57,7 +63,9 @@ fn changes(
             return Err(Error::new(ErrorKind::Invalid, text));
         }
         // Earlier clients report further names.
-        let Some(settings) = settings(finding.risk, service.requested_spec()) else { continue };
+        let Some(settings) = settings(finding.risk, planned.unwrap_or(service.requested_spec())) else {
+            continue;
+        };
         let record = RecordedRisk { finding: finding.clone(), settings };
         if service.recorded_risks.len() < RECORDS_MAX && !service.recorded_risks.contains(&record) {
             service.recorded_risks.push(record);

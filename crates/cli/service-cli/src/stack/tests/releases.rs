@@ -3,7 +3,7 @@
 use client::fake::{Responses, responses};
 use serde_json::{Value, json};
 
-use super::{CREATE, DEPLOY, KEY, LIST, SHOP, deployed, manager, run, write_requests};
+use super::{CREATE, DEPLOY, LIST, PLAN, SHOP, deployed, manager, run, write_requests};
 
 fn release(state: &str) -> Value {
     json!({"ID": "r1", "Stack": "shop", "State": state, "Services": [{"Name": "shop_web", "Action": "create"}]})
@@ -12,7 +12,7 @@ fn release(state: &str) -> Value {
 fn manager_with(release: &Value) -> Responses {
     let mut all = manager();
     all.extend(responses([
-        (CREATE, release.clone()),
+        (CREATE, json!({"Release": release})),
         (LIST, json!([release])),
         ("GET /drover/stacks/shop/releases/r1", release.clone()),
         ("GET /nodes", json!([])),
@@ -27,11 +27,10 @@ async fn services_are_written_by_one_request() {
         let outcome =
             run(&format!("{DEPLOY} -m hello {flags}"), &file, manager_with(&release("running"))).await;
 
-        let [_, _, (CREATE, body)] = write_requests(&outcome)[..] else { panic!("{}", outcome.err) };
-        assert_eq!((&body["Message"], &body["FailureAction"]), (&json!("hello"), &json!(action)));
+        let [(CREATE, body)] = write_requests(&outcome)[..] else { panic!("{}", outcome.err) };
         assert_eq!(
-            body["Services"][0]["Spec"]["TaskTemplate"]["ContainerSpec"]["Secrets"][0]["SecretID"],
-            KEY
+            (&body["Release"]["Message"], &body["Release"]["FailureAction"]),
+            (&json!("hello"), &json!(action))
         );
         assert!(outcome.out.ends_with("Creating service shop_web\n"), "{}", outcome.out);
     }
@@ -56,8 +55,9 @@ async fn unchanged_stack_is_read_again_unless_it_was_settled_at_its_release() {
     };
     for (state, missing_replicas, expected) in [("succeeded", 0, 1), ("succeeded", 1, 2), ("running", 0, 2)] {
         let mut all = manager_with(&kept("succeeded"));
-        all.extend(deployed().await);
-        all.insert(CREATE.into(), (200, kept(state)));
+        all.extend(deployed());
+        all.insert(PLAN.into(), (200, json!({"Steps": [{"Action": "keep", "Name": "shop_web"}]})));
+        all.insert(CREATE.into(), (200, json!({"Release": kept(state)})));
         for (route, replicas) in [("GET /services", 0), ("GET /services #2", missing_replicas)] {
             let mut services = all["GET /services"].1.clone();
             services[0]["Spec"]["Mode"]["Replicated"]["Replicas"] = json!(replicas);
@@ -80,22 +80,6 @@ async fn exit_status_is_the_stored_outcome() {
             assert_eq!(outcome.code, code, "{line}: {}", outcome.err);
             assert!(code == 0 || outcome.err.contains(state), "{}", outcome.err);
         }
-    }
-}
-
-#[tokio::test]
-async fn cluster_that_cannot_store_the_release_is_told_to_upgrade() {
-    let file = SHOP.replace("image: nginx", &format!("image: nginx, command: {}", "x".repeat(70_000)));
-    for (route, advice, is_unchanged) in
-        [(LIST, "active format 5", true), (CREATE, "`drover upgrade`", false)]
-    {
-        let mut all = manager();
-        all.insert(route.into(), (501, json!({"message": "no"})));
-
-        let outcome = run(DEPLOY, &file, all).await;
-
-        assert_eq!((outcome.code, write_requests(&outcome).is_empty()), (1, is_unchanged));
-        assert!(outcome.err.contains(advice), "{}", outcome.err);
     }
 }
 
@@ -133,21 +117,12 @@ async fn log_of_a_deleted_task_is_read_from_the_archive() {
 }
 
 #[tokio::test]
-async fn deployment_warns_once_of_absolute_host_paths() {
-    let file = "services: {web: {image: nginx, volumes: ['/srv/x:/x']}}";
-
-    let outcome = run(DEPLOY, file, manager_with(&release("running"))).await;
-
-    assert_eq!(outcome.err.matches("absolute host paths are neither").count(), 1, "{}", outcome.err);
-}
-
-#[tokio::test]
 async fn queued_release_names_its_remedy() {
     let mut queued = release("queued");
     queued["Remedy"] = json!("use --stop-jobs");
     for flag in ["--detach", "--detach=false"] {
         let mut all = manager_with(&release("succeeded"));
-        all.insert(CREATE.into(), (200, queued.clone()));
+        all.insert(CREATE.into(), (200, json!({"Release": queued})));
 
         let outcome = run(&format!("{DEPLOY} {flag}"), SHOP, all).await;
 
@@ -163,4 +138,16 @@ async fn failure_of_no_single_service_names_the_rollback() {
     let outcome = run("stack wait shop", SHOP, manager_with(&failed)).await;
 
     assert!(outcome.err.contains("`drover stack rollback shop`"), "{}", outcome.err);
+}
+
+#[tokio::test]
+async fn manager_of_the_previous_release_is_told_to_upgrade() {
+    let mut all = manager();
+    let cluster = json!({"Format": {"Active": 5, "Supported": 5}});
+    all.insert("GET /info".into(), (200, json!({"Swarm": {"ControlAvailable": true, "Cluster": cluster}})));
+    all.remove(PLAN);
+
+    let outcome = run(DEPLOY, SHOP, all).await;
+
+    assert!(outcome.code == 1 && outcome.err.contains("run `drover upgrade`"), "{}", outcome.err);
 }

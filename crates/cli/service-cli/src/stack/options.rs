@@ -1,0 +1,117 @@
+//! The flags that `stack deploy` and `stack plan` share, and the request that follows from them.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use client::Context;
+use compose::{BuildMode, ProjectMounts, Stack};
+use engine_json::{
+    ProjectFacts, ReleaseRequest, ReleaseServiceRequest, ResolveImage, SecretSpec, StackImages, StackObject,
+    StackRequest,
+};
+
+use super::files::ComposeFileOptions;
+use super::sources;
+use super::upload::Upload;
+use crate::risk::RiskOptions;
+
+/// Flags that `stack deploy` and `stack plan` share.
+#[derive(Debug, Args)]
+pub(super) struct DeployOptions {
+    /// The name of the stack
+    pub stack: String,
+    #[command(flatten)]
+    pub files: ComposeFileOptions,
+    /// Replaces `files`.
+    #[arg(skip)]
+    pub upload: Option<Upload>,
+    /// Build the images of the services that have `build`
+    #[arg(long)]
+    build: bool,
+    /// Build on this node (default: one that is labelled as builder, or else the manager)
+    #[arg(long, value_name = "NODE", requires = "build")]
+    pub build_node: Option<String>,
+    /// Remove services, networks, secrets and configs that are no longer in the files
+    #[arg(long)]
+    prune: bool,
+    /// Keep the present number of replicas of existing services, whatever the files say
+    #[arg(long)]
+    keep_replicas: bool,
+    /// Query the registry to resolve image digests and supported platforms: always, if the name has changed, or never
+    #[arg(long, value_name = "WHEN", default_value = "always", value_parser = resolve_image_parser())]
+    resolve_image: ResolveImage,
+    #[command(flatten)]
+    risks: RiskOptions,
+}
+
+fn resolve_image_parser() -> impl TypedValueParser<Value = ResolveImage> {
+    PossibleValuesParser::new(["always", "changed", "never"])
+        .try_map(|name| serde_json::from_value(name.into()))
+}
+
+impl DeployOptions {
+    /// Loads the compose files, and prints their warnings.
+    pub(super) async fn load(&self, context: &mut Context) -> Result<Stack> {
+        let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
+        match &self.upload {
+            Some(upload) => upload.stack(context, &self.stack),
+            None => self.files.stack(context, &self.stack, builds).await,
+        }
+    }
+
+    /// Returns the request for a stack, before its builds.
+    pub(super) fn request(&self, stack: &Stack) -> StackRequest {
+        let service = |service: &compose::Service| ReleaseServiceRequest {
+            spec: service.spec_with_references(),
+            keep_replicas: self.keep_replicas,
+            ..ReleaseServiceRequest::default()
+        };
+        let secret = |compose::Secret { name, content }: &compose::Secret| StackObject::<SecretSpec> {
+            name: name.clone(),
+            spec: content.as_ref().map(|content| content.to_spec(name)),
+        };
+        let network = |it: &compose::Network| StackObject { name: it.name.clone(), spec: it.create.clone() };
+        let definitions = stack.definitions.iter().map(|((kind, name), at)| (kind.key(name), at.to_string()));
+        let built = stack.builds.iter().flat_map(|build| &build.names).map(|name| (name.clone(), None));
+        StackRequest {
+            release: ReleaseRequest {
+                services: stack.services.iter().map(service).collect(),
+                failure_action: stack.failure_action.clone().unwrap_or_default(),
+                ..ReleaseRequest::default()
+            },
+            networks: stack.networks.iter().map(network).collect(),
+            secrets: stack.secrets.iter().map(secret).collect(),
+            configs: stack.configs.iter().map(secret).collect(),
+            definitions: definitions.collect(),
+            interpreted_variables: stack.interpreted_variables.clone(),
+            images: StackImages {
+                resolve: self.resolve_image,
+                buildable: stack.buildable_images.clone(),
+                built: built.collect(),
+                ..StackImages::default()
+            },
+            project: project_facts(&stack.project_mounts),
+            prune: self.prune,
+            accept_risks: self.risks.accept_risk.iter().map(ToString::to_string).collect(),
+            refuse_risks: self.risks.refuse_risks,
+            check_index: None,
+            expected: None,
+        }
+    }
+}
+
+fn project_facts(project: &ProjectMounts) -> ProjectFacts {
+    // JSON has only UTF-8. The sources of mounts have the same replacement characters.
+    let as_text = |path: &Path| PathBuf::from(path.display().to_string());
+    ProjectFacts {
+        dir: as_text(&project.dir),
+        compose_files: project.compose_files.iter().map(|file| as_text(file)).collect(),
+        mounts: project.mounts.clone(),
+        host_paths: project.host_paths.clone(),
+        host_path_warning: project.host_path_warning.as_ref().map(ToString::to_string),
+        paths: project.mounts.iter().map(|it| (it.source.clone(), sources::inspect(&it.source))).collect(),
+        ..ProjectFacts::default()
+    }
+}

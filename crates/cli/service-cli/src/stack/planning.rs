@@ -1,0 +1,156 @@
+//! Gets the plan of a stack from a manager, and answers its queries about images and files.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use anyhow::{Result, bail, ensure};
+use build_cli::{BuiltImage, Placement};
+use client::{Context, Error, Route, percent_encode};
+use compose::Stack;
+use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
+use model::FormatVersion;
+
+use super::git;
+use super::options::DeployOptions;
+use super::sources::Archives;
+use crate::service::image::{UnresolvedImage, query_registry};
+
+/// The request for one stack, with the answers so far.
+pub(super) struct Planning {
+    pub stack: Stack,
+    pub request: StackRequest,
+    pub archives: Archives,
+    unresolved: BTreeMap<String, UnresolvedImage>,
+}
+
+impl Planning {
+    pub(super) async fn load(context: &mut Context, options: &DeployOptions) -> Result<Self> {
+        let stack = options.load(context).await?;
+        let archives = Archives::new(&stack);
+        Ok(Self { request: options.request(&stack), stack, archives, unresolved: BTreeMap::new() })
+    }
+
+    /// Builds the images of the stack. Builds move tags of the cluster, so errors and refused risks come first.
+    pub(super) async fn build(
+        &mut self,
+        context: &mut Context,
+        node: Option<&str>,
+        is_quiet: bool,
+    ) -> Result<()> {
+        if self.stack.builds.is_empty() {
+            return Ok(());
+        }
+        let (name, copy) = (self.stack.name.clone(), super::without_output(context));
+        let (plan, placement) = tokio::join!(
+            self.fetch(context, Route::new(self.path("plan"))),
+            Placement::resolve(&copy, Some(&name), node)
+        );
+        let plan = plan?;
+        if !plan.refusals.is_empty() {
+            return self.report(context, &plan);
+        }
+        // Files may be edited during the builds.
+        self.request.project.sources.clear();
+        let references = build_cli::build_stack(context, &placement?, &self.stack.builds, is_quiet).await?;
+        for (name, BuiltImage { reference, platform }) in
+            build_cli::inspect_images(context, &references).await?
+        {
+            self.request
+                .images
+                .built
+                .insert(name, Some(PinnedImage { image: reference, platforms: vec![platform] }));
+        }
+        Ok(())
+    }
+
+    pub(super) fn path(&self, verb: &str) -> String {
+        format!("/drover/stacks/{}/{verb}", percent_encode(&self.stack.name))
+    }
+
+    /// Repeats a request for the plan until the manager has no further queries.
+    pub(super) async fn fetch(&mut self, context: &mut Context, route: Route) -> Result<StackPlan> {
+        loop {
+            let (name, size, limit) =
+                (&self.stack.name, serde_json::to_vec(&self.request)?.len(), StackRequest::BYTES_MAX);
+            // A daemon closes the connection of a larger request, which looks like an outage.
+            ensure!(size <= limit, "stack {name} takes {size} bytes as JSON, and may take {limit}: split it");
+            let plan: StackPlan = match context.engine.post(route.clone(), &self.request).await {
+                Err(error @ Error::ErrorResponse { .. }) => {
+                    return check_manager(context).await.and(Err(error.into()));
+                }
+                result => result?,
+            };
+            let Some(queries) = &plan.queries else { return Ok(plan) };
+            self.answer(context, queries).await?;
+        }
+    }
+
+    async fn answer(&mut self, context: &mut Context, queries: &ClientQueries) -> Result<()> {
+        for name in &queries.images {
+            let result = query_registry(context, name).await?;
+            self.request.images.resolved.insert(name.clone(), result.as_ref().ok().cloned());
+            self.unresolved.extend(result.err().map(|unresolved| (name.clone(), unresolved)));
+        }
+        for query in &queries.sources {
+            self.request.project.sources.push(self.archives.pack(query, queries).await);
+        }
+        for archive in &queries.files {
+            self.request.project.files.insert(archive.clone(), self.archives.files(archive));
+        }
+        Ok(())
+    }
+
+    /// Prints the warnings of a plan, and fails if it is refused.
+    pub(super) fn report(&self, context: &mut Context, plan: &StackPlan) -> Result<()> {
+        plan.warnings.iter().for_each(|line| context.console.write_error_line(line));
+        for (name, kept) in &plan.unresolved_images {
+            match (self.unresolved.get(name), kept) {
+                (Some(unresolved), Some(kept)) => unresolved.warn_of_kept_image(context, kept),
+                (Some(unresolved), None) => unresolved.warn(context),
+                (None, _) => {}
+            }
+        }
+        ensure!(plan.refusals.is_empty(), "{}", plan.refusals.join("\n"));
+        Ok(())
+    }
+}
+
+/// Prints what a deployment changes, and warns if the checkout in a directory lacks the commit that is deployed.
+pub(super) async fn print_changes(
+    context: &mut Context,
+    plan: &StackPlan,
+    dir: Option<PathBuf>,
+    is_quiet: bool,
+) {
+    if let Some(Release { commit: running, user, .. }) = &plan.running
+        && let Some(commit) = git::commit(dir.clone()).await
+        && *running != commit
+        && git::lacks_commit(dir, running).await
+    {
+        let line = format!(
+            "warning: this checkout ({commit}) lacks the commit {running}, which {user} has deployed"
+        );
+        context.console.write_error_line(&format::escape::line(&line));
+    }
+    if !is_quiet {
+        plan.schedules.iter().chain(&plan.changes).for_each(|line| context.console.write_error_line(line));
+    }
+}
+
+/// Fails if the daemon plans no stacks, which its own error does not explain.
+async fn check_manager(context: &Context) -> Result<()> {
+    let Ok(info) = context.engine.get::<Info>(Route::new("/info")).await else { return Ok(()) };
+    if !info.swarm.control_available {
+        bail!(
+            "this node is not a swarm manager. Use \"drover swarm init\" or \"drover swarm join\" to connect this \
+             node to swarm and try again"
+        );
+    }
+    let Some(cluster) = info.swarm.cluster else { return Ok(()) };
+    ensure!(
+        cluster.format.is_some_and(|format| format.supported >= FormatVersion::V6.number()),
+        "this manager is too old to plan a stack for this client: run `drover upgrade`, or deploy with the former \
+         client or with `docker stack deploy`"
+    );
+    Ok(())
+}

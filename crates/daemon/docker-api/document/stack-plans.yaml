@@ -1,0 +1,89 @@
+paths:
+  /drover/stacks/{name}/plan:
+    post:
+      operationId: planStack
+      summary: Return what the deployment of a stack would change
+      description: While the response has `Queries`, add the answers to the request, and send it again.
+      x-drover-extension: true
+      parameters:
+        - {name: forecast, in: query, schema: {type: boolean}, description: Add the nodes on which tasks would run.}
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/StackRequest'}}}}
+      responses:
+        '200':
+          description: The plan, its refusals, or the queries that precede it.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StackPlan'}}}
+
+  /drover/stacks/{name}/deploy:
+    post:
+      operationId: deployStack
+      summary: Plan a stack, write its networks, secrets and configs, and commit its release
+      description: Upload the `Archives` of the plan first. After the status 409, request the plan again.
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/StackRequest'}}}}
+      responses:
+        '201':
+          description: The release is committed, by this request or by an earlier one with its id.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StackDeployment'}}}
+
+components:
+  schemas:
+    StackRequest:
+      type: object
+      description: The objects of the compose files of a stack, and what only the client knows about them.
+      properties:
+        Release: {$ref: '#/components/schemas/ReleaseRequest'}
+        Networks: {type: array, items: {type: object}, description: 'Each has its `Name` and, unless it is external, a `NetworkCreate` as its `Spec`.'}
+        Secrets: {type: array, items: {type: object}, description: 'Each has its `Name` and, unless it is external, a `SecretSpec` as its `Spec`.'}
+        Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
+        Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
+        InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
+        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names.'}
+        Project: {type: object, description: 'The bind mounts, what the client has at their sources, and the archives that it has made of them.'}
+        Prune: {type: boolean}
+        AcceptRisks: {type: array, items: {type: string}}
+        RefuseRisks: {type: boolean}
+        CheckIndex: {type: string, nullable: true, description: 'The `Index` of an earlier plan, which the stack must still have.'}
+        Expected: {type: object, nullable: true, description: 'The `Changes` of an earlier plan and the names of its `Archives`. A deployment with others has the status 409.'}
+
+    StackPlan:
+      type: object
+      description: The plan of a deployment. Its texts are lines for the user.
+      properties:
+        Queries: {type: object, description: 'What the client has to find out first: `Images` to resolve, `Sources` to pack, and the `Files` of archives.'}
+        Refusals: {type: array, items: {type: string}}
+        MissingBuilds: {type: array, items: {type: string}, description: The services that cannot be deployed without their builds.}
+        Warnings: {type: array, items: {type: string}}
+        UnresolvedImages: {type: array, items: {type: array}, description: 'Each name that is not resolved, with the image that a service keeps instead.'}
+        Index: {type: string, description: It changes with any object of the stack.}
+        Steps: {type: array, items: {$ref: '#/components/schemas/PlanStep'}}
+        Changes: {type: array, items: {type: string}, description: 'What changes, without the values of variables.'}
+        Schedules: {type: array, items: {type: string}, description: The next runs of new and changed schedules.}
+        Risks: {type: array, items: {$ref: '#/components/schemas/ServiceRisk'}}
+        Notes: {type: array, items: {type: string}, description: 'The effects that are never refused, then the risks.'}
+        Archives: {type: object, additionalProperties: {type: string}, description: 'The archives that the deployment needs, with their paths in the project.'}
+        Running: {$ref: '#/components/schemas/Release'}
+
+    PlanStep:
+      type: object
+      description: What a deployment does with one object.
+      properties:
+        Action: {type: string, enum: [create, update, keep, remove]}
+        Kind: {type: string, enum: [service, network, secret, config]}
+        Name: {type: string}
+        Fields: {type: array, items: {type: object}, description: 'Each changed `Field`, with its values `From` and `To`.'}
+        Restarts: {type: array, items: {type: string}, description: The tasks that are replaced.}
+        ProjectMounts: {type: array, items: {type: object}, description: 'Each has `Source`, `Target`, `Description` and `Changes`.'}
+        Nodes: {type: object, additionalProperties: {type: integer}}
+        Waiting: {type: object, additionalProperties: {type: integer}}
+        PlacementUnknown: {type: boolean}
+        Warnings: {type: array, items: {type: string}}
+        Notes: {type: array, items: {type: string}, description: The risks and notes of this write.}
+
+    StackDeployment:
+      type: object
+      description: The result of a deployment.
+      properties:
+        Written: {type: array, items: {$ref: '#/components/schemas/PlanStep'}, description: 'Networks, secrets and configs.'}
+        Release: {$ref: '#/components/schemas/Release'}
+        Warnings: {type: array, items: {type: string}}
+        Pruned: {type: array, items: {$ref: '#/components/schemas/PlanStep'}, description: One that is kept has the reason as its warning.}

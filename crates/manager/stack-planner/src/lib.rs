@@ -1,0 +1,32 @@
+//! The plan of the deployment of a stack: the difference between its compose files and the cluster.
+//!
+//! * [`plan_stack`] is pure. If it lacks a fact, it returns [`Queries`] instead of a [`Plan`]. Its caller asks the nodes or
+//!   the client, and calls it again with the answers.
+//! * [`Plan::commit`] writes a plan, and chooses nothing.
+//! * [`stack_project`] and [`eligible_nodes`] also serve the routes of clients that plan for themselves.
+//!
+//! It reads no compose files, and does not carry out releases: `compose` and `control` do.
+
+mod commit;
+mod images;
+mod middleware_order;
+mod mounts;
+mod networks;
+mod observations;
+mod plan;
+mod planner;
+mod risks;
+mod secrets;
+mod services;
+mod shared_volumes;
+mod summary;
+#[cfg(test)]
+mod tests;
+mod trial;
+mod unused_objects;
+mod unwritten_volumes;
+
+pub use commit::CommitError;
+pub use mounts::{eligible_nodes, stack_project};
+pub use observations::{ArchiveStatus, NodeQueries, Observations, Queries};
+pub use plan::{Outcome, Plan, plan_stack};

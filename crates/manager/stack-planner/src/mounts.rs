@@ -1,0 +1,157 @@
+//! The files of a project that its services mount.
+//!
+//! `facts` collects what the cluster and the client have, `decision` chooses what each mount becomes, and `conversion`
+//! changes the specs, with the archives that `volume_source` chooses. `risk_facts` describes the result to `control`.
+
+mod conversion;
+mod decision;
+mod facts;
+mod fallbacks;
+mod host_directories;
+mod missing_paths;
+mod names;
+mod nodes;
+mod orphans;
+mod record;
+mod report;
+mod risk_facts;
+mod volume_source;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine_json::{DeploymentFacts, PlannedMount, ProjectMount, ServiceSpec};
+use model::FormatVersion;
+
+use self::conversion::Converter;
+pub use self::facts::stack_project;
+pub use self::nodes::eligible_nodes;
+use crate::planner::Planner;
+use crate::services::ServiceChange;
+
+/// The maximum number of mounts. The rules for risks compare all pairs of them.
+const MOUNTS_MAX: usize = 2000;
+
+/// The part of a deployment that concerns the files of the project.
+#[derive(Default)]
+pub(crate) struct ProjectFiles {
+    /// By the names of services.
+    pub mounts: BTreeMap<String, Vec<PlannedMount>>,
+    /// The ids of the nodes with the data of host paths that are not bound yet.
+    pub bindings: BTreeMap<String, String>,
+    risk_facts: DeploymentFacts,
+}
+
+impl ProjectFiles {
+    /// Returns what is needed to find the risks of a deployment of these services.
+    pub fn deployment<'s>(&self, specs: impl Iterator<Item = &'s ServiceSpec> + Clone) -> DeploymentFacts {
+        DeploymentFacts {
+            services: specs.clone().map(|spec| spec.name.clone()).collect(),
+            written: specs
+                .flat_map(facts::mounts_of)
+                .filter(|mount| !mount.read_only)
+                .filter_map(|mount| model::Mount::try_from(mount.clone()).ok()?.location())
+                .collect(),
+            ..self.risk_facts.clone()
+        }
+    }
+}
+
+/// A message about a mount.
+#[derive(Debug)]
+struct MountMessage {
+    location: String,
+    text: String,
+}
+
+impl MountMessage {
+    fn new(mount: &ProjectMount, text: &str) -> Self {
+        Self { location: mount.location.clone(), text: format::escape::line(text).into_owned() }
+    }
+
+    /// Returns the messages in the order of the files, each text once.
+    fn lines(mut messages: Vec<Self>) -> Vec<String> {
+        messages.sort_by(|a, b| format::natural::compare(&a.location, &b.location));
+        let mut seen = BTreeSet::new();
+        messages.retain(|message| seen.insert(message.text.clone()));
+        messages.into_iter().map(|Self { location, text }| format!("{location}: {text}")).collect()
+    }
+}
+
+impl Planner<'_> {
+    /// Decides on the mounts of the project, and changes the specs accordingly.
+    pub(crate) fn project_files(
+        &mut self,
+        changes: &mut [ServiceChange<'_>],
+        removed: &[String],
+    ) -> ProjectFiles {
+        let project = &self.request.project;
+        if project.mounts.len().max(project.host_paths.len()) > MOUNTS_MAX {
+            self.output.refusals.push(format!("a stack can have at most {MOUNTS_MAX} mounts of a project"));
+            return ProjectFiles::default();
+        }
+        if self.view.format() < FormatVersion::V5 {
+            let text = "files of the project are not uploaded before the active format of the cluster is 5, and a task \
+                        fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
+            self.warn_of_mounts(
+                project.mounts.iter().take(1).map(|it| MountMessage::new(it, text)).collect(),
+            );
+            self.warn_of_host_paths(&[]);
+            return ProjectFiles::default();
+        }
+        if project.mounts.is_empty() && project.host_paths.is_empty() {
+            return ProjectFiles::default();
+        }
+        let mut facts = facts::gather(self, changes, removed);
+        let Some(answers) = &self.observed.host_paths else {
+            self.queries.nodes.host_paths = nodes::queries(&facts, &project.host_paths, changes);
+            return ProjectFiles::default();
+        };
+        let Some((of_project, of_host_paths)) = answers.split_first() else {
+            self.warn_of_host_paths(&[]);
+            // The placement matters only for host paths, which this user may not mount.
+            facts.sources.iter_mut().for_each(|source| source.eligible.clear());
+            return self.convert_mounts(&facts, changes);
+        };
+        self.warn_of_host_paths(of_host_paths);
+        facts.nodes.clone_from(of_project);
+        self.convert_mounts(&facts, changes)
+    }
+
+    fn convert_mounts(&mut self, facts: &facts::Facts, changes: &mut [ServiceChange<'_>]) -> ProjectFiles {
+        if facts.sources.is_empty() {
+            return ProjectFiles::default();
+        }
+        let decisions = decision::decide(facts);
+        let mut converter = Converter::new(self, facts, &decisions, changes);
+        for change in changes.iter_mut() {
+            converter.convert_service(change);
+        }
+        let all = orphans::with_writers(facts, &decisions);
+        let data = host_directories::data_paths(facts, &all);
+        let mut risk_facts = risk_facts::collect(facts, &all, &data);
+        converter.add_risk_facts(changes, &mut risk_facts.mounts);
+        let (mounts, mut warnings) = converter.finish();
+        for change in changes {
+            let running = change.current.map(|service| &service.spec);
+            host_directories::add_label(&mut change.spec, running, facts, &data);
+            record::add_label(&mut change.spec, facts, &decisions);
+        }
+        warnings.extend(report::warnings(facts, &decisions));
+        self.warn_of_mounts(warnings);
+        ProjectFiles { mounts, bindings: host_directories::first_bindings(&data), risk_facts }
+    }
+
+    fn warn_of_mounts(&mut self, messages: Vec<MountMessage>) {
+        self.output
+            .warnings
+            .extend(MountMessage::lines(messages).iter().map(|line| format!("warning: {line}")));
+    }
+}
+
+/// Returns `true` for a replicated service that can have several replicas, and does not ask for volumes per node.
+pub(crate) fn has_several_replicas(spec: &ServiceSpec) -> bool {
+    spec.mode.global.is_none()
+        && spec.mode.global_job.is_none()
+        && !spec.labels.contains_key(label::VOLUMES.name)
+        && !facts::is_single(spec)
+}

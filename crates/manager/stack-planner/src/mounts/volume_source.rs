@@ -1,0 +1,252 @@
+//! Chooses the archive that the mounts of a project volume name. Another one updates their services, and the managers then
+//! have it delivered. So it changes only if the nodes say that a file would arrive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use engine_json::{
+    DeliveryPlan, FileAction, FileChange, MountFacts, Omission, PackedSource, PathKind, ProjectMount,
+    SourceContent,
+};
+use model::{DirectoryContent, EMPTY_PROJECT_SOURCE, MountedDirectory, VolumeAccess};
+
+use super::conversion::Converter;
+use super::decision::Decision;
+use super::facts::{Facts, Running, Source, is_job};
+use super::orphans;
+use crate::ArchiveStatus;
+use crate::services::ServiceChange;
+
+/// The archive of a project volume, and what its delivery does. Paths are those of the client.
+#[derive(Default)]
+pub(super) struct VolumeSource {
+    /// The value of the source label.
+    label: String,
+    /// Set if the client lacks the path.
+    pub is_missing: bool,
+    changes: BTreeMap<PathBuf, FileAction>,
+    /// Set if the changes are unknown, so that every mount may be affected.
+    affects_all: bool,
+    /// The databases with which a new volume is filled.
+    databases: Vec<PathBuf>,
+}
+
+impl VolumeSource {
+    /// Returns a line for each file that arrives in a mounted path.
+    pub(super) fn change_lines(&self, facts: &Facts, mounted: &Path) -> Vec<String> {
+        let line = |(path, action): (&PathBuf, &FileAction)| {
+            let verb = match action {
+                FileAction::Add => "added",
+                FileAction::Update | FileAction::Present => "changed",
+                FileAction::Remove => "removed",
+                FileAction::Conflict | FileAction::Skip => return None,
+            };
+            Some(format!("{verb} {}", format::escape::line(&facts.names.relative(path))))
+        };
+        self.changes.iter().filter(|(path, _)| path.starts_with(mounted)).filter_map(line).collect()
+    }
+
+    fn paths_with(&self, wanted: FileAction) -> impl Iterator<Item = &PathBuf> {
+        self.changes.iter().filter(move |(_, action)| **action == wanted).map(|(path, _)| path)
+    }
+}
+
+impl Converter<'_, '_> {
+    pub(super) fn choose_volume_sources(&mut self) {
+        let mut seen = BTreeSet::new();
+        for (source, decision) in self.decisions {
+            let root = if let Decision::Volume(root) = decision { root } else { &source.mount.source };
+            if let Some(volume) = decision.volume(self.facts, source).filter(|it| seen.insert(it.clone()))
+                && let Some(chosen) = self.choose_source(source, root, &volume)
+            {
+                self.volume_sources.insert(volume, chosen);
+            }
+        }
+    }
+
+    /// `root` is the path of the whole volume, and `source` its first mount.
+    fn choose_source(&mut self, source: &Source, root: &Path, volume: &str) -> Option<VolumeSource> {
+        let (facts, name) = (self.facts, self.facts.names.relative(root));
+        let assigned = facts.project.sources.as_ref().and_then(|sources| sources.get(volume));
+        let kept = assigned.or(facts.mounted_volumes.get(volume));
+        let is_new = !facts.volumes.contains(volume);
+        let content = if is_new { SourceContent::NewVolume } else { SourceContent::ExistingVolume };
+        let packed = self.required_source(source, root, content)?;
+        if let Some(Omission { paths, reason }) = &packed.omission {
+            let names = format::abridged(paths.iter().map(|path| facts.names.relative(path)).collect());
+            self.warn(source, &format!("the files in {} are not uploaded: {reason}", names.join(", ")));
+        }
+        let mut chosen = VolumeSource {
+            is_missing: packed.kind == PathKind::Missing,
+            affects_all: is_new,
+            databases: packed.databases.clone(),
+            ..VolumeSource::default()
+        };
+        let label = match (&packed.archive, self.obstacle(root, volume)) {
+            (Some(local), _) if is_new || kept == Some(local) => Some(local.clone()),
+            (Some(local), None) => {
+                Some(self.plan_delivery(source, packed, volume, &mut chosen)?.unwrap_or(local.clone()))
+            }
+            (Some(local), Some(obstacle)) => {
+                self.warn(source, &format!("edits in {name} do not arrive {obstacle}"));
+                self.unless_lost(kept).or(Some(local.clone()))
+            }
+            (None, _) => self.unless_lost(kept),
+        };
+        if let Some(local) = packed.archive.as_ref().filter(|local| label.as_ref() == Some(local)) {
+            self.use_archive(local, root);
+        }
+        Some(VolumeSource { label: label.unwrap_or_else(|| EMPTY_PROJECT_SOURCE.to_owned()), ..chosen })
+    }
+
+    /// Returns the source label of one mount. That of a path in the volume stays while the path is unchanged.
+    pub(super) fn source_label(&self, source: &Source, root: &Path, volume: &str) -> Option<&str> {
+        let (chosen, mount) = (self.volume_sources.get(volume)?, &source.mount);
+        let is_unchanged = (!chosen.affects_all || self.is_database(&mount.source))
+            && mount.source != root
+            && self.mounts_of_volume(volume).any(|other| other.source == root)
+            && self.facts.running(source) == Some(&Running::Volume(volume.to_owned()))
+            && !chosen
+                .changes
+                .iter()
+                .any(|(path, action)| action.is_delivered() && path.starts_with(&mount.source));
+        let running =
+            self.facts.services.get(&mount.service).and_then(|it| it.archives.get(Path::new(&mount.target)));
+        let kept =
+            running.filter(|label| is_unchanged && !self.facts.project.failed_sources.contains(*label));
+        Some(kept.unwrap_or(&chosen.label))
+    }
+
+    /// Adds each conflict and database to one mount that has it. That is no job's if possible, whose files `cp` cannot reach.
+    pub(super) fn add_risk_facts(&self, changes: &[ServiceChange<'_>], mounts: &mut [MountFacts]) {
+        let is_job = |name: &str| changes.iter().filter(|it| it.spec.name == name).all(|it| is_job(&it.spec));
+        for (volume, chosen) in &self.volume_sources {
+            let mut users: Vec<_> =
+                mounts.iter_mut().filter(|it| Path::new(&it.location).starts_with(volume)).collect();
+            users.sort_by_key(|it| (is_job(&it.service), it.is_read_only, usize::MAX - it.path.len()));
+            for path in chosen.paths_with(FileAction::Conflict) {
+                let found = users.iter_mut().find_map(|it| Some((path.strip_prefix(&it.path).ok()?, it)));
+                found.into_iter().for_each(|(file, mount)| mount.conflicts.push(file.display().to_string()));
+            }
+            for path in &chosen.databases {
+                let found = users.iter_mut().find(|it| path.starts_with(&it.path));
+                found
+                    .into_iter()
+                    .for_each(|mount| mount.local_databases.push(self.facts.names.relative(path)));
+            }
+        }
+    }
+
+    pub(super) fn is_database(&self, path: &Path) -> bool {
+        self.database_paths.iter().any(|database| database == path)
+            || self.planner.request.project.paths.get(path).is_some_and(|local| local.is_database)
+    }
+
+    /// Returns the words that say why the managers would not deliver another archive.
+    fn obstacle(&self, root: &Path, volume: &str) -> Option<String> {
+        if self.facts.project.sources.is_none() {
+            return Some(
+                "before the active format of the cluster is 6: `drover info` shows what that waits for"
+                    .to_owned(),
+            );
+        }
+        let (orphan, _) =
+            orphans::writers(self.facts).into_iter().find(|(orphan, _)| orphan.mount.source == root)?;
+        let is_only_owner = self.mounts_of_volume(volume).all(|mount| mount.source != root);
+        is_only_owner.then(|| format!("while {} mounts all of it: deploy with --prune", orphan.mount.service))
+    }
+
+    /// Notes what an archive would change according to the nodes. Returns the present source label if no file would arrive.
+    fn plan_delivery(
+        &mut self,
+        source: &Source,
+        packed: &PackedSource,
+        volume: &str,
+        chosen: &mut VolumeSource,
+    ) -> Option<Option<String>> {
+        let Some(plans) = self.planner.observed.deliveries.get(volume) else {
+            let files = self.files(packed.archive.as_ref()?)?.clone();
+            self.planner.queries.nodes.deliveries.insert(volume.to_owned(), files);
+            return None;
+        };
+        let root = &packed.query.path;
+        let name = self.facts.names.relative(root);
+        for DeliveryPlan { last_source: _, changes, is_unwritten: _, error } in plans {
+            if !error.is_empty() {
+                self.warn(
+                    source,
+                    &format!(
+                        "{name} is delivered without a check for conflicts, and written files stay: {error}"
+                    ),
+                );
+            }
+            for FileChange { path, action } in changes {
+                let path = if packed.kind == PathKind::Directory { root.join(path) } else { root.to_owned() };
+                let known = chosen.changes.entry(path).or_insert(*action);
+                // A conflict in any copy counts.
+                if *action == FileAction::Conflict {
+                    *known = *action;
+                }
+            }
+        }
+        // Compose does not restart a service for an edit of its own file either.
+        chosen.changes.retain(|path, _| !self.planner.request.project.compose_files.contains(path));
+        let skipped: Vec<String> =
+            chosen.paths_with(FileAction::Skip).map(|path| self.facts.names.relative(path)).collect();
+        if !skipped.is_empty() {
+            let names = format::abridged(skipped).join(", ");
+            let remedy =
+                "let Git track these files, or repeat your changes with `drover cp` or `drover exec`";
+            self.warn(
+                source,
+                &format!("these changes may concern data, and do not arrive: {names}; {remedy}"),
+            );
+        }
+        let last = plans.first().map(|plan| &plan.last_source).filter(|last| !last.is_empty());
+        let last = last.filter(|last| plans.iter().all(|plan| plan.last_source == **last));
+        chosen.affects_all = last.is_none();
+        let has_edits = chosen.changes.values().any(|action| action.is_delivered());
+        Some(last.filter(|_| !has_edits).cloned())
+    }
+
+    /// Returns a source label unless the cluster is known to lack that archive, which new copies of the volume need.
+    fn unless_lost(&mut self, label: Option<&String>) -> Option<String> {
+        let label = label.filter(|label| *label != EMPTY_PROJECT_SOURCE)?;
+        (!matches!(self.stored(label), Some(ArchiveStatus::Lost))).then(|| label.clone())
+    }
+
+    fn mounts_of_volume(&self, volume: &str) -> impl Iterator<Item = &ProjectMount> {
+        let users = self
+            .decisions
+            .iter()
+            .filter(move |(source, it)| it.volume(self.facts, source).as_deref() == Some(volume));
+        users.map(|(source, _)| &source.mount)
+    }
+}
+
+/// Returns the sources that are mounted where the usual images keep a database.
+pub(super) fn database_paths(facts: &Facts, changes: &[ServiceChange<'_>]) -> Vec<PathBuf> {
+    let is_exclusive = |mount: &&ProjectMount| {
+        let service = changes.iter().find(|change| change.spec.name == mount.service);
+        service.and_then(|service| service.spec.task_template.container_spec.as_ref()).is_some_and(
+            |container| {
+                let directory = MountedDirectory {
+                    declared: None,
+                    content: DirectoryContent::Empty,
+                    is_anonymous: false,
+                    target: &mount.target,
+                    image: &container.image,
+                    env: &container.env,
+                };
+                directory.access() == VolumeAccess::Exclusive
+            },
+        )
+    };
+    facts
+        .sources
+        .iter()
+        .map(|source| &source.mount)
+        .filter(is_exclusive)
+        .map(|mount| mount.source.clone())
+        .collect()
+}

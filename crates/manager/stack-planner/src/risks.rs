@@ -1,0 +1,120 @@
+//! What a deployment does with its risks: it accepts, refuses or reports them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engine_json::{ReportedRisks, Risk, RiskAssessment, RiskFinding, ServiceRisk, ServiceSpec};
+use format::escape;
+
+use crate::mounts::has_several_replicas;
+use crate::planner::Planner;
+use crate::services::ServiceChange;
+use crate::unwritten_volumes::project_volumes;
+
+/// What has to be stored because of the risks of a deployment.
+#[derive(Default)]
+pub(crate) struct RiskRecords {
+    /// The acceptances of the flag, with the names of the services that have these risks.
+    pub acceptances: Vec<(String, Risk)>,
+    /// What only the facts of the client show, by the names of services.
+    pub reports: BTreeMap<String, ReportedRisks>,
+}
+
+impl Planner<'_> {
+    fn accepted_risks(&self) -> Vec<Risk> {
+        self.request.accept_risks.iter().filter_map(|name| name.parse().ok()).collect()
+    }
+
+    /// Stores the flags with which several replicas get files on each node. A cluster that protects volumes reports no
+    /// such risk, and the acceptance changes what is planned.
+    pub(crate) fn accept_copies(&self, spec: &mut ServiceSpec) {
+        let has_mounts = spec.task_template.container_spec.iter().any(|it| !it.mounts.is_empty());
+        if !self.view.protects_volumes() || !has_mounts || !has_several_replicas(spec) {
+            return;
+        }
+        for risk in self.accepted_risks() {
+            if matches!(risk, Risk::SeparateCopies | Risk::SplitDirectory) {
+                risk.accept_in(&mut spec.labels);
+            }
+        }
+    }
+
+    /// Adds the risks that are not accepted to the output, or refuses them. The assessment takes the `unwritten` volumes
+    /// for empty.
+    pub(crate) fn decide_on_risks(
+        &mut self,
+        assessment: RiskAssessment,
+        changes: &[ServiceChange<'_>],
+        unwritten: &BTreeSet<String>,
+    ) -> RiskRecords {
+        let RiskAssessment {
+            risks,
+            mut notes,
+            second_writers,
+            refuses_risks,
+            stores_acceptance,
+            mut reports,
+        } = assessment;
+        // No flag accepts a second server that is not in the files, as after the rename of a database.
+        let can_accept = |risk: &ServiceRisk| {
+            risk.name != Risk::TwoWriters.as_str() || changes.iter().any(|it| it.spec.name == risk.service)
+        };
+        let (flagged, mut acceptances, mut open) = (self.accepted_risks(), Vec::new(), Vec::new());
+        for risk in risks {
+            match flagged.iter().find(|it| it.as_str() == risk.name && can_accept(&risk)) {
+                // That risk is found at the later write of a pair, which may be that of the database.
+                Some(Risk::TwoWriters) => {}
+                Some(name) => acceptances.push((risk.service, *name)),
+                None => open.push(risk),
+            }
+        }
+        if flagged.contains(&Risk::TwoWriters) {
+            acceptances.extend(second_writers.into_iter().flatten().map(|name| (name, Risk::TwoWriters)));
+        }
+        // The writes of the release do not know that such a volume has no data.
+        for current in changes.iter().filter_map(ServiceChange::current_spec) {
+            let has_risk =
+                open.iter().any(|it| it.service == current.name && it.name == Risk::AbandonedData.as_str());
+            if !has_risk && project_volumes(current).any(|volume| unwritten.contains(volume)) {
+                acceptances.push((current.name.clone(), Risk::AbandonedData));
+            }
+        }
+        let mut refused = open.clone();
+        refused.retain(|risk| self.request.refuse_risks || (refuses_risks && risk.is_new));
+        if !refused.is_empty() {
+            self.output.refusals.push(ServiceRisk::refusal(&refused, can_accept));
+        }
+        for (service, report) in &mut reports {
+            report
+                .found
+                .retain(|found| open.iter().any(|it| it.service == *service && it.name == found.name));
+        }
+        notes.extend(changes.iter().flat_map(|change| self.changed_variables(change)));
+        self.output.notes = notes.iter().map(|note| escape::line(note).into_owned()).collect();
+        self.output.notes.extend(ServiceRisk::describe(&open, can_accept));
+        self.output.risks = open;
+        if stores_acceptance { RiskRecords { acceptances, reports } } else { RiskRecords::default() }
+    }
+
+    /// Returns a note for each variable that runs with the literal text of an env file, and gets its interpreted value.
+    fn changed_variables(&self, change: &ServiceChange<'_>) -> Vec<String> {
+        let Some(current) = change.current_spec() else { return Vec::new() };
+        if Risk::accepted_in(&change.spec.labels).contains(&Risk::ChangedEnvironment) {
+            return Vec::new();
+        }
+        let has = |spec: &ServiceSpec, variable: &String| {
+            spec.task_template.container_spec.iter().any(|container| container.env.contains(variable))
+        };
+        let variables = self.request.interpreted_variables.iter();
+        let changed = variables.filter(|(literal, value)| has(current, literal) && has(&change.spec, value));
+        // The values may be passwords.
+        let names = changed.filter_map(|(literal, _)| Some(literal.split_once('=')?.0));
+        let note = |name: &str| {
+            let text = format!(
+                "the running value of {name} changes, since quotes, `$` and `#` in env files are interpreted"
+            );
+            let remedy = "write `env_file: [{path: FILE, format: raw}]`";
+            RiskFinding::new(Risk::ChangedEnvironment, text, remedy).note(&change.spec.name)
+        };
+        names.map(note).collect()
+    }
+}

@@ -1,0 +1,156 @@
+use engine_json::PinnedImage;
+use model::{ClusterSpec, FormatVersion, Timestamp};
+
+use super::*;
+
+fn labeled(name: &str, text: &str) -> StackRequest {
+    request(&[("web", json!({"Labels": {(name): text}}))])
+}
+
+fn port(number: u16) -> Value {
+    json!({"EndpointSpec": {"Ports": [{"TargetPort": 80, "PublishedPort": number}]}})
+}
+
+#[tokio::test]
+async fn settings_that_the_file_lacks_stay() {
+    for (name, stored, other) in [
+        (label::ANONYMOUS_VOLUMES.name, "slot", "disposable"),
+        (label::ACCEPT_RISKS.name, "two-writers", "none"),
+    ] {
+        let manager = TestManager::new().await;
+        deploy(&manager, &labeled(name, stored)).await;
+
+        let without = deploy(&manager, &request(&[("web", json!({}))])).await;
+        deploy(&manager, &labeled(name, other)).await;
+
+        assert_eq!(steps(&without), ["keep service shop_web"], "{name}");
+        assert_eq!(manager.service("shop_web").requested_spec().labels[name], other);
+    }
+}
+
+#[tokio::test]
+async fn count_stays_unless_the_file_has_one() {
+    let replicas = |count: u64| request(&[("web", json!({"Mode": {"Replicated": {"Replicas": count}}}))]);
+    let (manager, mut kept) = (TestManager::new().await, replicas(7));
+    kept.release.services[0].keep_replicas = true;
+    deploy(&manager, &replicas(5)).await;
+
+    for (request, expected) in [(request(&[("web", json!({}))]), 5), (kept, 5), (replicas(6), 6)] {
+        deploy(&manager, &request).await;
+
+        assert_eq!(manager.service("shop_web").requested_spec().replicas(), Some(expected));
+    }
+}
+
+#[tokio::test]
+async fn port_moves_to_a_service_that_precedes_its_owner() {
+    let manager = TestManager::new().await;
+    deploy(&manager, &request(&[("a", port(8001)), ("b", port(8002))])).await;
+
+    let twice = refusal(&manager, &request(&[("a", port(8002)), ("b", port(8002))])).await;
+    let moved = deploy(&manager, &request(&[("a", port(8002)), ("b", port(8003))])).await;
+
+    assert!(twice.starts_with("compose.yaml:a: service shop_a: "), "{twice}");
+    assert_eq!(moved.changes[0], "shop_a: public ports: 8001:80/tcp removed, 8002:80/tcp added");
+}
+
+#[tokio::test]
+async fn service_that_the_files_lack_is_named_or_pruned() {
+    let (manager, api) = (TestManager::new().await, request(&[("api", json!({}))]));
+    deploy(&manager, &request(&[("web", json!({}))])).await;
+
+    let kept = deploy(&manager, &api).await;
+    let pruned = deploy(&manager, &StackRequest { prune: true, ..api }).await;
+
+    assert_eq!(
+        kept.warnings,
+        ["Services that are not in the files stay until you deploy with --prune: shop_web"]
+    );
+    assert_eq!(steps(&pruned), ["remove service shop_web", "keep service shop_api"]);
+}
+
+#[tokio::test]
+async fn index_refuses_a_stack_that_has_changed() {
+    let (manager, mut request) = (TestManager::new().await, request(&[("web", json!({}))]));
+    request.check_index = Some(plan(&manager, &request).await.unwrap().output.index);
+
+    deploy(&manager, &request).await;
+
+    assert!(refusal(&manager, &request).await.contains("has changed since it was planned"));
+}
+
+#[tokio::test]
+async fn risk_is_reported_refused_or_accepted() {
+    let restricted = json!({"Labels": {(label::PORT_HOST_IP.for_port(80)): "127.0.0.1"}});
+    for (cluster_refuses, flag_refuses, accepts, expected) in [
+        (false, false, false, "reported"),
+        (false, true, false, "refused"),
+        (true, false, false, "refused"),
+        (true, true, true, "accepted"),
+    ] {
+        let labels = [(label::REFUSE_RISKS.name.to_owned(), cluster_refuses.to_string())];
+        let labels = model::Labels::from(labels).into();
+        let manager = TestManager::with_spec(ClusterSpec { labels, ..ClusterSpec::default() }).await;
+        let mut fields = port(8001);
+        merge(&mut fields, &restricted);
+        deploy(&manager, &request(&[("web", fields)])).await;
+        let accept_risks = Vec::from_iter(accepts.then(|| "removed-restriction".to_owned()));
+        let opened =
+            StackRequest { refuse_risks: flag_refuses, accept_risks, ..request(&[("web", port(8001))]) };
+
+        let found = match refusal(&manager, &opened).await {
+            text if text.contains("--accept-risk removed-restriction") => "refused",
+            _ if deploy(&manager, &opened).await.risks.is_empty() => "accepted",
+            _ => "reported",
+        };
+
+        assert_eq!(found, expected, "{cluster_refuses} {flag_refuses} {accepts}");
+    }
+}
+
+#[tokio::test]
+async fn env_file_that_changes_a_running_value_is_named_without_it() {
+    let env = |variables: [&str; 2]| request(&[("web", container(&json!({"Env": variables})))]);
+    let (manager, mut interpreted) = (TestManager::new().await, env(["CUT=x", "EDITED=new"]));
+    deploy(&manager, &env(["CUT=x #y", "EDITED=old"])).await;
+    let lines = [("CUT=x #y", "CUT=x"), ("EDITED='new'", "EDITED=new")];
+    interpreted.interpreted_variables = lines.map(|(literal, value)| (literal.into(), value.into())).into();
+
+    let notes = deploy(&manager, &interpreted).await.notes;
+
+    assert!(
+        notes.len() == 1 && notes[0].contains("the running value of CUT") && !notes[0].contains("x #y"),
+        "{notes:?}"
+    );
+}
+
+#[tokio::test]
+async fn client_resolves_each_name_and_a_failed_registry_keeps_the_digest() {
+    let (manager, mut request) = (TestManager::new().await, request(&[("a", json!({})), ("b", json!({}))]));
+    request.images.resolve = ResolveImage::Always;
+    let image = format!("app:1@sha256:{}", "a".repeat(64));
+
+    let Outcome::Incomplete(queries) = outcome(&manager, &request, &Observations::default()).await else {
+        panic!()
+    };
+    request
+        .images
+        .resolved
+        .insert("app:1".into(), Some(PinnedImage { image: image.clone(), platforms: Vec::new() }));
+    deploy(&manager, &request).await;
+    request.images.resolved.insert("app:1".into(), None);
+    let failed = deploy(&manager, &request).await;
+
+    assert_eq!(Vec::from_iter(queries.client.images), ["app:1"]);
+    assert_eq!(steps(&failed), ["keep service shop_a", "keep service shop_b"]);
+    assert_eq!(Vec::from_iter(failed.unresolved_images), [("app:1".to_owned(), Some(image))]);
+}
+
+#[tokio::test]
+async fn stack_is_deployed_while_format_5_is_held() {
+    let manager = TestManager::with_format(FormatVersion::V5, || Timestamp(1_000)).await;
+
+    deploy(&manager, &with_secret(request(&[("web", json!({}))]), "a")).await;
+
+    assert_eq!(manager.service("shop_web").spec.task.container.secrets[0].name, "shop_key");
+}
