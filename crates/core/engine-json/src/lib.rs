@@ -113,6 +113,7 @@ pub use image::{
     UnpackedSize,
 };
 pub use meta::{Labels, ObjectVersion};
+pub use model::container_id;
 pub use model::{
     ClusterLabels, Condition, HostDevice, Risk, RiskFinding, SecretData, SecretKind, ServiceLabels,
     is_cdi_name, is_confidential_label,
@@ -171,7 +172,7 @@ pub use system::{
     AddressPool, Commit, Component, DiscoveredDevice, FirewallBackend, Info, Peer, PlatformName, Plugins,
     RegistryConfig, Runtime, SwarmInfo, Version, ping,
 };
-pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, container_id, inherited_hostname};
+pub use task::{ContainerStatus, PortStatus, Task, TaskStatus, inherited_hostname};
 pub use task_spec::{Placement, Preference, RestartPolicy, SpreadOver, TaskSpec};
 pub use time::{InvalidTime, Time};
 pub use time_filter::InvalidTimeFilter;

@@ -1,8 +1,8 @@
 //! Tasks, the replicas of a service.
 
-use model::{NetworkId, TaskId};
+use model::NetworkId;
+use model::container_id;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
 
 use crate::omitempty::empty;
 use crate::{GenericResource, Labels, Network, NetworkAttachment, ObjectVersion, PortConfig, TaskSpec, Time};
@@ -177,11 +177,6 @@ impl TaskStatus {
             port_status: PortStatus { ports: ports.iter().map(PortConfig::from).collect() },
         }
     }
-}
-
-/// Returns the id of a task's container, which is derived from the task, so that it need not be sent or stored.
-pub fn container_id(task: TaskId) -> String {
-    hex::encode(Sha256::digest(task.to_string()))
 }
 
 /// Returns the host name that a bound replica keeps. It looks like the usual one, the short id of a container.

@@ -14,7 +14,11 @@ pub struct Inheritance {
 impl TaskId {
     /// Returns an id for the host name of a replica. It is the same after the service was removed and created again.
     pub fn of_slot(service: &str, slot: u32) -> Self {
-        Self::from_bits(crate::id::bits_of_name(&format!("{service}.{slot}")))
+        let mut bits = crate::id::bits_of_name(&format!("{service}.{slot}"));
+        Self::generate(|| {
+            bits = bits.wrapping_add(1);
+            bits
+        })
     }
 }
 

@@ -17,6 +17,7 @@ mod certificate;
 mod cluster;
 mod confidential_label;
 mod container;
+mod container_id;
 mod cutover;
 mod daemon_ports;
 mod docker_path;
@@ -97,6 +98,7 @@ pub use cluster::{
 };
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
+pub use container_id::{container_id, is_usable_as_hostname};
 pub use cutover::{Cutover, CutoverPhase, FormerCopy, StandbyAction, standby_name};
 pub use daemon_ports::DaemonPorts;
 pub use docker_path::DockerPath;

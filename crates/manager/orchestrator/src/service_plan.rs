@@ -182,7 +182,8 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let Some(first_task) = self.slots.get(key).and_then(Slot::newest) else { return };
         let (view, next_id) = (&self.draft.view().clone(), &mut self.env.next_id);
         let copy_for_slot = |slot: &u32| {
-            let mut task = Task { id: TaskId::from_bits(next_id()), slot: *slot, ..(**first_task).clone() };
+            let mut task =
+                Task { id: TaskId::generate(&mut *next_id), slot: *slot, ..(**first_task).clone() };
             if task.inheritance.is_some() {
                 task.inheritance = inheritance::of_next_task(view, &self.service, *slot, &[]);
             }
@@ -200,7 +201,7 @@ fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Task {
         SlotKey::Node(node) => (0, Some(node)),
     };
     Task {
-        id: TaskId::from_bits((env.next_id)()),
+        id: TaskId::generate(&mut *env.next_id),
         meta: Meta { version: Version(0), created_at: now, updated_at: now },
         service: service.id,
         spec_version: service.spec_version,

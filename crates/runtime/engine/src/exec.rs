@@ -258,10 +258,16 @@ fn command_line(body: &ExecBody) -> String {
     }
 }
 
+/// Returns a random id that suits a container too.
 pub(crate) fn new_id() -> String {
     let mut bytes = [0; 32];
-    rand::rng().fill_bytes(&mut bytes);
-    hex::encode(bytes)
+    loop {
+        rand::rng().fill_bytes(&mut bytes);
+        let id = hex::encode(bytes);
+        if model::is_usable_as_hostname(&id) {
+            return id;
+        }
+    }
 }
 
 #[cfg(test)]

@@ -29,6 +29,8 @@ const LIBRARIES: &[&str] = &[
     "format",
     "croner",
     "jiff",
+    "hex",
+    "sha2",
     "mutant",
     "thread-safe",
 ];
