@@ -113,8 +113,16 @@ async fn problems_of(context: &Context, routes: &[RouteSummary]) -> Result<Probl
 }
 
 fn row(route: &RouteSummary) -> Value {
-    let RouteSummary { url, service_id, service_name, target_port, weight, certificate_expires_at, problems } =
-        route;
+    let RouteSummary {
+        url,
+        service_id,
+        service_name,
+        target_port,
+        weight,
+        certificate_expires_at,
+        problems,
+        port_closed: _,
+    } = route;
     let expires_at = certificate_expires_at.map(|time| time.to_string()).unwrap_or_default();
     json!({
         "URL": url,

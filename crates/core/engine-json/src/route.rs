@@ -20,6 +20,9 @@ pub struct RouteSummary {
     pub certificate_expires_at: Option<Time>,
     /// What keeps the route from working, or makes it unsafe.
     pub problems: Vec<String>,
+    /// Set if no replica has opened the target port yet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub port_closed: bool,
 }
 
 /// A route or a published port of a service, with the restrictions that are in effect.

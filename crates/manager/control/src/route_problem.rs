@@ -25,8 +25,6 @@ pub enum RouteFault {
     /// A node cannot listen on its port.
     PortTaken,
     NoTask,
-    /// No replica has opened the port to which it leads.
-    NotListening,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -28,6 +28,8 @@ pub struct RouteStatus<'v> {
     /// The end of the validity of its certificate, if it has one.
     pub expires_at: Option<Timestamp>,
     pub problems: Vec<RouteProblem>,
+    /// Set if no replica has opened its port. That becomes a problem of the service after a time for starting.
+    pub is_port_closed: bool,
 }
 
 /// Returns all routes, ordered by host and path.
@@ -65,12 +67,10 @@ pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
             );
             if !route.is_redirect() && !has_running_task(view, service) {
                 problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
-            } else if !route.is_redirect() && is_port_closed(view, service, route.port) {
-                let text = format!("no replica listens on port {}", route.port);
-                problems.push(RouteProblem::new(RouteFault::NotListening, text));
             }
             problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
             RouteStatus {
+                is_port_closed: !route.is_redirect() && is_port_closed(view, service, route.port),
                 service,
                 route,
                 certificate_name,

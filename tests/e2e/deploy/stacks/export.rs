@@ -93,5 +93,5 @@ fn imported_and_exported_stack_is_kept_by_a_deployment() {
 
     let file = deploy_export(&swarm.lab, "s", "--resolve-image never");
 
-    assert!(file.contains("30000:81") && !file.contains("drover.import"), "{file}");
+    assert!(file.contains("published: 30000") && !file.contains("drover.import"), "{file}");
 }

@@ -238,7 +238,13 @@ async fn print_result(context: &mut Context, release: &Release, began: Instant) 
     });
     for route in routes.iter().filter(|route| release.services.iter().any(|it| it.name == route.service_name))
     {
-        let state = if route.problems.is_empty() { "ready".to_owned() } else { route.problems.join("; ") };
+        let state = if !route.problems.is_empty() {
+            route.problems.join("; ")
+        } else if route.port_closed {
+            format!("no replica listens on port {}", route.target_port)
+        } else {
+            "ready".to_owned()
+        };
         context.console.write_error_line(&escape::line(&format!("  {}: {state}", route.url)));
     }
 }

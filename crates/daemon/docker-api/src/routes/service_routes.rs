@@ -47,7 +47,9 @@ async fn list(app: App) -> RouteResult {
 }
 
 fn summary(
-    RouteStatus { service, route, certificate_name: _, expires_at, problems }: RouteStatus<'_>,
+    RouteStatus { service, route, certificate_name: _, expires_at, problems, is_port_closed }: RouteStatus<
+        '_,
+    >,
 ) -> RouteSummary {
     RouteSummary {
         url: route.to_string(),
@@ -57,5 +59,6 @@ fn summary(
         weight: route.weight,
         certificate_expires_at: expires_at.map(Into::into),
         problems: problems.iter().map(ToString::to_string).collect(),
+        port_closed: is_port_closed,
     }
 }

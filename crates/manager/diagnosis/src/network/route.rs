@@ -82,10 +82,7 @@ fn route_problem(
             Detected::new(Kind::RouteUnsafe, Severity::Warning, route, text, remedy)
         }
         // Missing tasks and taken ports are problems of the service.
-        RouteFault::NoTask
-        | RouteFault::NotListening
-        | RouteFault::PortTaken
-        | RouteFault::Certificate(_) => return None,
+        RouteFault::NoTask | RouteFault::PortTaken | RouteFault::Certificate(_) => return None,
     };
     Some(detected.delay(DELAY))
 }
