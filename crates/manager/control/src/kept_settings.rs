@@ -8,7 +8,7 @@ use model::{
 };
 use store::View;
 
-const DELIVERY: &str = "only `drover stack deploy` delivers edits";
+const DELIVERY: &str = "only `drover stack deploy` delivers edits, or changes that";
 
 /// Adds the accepted risks of the present spec, and `--anonymous-volumes slot`, without which replicas start without
 /// their data. A value in the file takes precedence.
@@ -34,12 +34,13 @@ pub fn keep_project_data(view: &View, spec: &mut ServiceSpec, present: &ServiceS
     let (extensions, mut warnings) = (present.labels.extensions(), Vec::new());
     let mut sources = extensions.project_paths.clone();
     let mut fallbacks = ProjectFallbacks::default();
-    let keeps_volumes = !Risk::accepted_in(&spec.labels).contains(&Risk::AbandonedData);
     for mount in spec.task.container.mounts.iter_mut().filter(|mount| is_bind(mount)) {
         let Some(earlier) = present.mounts().find(|it| it.target == mount.target) else { continue };
         let uploaded = Some(&earlier.source).filter(|source| ProjectArchive::parse(source).is_some());
         let archive = uploaded.or(extensions.task.project_fallbacks.0.get(&mount.target));
-        if let Some(archive) = archive.filter(|_| mount.read_only && view.format() >= FormatVersion::V6) {
+        if let Some(archive) = archive.filter(|_| view.format() >= FormatVersion::V6) {
+            // A single file is uploaded even without `:ro`.
+            mount.read_only = true;
             fallbacks.0.insert(mount.target.clone(), archive.clone());
             warnings.extend(uploaded.map(|_| {
                 format!(
@@ -50,22 +51,19 @@ pub fn keep_project_data(view: &View, spec: &mut ServiceSpec, present: &ServiceS
         }
         let Some(source) = sources.0.get(&mount.target) else { continue };
         let suffix = source.trim_start_matches("../").trim_start_matches("./").trim_start_matches("~/");
-        if keeps_volumes && earlier.project_source().is_some() && Path::new(&mount.source).ends_with(suffix) {
+        if earlier.project_source().is_some() && Path::new(&mount.source).ends_with(suffix) {
             warnings.push(format!(
-                "service {}: {} is taken for {source}, which stays in volume {}: {DELIVERY}; for a path of the nodes, \
-                 set the label {}={}",
-                spec.name,
-                mount.source,
-                earlier.source,
-                label::ACCEPT_RISKS.name,
-                Risk::AbandonedData
+                "service {}: {} is taken for {source}, which stays in volume {}: {DELIVERY}",
+                spec.name, mount.source, earlier.source
             ));
             *mount = Mount { read_only: mount.read_only, ..earlier.clone() };
         }
     }
     let source_at =
         |spec: &ServiceSpec, target: &str| Some(spec.mounts().find(|it| it.target == target)?.source.clone());
-    sources.0.retain(|target, _| source_at(spec, target) == source_at(present, target));
+    sources.0.retain(|target, _| {
+        fallbacks.0.contains_key(target) || source_at(spec, target) == source_at(present, target)
+    });
     let is_mounted = |dir: &&String| {
         let mut paths = spec.mounts().filter(|mount| is_bind(mount)).map(|mount| Path::new(&mount.source));
         paths.any(|path| path.starts_with(dir) || Path::new(dir).starts_with(path))

@@ -8,7 +8,7 @@ use format::escape;
 use crate::mounts::has_several_replicas;
 use crate::planner::Planner;
 use crate::services::ServiceChange;
-use crate::unwritten_volumes::project_volumes;
+use crate::unwritten_volumes::replaced_volumes;
 
 /// What has to be stored because of the risks of a deployment.
 #[derive(Default)]
@@ -71,11 +71,12 @@ impl Planner<'_> {
             acceptances.extend(second_writers.into_iter().flatten().map(|name| (name, Risk::TwoWriters)));
         }
         // The writes of the release do not know that such a volume has no data.
-        for current in changes.iter().filter_map(ServiceChange::current_spec) {
+        for change in changes {
+            let name = &change.spec.name;
             let has_risk =
-                open.iter().any(|it| it.service == current.name && it.name == Risk::AbandonedData.as_str());
-            if !has_risk && project_volumes(current).any(|volume| unwritten.contains(volume)) {
-                acceptances.push((current.name.clone(), Risk::AbandonedData));
+                open.iter().any(|it| it.service == *name && it.name == Risk::AbandonedData.as_str());
+            if !has_risk && replaced_volumes(change).iter().any(|volume| unwritten.contains(*volume)) {
+                acceptances.push((name.clone(), Risk::AbandonedData));
             }
         }
         let mut refused = open.clone();

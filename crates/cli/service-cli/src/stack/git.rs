@@ -55,6 +55,12 @@ impl FileStatuses {
         Self { listed }
     }
 
+    /// Returns the statuses of a repository that ignores all but one file.
+    #[cfg(test)]
+    pub(super) fn tracking(path: &str) -> Self {
+        Self { listed: Some([(path.to_owned(), GitStatus::Tracked)].into()) }
+    }
+
     pub(super) fn has_repository(&self) -> bool {
         self.listed.is_some()
     }

@@ -27,6 +27,7 @@ pub(super) struct Archives {
     stack: String,
     /// The paths whose content may be sent to the cluster.
     allowed: Vec<PathBuf>,
+    mounted: Vec<PathBuf>,
     packed: BTreeMap<String, Packed>,
 }
 
@@ -35,6 +36,7 @@ impl Archives {
         Self {
             stack: stack.name.clone(),
             allowed: stack.project_mounts.allowed.clone(),
+            mounted: stack.project_mounts.mounts.iter().map(|mount| mount.source.clone()).collect(),
             packed: BTreeMap::new(),
         }
     }
@@ -93,8 +95,9 @@ impl Archives {
         let statuses =
             FileStatuses::read(root.parent().filter(|_| file_name.is_some()).unwrap_or(root)).await;
         let is_new = source.query.content == SourceContent::NewVolume;
-        let volume = VolumeSource { root, allowed: &self.allowed, statuses: &statuses, is_new };
-        let mut content = volume.read(&queries.database_paths, source)?;
+        let (allowed, mounted, databases) = (&self.allowed, &self.mounted, &queries.database_paths);
+        let volume = VolumeSource { root, allowed, statuses: &statuses, mounted, databases, is_new };
+        let mut content = volume.read(source)?;
         if content.is_empty() || content == tree::empty() {
             return Ok(None);
         }

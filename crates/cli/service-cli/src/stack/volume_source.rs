@@ -1,72 +1,99 @@
 //! Chooses the files of this computer that a project volume gets. Local work adds databases, sockets and installed
 //! packages to a project, which must not keep its code from arriving.
 
+use std::cmp::Reverse;
 use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use engine_json::{GitStatus, Omission, PackedSource};
-use project_archive::{Tree, tree};
+use project_archive::tree::{self, Entry};
+use project_archive::{BYTES_MAX, ENTRIES_MAX, Tree};
 
 use super::git::FileStatuses;
 
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
-const SQLITE_EXTENSIONS: [&str; 3] = ["db", "sqlite", "sqlite3"];
+/// The endings of the files that belong to a database of SQLite.
+const SQLITE_SUFFIXES: [&str; 3] = ["-wal", "-shm", "-journal"];
+/// Parts of the paths in which tools and packages keep files of that format, which are no data of the application.
+const TOOL_PATHS: [&str; 5] = ["cache", ".coverage", "node_modules", "site-packages", "vendor/"];
+
+/// The entries to pack, and the names of the outermost omitted ones.
+type ReadResult = Result<(Tree, Vec<String>), tree::Error>;
 
 /// The directory or file of a project volume.
 pub(super) struct VolumeSource<'a> {
     pub root: &'a Path,
     pub allowed: &'a [PathBuf],
     pub statuses: &'a FileStatuses,
+    /// The sources of all mounts of the project.
+    pub mounted: &'a [PathBuf],
+    /// Those that are mounted where an image keeps its database.
+    pub databases: &'a [PathBuf],
     /// Set if the volume does not exist yet. Only then it can get a database.
     pub is_new: bool,
 }
 
 impl VolumeSource<'_> {
     /// Lists the files, and adds the databases among them and the omitted paths to the `answer`.
-    pub(super) fn read(&self, databases: &[PathBuf], answer: &mut PackedSource) -> Result<Tree, tree::Error> {
-        let mut read_without = |is_omitted: &mut dyn FnMut(&str) -> bool| {
-            answer.databases.clear();
-            tree::read_except(self.root, self.allowed, &mut |name| {
-                let path = self.path(name);
-                if is_omitted(name) {
-                    return true;
-                }
-                let is_database = has_database_files(&path) || self.is_local_sqlite(name);
-                if !self.is_new {
-                    return is_database || databases.contains(&path);
-                }
-                answer.databases.extend(is_database.then_some(path));
-                false
-            })
-        };
-        let error = match read_without(&mut |_| false) {
-            Ok(content) => return Ok(content),
+    pub(super) fn read(&self, answer: &mut PackedSource) -> Result<Tree, tree::Error> {
+        let error = match self.read_without(&|_| false, answer) {
+            Ok((content, _)) => return Ok(content),
             Err(error) => error,
         };
-        let is_ignored = |name: &str| self.statuses.ignores_all_of(name);
-        let is_ignored_directory =
-            |name: &str| !is_ignored("") && is_ignored(name) && self.path(name).is_dir();
-        // Each attempt omits more. A new volume does not start without its files, which may well be data.
-        let attempts: [&dyn Fn(&str) -> bool; 4] = [
-            &|name| is_ignored_directory(name) && self.is_unreadable(name),
-            &is_ignored_directory,
-            &|name| !self.is_new && is_ignored(name),
-            &|_| !self.is_new && !self.statuses.has_repository(),
-        ];
-        for is_omitted in attempts {
-            let mut paths = Vec::new();
-            let content = read_without(&mut |name| {
-                let is_omitted = is_omitted(name);
-                paths.extend(is_omitted.then(|| self.path(name)));
-                is_omitted
-            });
-            if let Ok(content) = content {
-                answer.omission = Some(Omission { paths, reason: format::error_chain(&error) });
-                return Ok(content);
+        // A new volume does not start without the files of a mount, which may well be data.
+        let is_optional = |name: &str| {
+            let path = self.path(name);
+            let is_mounted = self.mounted.iter().any(|mounted| mounted.starts_with(&path));
+            let is_needed = self.is_new && (is_mounted || self.statuses.ignores_all_of(""));
+            self.statuses.ignores_all_of(name) && path.is_dir() && !is_needed
+        };
+        let result = match self.read_without(&is_optional, answer) {
+            Ok((_, optional)) => self.read_without_largest(optional, answer),
+            Err(_) if self.is_new => return Err(error),
+            Err(_) => {
+                let is_omitted =
+                    |name: &str| self.statuses.ignores_all_of(name) || !self.statuses.has_repository();
+                self.read_without(&is_omitted, answer)
+            }
+        };
+        let (content, omitted) = result?;
+        let paths = omitted.iter().map(|name| self.path(name)).collect();
+        answer.omission = Some(Omission { paths, reason: format::error_chain(&error) });
+        Ok(content)
+    }
+
+    /// Omits as few of these directories as necessary.
+    fn read_without_largest(&self, mut names: Vec<String>, answer: &mut PackedSource) -> ReadResult {
+        names.sort_by_cached_key(|name| Reverse(self.share_of_limits(name)));
+        for count in 1..names.len() {
+            if let Ok(read) = self.read_without(&|name| names[..count].iter().any(|it| it == name), answer) {
+                return Ok(read);
             }
         }
-        Err(error)
+        self.read_without(&|name| names.iter().any(|it| it == name), answer)
+    }
+
+    fn read_without(&self, is_omitted: &dyn Fn(&str) -> bool, answer: &mut PackedSource) -> ReadResult {
+        let mut omitted = Vec::new();
+        answer.databases.clear();
+        let content = tree::read_except(self.root, self.allowed, &mut |name| {
+            if is_omitted(name) {
+                omitted.push(name.to_owned());
+                return true;
+            }
+            let path = self.path(name);
+            let is_database = has_database_files(&path) || self.is_local_sqlite(name);
+            if !self.is_new {
+                let mut databases = SQLITE_SUFFIXES.iter().filter_map(|suffix| name.strip_suffix(suffix));
+                return is_database
+                    || self.databases.contains(&path)
+                    || databases.any(|it| self.is_local_sqlite(it));
+            }
+            answer.databases.extend(is_database.then_some(path));
+            false
+        })?;
+        Ok((content, omitted))
     }
 
     /// Unlike [`Path::join`], this adds no slash for an empty name.
@@ -74,26 +101,26 @@ impl VolumeSource<'_> {
         self.root.join(name).components().collect()
     }
 
-    /// Returns `true` for an outermost ignored directory that cannot be packed even on its own.
-    fn is_unreadable(&self, name: &str) -> bool {
-        let parent = name.rsplit_once('/').map_or("", |(parent, _)| parent);
-        !self.statuses.ignores_all_of(parent) && tree::read(&self.path(name), self.allowed).is_err()
+    /// Returns the size of a directory, in which each entry counts as its part of an archive. One that cannot be packed is
+    /// the largest.
+    fn share_of_limits(&self, name: &str) -> u64 {
+        let Ok(content) = tree::read(&self.path(name), self.allowed) else { return u64::MAX };
+        let size = |entry: &Entry| match entry {
+            Entry::File { source, .. } => source.metadata().map_or(0, |metadata| metadata.len()),
+            Entry::Directory | Entry::Symlink(_) => 0,
+        };
+        content.values().map(|entry| size(entry) + BYTES_MAX / ENTRIES_MAX as u64).sum()
     }
 
-    /// Returns `true` for a database of SQLite that Git does not track. Tools keep caches of that format in hidden directories.
+    /// Returns `true` for a database of SQLite that Git does not track.
     fn is_local_sqlite(&self, name: &str) -> bool {
-        let path = self.path(name);
-        let has_header = || {
-            let mut header = [0; SQLITE_HEADER.len()];
-            path.is_file()
-                && File::open(&path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
-                && header == *SQLITE_HEADER
-        };
+        let (path, mut header) = (self.path(name), [0; SQLITE_HEADER.len()]);
         !name.is_empty()
-            && path.extension().is_some_and(|extension| SQLITE_EXTENSIONS.iter().any(|it| extension == *it))
-            && !name.split('/').any(|part| part.starts_with('.'))
             && self.statuses.of(name) != GitStatus::Tracked
-            && has_header()
+            && !TOOL_PATHS.iter().any(|part| name.contains(part))
+            && path.is_file()
+            && File::open(&path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
+            && header == *SQLITE_HEADER
     }
 }
 
@@ -103,4 +130,69 @@ pub(super) fn has_database_files(dir: &Path) -> bool {
         && model::DATABASE_FILES
             .iter()
             .any(|name| *name != model::EXCLUSIVE_MARKER && dir.join(name).exists())
+}
+
+#[cfg(test)]
+mod tests {
+    use engine_json::{PathKind, SourceContent, SourceQuery};
+
+    use super::*;
+
+    /// Reads a repository that ignores all but `main`. Returns the files, the omitted paths and the databases.
+    fn read(script: &str, is_new: bool) -> Option<[String; 3]> {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path().canonicalize().unwrap();
+        let setup = format!("echo 1 >main && {script}");
+        let mut shell = std::process::Command::new("sh");
+        assert!(shell.args(["-c", &setup]).current_dir(&root).status().unwrap().success());
+        let (statuses, mounted) = (FileStatuses::tracking("main"), [root.clone(), root.join("mounted")]);
+        let source = VolumeSource {
+            root: &root,
+            allowed: &mounted,
+            statuses: &statuses,
+            mounted: &mounted,
+            databases: &[],
+            is_new,
+        };
+        let query = SourceQuery { path: root.clone(), content: SourceContent::NewVolume };
+        let mut answer = PackedSource {
+            query,
+            kind: PathKind::Directory,
+            archive: None,
+            databases: Vec::new(),
+            omission: None,
+            error: None,
+        };
+
+        let content = source.read(&mut answer).ok()?;
+
+        let names = |paths: Vec<PathBuf>| {
+            Vec::from_iter(paths.iter().map(|path| path.strip_prefix(&root).unwrap().to_str().unwrap()))
+                .join(" ")
+        };
+        let files = Vec::from_iter(content.into_keys().skip(1)).join(" ");
+        Some([files, names(answer.omission.unwrap_or_default().paths), names(answer.databases)])
+    }
+
+    #[test]
+    fn only_what_prevents_the_upload_is_omitted() {
+        let large = "mkdir a b dist && truncate -s 70M a/x && truncate -s 60M b/x && touch dist/x env";
+        let link = "mkdir venv dist && ln -s /bin/sh venv/sh";
+        let mounted = "mkdir mounted && truncate -s 200M mounted/x";
+
+        assert_eq!(read(large, true).unwrap(), ["b b/x dist dist/x env main", "a", ""]);
+        assert_eq!(read(link, true).unwrap(), ["dist main", "venv", ""]);
+        assert_eq!(read(mounted, true), None);
+        assert_eq!(read(mounted, false).unwrap(), ["main", "mounted", ""]);
+        assert_eq!(read("truncate -s 200M dump", true), None);
+        assert_eq!(read("truncate -s 200M dump", false).unwrap(), ["main", "dump", ""]);
+    }
+
+    #[test]
+    fn local_sqlite_is_reported_or_skipped() {
+        let script = r"printf 'SQLite format 3\0' | tee .data cache.db main >/dev/null && touch .data-wal";
+
+        assert_eq!(read(script, true).unwrap(), [".data .data-wal cache.db main", "", ".data"]);
+        assert_eq!(read(script, false).unwrap(), ["cache.db main", "", ""]);
+    }
 }
