@@ -169,4 +169,10 @@ fn working_copy_is_deployed_without_needless_refusals() {
     shop.sh("docker stack deploy --resolve-image never -c docker.yaml shop").success();
     drover.wait_for_output("exec shop_web ps", "sleep 999");
     assert_eq!(drover.run("exec shop_web cat /conf/a /app/env").success(), "2\n2");
+
+    // A writable host path is never made read-only.
+    let writable = "sed -i 's,./conf:/conf:ro,/tmp:/conf,' docker.yaml";
+    shop.sh(&format!("{writable} && docker stack deploy --resolve-image never -c docker.yaml shop"))
+        .success();
+    drover.wait_for_output("exec shop_web sh -c 'test -w /conf && echo writable'", "writable");
 }

@@ -23,7 +23,8 @@ pub fn keep_settings(labels: &mut Labels, present: &ServiceSpec) {
 
 /// Returns `true` if a spec lacks the paths of the project, which only `docker stack deploy` drops.
 pub fn drops_project_paths(spec: &ServiceSpec, present: &ServiceSpec) -> bool {
-    let has_paths = |spec: &ServiceSpec| spec.labels.contains_key(label::PROJECT_PATHS.name);
+    let names = [label::PROJECT_PATHS.name, label::PROJECT_FALLBACKS.name];
+    let has_paths = |spec: &ServiceSpec| names.iter().any(|name| spec.labels.contains_key(*name));
     has_paths(present) && !has_paths(spec)
 }
 
@@ -38,9 +39,7 @@ pub fn keep_project_data(view: &View, spec: &mut ServiceSpec, present: &ServiceS
         let Some(earlier) = present.mounts().find(|it| it.target == mount.target) else { continue };
         let uploaded = Some(&earlier.source).filter(|source| ProjectArchive::parse(source).is_some());
         let archive = uploaded.or(extensions.task.project_fallbacks.0.get(&mount.target));
-        if let Some(archive) = archive.filter(|_| view.format() >= FormatVersion::V6) {
-            // A single file is uploaded even without `:ro`.
-            mount.read_only = true;
+        if let Some(archive) = archive.filter(|_| mount.read_only && view.format() >= FormatVersion::V6) {
             fallbacks.0.insert(mount.target.clone(), archive.clone());
             warnings.extend(uploaded.map(|_| {
                 format!(
@@ -61,9 +60,7 @@ pub fn keep_project_data(view: &View, spec: &mut ServiceSpec, present: &ServiceS
     }
     let source_at =
         |spec: &ServiceSpec, target: &str| Some(spec.mounts().find(|it| it.target == target)?.source.clone());
-    sources.0.retain(|target, _| {
-        fallbacks.0.contains_key(target) || source_at(spec, target) == source_at(present, target)
-    });
+    sources.0.retain(|target, _| source_at(spec, target) == source_at(present, target));
     let is_mounted = |dir: &&String| {
         let mut paths = spec.mounts().filter(|mount| is_bind(mount)).map(|mount| Path::new(&mount.source));
         paths.any(|path| path.starts_with(dir) || Path::new(dir).starts_with(path))

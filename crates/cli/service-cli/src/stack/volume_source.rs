@@ -15,8 +15,8 @@ use super::git::FileStatuses;
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
 /// The endings of the files that belong to a database of SQLite.
 const SQLITE_SUFFIXES: [&str; 3] = ["-wal", "-shm", "-journal"];
-/// Parts of the paths in which tools and packages keep files of that format, which are no data of the application.
-const TOOL_PATHS: [&str; 5] = ["cache", ".coverage", "node_modules", "site-packages", "vendor/"];
+/// The files and directories in which tools and packages keep files of that format, which are no data of the application.
+const TOOL_NAMES: [&str; 4] = [".coverage", "node_modules", "site-packages", "vendor"];
 
 /// The entries to pack, and the names of the outermost omitted ones.
 type ReadResult = Result<(Tree, Vec<String>), tree::Error>;
@@ -41,21 +41,13 @@ impl VolumeSource<'_> {
             Ok((content, _)) => return Ok(content),
             Err(error) => error,
         };
-        // A new volume does not start without the files of a mount, which may well be data.
-        let is_optional = |name: &str| {
-            let path = self.path(name);
-            let is_mounted = self.mounted.iter().any(|mounted| mounted.starts_with(&path));
-            let is_needed = self.is_new && (is_mounted || self.statuses.ignores_all_of(""));
-            self.statuses.ignores_all_of(name) && path.is_dir() && !is_needed
-        };
+        let is_optional =
+            |name: &str| self.statuses.ignores_all_of(name) && !(self.is_new && self.may_be_data(name));
         let result = match self.read_without(&is_optional, answer) {
             Ok((_, optional)) => self.read_without_largest(optional, answer),
-            Err(_) if self.is_new => return Err(error),
-            Err(_) => {
-                let is_omitted =
-                    |name: &str| self.statuses.ignores_all_of(name) || !self.statuses.has_repository();
-                self.read_without(&is_omitted, answer)
-            }
+            // Without Git, nothing tells the code from local files.
+            Err(_) if !self.is_new && !self.statuses.has_repository() => self.read_without(&|_| true, answer),
+            Err(_) => return Err(error),
         };
         let (content, omitted) = result?;
         let paths = omitted.iter().map(|name| self.path(name)).collect();
@@ -63,7 +55,18 @@ impl VolumeSource<'_> {
         Ok(content)
     }
 
-    /// Omits as few of these directories as necessary.
+    /// Returns `true` for a path that contains a mount, or is in an ignored one. A new volume does not start without it.
+    fn may_be_data(&self, name: &str) -> bool {
+        let mut mounts =
+            self.mounted.iter().filter_map(|mounted| mounted.strip_prefix(self.root).ok()?.to_str());
+        self.statuses.ignores_all_of("")
+            || mounts.any(|mount| {
+                Path::new(mount).starts_with(name)
+                    || (Path::new(name).starts_with(mount) && self.statuses.ignores_all_of(mount))
+            })
+    }
+
+    /// Omits as few of these paths as necessary.
     fn read_without_largest(&self, mut names: Vec<String>, answer: &mut PackedSource) -> ReadResult {
         names.sort_by_cached_key(|name| Reverse(self.share_of_limits(name)));
         for count in 1..names.len() {
@@ -101,7 +104,7 @@ impl VolumeSource<'_> {
         self.root.join(name).components().collect()
     }
 
-    /// Returns the size of a directory, in which each entry counts as its part of an archive. One that cannot be packed is
+    /// Returns the size of a file or directory, in which each entry counts as its part of an archive. One that cannot be packed is
     /// the largest.
     fn share_of_limits(&self, name: &str) -> u64 {
         let Ok(content) = tree::read(&self.path(name), self.allowed) else { return u64::MAX };
@@ -117,7 +120,7 @@ impl VolumeSource<'_> {
         let (path, mut header) = (self.path(name), [0; SQLITE_HEADER.len()]);
         !name.is_empty()
             && self.statuses.of(name) != GitStatus::Tracked
-            && !TOOL_PATHS.iter().any(|part| name.contains(part))
+            && !name.split('/').any(belongs_to_tool)
             && path.is_file()
             && File::open(&path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
             && header == *SQLITE_HEADER
@@ -130,6 +133,10 @@ pub(super) fn has_database_files(dir: &Path) -> bool {
         && model::DATABASE_FILES
             .iter()
             .any(|name| *name != model::EXCLUSIVE_MARKER && dir.join(name).exists())
+}
+
+fn belongs_to_tool(file_name: &str) -> bool {
+    TOOL_NAMES.contains(&file_name) || (file_name.starts_with('.') && file_name.ends_with("cache"))
 }
 
 #[cfg(test)]
@@ -184,15 +191,18 @@ mod tests {
         assert_eq!(read(link, true).unwrap(), ["dist main", "venv", ""]);
         assert_eq!(read(mounted, true), None);
         assert_eq!(read(mounted, false).unwrap(), ["main", "mounted", ""]);
-        assert_eq!(read("truncate -s 200M dump", true), None);
-        assert_eq!(read("truncate -s 200M dump", false).unwrap(), ["main", "dump", ""]);
+        for is_new in [false, true] {
+            let dump = "truncate -s 200M dump && mkdir dist && touch dist/x";
+            assert_eq!(read(dump, is_new).unwrap(), ["dist dist/x main", "dump", ""]);
+        }
     }
 
     #[test]
     fn local_sqlite_is_reported_or_skipped() {
-        let script = r"printf 'SQLite format 3\0' | tee .data cache.db main >/dev/null && touch .data-wal";
+        let script =
+            r"printf 'SQLite format 3\0' | tee .cache geocache main >/dev/null && touch geocache-wal";
 
-        assert_eq!(read(script, true).unwrap(), [".data .data-wal cache.db main", "", ".data"]);
-        assert_eq!(read(script, false).unwrap(), ["cache.db main", "", ""]);
+        assert_eq!(read(script, true).unwrap(), [".cache geocache geocache-wal main", "", "geocache"]);
+        assert_eq!(read(script, false).unwrap(), [".cache main", "", ""]);
     }
 }
