@@ -90,7 +90,7 @@ impl Cluster {
             (self.shared.path().join("backups"), self.shared.path().join("passphrase"));
         fs::create_dir(&target).unwrap();
         fs::write(&passphrase, "the passphrase of the application test").unwrap();
-        let flags = format!("--keep 100 --passphrase-file '{}'", passphrase.display());
+        let flags = format!("--passphrase-file '{}'", passphrase.display());
         self.administer(&format!("backup target set {flags} '{}'", target.display())).success();
     }
 }

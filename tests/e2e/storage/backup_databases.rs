@@ -62,7 +62,7 @@ impl Database {
         let lab = &Lab::start(&format!("backup-{name}"), 3, 1);
         self.start(lab);
         let mut target = S3Target::start(lab, "m1");
-        lab.drover("m1", &format!("backup target set {} --keep 100", target.arguments())).success();
+        lab.drover("m1", &format!("backup target set {}", target.arguments())).success();
 
         back_up_with_kills(lab, &mut target, repetitions(full_count));
         lab.drover("m1", "service scale --detach db=0").success();

@@ -46,10 +46,11 @@ fn backups_continue_after_a_full_target_and_a_lost_pack() {
     let set = format!("backup target set {dir} --passphrase-file {dir}.key --keep");
     lab.drover("m1", &format!("{set} 100")).success();
     let write = "head -c 1000000 /dev/urandom >large; md5sum large";
-    for script in [write, "rm large"] {
-        in_task(lab, "app", script);
-        back_up(lab).success();
-    }
+    in_task(lab, "app", write);
+    back_up(lab).success();
+    backdate_backups(lab, &dir);
+    in_task(lab, "app", "rm large");
+    back_up(lab).success();
     lab.sh("m1", &format!("head -c 49M /dev/zero >{dir}/filler; truncate -s -500K {dir}/filler")).success();
     let checksum = in_task(lab, "app", write);
     back_up(lab).fails_with(&["the backup target is full"]);
@@ -65,6 +66,20 @@ fn backups_continue_after_a_full_target_and_a_lost_pack() {
     assert_eq!(in_volume(lab, "repaired", "md5sum large"), checksum);
     lab.drover("m1", "backup verify").success();
     failed_load_names_its_copy(lab);
+}
+
+/// Replaces each manifest by one of the year 2020, since recent backups never expire.
+fn backdate_backups(lab: &Lab, dir: &str) {
+    let restic = format!("restic --no-cache --no-lock -r {dir}/cluster -p {dir}.key");
+    let listing = lab.sh("m1", &format!("{restic} snapshots --json --tag manifest.json")).success();
+    for snapshot in serde_json::from_str::<Vec<serde_json::Value>>(&listing).unwrap() {
+        let id = snapshot["id"].as_str().unwrap();
+        let script = format!(
+            r#"{restic} dump {id} /manifest.json | sed 's/"Instant":"..../"Instant":"2020/' |
+            {restic} backup --stdin --stdin-filename manifest.json --tag manifest.json && rm {dir}/cluster/snapshots/{id}"#
+        );
+        lab.sh("m1", &script).success();
+    }
 }
 
 fn failed_load_names_its_copy(lab: &Lab) {
@@ -128,9 +143,11 @@ fn assert_has_first_content(lab: &Lab, backup: &str, new_volume: &str) {
 fn full_target_keeps_its_backups(lab: &Lab, target: &S3Target<'_>) {
     let (dir, passphrase) = (format!("{}/target", lab.host_dir("m1").display()), target.passphrase_file());
     lab.sh("m1", &format!("mkdir {dir} && mount -t tmpfs -o size=48m tmpfs {dir}")).success();
-    lab.drover("m1", &format!("backup target set {dir} --passphrase-file {passphrase} --keep 100")).success();
+    lab.drover("m1", &format!("backup target set {dir} --passphrase-file {passphrase} --keep 1")).success();
+    back_up(lab).success();
     back_up(lab).success();
     let before = lab.backup_ids("data");
+    assert!(before.len() >= 2, "a recent backup has expired: {before:?}");
     in_task(lab, "app", "head -c 100000 /dev/urandom >large");
     lab.sh("m1", &format!("head -c 49M /dev/zero >{dir}/filler")).fails_with(&[]);
 

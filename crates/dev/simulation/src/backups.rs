@@ -31,16 +31,10 @@ pub fn run(cluster: &mut Cluster) -> Duration {
         kill_leader(cluster, 100..900);
     }
     target::with(|target| target.is_failing = false);
-    // Retention keeps the backups of a leader whose clock was ahead.
-    cluster.run_for(Duration::from_secs(3));
     let healed_at = clock::now();
     assert_eq!(failures_of_run(cluster), 0);
     let recovery = clock::now() - healed_at;
-    cluster.run_until(LIMIT, |_| {
-        let count = target::with(|target| target.manifests.len());
-        require!(count == 3, "two groups and the state have {count} backups");
-        Ok(())
-    });
+    expire_backups(cluster);
     full::apply_retention(cluster);
     full::remove_volume(cluster);
     target::with(|target| target.is_misplaced = true);
@@ -49,6 +43,21 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     rehearse(cluster);
     lose_ownership(cluster);
     recovery
+}
+
+/// Lets three days pass, after which the scheduled backups replace all others.
+fn expire_backups(cluster: &mut Cluster) {
+    cluster.run_for(Duration::from_secs(1));
+    let earlier: Vec<String> = target::with(|target| target.manifests.keys().cloned().collect());
+    for host in &mut cluster.hosts {
+        host.clock.offset_ms += 3 * 24 * 3600 * 1000;
+    }
+    assert_eq!(failures_of_run(cluster), 0);
+    cluster.run_until(LIMIT, |_| {
+        let has_earlier = target::with(|target| earlier.iter().any(|id| target.manifests.contains_key(id)));
+        require!(!has_earlier, "a backup has not expired");
+        Ok(())
+    });
 }
 
 fn request_backup(cluster: &mut Cluster) {

@@ -13,6 +13,8 @@ use crate::handle::{Listing, MANIFEST_FILE};
 use crate::plan::HOUR;
 use crate::tombstone::TOMBSTONE_FILE;
 
+/// The age below which no backup expires, whatever the rules say: the next backups may already have damaged data.
+const MINIMUM_AGE: Duration = HOUR.saturating_mul(48);
 /// The age below which a snapshot may still get a manifest, also from a former leader.
 pub(crate) const GARBAGE_AGE: Duration = HOUR.saturating_mul(48);
 
@@ -39,8 +41,6 @@ pub(crate) struct Removal {
     /// What any manifest names, if all are known. The data of expired backups thus stays until the next backup, for a
     /// restore that has begun.
     named: Option<Snapshots>,
-    /// The snapshots that await no manifest, because theirs has expired.
-    expired: Snapshots,
     /// On a full target, the instant of the newest backup. Only the snapshots between it and the start of this job may
     /// become a newer backup, by a manifest that a former leader is still writing.
     awaited_from: Option<Time>,
@@ -51,11 +51,9 @@ impl Removal {
     /// The data of a manifest that the job has `sent` stays, because the next leader may list it and rely on it.
     pub fn include_unused(&mut self, listing: &Listing, newest: &Manifest, sent: Option<&Manifest>) {
         self.awaited_from = Some(newest.instant);
-        let (expired, kept): (Vec<_>, Vec<_>) =
-            listing.manifests.iter().partition(|(id, _)| self.manifests.contains(*id));
-        self.expired = named(expired.into_iter().map(|(_, it)| it));
+        let kept = listing.manifests.iter().filter(|(id, _)| !self.manifests.contains(*id));
         if let Some(needed) = &mut self.named {
-            *needed = named(kept.into_iter().map(|(_, it)| it).chain(sent));
+            *needed = named(kept.map(|(_, it)| it).chain(sent));
         }
     }
 
@@ -67,8 +65,7 @@ impl Removal {
             !snapshot.tags.contains(MANIFEST_FILE)
                 && !snapshot.tags.contains(TOMBSTONE_FILE)
                 && (started_at.since(time) > GARBAGE_AGE
-                    || self.awaited_from.is_some_and(|from| !(from..started_at).contains(&time))
-                    || self.expired.get(repository).is_some_and(|ids| ids.contains(&snapshot.id)))
+                    || self.awaited_from.is_some_and(|from| !(from..started_at).contains(&time)))
                 && named.get(repository).is_none_or(|ids| !ids.contains(&snapshot.id))
         };
         snapshots.into_iter().filter(is_garbage).map(|snapshot| snapshot.id).collect()
@@ -106,9 +103,14 @@ pub(crate) fn newest<'a>(
         .max_by_key(|it| it.instant)
 }
 
-/// Returns what a new backup makes unnecessary, by the rules of its repositories. Backups stay if they are of another
-/// cluster, or have a volume that the new one lacks. A listing without the new backup is not trusted.
-pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String, Rule>) -> Removal {
+/// Returns what a new backup makes unnecessary, by the rules of its repositories. Backups stay if they are recent, are of
+/// another cluster, or have a volume that the new one lacks. A listing without the new backup is not trusted.
+pub(crate) fn plan(
+    listing: &Listing,
+    newest: &Manifest,
+    rules: &BTreeMap<String, Rule>,
+    now: Time,
+) -> Removal {
     if !listing.manifests.values().any(|manifest| manifest.id == newest.id) {
         return Removal::default();
     }
@@ -140,7 +142,9 @@ pub(crate) fn plan(listing: &Listing, newest: &Manifest, rules: &BTreeMap<String
         kept.extend(chosen.into_iter().map(|it| it.id.as_str()));
     }
     own.retain(|(_, it)| {
-        !kept.contains(it.id.as_str()) && it.subjects().iter().all(|(name, _)| rules.contains_key(*name))
+        now.since(it.instant) >= MINIMUM_AGE
+            && !kept.contains(it.id.as_str())
+            && it.subjects().iter().all(|(name, _)| rules.contains_key(*name))
     });
     Removal {
         manifests: own.into_iter().map(|(snapshot, _)| snapshot.clone()).collect(),
@@ -180,15 +184,31 @@ mod tests {
         Listing { manifests, ..Listing::default() }
     }
 
-    /// Returns the removal after the backup `n`, for the repository `r`.
+    const LATER: &str = "12-31T00";
+
+    /// Returns the removal long after the backup `n`, for the repository `r`.
     fn removal(listing: &Listing, keep: &str) -> Removal {
+        removal_at(listing, keep, LATER)
+    }
+
+    fn removal_at(listing: &Listing, keep: &str, now: &str) -> Removal {
         let rule = if keep == "removed" {
             Rule::Distinct
         } else {
             let current: Retention = keep.parse().expect("it is valid");
             Rule::Periods { current, of_target: current }
         };
-        plan(listing, &manifest("n 03-10T12 r/9"), &[("r".to_owned(), rule)].into())
+        plan(listing, &manifest("n 03-10T12 r/9"), &[("r".to_owned(), rule)].into(), time(now))
+    }
+
+    #[test]
+    fn no_backup_expires_in_its_first_48_hours() {
+        let listing =
+            listing("a 03-08T11 r/9, b 03-08T12 r/9, c 03-08T13 r/9, d 03-10T11 r/9, n 03-10T12 r/9");
+
+        for (keep, expired) in [("1", "b a"), ("48h 30d", ""), ("2d", "b a"), ("removed", "b")] {
+            assert_eq!(removal_at(&listing, keep, "03-10T12").manifests.join(" "), expired, "{keep}");
+        }
     }
 
     #[test]
@@ -223,7 +243,8 @@ mod tests {
             }
             let rule = Rule::Periods { current: "1".parse().unwrap(), of_target: of_target.parse().unwrap() };
 
-            let removal = plan(&listing, &listing.manifests["n"], &[("r".to_owned(), rule)].into());
+            let removal =
+                plan(&listing, &listing.manifests["n"], &[("r".to_owned(), rule)].into(), time(LATER));
 
             assert_eq!(removal.manifests.join(" "), expired, "{of_oldest:?} {of_target}");
         }
@@ -239,7 +260,7 @@ mod tests {
         let last = newest(&listing, "", &rules).unwrap();
 
         assert_eq!(last.id, "b");
-        assert_eq!(plan(&listing, last, &rules).manifests, ["a"]);
+        assert_eq!(plan(&listing, last, &rules, time(LATER)).manifests, ["a"]);
     }
 
     #[test]

@@ -270,7 +270,7 @@ impl Run<'_> {
         let view = self.confirm().await?;
         let id = view.cluster().ok_or(Error::NoCluster)?.id.to_string();
         let Some(newest) = saved.or_else(|| retention::newest(&listing, &id, rules)) else { return Ok(()) };
-        let mut removal = retention::plan(&listing, newest, rules);
+        let mut removal = retention::plan(&listing, newest, rules, self.started_at.into());
         // The job of the copy that has replaced this one may be writing to the same repository.
         let is_full = (saved.is_none() || self.is_space_awaited()) && !self.has_replaced_copy(&view);
         drop(view);

@@ -70,8 +70,21 @@ impl State {
         content.ok_or_else(|| Error::new(ErrorKind::NotFound, snapshot))
     }
 
+    fn tombstones(&self) -> Tombstones {
+        Tombstones::new(self.snapshots.values().map(|(_, snapshot, _)| snapshot))
+    }
+
+    fn forget(&mut self, snapshot: &str) {
+        let listed = self.manifests.remove(snapshot).and_then(|stored| self.tombstones().apply(&stored));
+        if let Some(manifest) = listed {
+            let age = Time::now().since(manifest.instant);
+            assert!(age >= Duration::from_secs(48 * 3600), "{manifest:?} expires after {age:?}");
+        }
+        self.snapshots.remove(snapshot);
+    }
+
     fn check(&self) {
-        let tombstones = Tombstones::new(self.snapshots.values().map(|(_, snapshot, _)| snapshot));
+        let tombstones = self.tombstones();
         for manifest in self.manifests.values().filter_map(|stored| tombstones.apply(stored)) {
             self.check_if_stored(&manifest);
         }
@@ -208,11 +221,7 @@ impl Storage for Client {
 
     async fn forget(&self, repository: &Repository, snapshots: &[String]) -> Result<(), Error> {
         for id in snapshots {
-            let remove = |state: &mut State| {
-                state.manifests.remove(id);
-                state.snapshots.remove(id);
-            };
-            write(&repository.target, remove).await?;
+            write(&repository.target, |state| state.forget(id)).await?;
         }
         Ok(())
     }
