@@ -3,6 +3,7 @@
 mod anonymous_volumes;
 mod backup;
 mod backup_databases;
+mod backup_dumps;
 mod backup_recovery;
 pub mod backup_schedule;
 mod backup_volumes;

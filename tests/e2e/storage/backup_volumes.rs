@@ -286,7 +286,7 @@ fn has_guard_in_its_cgroup(daemon: &str) -> bool {
 fn only_a_successful_dump_is_restored(lab: &Lab) {
     let flags = format!(
         "--mount source=rows,target=/data --constraint node.hostname==m1 \
-         --label 'drover.backup.command=cat /data/rows && grep -q complete /data/rows' \
+         --label 'drover.backup.command=(cat /data/rows && grep -q complete /data/rows) | cat' \
          --label 'drover.backup.restore_command=cat >/data/loaded' {IDLE}"
     );
     Service::create(lab, "m1", "db", &flags).wait_until_running(1);

@@ -11,6 +11,9 @@ use crate::retention::Rule;
 use crate::run::Run;
 use crate::{Content, Error, Manifest, SavedMode, SavedVolume};
 
+/// Makes a pipeline fail with any of its programs. A shell without the option would exit, so a subshell tries it first.
+const ENABLE_PIPEFAIL: &str = "(set -o pipefail) 2>/dev/null && set -o pipefail";
+
 impl Run<'_> {
     pub async fn save_group(&self, group: &BackupGroup) -> Result<Manifest, Error> {
         let host =
@@ -141,7 +144,7 @@ fn method(copy: &CoveredCopy, view: &View) -> Result<SaveMethod, Error> {
             && task.desired_state == TaskState::Running
     });
     let task = task.ok_or_else(|| Error::NoTask { service: service.clone(), volume: copy.name.clone() })?;
-    let arguments = vec!["sh".into(), "-c".into(), command.clone()];
+    let arguments = vec!["sh".into(), "-c".into(), format!("{ENABLE_PIPEFAIL}; {command}")];
     Ok(SaveMethod::Dump(TaskCommand { task: task.id.to_string(), arguments }))
 }
 
