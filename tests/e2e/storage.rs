@@ -5,6 +5,7 @@ mod backup;
 mod backup_databases;
 mod backup_dumps;
 mod backup_recovery;
+mod backup_runs;
 pub mod backup_schedule;
 mod backup_volumes;
 mod disk_space;

@@ -31,8 +31,8 @@ pub struct Team<'a> {
     /// The bundle of a developer with the role `deploy`.
     credentials: Option<String>,
     dir: PathBuf,
-    /// The end of the team's last backup. The cluster may have made later ones by itself.
-    backup_time: String,
+    /// The team's last backup, for `--at`. The cluster may have made later ones by itself.
+    backup: String,
     /// The steps and commands up to now.
     pub transcript: Vec<String>,
 }
@@ -52,7 +52,7 @@ impl<'a> Team<'a> {
             project,
             credentials: project.has_deploy_role.then(|| cluster.administer(&create_user).success()),
             dir: PathBuf::new(),
-            backup_time: String::new(),
+            backup: String::new(),
             transcript: Vec::new(),
         }
     }
@@ -80,14 +80,15 @@ impl<'a> Team<'a> {
             require_success(&self.deploy_with_fault(model, "", WAIT_SECONDS_MAX, Some(fault))?)?;
         }
         for (user, line) in self.commands(step, model) {
-            self.run(user, &line)?;
+            let output = self.execute(user, &line, WAIT_SECONDS_MAX);
+            require_success(&output)?;
+            if step == Step::BackUp {
+                self.backup = backup_selector(&output.stdout);
+            }
         }
         if matches!(step, Step::Deploy(_) | Step::InterruptDeployment | Step::BadRelease(..) | Step::RollBack)
         {
             self.check_history(1, "succeeded")?;
-        }
-        if step == Step::BackUp {
-            self.backup_time = CommandOutput::run(Command::new("date").args(["-u", "+%FT%T.%NZ"])).success();
         }
         Ok(violations)
     }
@@ -241,9 +242,7 @@ impl<'a> Team<'a> {
             Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
             Step::BackUp => (Administrator, format!("drover backup run {stack}")),
-            Step::Restore => {
-                (Administrator, format!("drover backup restore --at {} {stack}", self.backup_time))
-            }
+            Step::Restore => (Administrator, format!("drover backup restore --at {} {stack}", self.backup)),
         });
         commands
     }
@@ -304,6 +303,14 @@ impl<'a> Team<'a> {
             }
         };
         env
+    }
+}
+
+/// Returns the id that `backup run` has printed. Earlier releases print none, and are given the time.
+fn backup_selector(output: &str) -> String {
+    match output.lines().find_map(|line| line.strip_prefix("Saved run ")) {
+        Some(id) => id.to_owned(),
+        None => CommandOutput::run(Command::new("date").args(["-u", "+%FT%T.%NZ"])).success(),
     }
 }
 

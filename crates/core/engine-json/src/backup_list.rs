@@ -25,6 +25,8 @@ pub struct BackupEntry {
     /// The id of the backup.
     #[serde(rename = "ID")]
     pub id: String,
+    /// The id of its run, in the list of all backups.
+    pub run: String,
     /// The instant of the backup, if there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub time: Option<Time>,

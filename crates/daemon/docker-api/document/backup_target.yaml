@@ -67,6 +67,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {$ref: '#/components/parameters/backupStack'}
+        - {name: run, in: query, schema: {type: boolean}, description: 'End the result with `run ID`.'}
       responses:
         '200':
           description: The result is an array with the names of what was saved. The run continues without the client.
@@ -168,6 +169,7 @@ components:
         Stack: {type: string}
         Node: {type: string, description: The name of the node.}
         ID: {type: string, description: The id of the backup.}
+        Run: {type: string, description: 'In the history, the id of the backups that were requested together.'}
         Time: {type: string, format: date-time, description: The instant of the backup. Absent if there is none.}
         SizeBytes: {type: integer}
         Status: {type: string, enum: ['', ok, pending, overdue, failed, damaged, lost, read-only, no target, not covered]}

@@ -4,10 +4,11 @@
 mod full;
 pub mod target;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use backup_schedule::{Backups, Error};
+use backup_schedule::{Backups, Error, Manifest};
 use control::Control;
 use model::{BackupSecret, BackupSubject, BackupTarget, TargetAccess, TargetLocation};
 use store::{BackupGroup, Change};
@@ -34,6 +35,7 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     let healed_at = clock::now();
     assert_eq!(failures_of_run(cluster), 0);
     let recovery = clock::now() - healed_at;
+    run_survives_its_leader(cluster);
     expire_backups(cluster);
     full::apply_retention(cluster);
     full::remove_volume(cluster);
@@ -43,6 +45,20 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     rehearse(cluster);
     lose_ownership(cluster);
     recovery
+}
+
+fn run_survives_its_leader(cluster: &mut Cluster) {
+    cluster.run_for(Duration::from_secs(1));
+    let earlier = target::with(|target| target.manifests.clone());
+    request_backup(cluster);
+
+    kill_leader(cluster, 100..900);
+
+    let mut added = target::with(|target| target.manifests.clone());
+    added.retain(|snapshot, _| !earlier.contains_key(snapshot));
+    let runs = BTreeSet::from_iter(added.values().map(|it| &it.run));
+    let saved = BTreeSet::from_iter(added.values().flat_map(Manifest::snapshots).map(|(name, _)| name));
+    assert_eq!((runs.len(), saved.len()), (1, VOLUME_COUNT + 1), "{added:?}");
 }
 
 /// Lets three days pass, after which the scheduled backups replace all others.

@@ -10,13 +10,13 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use model::BackupSubject;
 use node_client::NodeClient;
-use store::View;
+use store::{Change, View};
 use tokio::time::{Instant, sleep};
 
 use crate::Backups;
+use crate::attempt::Attempt;
 use crate::plan::{Local, Plan, plan};
 use crate::records::record_changes;
-use crate::run::Run;
 
 /// The pause between two passes over the view, and what each service adds to it.
 const DEBOUNCE: Duration = Duration::from_millis(200);
@@ -25,7 +25,8 @@ const DEBOUNCE_PER_SERVICE: Duration = Duration::from_micros(400);
 /// A job that has ended.
 enum FinishedJob {
     File { pause: Duration },
-    Run(Vec<BackupSubject>),
+    Requests,
+    Attempt(Vec<BackupSubject>),
 }
 
 impl Backups {
@@ -46,20 +47,25 @@ impl Backups {
         let proposer = control.proposer();
         let mut pending: FuturesUnordered<BoxFuture<'_, FinishedJob>> = FuturesUnordered::new();
         let (mut local, mut file_due_at) = (Local::default(), self.files().map(|_| Instant::now()));
+        let mut is_requesting = false;
         loop {
             let (status, view, now) = (proposer.status(), proposer.view(), proposer.now());
             local.is_leader = status.is_leader();
             local.file_due_in = file_due_at.map(|time| time.saturating_duration_since(Instant::now()));
-            let Plan { is_file_due, jobs, pause } = plan(&view, &local, now);
+            let Plan { is_file_due, requests, jobs, pause } = plan(&view, &local, now);
             if is_file_due && let Some(files) = self.files() {
                 file_due_at = None;
                 pending.push(files.attempt(control).map(|pause| FinishedJob::File { pause }).boxed());
+            }
+            if !requests.is_empty() && !is_requesting {
+                is_requesting = true;
+                pending.push(store_requests(proposer, requests).map(|()| FinishedJob::Requests).boxed());
             }
             for job in jobs {
                 let Some(target) = view.backup_target().cloned() else { break };
                 let subjects: Vec<_> = job.subjects.keys().cloned().collect();
                 local.running.extend(subjects.iter().map(|subject| (subject.clone(), now)));
-                let run = Run {
+                let attempt = Attempt {
                     backups: self,
                     control,
                     nodes,
@@ -69,18 +75,26 @@ impl Backups {
                     job,
                     sent: OnceLock::new(),
                 };
-                pending.push(run.execute().map(|()| FinishedJob::Run(subjects)).boxed());
+                pending.push(attempt.execute().map(|()| FinishedJob::Attempt(subjects)).boxed());
             }
             tokio::select! {
                 biased;
                 Some(ended) = pending.next() => match ended {
                     FinishedJob::File { pause } => file_due_at = Some(Instant::now() + pause),
-                    FinishedJob::Run(subjects) => local.running.retain(|subject, _| !subjects.contains(subject)),
+                    FinishedJob::Requests => is_requesting = false,
+                    FinishedJob::Attempt(subjects) => local.running.retain(|subject, _| !subjects.contains(subject)),
                 },
                 () = sleep(pause) => {}
                 is_open = changed(proposer, view, status.is_leader().then_some(status.term)) => if !is_open { return },
             }
         }
+    }
+}
+
+async fn store_requests(proposer: &Proposer, requests: Vec<Change>) {
+    if let Err(error) = proposer.propose_in_parts(requests).await {
+        tracing::debug!(%error, "cannot begin the scheduled backups yet");
+        sleep(DEBOUNCE).await;
     }
 }
 

@@ -9,8 +9,8 @@ use engine_json::Time;
 use model::{BackupSubject, BackupTarget};
 use store::{Change, View};
 
+use crate::attempt::note_attempt;
 use crate::retention::named;
-use crate::run::note_attempt;
 use crate::{BackupSelector, Backups, Error, Manifest};
 
 /// A damaged snapshot that has, or may have, a manifest.

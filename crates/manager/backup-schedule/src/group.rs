@@ -7,14 +7,14 @@ use model::{BackupMode, TaskState};
 use node_client::backup::{SaveGroup, SaveMethod, SaveVolume, SavedCopy, TaskCommand, VolumeSnapshot};
 use store::{BackupGroup, CoveredCopy, View};
 
+use crate::attempt::Attempt;
 use crate::retention::Rule;
-use crate::run::Run;
 use crate::{Content, Error, Manifest, SavedMode, SavedVolume};
 
 /// Makes a pipeline fail with any of its programs. A shell without the option would exit, so a subshell tries it first.
 const ENABLE_PIPEFAIL: &str = "(set -o pipefail) 2>/dev/null && set -o pipefail";
 
-impl Run<'_> {
+impl Attempt<'_> {
     pub async fn save_group(&self, group: &BackupGroup) -> Result<Manifest, Error> {
         let host =
             self.control.view().node(group.node).map_or_else(|| group.node.to_string(), |node| node.name());

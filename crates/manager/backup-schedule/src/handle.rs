@@ -27,11 +27,11 @@ pub struct Backups {
     files: Option<BackupFiles>,
     /// The stored manifests of the last listing, by their snapshots, which are immutable.
     pub(crate) cache: watch::Sender<BTreeMap<String, Manifest>>,
-    /// The current steps of the runs of this manager, by their first subjects.
+    /// The current steps of the jobs of this manager, by their first subjects.
     pub(crate) steps: watch::Sender<BTreeMap<BackupSubject, Step>>,
     /// The subjects whose last attempts on this manager have found the target full.
     pub(crate) lacking_space: watch::Sender<BTreeSet<BackupSubject>>,
-    /// All runs write to the cluster's repository. They wait here instead of failing on its exclusive lock.
+    /// All jobs write to the cluster's repository. They wait here instead of failing on its exclusive lock.
     pub(crate) cluster_lock: Arc<RwLock<()>>,
 }
 
@@ -97,6 +97,7 @@ impl Backups {
         let listing = self.listing(target).await?;
         let mut manifests: Vec<_> = listing.manifests.into_values().collect();
         manifests.sort_by_key(|manifest| manifest.instant);
+        crate::run::migrate(&mut manifests);
         Ok((manifests, listing.unreadable))
     }
 

@@ -3,9 +3,11 @@
 //! * [`Backups`] is the access of a host to targets, and the controller of its manager. The leader writes to the target,
 //!   and each manager to its own [`BackupFiles`], which keep their [`Status`] while the manager does not run.
 //! * A backup in a target exists if its [`Manifest`] does, which is written last, unless [`Tombstones`] name its snapshots.
+//! * Backups that were requested together, by a user or by a schedule, form a *run*. A [`BackupSelector`] chooses among them.
 //!
 //! Repositories belong to the crate `backup-repository`, and the format of the state to `backup`. Nodes read the volumes.
 
+mod attempt;
 mod controller;
 mod damage;
 mod encryption;
@@ -21,6 +23,7 @@ mod removal;
 mod request;
 mod retention;
 mod run;
+mod selector;
 mod state;
 mod status;
 mod storage;
@@ -32,9 +35,10 @@ pub use encryption::Encryption;
 pub use error::{Error, is_damage};
 pub use files::{BackupConfig, BackupFiles};
 pub use handle::Backups;
-pub use manifest::{BackupSelector, Content, Manifest, SavedMode, SavedState, SavedVolume, choose};
+pub use manifest::{Content, Manifest, SavedMode, SavedState, SavedVolume};
 pub use node_client::backup::{OnProgress as Progress, Progress as Step, SavedImage};
 pub use request::Outcome;
+pub use selector::{BackupSelector, choose, choose_state};
 pub use status::{ManagerState, Status};
 pub use storage::Storage;
 pub use tombstone::Tombstones;
@@ -53,7 +57,7 @@ mod samples {
         format!("2026-{text}:00:00Z").parse().expect("it is a time")
     }
 
-    /// Parses `ID TIME REPOSITORY/SNAPSHOT…`.
+    /// Parses `ID[@RUN] TIME REPOSITORY/SNAPSHOT…`. The word `state` instead of the snapshots makes it a backup of the state.
     pub fn manifest(text: &str) -> Manifest {
         let words: Vec<_> = text.split(' ').collect();
         let volumes =
@@ -63,8 +67,14 @@ mod samples {
                 snapshot: snapshot.into(),
                 ..SavedVolume::default()
             });
-        let content = Content::Volumes(volumes.collect());
-        Manifest { version: 1, id: words[0].into(), instant: time(words[1]), cluster: String::new(), content }
+        let content = if words.contains(&"state") {
+            Content::State(SavedState::default())
+        } else {
+            Content::Volumes(volumes.collect())
+        };
+        let (id, run) = words[0].split_once('@').unwrap_or((words[0], ""));
+        let (id, run, instant) = (id.into(), run.into(), time(words[1]));
+        Manifest { version: 1, id, run, instant, cluster: String::new(), content }
     }
 
     pub fn tombstone(id: &str, at: &str, tags: &str) -> Snapshot {

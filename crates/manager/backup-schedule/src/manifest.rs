@@ -1,4 +1,4 @@
-//! The manifest, whose presence in a target makes a backup exist, and the choice among manifests.
+//! The manifest, whose presence in a target makes a backup exist.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "PascalCase")]
 pub struct Manifest {
     pub version: u32,
-    /// 12 hexadecimal digits, of which the first is a letter, so that no prefix is a duration.
     pub id: String,
+    /// The id that it shares with the backups that were requested together with it.
+    #[serde(default)]
+    pub run: String,
     pub instant: Time,
     /// The id of the cluster that has made the backup.
     pub cluster: String,
@@ -145,79 +147,10 @@ impl Manifest {
     }
 }
 
-/// The backup that a user asks for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum BackupSelector {
-    Newest,
-    /// The newest backup that is not later.
-    Time(Time),
-    /// The prefix of an id.
-    Id(String),
-}
-
-impl BackupSelector {
-    /// Parses an age such as `2h`, a time of RFC 3339, or the prefix of an id. An empty text means the newest backup.
-    pub fn parse(text: &str, now: Time) -> Option<Self> {
-        if text.is_empty() {
-            return Some(Self::Newest);
-        }
-        if text.starts_with(char::is_alphabetic) {
-            return text.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| Self::Id(text.to_owned()));
-        }
-        let age = format::duration::parse_with_days(text).ok().filter(|age| *age >= 0);
-        let time = age.map(|age| Time::from_nanoseconds(now.nanoseconds().saturating_sub(age)));
-        // A time without a fraction includes its whole second.
-        let rest = if text.contains('.') { 0 } else { 999_999_999 };
-        let absolute =
-            text.parse::<Time>().ok().map(|it| Time::from_nanoseconds(it.nanoseconds().saturating_add(rest)));
-        time.or(absolute).map(Self::Time)
-    }
-}
-
-/// Returns the backup that is meant. A prefix of several ids means none.
-pub fn choose<'a>(
-    manifests: impl IntoIterator<Item = &'a Manifest>,
-    at: &BackupSelector,
-) -> Option<&'a Manifest> {
-    let manifests = manifests.into_iter();
-    match at {
-        BackupSelector::Newest => manifests.max_by_key(|it| it.instant),
-        BackupSelector::Time(time) => manifests.filter(|it| it.instant <= *time).max_by_key(|it| it.instant),
-        BackupSelector::Id(prefix) => {
-            let mut matches = manifests.filter(|it| it.id.starts_with(prefix.as_str()));
-            let first = matches.next()?;
-            matches.next().is_none().then_some(first)
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::samples::{manifest, time};
-
-    #[test]
-    fn backup_is_chosen_by_age_time_or_id() {
-        let manifests =
-            [manifest("a1 03-01T00 r/1"), manifest("a2 03-03T00 r/2"), manifest("b3 03-03T11 r/3")];
-
-        for (text, expected) in [
-            ("", Some("b3")),
-            ("2h", Some("a2")),
-            ("1d", Some("a1")),
-            ("9d", None),
-            ("2026-03-03T00:00:00Z", Some("a2")),
-            ("b", Some("b3")),
-            ("a", None),
-        ] {
-            let at = BackupSelector::parse(text, time("03-03T12")).unwrap();
-
-            assert_eq!(choose(&manifests, &at).map(|it| it.id.as_str()), expected, "{text}");
-        }
-        for text in ["yesterday", "-2h", "12"] {
-            assert_eq!(BackupSelector::parse(text, time("03-03T12")), None, "{text}");
-        }
-    }
+    use crate::samples::manifest;
 
     #[test]
     fn manifest_of_version_1_is_read() {
@@ -226,18 +159,5 @@ mod tests {
              "SizeBytes":0,"Mode":"Freeze"}]}}"#;
 
         assert_eq!(serde_json::from_str::<Manifest>(text).unwrap(), manifest("a1 03-01T00 r/1"));
-    }
-
-    #[test]
-    fn time_without_a_fraction_includes_its_second() {
-        let manifests =
-            [Manifest { instant: "2026-03-01T00:00:01.5Z".parse().unwrap(), ..manifest("a 03-01T00") }];
-
-        for (seconds, is_chosen) in [("00", false), ("01", true), ("01.4", false), ("01.5", true)] {
-            let at =
-                BackupSelector::parse(&format!("2026-03-01T00:00:{seconds}Z"), time("03-03T12")).unwrap();
-
-            assert_eq!(choose(&manifests, &at).is_some(), is_chosen, "{seconds}");
-        }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use backup::time_until_due;
 use engine_json::Time;
 use model::{BackupRecord, BackupSchedule, BackupSubject, BackupTarget, NodeId, Timestamp};
-use store::{BackupGroup, CoveredCopy, View};
+use store::{BackupGroup, Change, CoveredCopy, View};
 
 /// The shortest pause between two files, also after a backup that took longer than the interval.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
@@ -24,7 +24,7 @@ const VERIFICATION_BACKOFF: Backoff = Backoff { first: HOUR, max: WEEK };
 const RECENT_JOBS_MAX: usize = 4;
 /// The time for which a job is recent. After it, a slow group delays no other.
 const RECENT: Duration = Duration::from_secs(30);
-/// The time for which a running job delays the state that ends a scheduled round.
+/// The time for which a running job delays the state that ends a scheduled run.
 const STATE_DELAY_MAX: Duration = Duration::from_secs(10 * 60);
 
 /// The pause after the first failure, which doubles with each further one.
@@ -51,8 +51,10 @@ pub(crate) enum Work {
 #[derive(Debug)]
 pub(crate) struct Job {
     pub work: Work,
-    /// Its subjects, each with the request of a user that it answers.
+    /// Its subjects, each with the request that it answers.
     pub subjects: BTreeMap<BackupSubject, Option<Timestamp>>,
+    /// The time of the request for its run, unless it is a state that only a schedule asks for.
+    pub run_requested_at: Option<Timestamp>,
 }
 
 /// What only this manager knows.
@@ -67,12 +69,18 @@ pub(crate) struct Local {
 
 pub(crate) struct Plan {
     pub is_file_due: bool,
+    /// The records that begin a run of the groups which are due. Like the request of a user, it survives the leader.
+    pub requests: Vec<Change>,
     pub jobs: Vec<Job>,
     /// The time after which there may be more to do, if nothing changes.
     pub pause: Duration,
 }
 
 impl Plan {
+    fn new() -> Self {
+        Self { is_file_due: false, requests: Vec::new(), jobs: Vec::new(), pause: PAUSE_MAX }
+    }
+
     /// Returns `true` if a time has come, and otherwise ends the pause by then.
     fn has_come(&mut self, time: Timestamp, now: Timestamp) -> bool {
         if time > now {
@@ -90,13 +98,17 @@ pub(crate) fn writable_target(view: &View) -> Option<&BackupTarget> {
 
 /// Returns what a manager starts now, for all destinations.
 pub(crate) fn plan(view: &View, local: &Local, now: Timestamp) -> Plan {
-    let mut plan = Plan { is_file_due: false, jobs: Vec::new(), pause: PAUSE_MAX };
+    let mut plan = Plan::new();
     plan.is_file_due = local.file_due_in.is_some_and(|pause| plan.has_come(now.plus(pause), now));
     if let Some(target) = writable_target(view).filter(|_| local.is_leader) {
         let groups = BackupGroup::all(view);
         let planner = Planner { view, target, groups: &groups, running: &local.running, now };
+        planner.add_requests(&mut plan);
         planner.add_groups(&mut plan);
-        planner.add_state(&mut plan);
+        // The state belongs to the run that is about to begin.
+        if plan.requests.is_empty() {
+            planner.add_state(&mut plan);
+        }
         planner.add_verification(&mut plan);
     }
     plan
@@ -125,27 +137,47 @@ impl Planner<'_> {
                 busy.push(*node);
             }
         }
-        let mut due: Vec<_> =
-            self.groups.iter().filter_map(|group| Some((self.group_due_at(group)?, group))).collect();
-        due.sort_by_key(|(time, _)| *time);
-        for (time, group) in due {
-            if plan.has_come(time, self.now) && busy.len() < RECENT_JOBS_MAX && !busy.contains(&group.node) {
+        let idle = self.groups.iter().filter(|group| self.is_idle(group));
+        let mut requested: Vec<_> =
+            idle.filter_map(|group| Some((self.requested_at(group)?, group))).collect();
+        requested.sort_by_key(|(time, _)| *time);
+        for (time, group) in requested {
+            if busy.len() < RECENT_JOBS_MAX && !busy.contains(&group.node) {
                 busy.push(group.node);
                 plan.pause = plan.pause.min(RECENT);
                 let subjects =
                     group.copies.iter().map(|copy| (copy.subject(), self.record(copy).requested_at));
-                plan.jobs.push(Job { work: Work::Group(group.clone()), subjects: subjects.collect() });
+                let work = Work::Group(group.clone());
+                plan.jobs.push(Job { work, subjects: subjects.collect(), run_requested_at: Some(time) });
             }
         }
+    }
+
+    fn add_requests(&self, plan: &mut Plan) {
+        for group in self.groups.iter().filter(|it| self.is_idle(it) && self.requested_at(it).is_none()) {
+            if self.group_due_at(group).is_some_and(|time| plan.has_come(time, self.now)) {
+                let request = |copy| BackupRecord { requested_at: Some(self.now), ..self.record(copy) };
+                plan.requests.extend(group.copies.iter().map(|copy| Change::Put(request(copy).into())));
+            }
+        }
+    }
+
+    /// Returns `true` if no backup, move or restore of a group is in progress.
+    fn is_idle(&self, group: &BackupGroup) -> bool {
+        group.copies.iter().all(|copy| {
+            let binding = self.view.volume_binding(&copy.name);
+            !self.running.contains_key(&copy.subject()) && binding.is_none_or(|it| it.cutover.is_none())
+        })
+    }
+
+    fn requested_at(&self, group: &BackupGroup) -> Option<Timestamp> {
+        group.copies.iter().filter_map(|copy| self.record(copy).requested_at).max()
     }
 
     fn group_due_at(&self, group: &BackupGroup) -> Option<Timestamp> {
         let mut times = Vec::new();
         for copy in &group.copies {
             let binding = self.view.volume_binding(&copy.name);
-            if self.running.contains_key(&copy.subject()) || binding.is_some_and(|it| it.cutover.is_some()) {
-                return None;
-            }
             // A volume that is newer than the target waits for its schedule: its service may still initialize it.
             let created_at = binding.map(|it| it.meta.created_at).filter(|time| *time > self.target.set_at);
             times.extend(due_at(&self.record(copy), &copy.policy.schedule, created_at, self.now));
@@ -176,6 +208,7 @@ impl Planner<'_> {
             plan.jobs.push(Job {
                 work: Work::State,
                 subjects: [(BackupSubject::State, state.requested_at)].into(),
+                run_requested_at: state.requested_at.or(copies.iter().filter_map(|it| it.requested_at).max()),
             });
         }
     }
@@ -185,7 +218,8 @@ impl Planner<'_> {
         let pause = if record.failures == 0 { WEEK } else { VERIFICATION_BACKOFF.after(record.failures) };
         let time = record.attempted_at.unwrap_or(self.target.set_at).plus(pause);
         if plan.has_come(time, self.now) && !self.running.contains_key(&record.subject) {
-            plan.jobs.push(Job { work: Work::Verification, subjects: [(record.subject, None)].into() });
+            let subjects = [(record.subject, None)].into();
+            plan.jobs.push(Job { work: Work::Verification, subjects, run_requested_at: None });
         }
     }
 }
@@ -259,18 +293,48 @@ mod tests {
     }
 
     #[test]
+    fn groups_that_are_due_form_one_run_with_the_state() {
+        let mut view = testkit::notation::parse("cluster | node a manager");
+        let target = BackupTarget::new(TargetLocation::Directory("/b".into()), BackupSecret("secret".into()));
+        let groups = [1, 2].map(|number| {
+            let node = NodeId::from_bits(number);
+            BackupGroup { node, copies: vec![CoveredCopy { node, ..copy("data", 1) }] }
+        });
+        let (running, due) = (BTreeMap::new(), time("03-05T00").into());
+        let mut first = Plan::new();
+        Planner { view: &view, target: &target, groups: &groups, running: &running, now: due }
+            .add_requests(&mut first);
+        for change in &first.requests {
+            view.apply_unchecked(change);
+        }
+
+        let mut plan = Plan::new();
+        let planner =
+            Planner { view: &view, target: &target, groups: &groups, running: &running, now: due.plus(HOUR) };
+        planner.add_requests(&mut plan);
+        planner.add_groups(&mut plan);
+        planner.add_state(&mut plan);
+
+        assert!(plan.requests.is_empty());
+        assert_eq!(Vec::from_iter(plan.jobs.iter().map(|job| job.run_requested_at)), [Some(due); 3]);
+    }
+
+    #[test]
     fn slow_group_delays_the_others_of_its_node_only_briefly() {
-        let view = testkit::notation::parse("cluster | node a manager");
+        let mut view = testkit::notation::parse("cluster | node a manager");
         let target = BackupTarget::new(TargetLocation::Directory("/b".into()), BackupSecret("secret".into()));
         let groups = [copy("slow", 1), copy("other", 2)]
             .map(|copy| BackupGroup { node: copy.node, copies: vec![copy] });
         let start: Timestamp = time("03-05T00").into();
         let running = [(groups[0].copies[0].subject(), start)].into();
+        let waiting =
+            BackupRecord { requested_at: Some(start), ..BackupRecord::new(groups[1].copies[0].subject()) };
+        view.apply_unchecked(&Change::Put(waiting.into()));
 
         for (elapsed, expected) in
             [(PAUSE_MIN, vec![Work::State]), (RECENT, vec![Work::Group(groups[1].clone()), Work::State])]
         {
-            let mut plan = Plan { is_file_due: false, jobs: Vec::new(), pause: PAUSE_MAX };
+            let mut plan = Plan::new();
             let planner = Planner {
                 view: &view,
                 target: &target,
@@ -309,9 +373,9 @@ mod tests {
                 (BackupSubject::State, request, Some(start)),
             ] {
                 let record = BackupRecord { requested_at, attempted_at, ..BackupRecord::new(subject) };
-                view.apply_unchecked(&store::Change::Put(record.into()));
+                view.apply_unchecked(&Change::Put(record.into()));
             }
-            let mut plan = Plan { is_file_due: false, jobs: Vec::new(), pause: PAUSE_MAX };
+            let mut plan = Plan::new();
             let now = start.plus(elapsed);
 
             Planner { view: &view, target: &target, groups: &groups, running: &running, now }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use control::Control;
-use model::BackupSubject;
+use model::{BackupRecord, BackupSubject, Timestamp};
 use store::{BackupGroup, CoveredCopy, View};
 use tokio::time::{Instant, sleep};
 
@@ -32,7 +32,7 @@ impl Backups {
         stack: Option<&str>,
         progress: Progress<'_>,
     ) -> Result<Vec<Outcome>, Error> {
-        let (_, mut pending) = control.request_backup(stack).await?;
+        let (requested_at, mut pending) = control.request_backup(stack).await?;
         let (mut outcomes, mut reported, mut read_at) = (Vec::new(), BTreeMap::new(), Instant::now());
         for subject in &pending {
             progress(Step {
@@ -51,7 +51,7 @@ impl Backups {
             if view.backup_target().is_none_or(|target| target.is_read_only()) {
                 return Err(Error::Superseded);
             }
-            outcomes.extend(take_ended(&mut pending, &view));
+            outcomes.extend(take_ended(&mut pending, requested_at, &view));
             let steps = self.steps.borrow().clone();
             for (subject, step) in &steps {
                 if pending.contains(subject) && reported.get(subject) != Some(step) {
@@ -62,17 +62,26 @@ impl Backups {
         }
         Ok(outcomes)
     }
+
+    /// Returns the run of the newest backup of a stack's volumes, or else of the state.
+    pub async fn newest_run(&self, view: &View, stack: Option<&str>) -> Result<Option<String>, Error> {
+        let mut manifests = self.list(view.backup_target().ok_or(Error::NoTarget)?).await?;
+        let of_stack = manifests.iter().rfind(|manifest| {
+            stack.is_some() && manifest.volumes().iter().any(|it| it.stack.as_deref() == stack)
+        });
+        Ok(of_stack.map(|it| it.run.clone()).or_else(|| manifests.pop().map(|it| it.run)))
+    }
 }
 
 /// Removes the subjects whose requests are answered, or never will be, and returns their outcomes.
-fn take_ended(pending: &mut Vec<BackupSubject>, view: &View) -> Vec<Outcome> {
+fn take_ended(pending: &mut Vec<BackupSubject>, requested_at: Timestamp, view: &View) -> Vec<Outcome> {
     let groups = BackupGroup::all(view);
     let copies = groups.iter().flat_map(|group| &group.copies).map(CoveredCopy::subject);
     let covered: BTreeSet<_> = copies.chain([BackupSubject::State]).collect();
     let mut outcomes = Vec::new();
     pending.retain(|subject| {
         let error = match view.backup_record(subject).filter(|_| covered.contains(subject)) {
-            Some(record) if record.requested_at.is_some() => return true,
+            Some(record) if is_awaited(record, requested_at) => return true,
             Some(record) if record.attempted_at.is_some() => record.error.clone(),
             _ => Some(unanswered_error(subject, view).to_string()),
         };
@@ -80,6 +89,11 @@ fn take_ended(pending: &mut Vec<BackupSubject>, view: &View) -> Vec<Outcome> {
         false
     });
     outcomes
+}
+
+/// Returns `true` if a request has no answer yet. A later one may replace it, or follow its answer at once.
+fn is_awaited(record: &BackupRecord, requested_at: Timestamp) -> bool {
+    record.requested_at.is_some_and(|time| time == requested_at || record.attempted_at < Some(requested_at))
 }
 
 /// Returns the reason why a request will not be answered.
@@ -113,7 +127,7 @@ mod tests {
         for (copy, is_bound, expected) in [("a:x", true, Error::Superseded), ("b:y", false, Error::Moved)] {
             let mut pending = vec![group.copies[0].subject()];
 
-            let outcomes = take_ended(&mut pending, &view(copy));
+            let outcomes = take_ended(&mut pending, testkit::notation::NOW, &view(copy));
 
             assert_eq!(outcomes[0].error, Some(expected.to_string()), "{copy}");
             assert_eq!(crate::group::is_bound(&group, &view(copy)), is_bound, "{copy}");

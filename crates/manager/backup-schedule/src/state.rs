@@ -8,15 +8,15 @@ use engine_json::Time;
 use file_system::unblock;
 use node_client::backup::IMAGE_REPOSITORY;
 
+use crate::attempt::Attempt;
 use crate::handle::STATE_FILE;
 use crate::retention::Rule;
-use crate::run::Run;
 use crate::{Content, Error, Manifest, SavedImage, SavedState, Step};
 
 /// The name of the subject for users.
 pub(crate) const STATE: &str = "cluster state";
 
-impl Run<'_> {
+impl Attempt<'_> {
     pub async fn save_state(&self) -> Result<Manifest, Error> {
         let (cluster, blobs) = (self.open(CLUSTER_REPOSITORY).await?, self.open(IMAGE_REPOSITORY).await?);
         let result = self.write_state(&cluster, &blobs).await;

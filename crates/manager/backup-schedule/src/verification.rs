@@ -9,10 +9,10 @@ use format::error_chain;
 use model::{BackupRecord, BackupSubject, BackupTarget, SavedBackup, Timestamp};
 use store::{Change, View};
 
+use crate::attempt::note_attempt;
 use crate::damage::check_newest;
 use crate::plan::WEEK;
 use crate::retention::{Snapshots, named};
-use crate::run::note_attempt;
 use crate::storage::{passphrase, read_only, writable};
 use crate::{Backups, Error, Outcome, Progress, Step};
 

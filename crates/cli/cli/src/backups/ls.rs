@@ -35,6 +35,7 @@ const ALL_COLUMNS: Columns = &[
     ("Age", "AGE"),
     ("Size", "SIZE"),
     ("Status", "STATUS"),
+    ("Run", "RUN"),
 ];
 const ALL_EXTRA: Columns = &[("Stack", "STACK")];
 

@@ -19,7 +19,7 @@ pub struct Arguments {
     /// Restore the images, and the volumes that are lost or on nodes that are down; others stay as they are
     #[arg(long, conflicts_with = "stack")]
     all: bool,
-    /// Use the last backups up to an age such as 2h, a time, or the id of a backup [default: the newest]
+    /// Use the backups of the run with this id, or the last ones up to an age such as 2h, a date or a time [default: the newest]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
 }

@@ -15,7 +15,7 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let route = stack_route("/drover/backups/run", arguments.stack.as_deref());
+    let route = stack_route("/drover/backups/run", arguments.stack.as_deref()).with("run", "1");
     service_cli::until_interrupted(context, "drover backup ls", tokio::signal::ctrl_c(), async |context| {
         follow(context, route, "Saved").await
     })

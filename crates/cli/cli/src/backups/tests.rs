@@ -16,7 +16,7 @@ async fn run_succeeds_only_with_a_result() {
 
         let output = run("backup run shop", responses([("POST /drover/backups/run", lines)])).await;
 
-        assert_eq!(output.requests[0].0, "POST /drover/backups/run?stack=shop");
+        assert_eq!(output.requests[0].0, "POST /drover/backups/run?stack=shop&run=1");
         assert_eq!((output.code, output.out.as_str()), (code, out));
         assert!(output.err.ends_with(err), "{}", output.err);
     }

@@ -23,7 +23,7 @@ pub struct BackupRecord {
     pub id: BackupRecordId,
     pub meta: Meta,
     pub subject: BackupSubject,
-    /// The time at which a user last asked for a run.
+    /// The time of the request of a user or a schedule that has no answer yet. The subjects of a run share it.
     pub requested_at: Option<Timestamp>,
     pub attempted_at: Option<Timestamp>,
     /// The number of failed attempts since the last success.

@@ -89,6 +89,7 @@ fn contents(manifest: &Manifest) -> Vec<BackupEntry> {
     let entry = |name: &str, size_bytes: u64| BackupEntry {
         name: name.to_owned(),
         id: manifest.id.clone(),
+        run: manifest.run.clone(),
         time: Some(manifest.instant),
         size_bytes,
         ..BackupEntry::default()

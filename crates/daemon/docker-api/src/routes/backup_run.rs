@@ -20,11 +20,19 @@ pub(super) fn routes() -> Routes {
 async fn run(app: App, query: Query) -> RouteResult {
     configured(&current_view(&app).await?)?;
     let (control, backups, stack) = (app.control()?, app.backend.backups()?, stack(&query));
+    let names_run = query.flag("run");
     // Only the wait is cancelled: the leader executes the run.
     Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
         let report = move |step: Step| reporter.report(progress(step));
         let outcomes = backups.run(&control, stack.as_deref(), &report).await?;
-        succeeded("backup", outcomes)
+        let mut saved = succeeded("backup", outcomes)?;
+        // A stack without volumes has saved only the state.
+        let stack = stack.filter(|_| saved.len() > 1);
+        // The backups exist, even if the target cannot be listed now.
+        if names_run && let Ok(Some(run)) = backups.newest_run(&control.view(), stack.as_deref()).await {
+            saved.push(format!("run {run}"));
+        }
+        Ok::<_, ApiError>(saved)
     }))
 }
 

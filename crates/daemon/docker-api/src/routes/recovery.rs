@@ -59,18 +59,12 @@ async fn restore(app: App, query: Query) -> RouteResult {
     }))
 }
 
-fn parse_at(text: &str) -> Result<BackupSelector, ApiError> {
+pub(super) fn parse_at(text: &str) -> Result<BackupSelector, ApiError> {
     BackupSelector::parse(text, Time::now()).ok_or_else(|| {
-        ApiError::bad_request(format!("{text:?} is not an age such as 2h, a time, or the id of a backup"))
+        ApiError::bad_request(format!(
+            "{text:?} is not an age such as 2h, a date or time such as 2027-01-02 16:10, or an id of `drover backup ls --all`"
+        ))
     })
-}
-
-/// Replaces an id by the instant of its backup, which also selects among those of other subjects.
-fn resolve_id(manifests: &[Manifest], at: BackupSelector) -> Result<BackupSelector, ApiError> {
-    let BackupSelector::Id(id) = &at else { return Ok(at) };
-    let instant =
-        backup_schedule::choose(manifests, &at).map(|manifest| BackupSelector::Time(manifest.instant));
-    instant.ok_or_else(|| ApiError::bad_request(format!("the target has no backup {id}")))
 }
 
 /// A restore in a running cluster.
@@ -86,10 +80,11 @@ impl Recovery {
     async fn run(&self, scope: &Scope, at: BackupSelector) -> Result<RestoreReport, ApiError> {
         self.reporter.report(OperationProgress::new("backups", "reading the list"));
         let (manifests, unreadable) = self.app.backend.backups()?.list_all(&self.target).await?;
-        let at = state::end_of_round(&manifests, &at)
-            .filter(|_| *scope == Scope::Unavailable)
-            .map_or(at, BackupSelector::Time);
-        let at = resolve_id(&manifests, at)?;
+        let at = at.with_whole_run(&manifests).ok_or_else(|| {
+            ApiError::bad_request(
+                "the target has no backup with that id, or several: see `drover backup ls --all`",
+            )
+        })?;
         let notes = self.control.replace_lost_nodes().await?;
         let view = self.control.linearizable_view().await?;
         let mut report = RestoreReport { notes, remaining: Vec::new(), rehearsal: view.is_rehearsal() };

@@ -9,7 +9,6 @@ use control::{
     BackupContent, Control, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup,
     VolumeRestore,
 };
-use engine_json::Time;
 use model::{BackupTarget, NodeId, TaskId, VolumeId};
 use node_client::VolumeClient;
 use node_client::backup::{Progress, RestoreDump, RestoreVolume, TaskCommand};
@@ -30,11 +29,7 @@ pub(super) fn routes() -> Routes {
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
     let [at, from, node, new_name] = ["at", "from", "node", "as"].map(|key| query.text(key).to_owned());
-    let at = BackupSelector::parse(&at, Time::now()).ok_or_else(|| {
-        ApiError::bad_request(format!(
-            "{at:?} is not an age such as 2h, a time of RFC 3339, or the id of a backup"
-        ))
-    })?;
+    let at = super::recovery::parse_at(&at)?;
     let view = current_view(&app).await?;
     let target = configured(&view)?.clone();
     let has_several =

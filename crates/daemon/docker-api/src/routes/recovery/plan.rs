@@ -206,6 +206,7 @@ mod tests {
             version: Manifest::VERSION,
             id: format!("a{seconds}"),
             instant: Timestamp::from_seconds(seconds).into(),
+            run: String::new(),
             cluster: String::new(),
             content: Content::Volumes(volumes.collect()),
         }

@@ -18,8 +18,6 @@ use crate::routes::backup_target::to_model;
 
 /// The time for which the new manager awaits its images. It is shorter than a step of `cluster create` may be.
 const IMAGES_TIMEOUT: Duration = Duration::from_secs(150);
-/// The time after a backup of volumes within which a state counts as the end of the same round.
-const ROUND_DURATION: Duration = Duration::from_secs(15 * 60);
 
 pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) -> RouteResult {
     let StateRestoreRequest {
@@ -78,45 +76,18 @@ pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) 
     }))
 }
 
-/// The id of a backup of volumes means the state that ends its round, or else the nearest one.
 fn choose_state<'a>(manifests: &'a [Manifest], at: &BackupSelector) -> Result<&'a Manifest, ApiError> {
-    let states = || manifests.iter().filter(|manifest| manifest.state().is_some());
-    let chosen = match at {
-        BackupSelector::Newest | BackupSelector::Time(_) => backup_schedule::choose(states(), at),
-        BackupSelector::Id(_) => backup_schedule::choose(manifests, at).and_then(|named| {
-            states().filter(|state| state.cluster == named.cluster).min_by_key(|state| {
-                let distance =
-                    Duration::from_nanos(state.instant.nanoseconds().abs_diff(named.instant.nanoseconds()));
-                (state.instant < named.instant || distance > ROUND_DURATION, distance)
-            })
-        }),
-    };
-    chosen.ok_or_else(|| {
+    backup_schedule::choose_state(manifests, at).ok_or_else(|| {
+        let states = manifests.iter().filter(|manifest| manifest.state().is_some());
         // A host without a cluster cannot run `backup ls`.
-        let lines = Vec::from_iter(
-            states().map(|it| format!("\n  {} of {:.19}Z", it.id, it.instant.to_fixed_width())),
-        );
+        let lines =
+            Vec::from_iter(states.map(|it| format!("\n  {} of {:.19}Z", it.id, it.instant.to_fixed_width())));
         ApiError::bad_request(if lines.is_empty() {
             "the target has no backup of the cluster state".to_owned()
         } else {
             format!("no backup of the cluster state matches --at; the target has:{}", lines.concat())
         })
     })
-}
-
-/// Returns the end of the round of the backup with an id. A later backup of the same copy is of another round.
-pub(super) fn end_of_round(manifests: &[Manifest], at: &BackupSelector) -> Option<Time> {
-    let BackupSelector::Id(_) = at else { return None };
-    let named = backup_schedule::choose(manifests, at)?;
-    let end = choose_state(manifests, at).ok()?.instant;
-    let mut later: Vec<&Manifest> =
-        manifests.iter().filter(|it| named.instant < it.instant && it.instant <= end).collect();
-    later.sort_by_key(|it| it.instant);
-    let is_of_round = |it: &&Manifest| {
-        it.instant.since(named.instant) <= ROUND_DURATION
-            && it.volumes().iter().all(|new| named.volume(&new.name).is_none_or(|old| old.node != new.node))
-    };
-    later.into_iter().take_while(is_of_round).map(|it| it.instant).max()
 }
 
 impl Recovery {
@@ -155,30 +126,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn id_of_volumes_selects_the_state_of_their_round() {
-        let manifests = [("b1", 1), ("a1", 2), ("b2", 3), ("a2", 9), ("b3", 10), ("a3", 999), ("b4", 2000)]
-            .map(|(id, minutes)| Manifest {
-                version: Manifest::VERSION,
-                id: id.to_owned(),
-                instant: Timestamp::from_seconds(minutes * 60).into(),
-                cluster: String::new(),
-                content: if id.starts_with('a') {
-                    Content::State(SavedState::default())
-                } else {
-                    Content::Volumes(Vec::new())
-                },
-            });
+    fn error_lists_the_states() {
+        let manifests = [Manifest {
+            version: Manifest::VERSION,
+            id: "a1".to_owned(),
+            run: "a0".to_owned(),
+            instant: Timestamp::from_seconds(120).into(),
+            cluster: String::new(),
+            content: Content::State(SavedState::default()),
+        }];
 
-        for (id, expected) in [("a1", "a1"), ("b1", "a1"), ("b2", "a2"), ("b3", "a2"), ("b4", "a3")] {
-            assert_eq!(
-                choose_state(&manifests, &BackupSelector::Id(id.into())).unwrap().id,
-                expected,
-                "{id}"
-            );
-        }
-        for (id, expected) in [("b2", Some(manifests[3].instant)), ("a1", None), ("b3", None)] {
-            assert_eq!(end_of_round(&manifests, &BackupSelector::Id(id.into())), expected, "{id}");
-        }
         for at in [BackupSelector::Id("c".into()), BackupSelector::Time(Time::from_nanoseconds(1))] {
             assert!(
                 choose_state(&manifests, &at).unwrap_err().message.contains("a1 of 1970-01-01T00:02:00Z")

@@ -81,6 +81,7 @@ mod tests {
             version: Manifest::VERSION,
             id: format!("a{time}"),
             instant: Time::from_nanoseconds(time),
+            run: String::new(),
             cluster: String::new(),
             content: Content::Volumes(vec![dump(None)]),
         });
