@@ -241,7 +241,7 @@ impl<'a> Team<'a> {
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
             Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
-            Step::BackUp => (Administrator, format!("drover backup run {stack}")),
+            Step::BackUp => (Developer, format!("drover backup run {stack}")),
             Step::Restore => (Administrator, format!("drover backup restore --at {} {stack}", self.backup)),
         });
         commands

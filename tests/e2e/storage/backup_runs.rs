@@ -29,6 +29,41 @@ fn stack_is_restored_from_one_run() {
     }
 }
 
+#[test]
+fn emptied_target_is_reported_and_filled_again() {
+    let shop = Shop::deploy("backup-emptied");
+    shop.write_and_back_up("first");
+
+    shop.sh("rm -r target/cluster/snapshots/* && drover backup verify")
+        .fails_with(&["have vanished", "shop_data on m1"]);
+
+    shop.write_and_back_up("second");
+    shop.sh("drover backup verify").success();
+
+    shop.sh("rm -r target/* && drover backup target set --keep 7d").prints(&["7d"]);
+
+    shop.sh("drover backup ls").prints(&["have vanished"]);
+    shop.wait_for_status("ok\nok");
+    shop.sh("drover backup restore shop").success();
+    assert_eq!(shop.in_tasks("cat /data/file"), "second\nsecond");
+}
+
+#[test]
+fn role_deploy_backs_up_only_its_stack() {
+    let shop = Shop::deploy("backup-role");
+    let run = |stack: &str, argument: &str| {
+        let user =
+            format!("drover user create {stack}{} --role deploy --stack {stack} --bundle", argument.len());
+        shop.sh(&format!(
+            "DROVER_CREDENTIALS=$({user}) env -u DROVER_HOST -u DOCKER_HOST drover backup run {argument}"
+        ))
+    };
+
+    run("shop", "shop").prints(&["Saved shop_data", "Saved run"]);
+    run("other", "shop").fails_with(&["the role deploy does not allow"]);
+    run("shop", "").fails_with(&["it backs up all stacks"]);
+}
+
 struct Shop(Lab);
 
 impl Shop {

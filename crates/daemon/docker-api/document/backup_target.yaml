@@ -162,7 +162,7 @@ components:
 
     BackupEntry:
       type: object
-      description: A subject with one of its backups. The history has no policy, and no status other than `damaged`.
+      description: A subject with one of its backups. The history has no policy, and no status other than `damaged` and `other cluster`.
       required: [Name, Stack, Node, ID, SizeBytes, Status, Details, Mode, Schedule, Keep]
       properties:
         Name: {type: string, description: 'A volume, a path, `(state and images)` or `(verification)`.'}
@@ -172,7 +172,7 @@ components:
         Run: {type: string, description: 'In the history, the id of the backups that were requested together.'}
         Time: {type: string, format: date-time, description: The instant of the backup. Absent if there is none.}
         SizeBytes: {type: integer}
-        Status: {type: string, enum: ['', ok, pending, overdue, failed, damaged, lost, read-only, no target, not covered]}
+        Status: {type: string, enum: ['', ok, pending, overdue, failed, damaged, other cluster, lost, read-only, no target, not covered]}
         Details: {type: string, description: 'The last error, the time of an unfinished request, or why the subject is not covered.'}
         Mode: {type: string, enum: ['', freeze, live, command]}
         Schedule: {type: string}

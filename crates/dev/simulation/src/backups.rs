@@ -39,6 +39,7 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     expire_backups(cluster);
     full::apply_retention(cluster);
     full::remove_volume(cluster);
+    empty_target(cluster);
     target::with(|target| target.is_misplaced = true);
     assert_eq!(failures_of_run(cluster), VOLUME_COUNT);
     target::with(|target| target.is_misplaced = false);
@@ -72,6 +73,22 @@ fn expire_backups(cluster: &mut Cluster) {
     cluster.run_until(LIMIT, |_| {
         let has_earlier = target::with(|target| earlier.iter().any(|id| target.manifests.contains_key(id)));
         require!(!has_earlier, "a backup has not expired");
+        Ok(())
+    });
+}
+
+fn empty_target(cluster: &mut Cluster) {
+    let reconcile = |backups: Backups, control: Control| async move { Ok(backups.reconcile(&control).await) };
+    call(cluster, reconcile).expect("no backup has vanished so far");
+    cluster.run_for(Duration::from_secs(1));
+    target::with(target::State::clear);
+
+    let result = call(cluster, reconcile);
+
+    assert!(matches!(&result, Err(Error::Vanished(names)) if names.len() == VOLUME_COUNT + 1), "{result:?}");
+    cluster.run_until(LIMIT, |_| {
+        let count = target::with(|target| target.manifests.len());
+        require!(count >= 3, "two groups and the state have {count} backups");
         Ok(())
     });
 }

@@ -57,8 +57,8 @@ pub enum Operation<'a> {
     Edit(&'a Object),
     /// Runs a process in the container of a task, copies its files, or connects to it.
     Access(&'a Task),
-    /// Uploads or lists the project archives of the stack with this name.
-    AccessArchives(&'a str),
+    /// Uploads or lists the project archives of the stack with this name, or backs it up.
+    AccessStack(&'a str),
     /// Anything that gives access to a node, in words that follow "it".
     Administer(&'a str),
 }
@@ -88,7 +88,7 @@ pub fn authorize(view: &View, user: &User, operation: Operation<'_>) -> Result<(
         Operation::Write(change) => change::check(scope, change),
         Operation::Edit(object) => change::check_owner(scope, object),
         Operation::Access(task) => service::check_access(scope, task),
-        Operation::AccessArchives(stack) => project_archive::check_stack(scope, stack),
+        Operation::AccessStack(stack) => project_archive::check_stack(scope, stack),
         Operation::Administer(description) => refuse(description),
     }
 }

@@ -593,6 +593,6 @@ fn project_archives_of_other_stacks_are_refused() {
         let mut service = notation::service("shop_web stack=shop");
         service.spec.labels.insert("drover.project.fallbacks".into(), format!("/conf={name}"));
         check(&view, service, expected);
-        assert_eq!(refusal(&view, Operation::AccessArchives(stack)).is_empty(), expected.is_empty());
+        assert_eq!(refusal(&view, Operation::AccessStack(stack)).is_empty(), expected.is_empty());
     }
 }

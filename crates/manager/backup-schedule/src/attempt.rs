@@ -20,7 +20,7 @@ use crate::plan::{Job, Work};
 use crate::retention::{self, GARBAGE_AGE, Rule};
 use crate::storage::{passphrase, read_only, writable};
 use crate::tombstone::Reason;
-use crate::{Backups, Content, Error, Manifest, Step, records, run};
+use crate::{Backups, Content, Error, Manifest, Step, ownership, records, run};
 
 /// The time limit of a job, within which its snapshots do not count as garbage.
 const HOURS_MAX: u64 = GARBAGE_AGE.as_secs() / 3600 - 1;
@@ -203,12 +203,11 @@ impl Attempt<'_> {
     /// Makes a backup exist, if this manager finds all its snapshots. A node may have mounted another directory.
     pub async fn commit(&self, instant: Time, content: Content) -> Result<Manifest, Error> {
         let manifest = Manifest {
-            version: Manifest::VERSION,
             id: run::format_id(rand::random()),
             run: self.run_id().await?,
-            instant,
             cluster: self.control.view().cluster().ok_or(Error::NoCluster)?.id.to_string(),
-            content,
+            writer: ownership::writer(&self.target.owner).to_owned(),
+            ..Manifest::new(instant, content)
         };
         for (repository, named) in retention::named([&manifest]) {
             let listed = self.backups.snapshot_ids(&self.open(&repository).await?).await?;

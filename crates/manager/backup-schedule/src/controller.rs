@@ -15,12 +15,14 @@ use tokio::time::{Instant, sleep};
 
 use crate::Backups;
 use crate::attempt::Attempt;
-use crate::plan::{Local, Plan, plan};
+use crate::plan::{Local, Plan, plan, writable_target};
 use crate::records::record_changes;
 
 /// The pause between two passes over the view, and what each service adds to it.
 const DEBOUNCE: Duration = Duration::from_millis(200);
 const DEBOUNCE_PER_SERVICE: Duration = Duration::from_micros(400);
+/// The pause between two listings of the target, each of which costs a few requests.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
 
 /// A job that has ended.
 enum FinishedJob {
@@ -40,6 +42,18 @@ impl Backups {
             biased;
             () = self.run_jobs(&control, &nodes) => {}
             () = reconcile_records(control.proposer()) => {}
+            () = self.check_target_periodically(&control) => {}
+        }
+    }
+
+    async fn check_target_periodically(&self, control: &Control) {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let is_responsible =
+                control.proposer().status().is_leader() && writable_target(&control.view()).is_some();
+            if is_responsible && let Err(error) = self.check_target(control).await {
+                tracing::debug!(%error, "cannot store the result of a check of the backup target");
+            }
         }
     }
 

@@ -63,6 +63,8 @@ pub enum Error {
          newest readable one"
     )]
     NewestUnknown { id: String, instant: engine_json::Time },
+    #[error("the newest backups have vanished from the target, and new ones are being made: {}", .0.join(", "))]
+    Vanished(Vec<String>),
     #[error("the target has a manifest of version {0}: upgrade Drover")]
     NewerManifest(u32),
     #[error("backup {0} has no cluster state")]

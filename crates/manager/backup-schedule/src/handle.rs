@@ -113,7 +113,10 @@ impl Backups {
 
     pub(crate) async fn listing(&self, target: &BackupTarget) -> Result<Listing, Error> {
         loop {
-            if let Some(listing) = self.try_listing(target).await? {
+            if let Some(mut listing) = self.try_listing(target).await? {
+                if let Some(writer) = self.followed_writer(target).await? {
+                    crate::ownership::mark_foreign(&mut listing.manifests, &writer);
+                }
                 return Ok(listing);
             }
         }

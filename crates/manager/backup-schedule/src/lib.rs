@@ -18,6 +18,7 @@ mod handle;
 mod manifest;
 mod ownership;
 mod plan;
+mod reconciliation;
 mod records;
 mod removal;
 mod request;
@@ -74,7 +75,7 @@ mod samples {
         };
         let (id, run) = words[0].split_once('@').unwrap_or((words[0], ""));
         let (id, run, instant) = (id.into(), run.into(), time(words[1]));
-        Manifest { version: 1, id, run, instant, cluster: String::new(), content }
+        Manifest { id, run, ..Manifest::new(instant, content) }
     }
 
     pub fn tombstone(id: &str, at: &str, tags: &str) -> Snapshot {

@@ -20,6 +20,12 @@ pub struct Manifest {
     pub instant: Time,
     /// The id of the cluster that has made the backup.
     pub cluster: String,
+    /// Distinguishes a cluster from those that were restored from it, which have its id.
+    #[serde(default)]
+    pub writer: String,
+    /// Set in a listing if a restored cluster has written it during the life of this one.
+    #[serde(skip)]
+    pub is_foreign: bool,
     pub content: Content,
 }
 
@@ -96,6 +102,12 @@ pub struct SavedState {
 impl Manifest {
     /// The version that is written, and the highest that is read.
     pub const VERSION: u32 = 1;
+
+    /// Creates a manifest without ids.
+    pub fn new(instant: Time, content: Content) -> Self {
+        let (id, run, cluster, writer) = Default::default();
+        Self { version: Self::VERSION, id, run, instant, cluster, writer, is_foreign: false, content }
+    }
 
     /// Returns the volumes, of which a backup of the state has none.
     pub fn volumes(&self) -> &[SavedVolume] {

@@ -1,7 +1,9 @@
 //! Which cluster writes to a target: the one whose token is in the marker.
 //!
 //! A token is a random word and the ids of the managers at that time, by which a cluster recognizes a token that it no
-//! longer stores. A restored cluster has the id of the original, but none of its managers.
+//! longer stores. A restored cluster has the id of the original, but none of its managers, and gets another word.
+
+use std::collections::BTreeMap;
 
 use backup::Passphrase;
 use backup_repository::{CLUSTER_REPOSITORY, ErrorKind};
@@ -48,6 +50,13 @@ impl Backups {
         }
     }
 
+    /// Returns the writer whose history a reader follows: this cluster, or the owner of a target that it only reads.
+    pub(crate) async fn followed_writer(&self, target: &BackupTarget) -> Result<Option<String>, Error> {
+        let is_own = !target.is_read_only() && !target.owner.is_empty();
+        let token = if is_own { Some(target.owner.clone()) } else { self.owner(target).await? };
+        Ok(token.map(|token| writer(&token).to_owned()))
+    }
+
     async fn has_repositories(&self, target: &BackupTarget) -> Result<bool, Error> {
         match self.repository(target, CLUSTER_REPOSITORY).await {
             Err(Error::Repository(error))
@@ -84,7 +93,26 @@ fn managers(view: &View) -> impl Iterator<Item = String> {
 }
 
 fn new_token(view: &View) -> String {
-    format!("{:032x} {}", rand::random::<u128>(), Vec::from_iter(managers(view)).join(" "))
+    let word = match view.backup_target().filter(|_| !view.is_rehearsal()) {
+        Some(target) => writer(&target.owner).to_owned(),
+        None => format!("{:032x}", rand::random::<u128>()),
+    };
+    format!("{word} {}", Vec::from_iter(managers(view)).join(" "))
+}
+
+/// Returns the word of a token, which stays when the managers change or the cluster takes its target back.
+pub(crate) fn writer(token: &str) -> &str {
+    token.split(' ').next().unwrap_or_default()
+}
+
+/// Marks what others have written since the first backup of a writer. Earlier backups are those that it was restored from.
+pub(crate) fn mark_foreign(manifests: &mut BTreeMap<String, Manifest>, writer: &str) {
+    let Some(first) = manifests.values().filter(|it| it.writer == writer).map(|it| it.instant).min() else {
+        return;
+    };
+    for manifest in manifests.values_mut().filter(|it| !it.writer.is_empty()) {
+        manifest.is_foreign = manifest.writer != writer && manifest.instant > first;
+    }
 }
 
 fn is_own(token: &str, view: &View) -> bool {
@@ -136,6 +164,24 @@ mod tests {
 
             assert_eq!(later_backup(&manifests, &view).is_some(), is_in_use, "{restored:?}");
             assert_eq!(later_backup(&[], &view), None);
+        }
+    }
+
+    #[test]
+    fn backups_of_a_resumed_rehearsal_are_foreign_and_chosen_only_by_id() {
+        let writers = [("a", "01", "lost"), ("b", "02", "own"), ("c", "03", ""), ("d", "04", "rehearsal")];
+        let mut manifests = BTreeMap::from(writers.map(|(id, day, writer)| {
+            let manifest = crate::samples::manifest(&format!("{id} 03-{day}T00 r/{id}"));
+            (id.to_owned(), Manifest { writer: writer.to_owned(), ..manifest })
+        }));
+
+        mark_foreign(&mut manifests, "own");
+
+        assert_eq!(Vec::from_iter(manifests.values().map(|it| it.is_foreign)), [false, false, false, true]);
+        for (at, expected) in
+            [(crate::BackupSelector::Newest, "c"), (crate::BackupSelector::Id("d".into()), "d")]
+        {
+            assert_eq!(crate::choose(manifests.values(), &at).unwrap().id, expected);
         }
     }
 }

@@ -9,7 +9,9 @@ use crate::Manifest;
 pub(crate) fn saved(manifest: &Manifest, subject: &BackupSubject) -> Option<SavedBackup> {
     let size_bytes = match subject {
         BackupSubject::Volume { name, .. } => manifest.volume(name)?.size_bytes,
-        BackupSubject::State | BackupSubject::Verification => manifest.size_bytes(),
+        BackupSubject::State | BackupSubject::Verification => {
+            manifest.state().map(|_| manifest.size_bytes())?
+        }
     };
     Some(SavedBackup { id: manifest.id.clone(), instant: manifest.instant.into(), size_bytes })
 }

@@ -36,7 +36,7 @@ impl Backups {
         let (mut outcomes, mut reported, mut read_at) = (Vec::new(), BTreeMap::new(), Instant::now());
         for subject in &pending {
             progress(Step {
-                subject: name(subject, &control.view()),
+                subject: subject_name(subject, &control.view()),
                 action: "requested".into(),
                 ..Step::default()
             });
@@ -85,7 +85,7 @@ fn take_ended(pending: &mut Vec<BackupSubject>, requested_at: Timestamp, view: &
             Some(record) if record.attempted_at.is_some() => record.error.clone(),
             _ => Some(unanswered_error(subject, view).to_string()),
         };
-        outcomes.push(Outcome { subject: name(subject, view), error });
+        outcomes.push(Outcome { subject: subject_name(subject, view), error });
         false
     });
     outcomes
@@ -104,7 +104,7 @@ fn unanswered_error(subject: &BackupSubject, view: &View) -> Error {
     if has_moved { Error::Moved } else { Error::Superseded }
 }
 
-fn name(subject: &BackupSubject, view: &View) -> String {
+pub(crate) fn subject_name(subject: &BackupSubject, view: &View) -> String {
     match subject {
         BackupSubject::Volume { name, node } => {
             format!("{name} on {}", view.node(*node).map_or_else(|| node.to_string(), |node| node.name()))

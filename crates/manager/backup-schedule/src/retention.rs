@@ -98,7 +98,7 @@ pub(crate) fn newest<'a>(
     cluster: &str,
     rules: &BTreeMap<String, Rule>,
 ) -> Option<&'a Manifest> {
-    let own = listing.manifests.values().filter(|it| it.cluster == cluster);
+    let own = listing.manifests.values().filter(|it| it.cluster == cluster && !it.is_foreign);
     own.filter(|it| it.subjects().iter().any(|(name, _)| rules.contains_key(*name)))
         .max_by_key(|it| it.instant)
 }
@@ -115,7 +115,7 @@ pub(crate) fn plan(
         return Removal::default();
     }
     let mut own: Vec<_> = listing.manifests.iter().collect();
-    own.retain(|(_, it)| it.cluster == newest.cluster && it.instant <= newest.instant);
+    own.retain(|(_, it)| it.cluster == newest.cluster && !it.is_foreign && it.instant <= newest.instant);
     own.sort_by_key(|(_, it)| Reverse(it.instant));
     let mut kept = BTreeSet::from([newest.id.as_str()]);
     let is_complete = |it: &&Manifest| it.state().is_some_and(|state| state.missing_images.is_empty());
@@ -309,6 +309,8 @@ mod tests {
         listing.manifests.get_mut("a").unwrap().cluster = "other".into();
 
         assert_eq!(removal(&listing, "1").manifests, ["b"]);
+        listing.manifests.get_mut("b").unwrap().is_foreign = true;
+        assert!(removal(&listing, "1").manifests.is_empty());
     }
 
     #[test]

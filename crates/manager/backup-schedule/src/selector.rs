@@ -70,17 +70,20 @@ fn end_of_period(text: &str) -> Option<Time> {
     format!("{}T{hour_padding}{clock}{completion}{offset}", date.replace('/', "-")).parse().ok()
 }
 
-/// Returns the backup that is meant. A prefix of several ids means none.
+/// Returns the backup that is meant. A prefix of several ids means none. Only an id selects a foreign backup.
 pub fn choose<'a>(
     manifests: impl IntoIterator<Item = &'a Manifest>,
     at: &BackupSelector,
 ) -> Option<&'a Manifest> {
     let manifests = manifests.into_iter();
     match at {
-        BackupSelector::Newest => manifests.max_by_key(|it| it.instant),
-        BackupSelector::Time(time) => manifests.filter(|it| it.instant <= *time).max_by_key(|it| it.instant),
+        BackupSelector::Newest => manifests.filter(|it| !it.is_foreign).max_by_key(|it| it.instant),
+        BackupSelector::Time(time) => {
+            manifests.filter(|it| !it.is_foreign && it.instant <= *time).max_by_key(|it| it.instant)
+        }
         BackupSelector::Run { id, end } => {
-            manifests.filter(|it| it.instant <= *end).max_by_key(|it| (it.run == *id, it.instant))
+            let candidates = manifests.filter(|it| it.run == *id || (!it.is_foreign && it.instant <= *end));
+            candidates.max_by_key(|it| (it.run == *id, it.instant))
         }
         BackupSelector::Id(prefix) => {
             let (by_id, others): (Vec<_>, Vec<_>) = manifests.partition(|it| it.id.starts_with(prefix));

@@ -52,6 +52,7 @@ impl Backups {
         subset: Subset,
         progress: Progress<'_>,
     ) -> Result<Results, Error> {
+        self.reconcile(control).await?;
         let view = control.linearizable_view().await?;
         let target = view.backup_target().ok_or(Error::NoTarget)?.clone();
         let damaged = view.backup_record_or_new(&BackupSubject::Verification).damaged;

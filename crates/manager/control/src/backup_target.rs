@@ -1,5 +1,6 @@
 //! The backup target of the cluster, and requests for backups.
 
+use authorization::Operation;
 use model::{BackupRecord, BackupSubject, BackupTarget, Cluster, FormatVersion, TargetAccess, Timestamp};
 use store::{BackupGroup, Change, View};
 
@@ -31,7 +32,9 @@ impl Control {
     ) -> Result<(Timestamp, Vec<BackupSubject>), Error> {
         let now = (self.clock)();
         let mut subjects = Vec::new();
-        let stored = self.proposer.update(|view| {
+        let operation = stack.map_or(Operation::Administer("backs up all stacks"), Operation::AccessStack);
+        let stored = self.proposer.inner.update(|view| {
+            self.proposer.authorize(view, operation)?;
             subjects = subjects_of(view, stack)?;
             let records = subjects
                 .iter()

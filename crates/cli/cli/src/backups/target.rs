@@ -1,6 +1,6 @@
 //! `backup target`
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
 use client::{Context, Route};
 use engine_json::{BackupTargetSummary, BackupTargetUpdate};
@@ -32,8 +32,9 @@ pub enum Command {
 /// Arguments of `backup target set`.
 #[derive(Debug, Args)]
 pub struct SetArguments {
-    /// `s3://BUCKET/PREFIX`, or a directory that the managers and all nodes with volumes share
-    location: String,
+    /// `s3://BUCKET/PREFIX`, or a directory that the managers and all nodes with volumes share. Omit it to change only --schedule or --keep
+    #[arg(required_unless_present_any = ["schedule", "keep"])]
+    location: Option<String>,
     #[command(flatten)]
     options: TargetOptions,
     #[command(flatten)]
@@ -61,10 +62,14 @@ impl Command {
 
 async fn set(context: &mut Context, arguments: SetArguments) -> Result<()> {
     let SetArguments { location, options, passphrase, schedule, keep } = arguments;
-    let mut target = options.read(&location)?;
+    let mut target = location.as_deref().map(|it| options.read(it)).transpose()?.unwrap_or_default();
     // Fails on a host that is not a manager, before the user types anything.
-    overview(context).await?;
-    target.passphrase = passphrase.read_new(&mut context.console).await?.as_str().into();
+    let current = overview(context).await?.target;
+    if location.is_some() {
+        target.passphrase = passphrase.read_new(&mut context.console).await?.as_str().into();
+    } else {
+        ensure!(current.is_some() && !options.is_given(), "name the location of the target");
+    }
     let update =
         BackupTargetUpdate { target, schedule: schedule.unwrap_or_default(), keep: keep.unwrap_or_default() };
     context.console.write_error_line("Trying the target");

@@ -14,6 +14,7 @@ use crate::request::{App, Query, RouteResult};
 use crate::{ApiError, respond};
 
 const DAMAGED: &str = "damaged";
+const FOREIGN: &str = "other cluster";
 
 pub(super) fn routes() -> Routes {
     Routes::default().get(Permission::Read(Content::Public), "/drover/backups", overview).get(
@@ -90,6 +91,7 @@ fn contents(manifest: &Manifest) -> Vec<BackupEntry> {
         name: name.to_owned(),
         id: manifest.id.clone(),
         run: manifest.run.clone(),
+        status: if manifest.is_foreign { FOREIGN } else { "" }.to_owned(),
         time: Some(manifest.instant),
         size_bytes,
         ..BackupEntry::default()

@@ -12,7 +12,7 @@ use crate::request::{App, Query, RouteResult};
 
 pub(super) fn routes() -> Routes {
     Routes::default()
-        .post(Permission::Administer, "/drover/backups/run", run)
+        .post(Permission::Write, "/drover/backups/run", run)
         .post(Permission::Administer, "/drover/backups/verify", verify)
         .post(Permission::Administer, "/drover/backups/remove", remove)
 }

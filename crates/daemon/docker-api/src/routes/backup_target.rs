@@ -34,7 +34,12 @@ async fn set(app: App, Json(update): Json<BackupTargetUpdate>) -> RouteResult {
         let target = backups.prepare(target, &view).await.map_err(|error| {
             ApiError::bad_request(format!("the target was not set: {}", format::error_chain(&error)))
         })?;
-        control.set_backup_target(target).await.map_err(ApiError::without_prefix)
+        control.set_backup_target(target).await.map_err(ApiError::without_prefix)?;
+        // The target may have been emptied. `backup ls` and `why` report that.
+        if let Err(error) = backups.reconcile(&control).await {
+            tracing::warn!(error = format::error_chain(&error), "the check of the backup target has failed");
+        }
+        Ok(())
     })
     .await?;
     let stored = BackupTargetSummary::from(configured(&current_view(&app).await?)?);
@@ -67,9 +72,13 @@ async fn resume(app: App, query: Query) -> RouteResult {
 }
 
 /// Returns the target of a request. It keeps the current policy, so that new credentials do not shorten the retention.
+/// A request without a target changes only the policy.
 fn updated(current: Option<&BackupTarget>, update: BackupTargetUpdate) -> Result<BackupTarget, ApiError> {
     let BackupTargetUpdate { target, schedule, keep } = update;
-    let mut target = to_model(target)?;
+    let mut target = match current {
+        Some(current) if target == json::BackupTarget::default() => current.clone(),
+        _ => to_model(target)?,
+    };
     if let Some(current) = current {
         (target.schedule, target.keep) = (current.schedule.clone(), current.keep);
     }

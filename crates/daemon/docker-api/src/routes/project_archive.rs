@@ -118,7 +118,7 @@ fn authorized_archive(app: &App, path: StackPath) -> Result<ProjectArchive, ApiE
 fn authorize(app: &App, stack: &str) -> Result<(), ApiError> {
     let view = app.control()?.view();
     if let Some(principal) = &app.principal {
-        authorization::authorize(&view, principal.find(&view)?, Operation::AccessArchives(stack))?;
+        authorization::authorize(&view, principal.find(&view)?, Operation::AccessStack(stack))?;
     }
     if view.format() < FormatVersion::V5 {
         let text = "the cluster stores the files of projects once format version 5 is active";

@@ -58,6 +58,11 @@ impl State {
         self.check();
     }
 
+    pub fn clear(&mut self) {
+        self.manifests.clear();
+        self.snapshots.clear();
+    }
+
     fn insert(&mut self, entry: Entry) {
         if let Ok(manifest) = serde_json::from_slice(&entry.2) {
             self.manifests.insert(entry.1.id.clone(), manifest);

@@ -208,6 +208,8 @@ mod tests {
             instant: Timestamp::from_seconds(seconds).into(),
             run: String::new(),
             cluster: String::new(),
+            writer: String::new(),
+            is_foreign: false,
             content: Content::Volumes(volumes.collect()),
         }
     }

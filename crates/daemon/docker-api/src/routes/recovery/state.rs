@@ -133,6 +133,8 @@ mod tests {
             run: "a0".to_owned(),
             instant: Timestamp::from_seconds(120).into(),
             cluster: String::new(),
+            writer: String::new(),
+            is_foreign: false,
             content: Content::State(SavedState::default()),
         }];
 

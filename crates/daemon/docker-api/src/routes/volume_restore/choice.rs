@@ -83,6 +83,8 @@ mod tests {
             instant: Time::from_nanoseconds(time),
             run: String::new(),
             cluster: String::new(),
+            writer: String::new(),
+            is_foreign: false,
             content: Content::Volumes(vec![dump(None)]),
         });
 
