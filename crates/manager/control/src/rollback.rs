@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use authorization::Operation;
-use model::{Release, ServiceId};
+use model::{Release, ReleaseKind, Revision, RevisionAction, RevisionId, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
 use store::{Change, View};
 
@@ -38,6 +38,25 @@ impl RollbackTarget {
         match self {
             Self::Stack { name, .. } | Self::StackImages { name, .. } => Some(name),
             Self::Service { .. } | Self::ScaledService { .. } => None,
+        }
+    }
+
+    /// Returns `true` if the revision with this number leaves the rollback as the user has meant it. An automatic rollback
+    /// does, since it is nobody's work, unless it changes which revision is the default.
+    fn is_unaffected_by(&self, view: &View, later: u32) -> bool {
+        let is_automatic = |revision: &Arc<Revision>| revision.action == RevisionAction::AutomaticRollback;
+        match self {
+            Self::Service { name, .. } => view.service_by_name(name).is_some_and(|service| {
+                view.revision(RevisionId { service: service.id, number: later }).is_some_and(is_automatic)
+            }),
+            Self::Stack { name, number: Some(_) } | Self::StackImages { name, number: Some(_) } => {
+                view.revisions_of_stack(name, later..=later).all(is_automatic)
+                    || view.releases_of_stack(name).any(|release| {
+                        release.number == Some(later)
+                            && matches!(release.kind, ReleaseKind::AutomaticRollback { .. })
+                    })
+            }
+            Self::Stack { .. } | Self::StackImages { .. } | Self::ScaledService { .. } => false,
         }
     }
 }
@@ -86,7 +105,7 @@ impl Control {
         Ok(rollback)
     }
 
-    /// Restores a revision, provided that the latest one is still `based_on`. Returns the release of a stack.
+    /// Restores a revision, unless a user has made one after `based_on`. Returns the release of a stack.
     pub async fn roll_back(
         &self,
         target: &RollbackTarget,
@@ -96,7 +115,11 @@ impl Control {
         let plan = |view: &View| {
             let rollback = self.plan_rollback(view, target)?;
             let latest = rollback.latest;
-            if based_on.is_some_and(|based_on| based_on != latest) {
+            let is_current = |based_on: u32| {
+                based_on <= latest
+                    && (based_on..latest).all(|number| target.is_unaffected_by(view, number + 1))
+            };
+            if !based_on.is_none_or(is_current) {
                 let text = format!(
                     "revision {latest} was made after the rollback was planned: look at the history again"
                 );

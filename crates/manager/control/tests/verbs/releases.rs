@@ -478,6 +478,22 @@ async fn rollback_during_an_automatic_one_waits_for_the_restored_replicas() {
 }
 
 #[tokio::test]
+async fn automatic_rollback_does_not_outdate_a_planned_one() {
+    let mut cluster = deployed("web image=v1").await;
+    guarded_release(&cluster, "web image=bad").await;
+    cluster.run(60).await;
+    let control = cluster.manager.control.clone();
+    assert_eq!(control.plan_rollback(&control.view(), &first_revision()).unwrap().latest, 3);
+
+    control.roll_back(&first_revision(), Some(2)).await.unwrap();
+    release(&cluster, "web image=v2").await;
+    cluster.run(20).await;
+
+    let refusal = control.roll_back(&first_revision(), Some(2)).await.unwrap_err();
+    assert!(refusal.message.contains("was made after the rollback was planned"), "{refusal}");
+}
+
+#[tokio::test]
 async fn added_restriction_does_not_wait_for_its_version() {
     let web = |words: &str| format!("{words} drover.route=http://a.test");
     for earlier_count in 0..3 {
