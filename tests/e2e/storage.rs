@@ -3,6 +3,7 @@
 mod anonymous_volumes;
 mod backup;
 mod backup_databases;
+mod backup_directories;
 mod backup_dumps;
 mod backup_recovery;
 mod backup_runs;

@@ -41,6 +41,13 @@ class BackupTarget(TestCase):
         history = send(manager, "GET", f"{ROUTE}/history").json()
         self.assertIn("(state and images)", [entry["Name"] for entry in history])
         self.assertIn("has no such backup", send(manager, "POST", "/drover/volumes/unsaved/restore").text)
+        for path in ("restore", "backup-file"):
+            with self.assertRaises(HTTPError):
+                send(manager, "GET", f"/drover/volumes/unsaved/{path}")
+        self.assertIn("has no backup", send(manager, "GET", f"{ROUTE}/restore", params=STACK).json()[0]["Details"])
+        revert = {"Node": manager.info()["Swarm"]["NodeID"], "Copies": ["unsaved"]}
+        self.assertIn("has no former copy", send(manager, "POST", "/drover/volumes/revert", json=revert).text)
+        self.assertIn("Result", send(manager, "POST", f"{ROUTE}/passphrase", json={"Passphrase": PASSPHRASE}).text)
         self.assertIn("no backup of", send(manager, "POST", f"{ROUTE}/remove", params={"volume": "unsaved"}).text)
         send(manager, "POST", f"{ROUTE}/resume")
         send(manager, "POST", f"{ROUTE}/resume", params={"force": "true"})

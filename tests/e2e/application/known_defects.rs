@@ -3,37 +3,25 @@
 //! An entry tolerates one violation. The scenario continues, and all else is judged.
 
 use super::model::{Model, Violation};
-use super::project::Storage;
 use super::step::Step;
-use super::visitors::Store;
 
 pub struct KnownDefect {
     pub description: &'static str,
     matches: fn(&Model, Step, &Violation) -> bool,
 }
 
-const KNOWN_DEFECTS: &[KnownDefect] = &[
-    KnownDefect {
-        description: "an edit in another checkout does not reach a writable mount of the first one on the server",
-        matches: |model, _, violation| {
-            let Violation::WrongVersion { file, expected, served: Some(served) } = *violation else {
-                return false;
-            };
-            // `.:/app` includes the configuration, even if that has a read-only mount too.
-            let is_writable = (file != "secret" && model.project.mounts_code)
-                || (file == "configuration" && model.project.has_writable_configuration);
-            is_writable && mounts_checkout(model) && model.checkout > 0 && served < expected
-        },
+const KNOWN_DEFECTS: &[KnownDefect] = &[KnownDefect {
+    description: "an edit in another checkout does not reach a writable mount of the first one on the server",
+    matches: |model, _, violation| {
+        let Violation::WrongVersion { file, expected, served: Some(served) } = *violation else {
+            return false;
+        };
+        // `.:/app` includes the configuration, even if that has a read-only mount too.
+        let is_writable = (file != "secret" && model.project.mounts_code)
+            || (file == "configuration" && model.project.has_writable_configuration);
+        is_writable && mounts_checkout(model) && model.checkout > 0 && served < expected
     },
-    KnownDefect {
-        description: "backups leave out the directories of a checkout on the server",
-        matches: |model, _, violation| {
-            let Violation::NotRestored(store) = *violation else { return false };
-            let storage = if store == Store::Rows { model.project.database } else { model.project.uploads };
-            mounts_checkout(model) && storage == Some(Storage::Directory)
-        },
-    },
-];
+}];
 
 /// Returns the defect that explains a violation. The model is that after the step.
 pub fn find(model: &Model, step: Step, violation: &Violation) -> Option<&'static KnownDefect> {

@@ -86,6 +86,11 @@ impl<'a> Team<'a> {
                 self.backup = backup_selector(&output.stdout);
             }
         }
+        if step == Step::Restore && self.project.is_on_server {
+            // No orchestrator tells code from data in a directory of the server, so that a mounted checkout returns with
+            // all its files. The team checks its version out again.
+            self.check_out(model, false)?;
+        }
         if matches!(step, Step::Deploy(_) | Step::InterruptDeployment | Step::BadRelease(..) | Step::RollBack)
         {
             self.check_history(1, "succeeded")?;

@@ -1,4 +1,4 @@
-//! Runs of backups, and a status that follows the target.
+//! Runs of backups, their restores, and a status that follows the target.
 
 use std::fs;
 
@@ -7,9 +7,11 @@ use crate::support::{Client, CommandOutput, Lab, eventually};
 const COMPOSE_FILE: &str = "
 services:
   db: &idle {image: busybox, command: sleep 9999, stop_signal: SIGKILL, volumes: ['data:/data']}
-  web: {<<: *idle, volumes: ['uploads:/data']}
+  web: {<<: *idle, volumes: ['uploads:/data', './site.conf:/site.conf:ro'], secrets: [key]}
 volumes: {data: {}, uploads: {}}
+secrets: {key: {file: ./key.txt}}
 ";
+const DEPLOY: &str = "drover stack deploy --detach=false --resolve-image never -c compose.yaml";
 
 #[test]
 fn stack_is_restored_from_one_run() {
@@ -27,6 +29,90 @@ fn stack_is_restored_from_one_run() {
 
         assert_eq!(shop.in_tasks("cat /data/file"), expected);
     }
+}
+
+#[test]
+fn restore_is_listed_limited_to_one_volume_and_undone() {
+    let shop = Shop::deploy("backup-undo");
+    shop.sh("drover service update --detach=false --mount-add source=shop_data,target=/db,readonly shop_web")
+        .success();
+    shop.write_and_back_up("saved");
+    shop.in_tasks("echo later >/data/file");
+
+    for command in ["backup restore shop", "volume restore shop_uploads"] {
+        shop.sh(&format!("drover {command} --dry-run")).prints(&[
+            "shop_data",
+            " ago",
+            "restarts shop_db, shop_web",
+        ]);
+    }
+    assert_eq!(shop.in_tasks("cat /data/file"), "later\nlater");
+    assert_eq!(shop.sh("drover backup cat shop_uploads ./file").success(), "saved");
+    shop.sh("drover backup cat shop_uploads /data/file").fails_with(&["has no regular file"]);
+
+    let restored = shop.sh("drover volume restore --only shop_uploads");
+
+    assert!(restored.stderr.contains(" ago") && !restored.stderr.contains("shop_data"), "{restored:?}");
+    assert_eq!(shop.in_tasks("cat /data/file"), "later\nsaved");
+
+    let reverted = shop.sh(undo_command(&restored.stdout)).success();
+
+    assert_eq!(shop.in_tasks("cat /data/file"), "later\nlater");
+    shop.sh(undo_command(&restored.stdout)).fails_with(&["has no former copy"]);
+    shop.sh(undo_command(&reverted)).success();
+    assert_eq!(shop.in_tasks("cat /data/file"), "later\nsaved");
+}
+
+#[test]
+fn staging_is_refreshed_from_production() {
+    let shop = Shop::deploy("backup-staging");
+    shop.write_and_back_up("saved");
+    shop.in_tasks("echo later >/data/file");
+    shop.sh(&format!("{DEPLOY} staging")).success();
+
+    shop.sh("drover volume restore shop_data --into staging_data").success();
+
+    assert_eq!(shop.sh("drover exec staging_db.1 cat /data/file").success(), "saved");
+    assert_eq!(shop.in_tasks("cat /data/file"), "later\nlater");
+    let stack = r#"'{{index .Labels "com.docker.stack.namespace"}}'"#;
+    assert_eq!(shop.sh(&format!("drover volume inspect --format {stack} staging_data")).success(), "staging");
+}
+
+#[test]
+fn removed_stack_returns_with_its_services_secrets_and_files() {
+    let shop = Shop::deploy("backup-removed");
+    shop.write_and_back_up("saved");
+    shop.sh("drover stack rm --detach=false shop && drover secret ls -q | xargs -r drover secret rm")
+        .success();
+    eventually("the volumes are unused", || {
+        shop.sh("drover volume rm --force shop_data shop_uploads").into_result()
+    });
+    // The newest state lacks the stack.
+    shop.sh("drover backup run").success();
+
+    let planned = shop.sh("drover stack plan --resolve-image never -c compose.yaml shop 2>&1");
+    planned.prints(&["volume shop_data starts empty, although it has a backup"]);
+    shop.sh("rm site.conf key.txt && drover backup restore shop").prints(&["The restore is complete."]);
+
+    assert_eq!(shop.in_tasks("cat /data/file"), "saved\nsaved");
+    assert_eq!(shop.sh("drover exec shop_web.1 cat /site.conf /run/secrets/key").success(), "site\nkey");
+    shop.sh("drover backup restore other").fails_with(&["stack other has no backup"]);
+}
+
+#[test]
+fn changed_passphrase_opens_the_earlier_backups() {
+    let shop = Shop::deploy("backup-passphrase");
+    let run = shop.write_and_back_up("first");
+
+    shop.sh("echo 'a new passphrase' | drover backup target passphrase").success();
+
+    shop.sh("echo 'a passphrase' | drover backup target set $PWD/target").fails_with(&["wrong passphrase"]);
+    assert_eq!(shop.sh("ls target/cluster/keys/* target/*/*/keys/* | wc -l").success(), "4");
+    shop.write_and_back_up("second");
+    shop.sh("drover stack rm --detach=false shop && drover swarm leave --force").success();
+    let init = format!("drover swarm init --advertise-addr {} --restore $PWD/target", shop.0.address("m1"));
+    shop.sh(&format!("echo 'a new passphrase' | {init} --at {run}")).success();
+    assert_eq!(shop.sh(&format!("drover backup cat shop_data file --at {run}")).success(), "first");
 }
 
 #[test]
@@ -64,6 +150,11 @@ fn role_deploy_backs_up_only_its_stack() {
     run("shop", "").fails_with(&["it backs up all stacks"]);
 }
 
+/// Returns the command that a restore has printed for undoing it.
+pub fn undo_command(output: &str) -> &str {
+    output.lines().find_map(|line| line.strip_prefix("to undo this, run: ")).expect(output)
+}
+
 struct Shop(Lab);
 
 impl Shop {
@@ -71,7 +162,7 @@ impl Shop {
         let shop = Self(Lab::start_with(test, 1, 0, &["--production"]));
         Client { lab: &shop.0, host: "m1", program: "drover" }.load("busybox");
         fs::write(shop.0.host_dir("m1").join("compose.yaml"), COMPOSE_FILE).unwrap();
-        shop.sh("drover stack deploy --detach=false --resolve-image never -c compose.yaml shop").success();
+        shop.sh(&format!("echo site >site.conf && echo key >key.txt && {DEPLOY} shop")).success();
         shop.sh("mkdir target && echo 'a passphrase' | drover backup target set $PWD/target").success();
         shop.wait_for_status("ok\nok");
         shop

@@ -1,5 +1,6 @@
 //! The commands on the backups of a target.
 
+mod cat;
 mod credentials;
 mod ls;
 pub(crate) mod restore;
@@ -17,10 +18,12 @@ use engine_json::BackupOverview;
 /// Commands that manage backups.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Print one file of a backup, or its dump
+    Cat(cat::Arguments),
     /// List the newest backup of each volume, and what is not covered
     #[command(visible_alias = "list")]
     Ls(ls::Arguments),
-    /// Restore the volumes of a stack, or all that is lost
+    /// Restore the volumes of a stack, a removed stack, or all that is lost
     Restore(restore::Arguments),
     /// Let a restored cluster write to its target, and start its scheduled jobs
     Resume(resume::Arguments),
@@ -39,6 +42,7 @@ pub enum Command {
 impl Command {
     pub(crate) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Cat(arguments) => cat::run(context, arguments).await,
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Restore(arguments) => restore::run(context, arguments).await,
             Self::Resume(arguments) => resume::run(context, arguments).await,

@@ -14,6 +14,7 @@ pub mod ls;
 pub mod one_off;
 pub mod progress;
 pub mod prune;
+pub mod restore_preview;
 pub mod service;
 pub mod volume;
 pub mod volume_binding;

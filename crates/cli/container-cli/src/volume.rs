@@ -36,6 +36,8 @@ pub enum Command {
     Prune(Prune),
     /// Restore a volume from a backup, and keep its former copy
     Restore(volume_binding::Restore),
+    /// Undo a restore: return to the former copies, and keep the restored ones
+    Revert(volume_binding::Revert),
     /// Remove volumes
     #[command(visible_alias = "remove")]
     Rm(Rm),
@@ -54,6 +56,7 @@ impl Command {
             Self::Move(arguments) => volume_binding::move_volume(context, arguments).await,
             Self::Prune(arguments) => prune_volumes(context, arguments).await,
             Self::Restore(arguments) => volume_binding::restore(context, arguments).await,
+            Self::Revert(arguments) => volume_binding::revert(context, arguments).await,
             Self::Rm(arguments) => remove(context, arguments).await,
         }
     }

@@ -1,9 +1,12 @@
-//! `volume move`, `restore` and `bind`: the commands that change which copy of a volume replicas use.
+//! `volume move`, `restore`, `revert` and `bind`: the commands that change which copy of a volume replicas use.
 
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, operation, percent_encode};
+use engine_json::VolumeRevert;
 use serde_json::Value;
+
+use crate::restore_preview;
 
 /// Arguments of `volume move`.
 #[derive(Debug, Args)]
@@ -35,7 +38,7 @@ pub struct Bind {
 /// Arguments of `volume restore`.
 #[derive(Debug, Args)]
 pub struct Restore {
-    /// The volume; those that were saved with it are restored too
+    /// The volume, or the path of a host directory; those that were saved with it are restored too
     volume: String,
     /// The backup: its id, or the newest before a time or an age such as 2h; by default, the newest
     #[arg(long, value_name = "TIME")]
@@ -49,15 +52,56 @@ pub struct Restore {
     /// Create a volume of this name instead, and leave the replicas as they are
     #[arg(long = "as", value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     new_name: Option<String>,
+    /// Replace the content of another volume instead, such as that of staging, and restart its replicas
+    #[arg(long, value_name = "VOLUME", conflicts_with = "new_name", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    into: Option<String>,
+    /// Leave the volumes that were saved with it as they are
+    #[arg(long)]
+    only: bool,
+    /// Only list what would be restored
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// Arguments of `volume revert`.
+#[derive(Debug, Args)]
+pub struct Revert {
+    /// The former copies that a restore has printed, such as `data.copy-ID`
+    #[arg(value_name = "COPY", required = true)]
+    copies: Vec<String>,
+    /// The node that has them
+    #[arg(long, value_name = "NODE")]
+    node: String,
 }
 
 pub(crate) async fn restore(context: &mut Context, arguments: Restore) -> Result<()> {
-    let Restore { volume, at, node, from, new_name } = arguments;
+    let Restore { volume, at, node, from, new_name, into, only, dry_run } = arguments;
+    let needs_list = only || into.is_some();
     let route = route(&volume, "restore", &node.unwrap_or_default(), from)
         .with("at", at.unwrap_or_default())
-        .with("as", new_name.unwrap_or_default());
+        .with("as", new_name.unwrap_or_default())
+        .with("into", into.unwrap_or_default())
+        .with_flag("only", only);
+    if dry_run {
+        return restore_preview::print(context, route).await;
+    }
+    let listed = restore_preview::announce(context, route.clone()).await;
+    // An earlier daemon has no list. It would ignore these flags, and replace other volumes.
+    if needs_list {
+        listed?;
+    }
     let lines = context.engine.post_lines(route).await?;
-    let messages: Vec<String> = operation::follow(&mut context.console, lines).await?;
+    let messages = operation::follow(&mut context.console, lines).await?;
+    print_messages(context, messages)
+}
+
+pub(crate) async fn revert(context: &mut Context, Revert { copies, node }: Revert) -> Result<()> {
+    let request = VolumeRevert { node, copies };
+    let messages = operation::run(context, Route::new("/drover/volumes/revert"), &request).await?;
+    print_messages(context, messages)
+}
+
+fn print_messages(context: &mut Context, messages: Vec<String>) -> Result<()> {
     for message in messages {
         context.console.write_line(&message)?;
     }

@@ -117,6 +117,8 @@ fn execute_in(repository: &OpenRepository, operation: Operation) -> Result<Value
         Operation::Reclaim { required } => encode(maintenance::reclaim(repository, &required)),
         Operation::Check(subset) => encode(maintenance::check(repository, subset)),
         Operation::Inspect { snapshots } => encode(inspection::run(repository, &snapshots)),
+        Operation::AddPassphrase(passphrase) => encode(repository.add_passphrase(&passphrase)),
+        Operation::RemoveOtherPassphrases(kept) => encode(repository.remove_other_passphrases(&kept)),
         Operation::Repair => encode(maintenance::repair(repository)),
     }
 }

@@ -14,7 +14,7 @@ use serde::de::DeserializeOwned;
 use tokio::io::AsyncWrite;
 use tokio::sync::Mutex;
 
-use crate::protocol::{IfAbsent, Operation, Request, TargetOperation};
+use crate::protocol::{IfAbsent, MasterKey, Operation, Request, TargetOperation};
 use crate::{
     CLUSTER_REPOSITORY, Error, ErrorKind, Inspection, Location, Progress, Repository, SaveOptions, Secret,
     Snapshot, SnapshotListing, Subset, Target, storage,
@@ -42,7 +42,7 @@ struct Caches {
 }
 
 /// Master keys by the name of the repository and the passphrase.
-type Keys = BTreeMap<(String, Secret), Secret>;
+type Keys = BTreeMap<(String, Secret), MasterKey>;
 
 impl Client {
     /// Creates a client that executes `program` with the argument [`crate::SUBCOMMAND`].
@@ -106,9 +106,23 @@ impl Client {
             cached_key,
             if_absent,
         };
-        let key: Secret = self.run(target, operation, Streams::default()).await?;
-        keys.insert(entry, key.clone());
-        Ok(Repository { target: target.clone(), name: name.to_owned(), key })
+        let master: MasterKey = self.run(target, operation, Streams::default()).await?;
+        keys.insert(entry, master.clone());
+        Ok(Repository { target: target.clone(), name: name.to_owned(), key: master.key })
+    }
+
+    /// Lets a further passphrase open a repository, unless it does so already.
+    pub async fn add_passphrase(&self, repository: &Repository, passphrase: &Secret) -> Result<(), Error> {
+        self.run_in(repository, Operation::AddPassphrase(passphrase.clone()), Streams::default()).await
+    }
+
+    /// Removes all key files but one that this passphrase opens.
+    pub async fn remove_other_passphrases(
+        &self,
+        repository: &Repository,
+        kept: &Secret,
+    ) -> Result<(), Error> {
+        self.run_in(repository, Operation::RemoveOtherPassphrases(kept.clone()), Streams::default()).await
     }
 
     /// Saves a directory as `/data`, without its sockets. A file that cannot be read is an error.

@@ -26,8 +26,16 @@ pub enum TargetOperation {
     SetOwner(String),
     ReleaseReserve,
     ListRepositories { folder: String },
-    Open { name: String, passphrase: Secret, cached_key: Option<Secret>, if_absent: IfAbsent },
+    Open { name: String, passphrase: Secret, cached_key: Option<MasterKey>, if_absent: IfAbsent },
     InRepository { name: String, key: Secret, operation: Operation },
+}
+
+/// The key of a repository.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct MasterKey {
+    pub key: Secret,
+    /// The id of the key file from which a passphrase has read it. Once that is gone, the passphrase is wrong.
+    pub file: String,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +59,8 @@ pub enum Operation {
     Check(Subset),
     Inspect { snapshots: BTreeSet<String> },
     Repair,
+    AddPassphrase(Secret),
+    RemoveOtherPassphrases(Secret),
 }
 
 #[derive(Serialize, Deserialize)]

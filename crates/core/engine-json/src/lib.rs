@@ -136,7 +136,7 @@ pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
 pub use project_archive::{GitStatus, ProjectArchives, ProjectFile, ProjectFileKind};
 pub use project_delivery::{DeliveryPlan, DeliveryRequest, FileAction, FileChange};
 pub use rebalance::{Rebalance, TaskMove};
-pub use recovery::{RestoreReport, StateRestoreRequest};
+pub use recovery::{PassphraseChange, RestoreReport, StateRestoreRequest, VolumeRevert};
 pub use registry_login::{RegistryLogin, RegistryLoginRequest};
 pub use release::{
     Release, ReleaseAction, ReleaseRequest, ReleaseService, ReleaseServiceRequest, ReleaseState,

@@ -30,6 +30,26 @@ impl StateRestoreRequest {
     pub const PATH: &str = "/drover/backups/restore-state";
 }
 
+/// A request to return to the copies that a restore has replaced.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeRevert {
+    /// The node that has the copies, by name or id.
+    pub node: String,
+    pub copies: Vec<String>,
+}
+
+impl RequestBody for VolumeRevert {}
+
+/// A request to change the passphrase of the target.
+#[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct PassphraseChange {
+    pub passphrase: String,
+}
+
+impl RequestBody for PassphraseChange {}
+
 /// The result of restoring images and volumes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]

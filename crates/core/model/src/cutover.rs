@@ -59,6 +59,18 @@ pub fn standby_name(name: &str, id: VolumeId) -> String {
     format!("{name}.copy-{:.12}", id.to_string().as_str())
 }
 
+/// Returns the name of the volume of a standby copy, and an id that gives the same name of a standby copy.
+pub fn parse_standby_name(standby: &str) -> Option<(&str, VolumeId)> {
+    let (name, prefix) = standby.rsplit_once(".copy-")?;
+    let id = format!("{prefix:0<25}").parse().ok()?;
+    (standby_name(name, id) == standby).then_some((name, id))
+}
+
+/// Returns the standby name that a host directory gets when the copy with this id replaces it. It has no id of its own.
+pub fn replaced_path(path: &str, id: VolumeId) -> String {
+    standby_name(path, VolumeId::from_bits(!id.bits()))
+}
+
 /// A request to a node about a standby copy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StandbyAction {
@@ -66,7 +78,7 @@ pub enum StandbyAction {
     Check,
     /// Gives the copy the name of the volume. The one with that name becomes a standby copy.
     Activate,
-    /// Turns the volume into a standby copy.
+    /// Turns the volume into a standby copy. For a host directory, removes the standby copy unless it was activated.
     Deactivate,
 }
 

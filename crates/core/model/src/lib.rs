@@ -99,7 +99,9 @@ pub use cluster::{
 pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use container_id::{container_id, is_usable_as_hostname};
-pub use cutover::{Cutover, CutoverPhase, FormerCopy, StandbyAction, standby_name};
+pub use cutover::{
+    Cutover, CutoverPhase, FormerCopy, StandbyAction, parse_standby_name, replaced_path, standby_name,
+};
 pub use daemon_ports::DaemonPorts;
 pub use docker_path::DockerPath;
 pub use encryption::{
@@ -121,7 +123,7 @@ pub use extension::definitions::Definitions;
 pub use extension::dependency::{Condition, Dependency};
 pub use extension::error::LabelError;
 pub use extension::fencing::fencing_delay;
-pub use extension::host_directories::{HostDirectories, describe_binding, is_host_directory};
+pub use extension::host_directories::{HostDirectories, SINGLE_FILE, describe_binding, is_host_directory};
 pub use extension::host_ip::{HostIps, parse_host_ip};
 pub use extension::job_schedule::{JobSchedule, OverlapPolicy, ScheduleSettings};
 pub use extension::port::{ForwardingMode, PortOptions, PortTimeouts, ProxyProtocolVersion};

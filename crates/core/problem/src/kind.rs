@@ -32,6 +32,7 @@ macro_rules! kinds {
 kinds! {
     AcmeContactRefused = "acme-contact-refused",
     BackupFailing = "backup-failing",
+    BackupIncomplete = "backup-incomplete",
     BackupSuspended = "backup-suspended",
     BackupVerificationFailed = "backup-verification-failed",
     CertificateExpiring = "certificate-expiring",

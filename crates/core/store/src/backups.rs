@@ -65,13 +65,17 @@ impl View {
 }
 
 /// Returns the next changes that give each bound copy a record with its options, and delete those of other copies.
+/// The record of a backup stays while its volume has no copy, so that a start on an empty one can be reported.
 pub fn reconcile_backup_records(view: &View) -> Vec<Change> {
     let mut changes = Vec::new();
     if view.backup_target().is_none() {
         return changes;
     }
     for binding in view.volume_bindings() {
-        for (&node, copy) in binding.copies.iter().filter(|(_, copy)| copy.state.id().is_some()) {
+        for (&node, copy) in &binding.copies {
+            if view.id_for_backups(&binding.name, node, copy).is_none() {
+                continue;
+            }
             let subject = BackupSubject::Volume { name: binding.name.clone(), node };
             let options = policy::Users::of(view, &binding.name, node, copy).options();
             if view.backup_record(&subject).is_none_or(|record| record.options != options) {
@@ -83,9 +87,11 @@ pub fn reconcile_backup_records(view: &View) -> Vec<Change> {
     }
     // These come last, because a moved copy takes its options from the former record.
     for record in view.backup_records() {
-        if let BackupSubject::Volume { name, node } = &record.subject
-            && view.volume_binding(name).is_none_or(|binding| !binding.copies.contains_key(node))
-        {
+        let BackupSubject::Volume { name, node } = &record.subject else { continue };
+        let copies = || view.volume_binding(name).into_iter().flat_map(|binding| &binding.copies);
+        let is_bound = copies().any(|(own, _)| own == node);
+        let has_successor = copies().any(|(own, copy)| view.id_for_backups(name, *own, copy).is_some());
+        if !is_bound && (has_successor || record.newest.is_none()) {
             changes.push(Change::Delete(Key::BackupRecord(record.id), record.meta.version));
         }
     }

@@ -5,6 +5,7 @@
 
 mod dump;
 mod error;
+mod host_paths;
 mod images;
 mod progress;
 mod volumes;

@@ -1,17 +1,19 @@
 //! Saves the copies of a group, and restores a snapshot as a new volume.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use backup_repository::{SaveOptions, Snapshot};
 use engine::{ErrorKind, StagedVolume, StagedVolumes, StagingRequest, StagingSource};
-use model::VolumeId;
+use model::{VolumeId, is_host_directory};
 use node_client::backup::{
     RestoreVolume, SaveGroup, SaveMethod, SaveVolume, SavedCopy, SavedGroup, VolumeSnapshot,
 };
 use volume::{Volume, Volumes};
 
 use crate::dump::DUMP_FILE;
+use crate::host_paths::{self, FILE_LABEL};
 use crate::{Error, NodeBackups, Tracker};
 
 impl NodeBackups {
@@ -19,8 +21,8 @@ impl NodeBackups {
         let mut sources = Vec::new();
         for volume in &group.volumes {
             tracker.begin("checking", &volume.name, 0);
-            let id = self.bound_copy(&volume.name, &volume.id).await?.id;
-            if volume.method == SaveMethod::StagingCopy {
+            let (id, labels) = self.describe(volume).await?;
+            if volume.method == SaveMethod::StagingCopy || labels.contains_key(FILE_LABEL) {
                 let unchanged_since = self.saved_fingerprint(volume).await?;
                 sources.push(StagingSource { name: volume.name.clone(), id, unchanged_since });
             }
@@ -38,6 +40,17 @@ impl NodeBackups {
             volumes.push(saved.map_err(|error| error.during(format!("save volume {}", volume.name)))?);
         }
         Ok(SavedGroup { instant: instant.into(), pause, volumes })
+    }
+
+    /// Returns the id and the labels of the bound copy, or those of a host path.
+    async fn describe(
+        &self,
+        volume: &SaveVolume,
+    ) -> Result<(Option<VolumeId>, BTreeMap<String, String>), Error> {
+        if is_host_directory(&volume.name) {
+            return Ok((None, host_paths::labels(volume).await?));
+        }
+        self.bound_copy(&volume.name, &volume.id).await.map(|Volume { id, labels, .. }| (id, labels))
     }
 
     /// Returns the fingerprint of the previous snapshot if that exists. An unreachable target fails here, before a pause.
@@ -70,22 +83,25 @@ impl NodeBackups {
         options: SaveOptions,
         tracker: &Tracker,
     ) -> Result<SavedCopy, Error> {
-        let Volume { name, id, labels, .. } = self.bound_copy(&volume.name, &volume.id).await?;
+        let (name, (id, labels)) = (volume.name.clone(), self.describe(volume).await?);
         let fingerprint = copy.and_then(|copy| copy.fingerprint.clone());
         let snapshot = match (&volume.method, copy.and_then(|copy| copy.path.as_deref())) {
-            (SaveMethod::StagingCopy, Some(path)) => self.upload(volume, path, options, tracker).await?,
+            (_, Some(path)) => self.upload(volume, path, options, tracker).await?,
             (SaveMethod::StagingCopy, None) => {
                 let snapshot =
                     volume.previous.clone().ok_or_else(|| std::io::Error::other("it has no staging copy"))?;
                 return Ok(SavedCopy { name, labels, snapshot, added_bytes: 0 });
             }
-            (SaveMethod::Live, _) => {
+            (SaveMethod::Live, None) if is_host_directory(&name) => {
+                self.upload(volume, Path::new(&name), options, tracker).await?
+            }
+            (SaveMethod::Live, None) => {
                 let reading = self.in_store(&name, move |store, name| store.read(name, id)).await?;
                 let path = reading.path().to_owned();
                 let _reading = BlockingDrop(Some(reading));
                 self.upload(volume, &path, options, tracker).await?
             }
-            (SaveMethod::Dump(command), _) => {
+            (SaveMethod::Dump(command), None) => {
                 tracker.begin("dumping", &name, 0);
                 let dump = self.dump(&name, command).await?;
                 self.client
@@ -113,15 +129,16 @@ impl NodeBackups {
         request: RestoreVolume,
         tracker: &Tracker,
     ) -> Result<(), Error> {
-        let RestoreVolume { name, id, labels, repository, snapshot } = request;
-        tracker.begin("downloading", &name, 0);
-        if self.bound_copy(&name, &id).await.is_ok() {
+        tracker.begin("downloading", &request.name, 0);
+        if is_host_directory(&request.name) {
+            return self.restore_host_path(request, tracker).await;
+        }
+        if self.bound_copy(&request.name, &request.id).await.is_ok() {
             return Ok(());
         }
+        let size_bytes = self.size_of(&request).await?;
+        let RestoreVolume { name, id, labels, repository, snapshot } = request;
         let id = parse_id(&id)?;
-        let snapshots = self.client.snapshots(&repository).await?;
-        let size_bytes =
-            snapshots.iter().find(|it| Some(&it.id) == snapshot.as_ref()).map_or(0, |it| it.size_bytes);
         let pending = self.in_store(&name, move |store, name| store.prepare(name, size_bytes)).await?;
         let path = pending.path();
         let mut pending = BlockingDrop(Some(pending));
@@ -132,6 +149,14 @@ impl NodeBackups {
         self.in_store(&name, move |store, _| store.complete(pending, id, labels)).await.map(drop)
     }
 
+    pub(crate) async fn size_of(&self, request: &RestoreVolume) -> Result<u64, Error> {
+        let snapshots = self.client.snapshots(&request.repository).await?;
+        Ok(snapshots
+            .iter()
+            .find(|it| Some(&it.id) == request.snapshot.as_ref())
+            .map_or(0, |it| it.size_bytes))
+    }
+
     /// Returns a volume if it has this id.
     pub(crate) async fn bound_copy(&self, name: &str, id: &str) -> Result<Volume, Error> {
         let id = parse_id(id)?;
@@ -139,7 +164,7 @@ impl NodeBackups {
         if volume.id == Some(id) { Ok(volume) } else { Err(Error::OtherCopy(volume.name)) }
     }
 
-    async fn in_store<T: Send + 'static>(
+    pub(crate) async fn in_store<T: Send + 'static>(
         &self,
         name: &str,
         work: impl FnOnce(&Volumes, &str) -> Result<T, volume::Error> + Send + 'static,
@@ -150,7 +175,7 @@ impl NodeBackups {
     }
 }
 
-fn parse_id(id: &str) -> Result<VolumeId, Error> {
+pub(crate) fn parse_id(id: &str) -> Result<VolumeId, Error> {
     id.parse().map_err(|_invalid| Error::InvalidId(id.to_owned()))
 }
 
@@ -166,7 +191,7 @@ fn with_alternatives(error: engine::Error) -> Error {
 }
 
 /// A value whose destructor blocks, and therefore runs on another thread.
-struct BlockingDrop<T: Send + 'static>(Option<T>);
+pub(crate) struct BlockingDrop<T: Send + 'static>(pub Option<T>);
 
 impl<T: Send + 'static> Drop for BlockingDrop<T> {
     fn drop(&mut self) {

@@ -43,6 +43,17 @@ paths:
         '204':
           description: The cluster has no target. The backups stay where they are.
 
+  /drover/backups/passphrase:
+    post:
+      operationId: changeBackupPassphrase
+      summary: Change the passphrase of all backups in the target
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/PassphraseChange'}}}}
+      responses:
+        '200':
+          description: Progress, and an empty result. A repetition completes an interrupted change.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
   /drover/backups/resume:
     post:
       operationId: resumeBackups

@@ -43,12 +43,23 @@ paths:
           content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
 
   /drover/backups/restore:
+    get:
+      operationId: previewBackupRestore
+      summary: List what a restore would replace
+      x-drover-extension: true
+      parameters:
+        - {name: stack, in: query, schema: {type: string}, description: As in the restore.}
+        - {$ref: '#/components/parameters/restoreAt'}
+      responses:
+        '200':
+          description: The volumes with their backups. An entry without a time has a note in `Details`.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/BackupEntry'}}}}
     post:
       operationId: restoreBackups
       summary: Restore the images and the unavailable volumes, or the volumes of a stack
       x-drover-extension: true
       parameters:
-        - {name: stack, in: query, schema: {type: string}, description: Replace all volumes of this stack.}
+        - {name: stack, in: query, schema: {type: string}, description: 'Replace all volumes of this stack, and create its services if it was removed.'}
         - {name: at, in: query, schema: {type: string}, description: As `At` of `StateRestoreRequest`.}
       responses:
         '200':
@@ -65,8 +76,27 @@ components:
       required: true
       schema: {type: string}
       description: The passphrase in UTF-8 and base64. White space around the passphrase is not part of it.
+    restoreAt: {name: at, in: query, schema: {type: string}, description: 'An age, a time or the id of a backup; by default, the newest.'}
+    restoreNode: {name: node, in: query, schema: {type: string}, description: The destination.}
+    restoreFrom: {name: from, in: query, schema: {type: string}, description: The node whose copy was saved.}
+    restoreAs: {name: as, in: query, schema: {type: string}, description: 'The name of a new volume, which no replica uses.'}
+    restoreInto: {name: into, in: query, schema: {type: string}, description: Another bound volume that gets the content.}
+    restoreOnly: {name: only, in: query, schema: {type: boolean}, description: Leaves the volumes that were saved with it.}
 
   schemas:
+    VolumeRevert:
+      type: object
+      description: A request to return to the copies that a restore has replaced.
+      properties:
+        Node: {type: string, description: The node that has the copies.}
+        Copies: {type: array, items: {type: string}, description: 'Their names, such as `data.copy-ID`.'}
+
+    PassphraseChange:
+      type: object
+      description: A request to change the passphrase of the target.
+      properties:
+        Passphrase: {type: string, description: The new passphrase.}
+
     StateRestoreRequest:
       type: object
       description: A request to restore the cluster state from a target.

@@ -175,16 +175,56 @@ paths:
       responses:
         '200': {description: 'It was moved, with the other volumes of its replicas. With `progress`, the body has an `OperationLine` per line instead.'}
 
+  /drover/volumes/revert:
+    post:
+      operationId: revertVolumes
+      summary: Return to the copies that a restore has replaced
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/VolumeRevert'}}}}
+      responses:
+        '200':
+          description: As that of a restore.
+          content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/OperationLine'}}}
+
+  /drover/volumes/{name}/backup-file:
+    get:
+      operationId: readBackupFile
+      summary: Read one file of a backup
+      x-drover-extension: true
+      parameters:
+        - {name: path, in: query, schema: {type: string}, description: The path within the volume; empty for a dump.}
+        - {$ref: '#/components/parameters/restoreAt'}
+        - {$ref: '#/components/parameters/restoreFrom'}
+      responses:
+        '200': {description: The content. An error aborts the response., content: {application/octet-stream: {}}}
+
   /drover/volumes/{name}/restore:
+    get:
+      operationId: previewVolumeRestore
+      summary: List what a restore would replace
+      x-drover-extension: true
+      parameters:
+        - {$ref: '#/components/parameters/restoreAt'}
+        - {$ref: '#/components/parameters/restoreNode'}
+        - {$ref: '#/components/parameters/restoreFrom'}
+        - {$ref: '#/components/parameters/restoreAs'}
+        - {$ref: '#/components/parameters/restoreInto'}
+        - {$ref: '#/components/parameters/restoreOnly'}
+      responses:
+        '200':
+          description: The volumes with their backups. `Details` has the effect.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/BackupEntry'}}}}
     post:
       operationId: restoreVolume
       summary: Restore a volume, and those that were saved with it
       x-drover-extension: true
       parameters:
-        - {name: at, in: query, schema: {type: string}, description: 'An age, a time or the id of a backup; by default, the newest.'}
-        - {name: node, in: query, schema: {type: string}, description: The destination.}
-        - {name: from, in: query, schema: {type: string}, description: The node whose copy was saved.}
-        - {name: as, in: query, schema: {type: string}, description: 'The name of a new volume, which no replica uses.'}
+        - {$ref: '#/components/parameters/restoreAt'}
+        - {$ref: '#/components/parameters/restoreNode'}
+        - {$ref: '#/components/parameters/restoreFrom'}
+        - {$ref: '#/components/parameters/restoreAs'}
+        - {$ref: '#/components/parameters/restoreInto'}
+        - {$ref: '#/components/parameters/restoreOnly'}
       responses:
         '200':
           description: The progress. The result is a list of messages, and follows the start of the replicas. A disconnect cancels an unfinished restore.

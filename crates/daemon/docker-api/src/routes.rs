@@ -3,6 +3,7 @@
 mod archive;
 mod attach;
 mod backup;
+mod backup_file;
 mod backup_list;
 mod backup_run;
 mod backup_target;

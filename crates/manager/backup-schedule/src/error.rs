@@ -90,6 +90,11 @@ pub fn is_damage(error: &node_client::Error) -> bool {
 }
 
 impl Error {
+    /// Returns `true` if the target lacks a repository, a snapshot or a file.
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::Repository(error) if error.kind == backup_repository::ErrorKind::NotFound)
+    }
+
     pub(crate) fn is_full_target(&self) -> bool {
         if let Self::Node { source, .. } | Self::Images(source) = self {
             return matches!(source, node_client::Error::Refused { status, .. } if status.as_u16() == INSUFFICIENT_STORAGE);

@@ -100,8 +100,8 @@ pub(crate) fn has_outdated_dump(group: &BackupGroup, view: &View) -> bool {
 }
 
 fn bound_ids(name: &str, view: &View) -> Vec<String> {
-    let copies = view.volume_binding(name).into_iter().flat_map(|binding| binding.copies.values());
-    copies.filter_map(|copy| Some(copy.state.id()?.to_string())).collect()
+    let copies = view.volume_binding(name).into_iter().flat_map(|binding| &binding.copies);
+    copies.filter_map(|(node, copy)| Some(view.id_for_backups(name, *node, copy)?.to_string())).collect()
 }
 
 /// Returns the newest backup of a copy, or else of the copy that it has replaced, whose repository it continues.
@@ -127,7 +127,13 @@ fn last_backup<'a>(
 
 /// Returns a name that a repeated attempt gets again, and that fits into the name of a file.
 fn new_repository(copy: &CoveredCopy) -> String {
-    format!("volumes/{:.200}-{:08x}", copy.name, copy.id.bits() & 0xffff_ffff)
+    format!("{}-{:08x}", repository_prefix(&copy.name), copy.id.bits() & 0xffff_ffff)
+}
+
+/// Returns the start of the names of the repositories of a volume or a host directory.
+pub(crate) fn repository_prefix(name: &str) -> String {
+    let is_special = |c: char| !c.is_ascii_alphanumeric() && !"_.-".contains(c);
+    format!("volumes/{:.200}", name.replace(is_special, "_"))
 }
 
 fn method(copy: &CoveredCopy, view: &View) -> Result<SaveMethod, Error> {

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use backup::{Backup, EncryptedBackup, Passphrase};
-use backup_repository::{CLUSTER_REPOSITORY, Client, ErrorKind, Repository};
+use backup_repository::{CLUSTER_REPOSITORY, Client, ErrorKind, Repository, Secret};
 use file_system::{FileSystem, unblock};
 use model::{BackupSubject, BackupTarget};
 use serde::Deserialize;
 use tokio::sync::{RwLock, watch};
 
 use crate::encryption::{Encryption, StandardEncryption};
-use crate::storage::{Storage, passphrase, read_only};
-use crate::{BackupConfig, BackupFiles, Error, Manifest, Step, Tombstones, Unreadable};
+use crate::storage::{Output, Storage, passphrase, read_only};
+use crate::{BackupConfig, BackupFiles, Error, Manifest, SavedVolume, Step, Tombstones, Unreadable};
 
 /// The names of the files in the snapshots of the cluster's repository, which are also their tags.
 pub(crate) const MANIFEST_FILE: &str = "manifest.json";
@@ -106,9 +106,33 @@ impl Backups {
         let state = manifest.state().ok_or_else(|| Error::NoState(manifest.id.clone()))?;
         let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
         let bytes = self.storage.read_bytes(&repository, &state.snapshot, STATE_FILE).await?;
-        let passphrase = Passphrase::parse(target.passphrase.0.as_bytes())?;
+        let newest = self.decrypt_state(&bytes, &passphrase(target)).await;
+        if newest.is_err() {
+            for former in self.former_passphrases(&repository).await? {
+                if let Ok(backup) = self.decrypt_state(&bytes, &former).await {
+                    return Ok(backup);
+                }
+            }
+        }
+        newest
+    }
+
+    async fn decrypt_state(&self, bytes: &[u8], passphrase: &Secret) -> Result<Backup, Error> {
+        let (bytes, passphrase) = (bytes.to_vec(), Passphrase::parse(passphrase.0.as_bytes())?);
         let open = move || EncryptedBackup::parse(bytes).and_then(|encrypted| encrypted.open(&passphrase));
         Ok(unblock(&*self.file_system, open).await?)
+    }
+
+    /// Copies a file from the snapshot of a volume.
+    pub async fn read_file(
+        &self,
+        target: &BackupTarget,
+        saved: &SavedVolume,
+        path: &str,
+        output: Output<'_>,
+    ) -> Result<(), Error> {
+        let repository = self.repository(target, &saved.repository).await?;
+        Ok(self.storage.read(&repository, &saved.snapshot, path, output).await?)
     }
 
     pub(crate) async fn listing(&self, target: &BackupTarget) -> Result<Listing, Error> {

@@ -17,6 +17,7 @@ mod group;
 mod handle;
 mod manifest;
 mod ownership;
+mod passphrase;
 mod plan;
 mod reconciliation;
 mod records;
@@ -41,7 +42,7 @@ pub use node_client::backup::{OnProgress as Progress, Progress as Step, SavedIma
 pub use request::Outcome;
 pub use selector::{BackupSelector, choose, choose_state};
 pub use status::{ManagerState, Status};
-pub use storage::Storage;
+pub use storage::{Output, Storage};
 pub use tombstone::Tombstones;
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use control::Control;
 use model::BackupTarget;
 use store::{Coverage, UncoveredReason, View};
 
+use crate::group::repository_prefix;
 use crate::handle::Listing;
 use crate::retention::named;
 use crate::storage::{passphrase, read_only, writable};
@@ -92,7 +93,7 @@ fn repositories(
     let mut names = BTreeSet::new();
     for volume in volumes {
         // After an interrupted removal, no manifest names them.
-        let prefix = format!("volumes/{volume}");
+        let prefix = repository_prefix(volume);
         let mut own = present.to_vec();
         own.retain(|name| name.rsplit_once('-').is_some_and(|(start, _)| start == prefix));
         let saved = listing.manifests.values().filter_map(|manifest| manifest.volume(volume));

@@ -10,6 +10,7 @@ use model::Retention;
 
 use crate::Manifest;
 use crate::handle::{Listing, MANIFEST_FILE};
+use crate::passphrase::PASSPHRASE_FILE;
 use crate::plan::HOUR;
 use crate::tombstone::TOMBSTONE_FILE;
 
@@ -64,6 +65,7 @@ impl Removal {
             let time: Time = snapshot.time.into();
             !snapshot.tags.contains(MANIFEST_FILE)
                 && !snapshot.tags.contains(TOMBSTONE_FILE)
+                && !snapshot.tags.contains(PASSPHRASE_FILE)
                 && (started_at.since(time) > GARBAGE_AGE
                     || self.awaited_from.is_some_and(|from| !(from..started_at).contains(&time)))
                 && named.get(repository).is_none_or(|ids| !ids.contains(&snapshot.id))

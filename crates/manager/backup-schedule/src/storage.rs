@@ -9,6 +9,9 @@ use backup_repository::{
 };
 use model::{BackupTarget, S3Location, TargetLocation};
 
+/// The receiver of the content of a file.
+pub type Output<'a> = &'a mut (dyn tokio::io::AsyncWrite + Send + Unpin);
+
 /// The methods of [`Client`] that managers use.
 #[async_trait]
 pub trait Storage: Send + Sync {
@@ -38,8 +41,22 @@ pub trait Storage: Send + Sync {
         options: SaveOptions,
     ) -> Result<Snapshot, Error>;
     async fn snapshots(&self, repository: &Repository) -> Result<Vec<Snapshot>, Error>;
-    async fn read_bytes(&self, repository: &Repository, snapshot: &str, path: &str)
-    -> Result<Vec<u8>, Error>;
+    async fn read(
+        &self,
+        repository: &Repository,
+        snapshot: &str,
+        path: &str,
+        output: Output<'_>,
+    ) -> Result<(), Error>;
+    async fn read_bytes(
+        &self,
+        repository: &Repository,
+        snapshot: &str,
+        path: &str,
+    ) -> Result<Vec<u8>, Error> {
+        let mut content = Vec::new();
+        self.read(repository, snapshot, path, &mut content).await.map(|()| content)
+    }
     async fn read_each(
         &self,
         repository: &Repository,
@@ -62,6 +79,8 @@ pub trait Storage: Send + Sync {
         snapshots: BTreeSet<String>,
     ) -> Result<Inspection, Error>;
     async fn repair(&self, repository: &Repository) -> Result<(), Error>;
+    async fn add_passphrase(&self, repository: &Repository, passphrase: &Secret) -> Result<(), Error>;
+    async fn remove_other_passphrases(&self, repository: &Repository, kept: &Secret) -> Result<(), Error>;
 }
 
 #[async_trait]
@@ -119,13 +138,14 @@ impl Storage for Client {
         Client::snapshots(self, repository).await
     }
 
-    async fn read_bytes(
+    async fn read(
         &self,
         repository: &Repository,
         snapshot: &str,
         path: &str,
-    ) -> Result<Vec<u8>, Error> {
-        Client::read_bytes(self, repository, snapshot, path).await
+        output: Output<'_>,
+    ) -> Result<(), Error> {
+        Client::read(self, repository, snapshot, path, output).await
     }
 
     async fn read_each(
@@ -160,6 +180,14 @@ impl Storage for Client {
 
     async fn repair(&self, repository: &Repository) -> Result<(), Error> {
         Client::repair(self, repository).await
+    }
+
+    async fn add_passphrase(&self, repository: &Repository, passphrase: &Secret) -> Result<(), Error> {
+        Client::add_passphrase(self, repository, passphrase).await
+    }
+
+    async fn remove_other_passphrases(&self, repository: &Repository, kept: &Secret) -> Result<(), Error> {
+        Client::remove_other_passphrases(self, repository, kept).await
     }
 
     async fn snapshot_listing(&self, repository: &Repository) -> Result<SnapshotListing, Error> {

@@ -1,7 +1,9 @@
 //! The backup target of the cluster, and requests for backups.
 
 use authorization::Operation;
-use model::{BackupRecord, BackupSubject, BackupTarget, Cluster, FormatVersion, TargetAccess, Timestamp};
+use model::{
+    BackupRecord, BackupSecret, BackupSubject, BackupTarget, Cluster, FormatVersion, TargetAccess, Timestamp,
+};
 use store::{BackupGroup, Change, View};
 
 use crate::user::find_cluster;
@@ -12,6 +14,25 @@ impl Control {
     pub async fn set_backup_target(&self, target: BackupTarget) -> Result<(), Error> {
         let now = (self.clock)();
         self.proposer.update(|view| set(view, target.clone(), now)).await.map(drop)
+    }
+
+    /// Stores the new passphrase of a target, provided that the cluster still has that target with its former one.
+    pub async fn set_backup_passphrase(
+        &self,
+        based_on: &BackupTarget,
+        passphrase: BackupSecret,
+    ) -> Result<(), Error> {
+        let decide = |view: &View| {
+            let current = find_target(view)?;
+            if current.location != based_on.location || current.passphrase != based_on.passphrase {
+                return Err(refusal("the backup target has changed meanwhile: try again"));
+            }
+            Ok(vec![replacement(
+                view,
+                Some(BackupTarget { passphrase: passphrase.clone(), ..current.clone() }),
+            )?])
+        };
+        self.proposer.update(decide).await.map(drop)
     }
 
     /// Ends backups. Those in the target stay.

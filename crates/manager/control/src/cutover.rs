@@ -8,6 +8,7 @@
 
 pub(crate) mod group;
 mod group_move;
+mod kept_copy;
 mod record;
 mod restore;
 mod restore_plan;
@@ -21,7 +22,7 @@ use model::{Cutover, NodeId, StandbyAction, VolumeId};
 use record::Records;
 pub(crate) use record::check_idle;
 pub use restore::{BackupContent, Restored};
-pub use restore_plan::{VolumeBackup, VolumeRestore};
+pub use restore_plan::{VolumeBackup, VolumeRestore, bound_replicas};
 pub use start::AwaitedReplicas;
 use store::View;
 use tokio::sync::watch;

@@ -74,6 +74,7 @@ mod service;
 mod size_limit;
 mod spec_change;
 mod stack_record;
+mod stack_restore;
 mod stack_writes;
 mod step_order;
 mod traefik;
@@ -103,7 +104,7 @@ pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use cutover::{
     AwaitedReplicas, BackupContent, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Restored,
-    TransferRound, VolumeBackup, VolumeRestore,
+    TransferRound, VolumeBackup, VolumeRestore, bound_replicas,
 };
 pub use dry_run::DryRun;
 pub use entry_points::entry_points;

@@ -105,7 +105,9 @@ pub fn unmet_constraints(view: &View) -> Vec<String> {
 pub fn unrestored_volumes(view: &View) -> Vec<String> {
     let mut copies = PlacedCopy::all(view);
     copies.retain(|it| {
-        !model::is_host_directory(&it.name) && it.is_unavailable(view) && !it.services(view).is_empty()
+        let is_restorable =
+            !model::is_host_directory(&it.name) || view.newest_backup(&it.name, it.node).is_some();
+        is_restorable && it.is_unavailable(view) && !it.services(view).is_empty()
     });
     let names: BTreeSet<String> = copies.into_iter().map(|copy| copy.name).collect();
     names

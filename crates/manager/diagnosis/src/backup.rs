@@ -1,11 +1,11 @@
-//! Backups to the target that fail or are overdue, failed verifications, and a target that is read-only.
+//! Backups to the target that fail, are overdue or omit data, failed verifications, and a target that is read-only.
 
 use engine_json::Time;
 use model::{
     BackupMode, BackupSchedule, BackupSubject, BackupTarget, NodeId, Retention, TargetAccess, Timestamp,
 };
 use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, command_line, name_some};
-use store::{BackupGroup, View};
+use store::{BackupGroup, Coverage, Uncovered, UncoveredReason, View};
 
 pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
     let Some(target) = view.backup_target() else { return Vec::new() };
@@ -15,6 +15,7 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
         return found;
     }
     found.extend(failing(view, &BackupSubject::State, &target.schedule, Object::cluster(), now));
+    found.extend(Coverage::unsaved(view).into_iter().filter_map(|mount| incomplete(view, mount)));
     // The copies of a group fail together.
     for group in BackupGroup::all(view) {
         let first = group.copies.iter().find_map(|copy| {
@@ -36,6 +37,21 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
         found.push(detected.key(group.node).evidence(place));
     }
     found
+}
+
+fn incomplete(view: &View, Uncovered { name, service, reason, .. }: Uncovered) -> Option<Detected> {
+    let object = Object::service(view.service_by_name(&service?)?);
+    let binding = if reason == UncoveredReason::BindMount {
+        ", or list the path in the label drover.host_directories, which binds the replica to its node"
+    } else {
+        ""
+    };
+    let remedy = Remedy::advice(format!(
+        "keep the data in a named volume{binding}. If it is saved in another way, or needs no backup, give the service \
+         the label drover.backups.{name}.enabled=false"
+    ));
+    let cause = format!("backups leave out {name}, which is {reason}");
+    Some(Detected::new(Kind::BackupIncomplete, Severity::Warning, object, cause, remedy).key(name))
 }
 
 fn failing(

@@ -107,6 +107,14 @@ impl Mount {
         Mount { source, read_only, mode: mode.to_owned(), target: self.target.clone() }
     }
 
+    /// Returns the host path of a bind mount.
+    pub fn bind_path(&self) -> Option<&str> {
+        match &self.source {
+            MountSource::Bind { path, .. } => Some(path),
+            MountSource::Volume { .. } | MountSource::Image { .. } | MountSource::Tmpfs { .. } => None,
+        }
+    }
+
     /// Returns the name of the mounted volume; `None` for other mounts.
     pub fn volume_name(&self) -> Option<&str> {
         match &self.source {

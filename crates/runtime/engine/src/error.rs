@@ -146,6 +146,7 @@ impl From<volume::Error> for Error {
             | volume::Error::NotEmpty { .. }
             | volume::Error::Changed { .. }
             | volume::Error::HasMount { .. }
+            | volume::Error::MountInHostPath { .. }
             | volume::Error::BoundCopyMissing { .. }
             | volume::Error::OptionsInUse { .. }
             | volume::Error::OptionsHideFiles { .. }

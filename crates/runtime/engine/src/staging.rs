@@ -4,7 +4,7 @@
 //! the disk would after a power failure.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -34,7 +34,7 @@ pub struct StagingRequest {
     pub copied_bytes: Arc<AtomicU64>,
 }
 
-/// A volume to copy.
+/// A volume or a host path to copy.
 #[derive(Debug, Clone)]
 pub struct StagingSource {
     pub name: String,
@@ -112,7 +112,14 @@ impl Engine {
         let copies = Copies(Arc::new(shared));
         for StagingSource { name, id, unchanged_since } in sources {
             let volumes = self.volumes().clone();
-            let reading = run_blocking(move || volumes.read(&name, id)).await?;
+            let reading = run_blocking(move || {
+                if model::is_host_directory(&name) {
+                    volumes.read_host_path(&name)
+                } else {
+                    volumes.read(&name, id)
+                }
+            })
+            .await?;
             copies.0.lock().push(StagingCopy::new(reading, unchanged_since));
         }
         let (start, settle_time) = (SystemTime::now(), self.settle_time(&names).await);
@@ -192,12 +199,26 @@ impl Engine {
             let record = entry.record();
             record.mounts.iter().filter(|mount| !mount.read_only).any(|mount| {
                 volumes.iter().any(|name| {
-                    mount.volume_name() == Some(name.as_str()) || may_have_moved_to(&record, mount, name)
+                    mount.volume_name() == Some(name.as_str())
+                        || may_have_moved_to(&record, mount, name)
+                        || mount.bind_path().is_some_and(|path| {
+                            Path::new(path).starts_with(name) && model::is_host_directory(name)
+                        })
                 })
             })
         };
         let entries = self.table().all();
         entries.into_iter().filter(|entry| can_write(entry) && self.has_process(&entry.id)).collect()
+    }
+
+    /// Refuses a host directory whose writers would go on writing to it after its replacement.
+    pub fn check_replaceable(&self, path: &str) -> Result<(), Error> {
+        match self.volume_writers(&[path.to_owned()]).first() {
+            Some(writer) => {
+                Err(Error::conflict(format!("container {:.12} writes to it: stop it first", writer.id)))
+            }
+            None => Ok(()),
+        }
     }
 
     pub(crate) async fn settle_time(&self, volumes: &[String]) -> Duration {

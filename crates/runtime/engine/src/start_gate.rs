@@ -1,21 +1,26 @@
 //! Holds the starts of containers while the writers of their volumes are frozen.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock};
 
 use crate::table::ContainerEntry;
 
-/// A lock for each volume. They are taken in the order of their names.
+/// A lock for each volume and host directory. They are taken in the order of their names.
 #[derive(Default)]
 pub(crate) struct StartGate(Mutex<BTreeMap<String, Weak<RwLock<()>>>>);
 
 impl StartGate {
     /// Waits until a container may start. The result is kept until it runs.
     pub(crate) async fn admit(&self, entry: &ContainerEntry) -> Vec<OwnedRwLockReadGuard<()>> {
-        let names =
-            entry.record().mounts.iter().filter_map(|it| it.volume_name().map(str::to_owned)).collect();
+        let mut names = BTreeSet::new();
+        for mount in &entry.record().mounts {
+            names.extend(mount.volume_name().map(str::to_owned));
+            let directories = mount.bind_path().into_iter().flat_map(|path| Path::new(path).ancestors());
+            names.extend(directories.map(|path| path.display().to_string()));
+        }
         self.admit_user_of(names).await
     }
 

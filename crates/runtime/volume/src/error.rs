@@ -41,6 +41,9 @@ pub enum Error {
     /// Another file system is mounted in the directory of the volume.
     #[error("remove {name}: a file system is mounted at {}, whose files would be deleted: unmount it first", .path.display())]
     HasMount { name: String, path: PathBuf },
+    /// A host directory that is, or contains, a mount point cannot be renamed.
+    #[error("{path} cannot be replaced, since a file system is mounted at {}: restore it with --as, and copy its files", .mount.display())]
+    MountInHostPath { path: String, mount: PathBuf },
     /// The copy that a replica is bound to is not on this node.
     #[error(
         "the replica's data is missing here, and nothing was started: this node lacks the copy of volume {name} with id \

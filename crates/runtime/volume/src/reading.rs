@@ -13,7 +13,8 @@ use crate::{Error, Volumes, name};
 pub struct Reading {
     pub(crate) volumes: Volumes,
     pub(crate) name: String,
-    user: String,
+    /// Absent for a host path.
+    user: Option<String>,
     path: PathBuf,
 }
 
@@ -28,7 +29,17 @@ impl Volumes {
         }
         let user = name::random_name();
         let path = self.add_user(state, name, &user, Access::Export)?;
-        Ok(Reading { volumes: self.clone(), name: name.to_owned(), user, path })
+        Ok(Reading { volumes: self.clone(), name: name.to_owned(), user: Some(user), path })
+    }
+
+    /// Begins to read a directory or a file of the host.
+    pub fn read_host_path(&self, name: &str) -> Result<Reading, Error> {
+        let path = std::fs::canonicalize(name).map_err(Error::file("open", Path::new(name)))?;
+        if self.disk.root().starts_with(&path) {
+            // Its staging copy would be a part of it.
+            return Err(Error::file("save", &path)(std::io::Error::other("it contains the data root")));
+        }
+        Ok(Reading { volumes: self.clone(), name: name.to_owned(), user: None, path })
     }
 }
 
@@ -49,6 +60,9 @@ impl Reading {
 
     /// Returns a value that changes when the daemon writes to the volume, or a container acquires it.
     pub fn generation(&self) -> Result<u128, Error> {
+        if self.user.is_none() {
+            return Ok(0);
+        }
         let mut state = self.volumes.lock();
         let entry = state.get(&self.name)?;
         if entry.has_user(Access::Import) {
@@ -60,7 +74,9 @@ impl Reading {
 
 impl Drop for Reading {
     fn drop(&mut self) {
-        if let Err(error) = self.volumes.release(&self.name, &self.user) {
+        if let Some(user) = &self.user
+            && let Err(error) = self.volumes.release(&self.name, user)
+        {
             tracing::warn!(volume = self.name, %error, "failed to release a volume");
         }
     }

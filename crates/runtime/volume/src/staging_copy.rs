@@ -6,7 +6,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use archive::Root;
-use archive::mirror::{LocalCopy, Pass, Summary, Tracker, survey};
+use archive::mirror::{LocalCopy, Pass, Summary, Tracker, Writers, survey};
 
 use crate::disk::StagingDir;
 use crate::{Error, Reading};
@@ -37,6 +37,9 @@ impl StagingCopy {
 
     /// Brings the copy up to date. Fails before it would cause disk pressure.
     pub fn update(&mut self, pass: Pass<'_>) -> Result<(), Error> {
+        if self.source.path().is_file() {
+            return self.update_file(pass);
+        }
         let (root, name) = (self.source.root()?, self.source.name.clone());
         let to_error = |error| copy_error(&name, error);
         let path = match self.path() {
@@ -58,6 +61,21 @@ impl StagingCopy {
         let progress = |bytes: u64| check(bytes).and_then(|()| (pass.progress)(bytes));
         let pass = Pass { writers: pass.writers, settle_time: pass.settle_time, progress: &progress };
         self.summary = self.tracker.update(&root, &mut copy, pass).map_err(to_error)?;
+        Ok(())
+    }
+
+    /// A single file of the host is copied once, while its writers are suspended.
+    fn update_file(&mut self, pass: Pass<'_>) -> Result<(), Error> {
+        let directory = match self.path() {
+            Some(directory) => directory,
+            None => self.directory.insert(self.source.volumes.disk.staging_dir()?).data(),
+        };
+        if matches!(pass.writers, Writers::Suspended) {
+            let source = self.source.path();
+            let copied = source.metadata().and_then(|it| check_space(&directory, it.len(), 1));
+            let copied = copied.and_then(|()| crate::host_path::copy_file(source, &directory));
+            self.summary.size_bytes = copied.map_err(Error::file("copy", source))?;
+        }
         Ok(())
     }
 

@@ -14,6 +14,9 @@ use crate::{Error, Volumes, disk};
 impl Volumes {
     /// Applies an action to the copy of a volume with this id.
     pub fn change_standby(&self, name: &str, id: VolumeId, action: StandbyAction) -> Result<(), Error> {
+        if model::is_host_directory(name) {
+            return crate::host_path::change_standby(name, id, action);
+        }
         let mut state = self.lock();
         match action {
             StandbyAction::Check => state.check_standby(name, id),

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, Route, operation};
+use container_cli::restore_preview;
 use engine_json::RestoreReport;
 
 const REHEARSAL: &str = "\
@@ -13,7 +14,7 @@ If this cluster replaces the former one, run `drover backup resume`. If it is a 
 /// Arguments of `backup restore`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// The stack whose volumes are replaced; the present copies stay under other names
+    /// The stack whose volumes are replaced; the present copies stay under other names. A removed stack also gets its services back
     #[arg(value_name = "STACK", required_unless_present = "all", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     stack: Option<String>,
     /// Restore the images, and the volumes that are lost or on nodes that are down; others stay as they are
@@ -22,19 +23,30 @@ pub struct Arguments {
     /// Use the backups of the run with this id, or the last ones up to an age such as 2h, a date or a time [default: the newest]
     #[arg(long, value_name = "TIME")]
     at: Option<String>,
+    /// Only list what would be restored
+    #[arg(long)]
+    dry_run: bool,
 }
 
 impl Arguments {
     /// Returns the arguments of `backup restore --all`.
     pub(crate) fn all(at: Option<String>) -> Self {
-        Self { stack: None, all: true, at }
+        Self { stack: None, all: true, at, dry_run: false }
     }
 }
 
-pub(crate) async fn run(context: &mut Context, Arguments { stack, all, at }: Arguments) -> Result<()> {
+pub(crate) async fn run(
+    context: &mut Context,
+    Arguments { stack, all, at, dry_run }: Arguments,
+) -> Result<()> {
     let route = Route::new("/drover/backups/restore")
         .with("stack", stack.unwrap_or_default())
         .with("at", at.unwrap_or_default());
+    if dry_run {
+        return restore_preview::print(context, route).await;
+    }
+    // An earlier daemon has no list, and the restore reports all other errors itself.
+    let _unlisted = restore_preview::announce(context, route.clone()).await;
     let lines = context.engine.post_lines(route).await?;
     let RestoreReport { notes, remaining, rehearsal } =
         operation::follow(&mut context.console, lines).await?;

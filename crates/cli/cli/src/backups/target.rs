@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, Subcommand};
-use client::{Context, Route};
-use engine_json::{BackupTargetSummary, BackupTargetUpdate};
+use client::{Context, Route, operation};
+use engine_json::{BackupTargetSummary, BackupTargetUpdate, PassphraseChange};
 
 use super::overview;
 use super::target_flags::TargetOptions;
@@ -16,6 +16,8 @@ const NO_TARGET: &str =
 /// Commands on the target.
 #[derive(Debug, Subcommand)]
 pub enum Command {
+    /// Change the passphrase of all backups in the target
+    Passphrase(PassphraseOptions),
     /// Stop making backups. Those in the target stay
     #[command(visible_alias = "remove")]
     Rm,
@@ -50,6 +52,7 @@ pub struct SetArguments {
 impl Command {
     pub(super) async fn run(self, context: &mut Context) -> Result<()> {
         match self {
+            Self::Passphrase(options) => change_passphrase(context, &options).await,
             Self::Rm => remove(context).await,
             Self::Set(arguments) => set(context, *arguments).await,
             Self::Show { format } => {
@@ -79,6 +82,15 @@ async fn set(context: &mut Context, arguments: SetArguments) -> Result<()> {
         "\nKeep the passphrase and any credentials outside of the cluster: a restore needs them.\n\
          `drover backup ls` shows what is covered.",
     )?)
+}
+
+async fn change_passphrase(context: &mut Context, options: &PassphraseOptions) -> Result<()> {
+    let target = overview(context).await?.target.context(NO_TARGET)?;
+    let change =
+        PassphraseChange { passphrase: options.read_new(&mut context.console).await?.as_str().into() };
+    operation::run::<()>(context, Route::new("/drover/backups/passphrase"), &change).await?;
+    let text = format!("Only the new passphrase opens {}. Keep it outside of the cluster.", target.location);
+    Ok(context.console.write_line(&text)?)
 }
 
 async fn remove(context: &mut Context) -> Result<()> {

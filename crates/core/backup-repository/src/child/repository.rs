@@ -14,7 +14,7 @@ use super::backend::{self, Backend, CONFIG};
 use super::map_concurrently;
 use super::process::own_files;
 use super::progress::ByteCounter;
-use crate::protocol::IfAbsent;
+use crate::protocol::{IfAbsent, MasterKey};
 use crate::storage::Storage;
 use crate::{Error, ErrorKind, Secret, Snapshot, SnapshotListing};
 
@@ -64,6 +64,30 @@ impl OpenRepository {
     /// Returns another handle, since loading the index consumes one.
     pub fn reopen(&self) -> Result<Repository<OpenStatus>, Error> {
         Ok(unopened(self.backend.clone())?.open(&Credentials::Masterkey(self.rustic.key()))?)
+    }
+
+    pub fn add_passphrase(&self, passphrase: &Secret) -> Result<(), Error> {
+        match self.open_with(passphrase) {
+            Err(error) if error.kind == ErrorKind::WrongPassphrase => {
+                self.storage().check_writable()?;
+                self.rustic.add_key(&passphrase.0, &KeyOptions::default())?;
+                Ok(())
+            }
+            opened => opened.map(drop),
+        }
+    }
+
+    pub fn remove_other_passphrases(&self, kept: &Secret) -> Result<(), Error> {
+        let files = self.backend.files(FileType::Key)?;
+        let kept = key_file(&self.open_with(kept)?);
+        for (id, _) in files.iter().filter(|(id, _)| id.to_hex().as_str() != kept) {
+            self.storage().remove(&backend::path(FileType::Key, id))?;
+        }
+        Ok(())
+    }
+
+    fn open_with(&self, passphrase: &Secret) -> Result<Repository<OpenStatus>, Error> {
+        Ok(unopened(self.backend.clone())?.open(&Credentials::Password(passphrase.0.clone()))?)
     }
 
     pub fn storage(&self) -> &Storage {
@@ -149,16 +173,17 @@ pub fn list(target: &Storage, folder: &str) -> Result<Vec<String>, Error> {
 pub fn master_key(
     storage: &Storage,
     passphrase: Secret,
-    cached: Option<Secret>,
+    cached: Option<MasterKey>,
     if_absent: IfAbsent,
-) -> Result<Secret, Error> {
+) -> Result<MasterKey, Error> {
     let backend = Arc::new(Backend::new(storage.clone()));
     // Listed before the configuration is read, so that none of them belongs to a repository that is created meanwhile.
     let keys = backend.files(FileType::Key)?;
-    if let Some(key) =
-        cached.filter(|key| !keys.is_empty() && OpenRepository::new(storage.clone(), key).is_ok())
+    if let Some(cached) = cached
+        && keys.iter().any(|(id, _)| id.to_hex().as_str() == cached.file)
+        && OpenRepository::new(storage.clone(), &cached.key).is_ok()
     {
-        return Ok(key);
+        return Ok(cached);
     }
     let credentials = Credentials::Password(passphrase.0);
     let repository = if storage.has(CONFIG)? {
@@ -173,7 +198,13 @@ pub fn master_key(
     } else {
         return Err(absent(storage));
     };
-    serde_json::to_string(&repository.key()).map(Secret).map_err(Error::other)
+    let key = serde_json::to_string(&repository.key()).map(Secret).map_err(Error::other)?;
+    Ok(MasterKey { key, file: key_file(&repository) })
+}
+
+/// Returns the id of the key file that a passphrase has opened.
+fn key_file(repository: &Repository<OpenStatus>) -> String {
+    repository.key_id().map(|id| id.to_hex().as_str().to_owned()).unwrap_or_default()
 }
 
 fn create(

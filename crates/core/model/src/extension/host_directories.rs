@@ -43,6 +43,9 @@ impl HostDirectories {
     }
 }
 
+/// The name under which a backup holds a bound host path that is a single file.
+pub const SINGLE_FILE: &str = "file";
+
 /// Returns `true` if the name of a binding is the path of a host directory. The name of a volume has no slash.
 pub fn is_host_directory(name: &str) -> bool {
     name.starts_with('/')

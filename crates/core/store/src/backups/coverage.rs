@@ -3,7 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{BackupMode, BackupPolicy, BackupSubject, NodeId, Replicas, Retention, VolumeId};
+use model::{
+    BackupMode, BackupPolicy, BackupRecordId, BackupSubject, BoundCopy, FormatVersion, NodeId, Replicas,
+    Retention, VolumeId, is_host_directory,
+};
 
 use super::policy::Users;
 use super::uncovered;
@@ -17,6 +20,8 @@ pub struct Coverage {
 }
 
 /// The copies on one node that share a service, transitively. It is due whenever one of them is.
+///
+/// Host directories form groups of their own, so that none can fail the backup of a volume.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupGroup {
     pub node: NodeId,
@@ -24,7 +29,7 @@ pub struct BackupGroup {
     pub copies: Vec<CoveredCopy>,
 }
 
-/// A bound copy with its policy.
+/// A bound copy of a volume or a host directory, with its policy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CoveredCopy {
     pub name: String,
@@ -46,6 +51,13 @@ impl Coverage {
         let (groups, mut uncovered) = bound_copies(view);
         uncovered.extend(uncovered::unbound(view));
         Self { groups, uncovered }
+    }
+
+    /// Returns the data of services that is not saved, although no policy excludes it.
+    pub fn unsaved(view: &View) -> Vec<Uncovered> {
+        let mut unsaved = uncovered::of_services(view);
+        unsaved.retain(|mount| mount.needs_backup(view));
+        unsaved
     }
 }
 
@@ -77,16 +89,33 @@ impl CoveredCopy {
     }
 }
 
+impl View {
+    /// Returns the id of a copy that can be saved. A host directory has none of its own, and needs nodes of format 6.
+    pub fn id_for_backups(&self, name: &str, node: NodeId, copy: &BoundCopy) -> Option<VolumeId> {
+        if !is_host_directory(name) {
+            return copy.state.id();
+        }
+        let subject = BackupSubject::Volume { name: name.to_owned(), node };
+        (self.format() >= FormatVersion::V6 && self.is_directory_in_use(name, copy))
+            .then(|| VolumeId::from_bits(BackupRecordId::of_subject(&subject).bits()))
+    }
+}
+
 fn bound_copies(view: &View) -> (Vec<BackupGroup>, Vec<Uncovered>) {
     let (schedule, keep) = view.backup_target().map(|it| (it.schedule.clone(), it.keep)).unwrap_or_default();
-    let mut by_node: BTreeMap<NodeId, Partition<'_>> = BTreeMap::new();
+    let mut by_node: BTreeMap<(NodeId, bool), Partition<'_>> = BTreeMap::new();
     let mut uncovered = Vec::new();
-    for binding in view.volume_bindings().filter(|binding| !model::is_host_directory(&binding.name)) {
+    for binding in view.volume_bindings() {
+        let is_directory = is_host_directory(&binding.name);
         for (&node, copy) in &binding.copies {
+            let id = view.id_for_backups(&binding.name, node, copy);
+            if is_directory && id.is_none() {
+                continue;
+            }
             let users = Users::of(view, &binding.name, node, copy);
             let (name, stack, options) = (binding.name.clone(), users.stack(), users.options());
             let is_enabled = options.is_enabled != Some(false);
-            let Some(id) = copy.state.id().filter(|_| is_enabled) else {
+            let Some(id) = id.filter(|_| is_enabled) else {
                 let reason = if is_enabled { UncoveredReason::NotCreated } else { UncoveredReason::Disabled };
                 let service = copy.replicas.keys().next().cloned();
                 uncovered.push(Uncovered { name, service, node: Some(node), stack, reason });
@@ -97,7 +126,7 @@ fn bound_copies(view: &View) -> (Vec<BackupGroup>, Vec<Uncovered>) {
                 schedule: options.schedule.unwrap_or_else(|| schedule.clone()),
                 keep: options.keep.unwrap_or(keep),
                 max_pause: options.max_pause.unwrap_or(BackupPolicy::MAX_PAUSE_DEFAULT),
-                mode: users.command().unwrap_or(of_files),
+                mode: users.command().filter(|_| !is_directory).unwrap_or(of_files),
             };
             let is_lost = view.node(node).is_none_or(|node| copy.is_lost(&name, node));
             // A binding also names the services that have stopped mounting the volume.
@@ -105,11 +134,11 @@ fn bound_copies(view: &View) -> (Vec<BackupGroup>, Vec<Uncovered>) {
                 copy.replicas.keys().filter(|it| users.contains(it) || view.service_by_name(it).is_none());
             let covered =
                 CoveredCopy { name, node, id, stack, replicas: copy.replicas.clone(), policy, is_lost };
-            insert(by_node.entry(node).or_default(), services.collect(), covered);
+            insert(by_node.entry((node, is_directory)).or_default(), services.collect(), covered);
         }
     }
     let mut groups = Vec::new();
-    for (node, partition) in by_node {
+    for ((node, _), partition) in by_node {
         for (_, mut copies) in partition {
             copies.sort_by(|a, b| a.name.cmp(&b.name));
             groups.push(BackupGroup { node, copies });

@@ -1,5 +1,7 @@
 //! The policy of a bound copy, from the labels of the services that mount it.
 
+use std::path::Path;
+
 use model::{
     BackupMode, BackupOptions, BackupSettings, BackupSubject, BoundCopy, Mode, Mount, NodeId, Service,
     ServiceSpec, TaskId,
@@ -92,8 +94,11 @@ fn settings_of<'a>(spec: &'a ServiceSpec, mount: &Mount) -> Option<&'a BackupSet
     spec.labels.extensions().backup.by_volume.get(&mount.source)
 }
 
-/// Returns `true` if a mount has this volume in some slot, on whichever node.
+/// Returns `true` if a mount has this volume in some slot, on whichever node, or a part of this host directory.
 fn is_mount_of(service: &Service, mount: &Mount, name: &str) -> bool {
+    if model::is_host_directory(name) {
+        return mount.host_path().is_some_and(|path| Path::new(path).starts_with(name));
+    }
     mount.is_local_volume()
         && VolumePattern::new(service.id, &service.spec, mount, None, TaskId::from_bits(0))
             .is_some_and(|it| it.matches(name))

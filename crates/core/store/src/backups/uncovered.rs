@@ -2,12 +2,17 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::Path;
 
-use model::{MountKind, NodeId, ServiceSpec, VolumeContent};
+use model::{Mount, MountKind, NodeId, ServiceSpec, VolumeContent};
 
 use crate::View;
 
-/// A volume or a writable mount that is not saved.
+/// Host paths below these directories are interfaces of the system, and no data.
+const SYSTEM_DIRECTORIES: [&str; 8] =
+    ["/dev", "/proc", "/sys", "/run", "/var/run", "/tmp", "/etc/localtime", "/etc/timezone"];
+
+/// A volume or a mount that is not saved.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Uncovered {
     /// The name of a volume, a host path, or the target of an anonymous volume.
@@ -16,6 +21,23 @@ pub struct Uncovered {
     pub node: Option<NodeId>,
     pub stack: Option<String>,
     pub reason: UncoveredReason,
+}
+
+impl Uncovered {
+    /// Returns `true` if it may have data of a service whose policy does not exclude it. Anonymous volumes without a
+    /// database are disposable.
+    pub(super) fn needs_backup(&self, view: &View) -> bool {
+        let Some(service) = self.service.as_ref().and_then(|name| view.service_by_name(name)) else {
+            return false;
+        };
+        let policy = &service.spec.labels.extensions().backup;
+        let own = policy.by_volume.get(&self.name).and_then(|it| it.options.is_enabled);
+        let is_system_path = self.name.ends_with(".sock")
+            || SYSTEM_DIRECTORIES.iter().any(|directory| Path::new(&self.name).starts_with(directory));
+        self.reason != UncoveredReason::Anonymous
+            && !is_system_path
+            && own.or(policy.all.options.is_enabled) != Some(false)
+    }
 }
 
 /// The reason why data is not saved.
@@ -53,7 +75,7 @@ impl fmt::Display for UncoveredReason {
         f.write_str(match self {
             Self::Disabled => "its backup is disabled",
             Self::NotCreated => "its node has not reported it yet",
-            Self::BindMount => "a bind mount of a host path",
+            Self::BindMount => "a host path to which no replica is bound",
             Self::Anonymous => "an anonymous volume, to which no replica is bound",
             Self::Mounted => "a volume on another file system, such as NFS",
             Self::PerNode => "a volume per node, to which no replica is bound",
@@ -62,8 +84,8 @@ impl fmt::Display for UncoveredReason {
     }
 }
 
-/// Returns the mounts of services, and then the volumes of nodes, that have no bound copy.
-pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
+/// Returns the mounts of services that have no bound copy.
+pub(super) fn of_services(view: &View) -> Vec<Uncovered> {
     let mut found = Vec::new();
     for spec in view.services().map(|service| &service.spec) {
         found.extend(unbound_mounts(view, spec).into_iter().map(|(name, reason)| Uncovered {
@@ -74,6 +96,12 @@ pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
             reason,
         }));
     }
+    found
+}
+
+/// Returns these mounts, and then the volumes of nodes that have no bound copy.
+pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
+    let mut found = of_services(view);
     let named: BTreeSet<String> = found.iter().map(|it| it.name.clone()).collect();
     for node in view.nodes() {
         for volume in node.description.iter().flat_map(|it| &it.volumes.volumes) {
@@ -95,8 +123,17 @@ pub(super) fn unbound(view: &View) -> Vec<Uncovered> {
 
 fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, UncoveredReason)> {
     let mut found = BTreeSet::new();
-    for mount in spec.mounts().filter(|mount| !mount.read_only && !mount.source.is_empty()) {
+    let extensions = spec.labels.extensions();
+    for mount in spec.mounts().filter(|mount| !mount.source.is_empty()) {
+        // The backup of the state has the uploaded files of a read-only host path.
+        let is_only_on_host = mount.host_path().is_some()
+            && extensions.project_paths.0.contains_key(&mount.target)
+            && !extensions.task.project_fallbacks.0.contains_key(&mount.target);
+        if mount.read_only && !is_only_on_host {
+            continue;
+        }
         let reason = match mount.kind {
+            MountKind::Bind(_) if is_in_saved_directory(view, spec, mount) => continue,
             MountKind::Bind(_) => UncoveredReason::BindMount,
             MountKind::Volume(_) if !mount.is_local_volume() => UncoveredReason::Mounted,
             MountKind::Volume(_) if !view.binds_replicas(spec) => UncoveredReason::PerNode,
@@ -108,4 +145,12 @@ fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, Uncovere
         found.extend(spec.anonymous_targets(&[]).into_iter().map(|it| (it, UncoveredReason::Anonymous)));
     }
     found
+}
+
+/// Returns `true` if a mount is in a host directory that backups save, or will once a task has used it.
+fn is_in_saved_directory(view: &View, spec: &ServiceSpec, mount: &Mount) -> bool {
+    let directories = view.bound_directories(spec, std::slice::from_ref(mount));
+    view.format() >= model::FormatVersion::V6
+        && view.binds_replicas(spec)
+        && directories.iter().any(|directory| Path::new(&mount.source).starts_with(directory))
 }

@@ -95,6 +95,9 @@ impl Volumes for engine::Engine {
         id: model::VolumeId,
         action: model::StandbyAction,
     ) -> Result<(), Error> {
+        if model::is_host_directory(name) && action == model::StandbyAction::Check {
+            self.check_replaceable(name)?;
+        }
         self.volume_service().change_standby(name, id, action).await
     }
 

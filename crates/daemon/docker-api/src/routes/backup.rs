@@ -9,7 +9,7 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 
 use super::route_table::Routes;
 use super::swarm::run_to_completion;
-use super::{backup_list, backup_run, backup_target};
+use super::{backup_file, backup_list, backup_run, backup_target};
 use crate::ApiError;
 use crate::backend::RestoreRequest;
 use crate::permission::Permission;
@@ -20,6 +20,7 @@ pub(super) fn routes() -> Routes {
     Routes::default()
         .post(Permission::Administer, "/drover/swarm/backup", create)
         .post(Permission::Administer, "/drover/swarm/restore", restore)
+        .merge(backup_file::routes())
         .merge(backup_list::routes())
         .merge(backup_run::routes())
         .merge(backup_target::routes())

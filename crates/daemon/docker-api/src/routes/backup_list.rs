@@ -58,7 +58,9 @@ fn of_stack(view: &View, mut entries: Vec<BackupEntry>, stack: &str) -> Result<V
     if !stack.is_empty() {
         entries.retain(|entry| entry.stack == stack);
         if entries.is_empty() && view.services_of_stack(stack).next().is_none() {
-            return Err(ApiError::not_found(format!("stack {stack} not found")));
+            return Err(ApiError::not_found(format!(
+                "stack {stack} not found: `drover backup ls --all` also lists the backups of removed stacks"
+            )));
         }
     }
     Ok(entries)

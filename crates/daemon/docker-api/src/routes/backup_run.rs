@@ -2,6 +2,7 @@
 
 use backup_schedule::{Outcome, Step};
 use engine_json::OperationProgress;
+use store::{Coverage, Uncovered, View};
 
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
@@ -23,8 +24,14 @@ async fn run(app: App, query: Query) -> RouteResult {
     let names_run = query.flag("run");
     // Only the wait is cancelled: the leader executes the run.
     Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
-        let report = move |step: Step| reporter.report(progress(step));
+        let report = |step: Step| reporter.report(progress(step));
         let outcomes = backups.run(&control, stack.as_deref(), &report).await?;
+        // The exit status is about volumes and the state, on which scripts rely.
+        let (directories, outcomes): (Vec<_>, Vec<_>) =
+            outcomes.into_iter().partition(|it| it.error.is_some() && model::is_host_directory(&it.subject));
+        for warning in warnings(&control.view(), stack.as_deref(), directories) {
+            reporter.report(OperationProgress::new("warning", warning));
+        }
         let mut saved = succeeded("backup", outcomes)?;
         // A stack without volumes has saved only the state.
         let stack = stack.filter(|_| saved.len() > 1);
@@ -55,6 +62,21 @@ async fn remove(app: App, query: Query) -> RouteResult {
         backups.remove(&control, &volumes, &report).await?;
         Ok::<_, ApiError>(volumes)
     }))
+}
+
+/// Describes the data of a run that was not saved.
+fn warnings(view: &View, stack: Option<&str>, failed: Vec<Outcome>) -> Vec<String> {
+    let mut unsaved = Coverage::unsaved(view);
+    unsaved.retain(|mount| stack.is_none() || mount.stack.as_deref() == stack);
+    let failed =
+        failed.into_iter().map(|it| format!("{} is not saved: {}", it.subject, it.error.unwrap_or_default()));
+    let unsaved = unsaved.into_iter().map(|Uncovered { name, service, reason, .. }| {
+        format!(
+            "{name} of service {} is not saved: it is {reason}; see `drover why`",
+            service.unwrap_or_default()
+        )
+    });
+    failed.chain(unsaved).collect()
 }
 
 fn stack(query: &Query) -> Option<String> {

@@ -1,12 +1,16 @@
 //! Routes that set, remove and take over the target of backups.
 
 use backup::Passphrase;
-use engine_json::{self as json, BackupTargetSummary, BackupTargetUpdate};
+use backup_schedule::Step;
+use engine_json::{
+    self as json, BackupTargetSummary, BackupTargetUpdate, OperationProgress, PassphraseChange,
+};
 use model::{BackupSecret, BackupTarget, S3Credentials, S3Options, TargetLocation};
 use store::View;
 
 use super::route_table::Routes;
 use super::swarm::run_to_completion;
+use crate::api_http::operation::{self, OnDisconnect};
 use crate::audit_details::Details;
 use crate::permission::Permission;
 use crate::request::{App, Json, Query, RouteResult};
@@ -16,6 +20,7 @@ pub(super) fn routes() -> Routes {
     Routes::default()
         .post(Permission::Administer, "/drover/backups/target", set)
         .delete(Permission::Administer, "/drover/backups/target", remove)
+        .post(Permission::Administer, "/drover/backups/passphrase", change_passphrase)
         .post(Permission::Administer, "/drover/backups/resume", resume)
 }
 
@@ -49,6 +54,20 @@ async fn set(app: App, Json(update): Json<BackupTargetUpdate>) -> RouteResult {
     let mut response = respond::ok(&stored);
     response.extensions_mut().insert(Details(details));
     Ok(response)
+}
+
+async fn change_passphrase(app: App, Json(change): Json<PassphraseChange>) -> RouteResult {
+    let (control, backups) = (app.control()?, app.backend.backups()?);
+    let passphrase = Passphrase::parse(change.passphrase.as_bytes()).map_err(invalid)?;
+    // The retention of an earlier manager would delete the former passphrase, which opens the earlier states.
+    if current_view(&app).await?.format() < model::FormatVersion::V6 {
+        let message = "changing the passphrase needs format version 6: see `drover upgrade`";
+        return Err(ApiError::new(Status::Unavailable, message));
+    }
+    Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
+        let report = |step: Step| reporter.report(OperationProgress::new(step.subject, step.action));
+        Ok(backups.change_passphrase(&control, passphrase.as_str(), &report).await?)
+    }))
 }
 
 async fn remove(app: App) -> RouteResult {

@@ -1,25 +1,28 @@
 //! Routes that restore from a target: first the cluster state, then images and volumes.
 
 mod plan;
+mod removed_stack;
 mod state;
 
 use std::time::Duration;
 
 use backup_schedule::{BackupSelector, Manifest};
 use control::{AwaitedReplicas, Control, CutoverStep};
-use engine_json::{OperationProgress, RestoreReport, StateRestoreRequest, Time};
+use engine_json::{BackupEntry, OperationProgress, RestoreReport, StateRestoreRequest, Time};
 use model::BackupTarget;
 use node_client::backup::{IMAGE_REPOSITORY, Progress};
 use store::View;
 
 use self::plan::{Group, Scope};
+use self::removed_stack::RemovedStack;
+use super::backup_target::current_view;
 use super::route_table::Routes;
 use super::volume_move::to_progress;
-use super::volume_restore::restore_backup;
-use crate::ApiError;
+use super::volume_restore::{describe_restore, restore_backup};
 use crate::api_http::operation::{self, OnDisconnect, Reporter};
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
+use crate::{ApiError, respond};
 
 /// The time for which a failed restore waits until the replicas have their former copies again.
 const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,23 +31,31 @@ const ROLLBACK_TIMEOUT: Duration = Duration::from_secs(60);
 static RUNNING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Administer, StateRestoreRequest::PATH, state::restore).post(
-        Permission::Administer,
-        "/drover/backups/restore",
-        restore,
-    )
+    Routes::default()
+        .post(Permission::Administer, StateRestoreRequest::PATH, state::restore)
+        .get(Permission::Administer, "/drover/backups/restore", preview)
+        .post(Permission::Administer, "/drover/backups/restore", restore)
+}
+
+async fn preview(app: App, query: Query) -> RouteResult {
+    let (scope, at, target) = parse_request(&app, &query).await?;
+    let (backups, view) = (app.backend.backups()?, current_view(&app).await?);
+    let (manifests, _) = backups.list_all(&target).await?;
+    let (at, mut report) = (whole_run(at, &manifests)?, RestoreReport::default());
+    let groups = plan::groups(&view, &manifests, &scope, &at, &mut report);
+    let mut entries = Vec::from_iter(groups.iter().flat_map(|it| describe_restore(&view, &it.manifest, "")));
+    let removed = RemovedStack::find(&backups, &view, &manifests, &scope, &at).await?;
+    report
+        .remaining
+        .extend(plan::describe_unsaved_stack(&view, &manifests, &scope).filter(|_| removed.is_none()));
+    entries.extend(removed.as_ref().map(RemovedStack::describe));
+    let notes = report.notes.into_iter().chain(report.remaining);
+    entries.extend(notes.map(|details| BackupEntry { details, ..BackupEntry::default() }));
+    Ok(respond::ok(&entries))
 }
 
 async fn restore(app: App, query: Query) -> RouteResult {
-    let scope = match query.text("stack") {
-        "" => Scope::Unavailable,
-        stack => Scope::Stack(stack.to_owned()),
-    };
-    let (at, control) = (parse_at(query.text("at"))?, app.control()?);
-    let target = control.linearizable_view().await?.backup_target().cloned();
-    let target = target.ok_or_else(|| {
-        ApiError::bad_request("the cluster has no backup target: see `drover backup target set`")
-    })?;
+    let ((scope, at, target), control) = (parse_request(&app, &query).await?, app.control()?);
     let on_disconnect = match scope {
         Scope::Unavailable => OnDisconnect::Continue,
         // A user who has chosen the wrong stack can interrupt the command.
@@ -57,6 +68,27 @@ async fn restore(app: App, query: Query) -> RouteResult {
         let _running = RUNNING.lock().await;
         Recovery { app, control, target, reporter }.run(&scope, at).await
     }))
+}
+
+async fn parse_request(app: &App, query: &Query) -> Result<(Scope, BackupSelector, BackupTarget), ApiError> {
+    let scope = match query.text("stack") {
+        "" => Scope::Unavailable,
+        stack => Scope::Stack(stack.to_owned()),
+    };
+    let at = parse_at(query.text("at"))?;
+    let target = app.control()?.linearizable_view().await?.backup_target().cloned();
+    let target = target.ok_or_else(|| {
+        ApiError::bad_request("the cluster has no backup target: see `drover backup target set`")
+    })?;
+    Ok((scope, at, target))
+}
+
+fn whole_run(at: BackupSelector, manifests: &[Manifest]) -> Result<BackupSelector, ApiError> {
+    at.with_whole_run(manifests).ok_or_else(|| {
+        ApiError::bad_request(
+            "the target has no backup with that id, or several: see `drover backup ls --all`",
+        )
+    })
 }
 
 pub(super) fn parse_at(text: &str) -> Result<BackupSelector, ApiError> {
@@ -79,18 +111,19 @@ impl Recovery {
     /// Continues after the failure of a part, so that one damaged backup does not delay the others.
     async fn run(&self, scope: &Scope, at: BackupSelector) -> Result<RestoreReport, ApiError> {
         self.reporter.report(OperationProgress::new("backups", "reading the list"));
-        let (manifests, unreadable) = self.app.backend.backups()?.list_all(&self.target).await?;
-        let at = at.with_whole_run(&manifests).ok_or_else(|| {
-            ApiError::bad_request(
-                "the target has no backup with that id, or several: see `drover backup ls --all`",
-            )
-        })?;
+        let backups = self.app.backend.backups()?;
+        let (manifests, unreadable) = backups.list_all(&self.target).await?;
+        let at = whole_run(at, &manifests)?;
         let notes = self.control.replace_lost_nodes().await?;
         let view = self.control.linearizable_view().await?;
         let mut report = RestoreReport { notes, remaining: Vec::new(), rehearsal: view.is_rehearsal() };
-        if (report.rehearsal || *scope == Scope::Unavailable)
-            && let Some(manifest) = plan::state_manifest(&view, &manifests)
-        {
+        let mut removed = RemovedStack::find(&backups, &view, &manifests, scope, &at).await?;
+        report
+            .remaining
+            .extend(plan::describe_unsaved_stack(&view, &manifests, scope).filter(|_| removed.is_none()));
+        let needs_images = report.rehearsal || *scope == Scope::Unavailable;
+        let state = plan::state_manifest(&view, &manifests).filter(|_| needs_images);
+        if let Some(manifest) = removed.as_ref().map(|it| &it.manifest).or(state) {
             if let Err(error) = self.restore_images(manifest).await {
                 report.remaining.push(format!("images: {}", error.message));
             }
@@ -98,15 +131,23 @@ impl Recovery {
             report.notes.extend(missing.map(|image| format!("the backup lacks the image {image}")));
         }
         let mut replicas = AwaitedReplicas::default();
-        for group in plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default()) {
+        for mut group in plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default()) {
+            // The services of a removed stack start on their files, and then load their dumps.
+            if let Some(stack) = removed.take_if(|_| group.has_dump()) {
+                stack.restore(&self.control, &self.reporter, &mut report).await;
+            }
             if let Err(error) = backup_schedule::check_choice(&group.manifest, &at, &unreadable) {
                 report.remaining.push(format!("{}: {error}", group.names()));
                 continue;
             }
+            group.follow_bindings(&self.control.view());
             match self.restore_group(&group, scope, &mut replicas).await {
                 Ok(notes) => report.notes.extend(notes),
                 Err(error) => report.remaining.push(format!("{}: {}", group.names(), error.message)),
             }
+        }
+        if let Some(stack) = removed {
+            stack.restore(&self.control, &self.reporter, &mut report).await;
         }
         // What lacks a backup has to go to the nodes that were just chosen, unless it was created there.
         plan::groups(&self.control.linearizable_view().await?, &manifests, scope, &at, &mut report);

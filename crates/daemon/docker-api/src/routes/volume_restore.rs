@@ -1,49 +1,54 @@
 //! Restoring volumes from a backup.
 
 mod choice;
+mod request;
 
 use std::collections::BTreeMap;
 
-use backup_schedule::{BackupSelector, Backups, Manifest, SavedMode, SavedVolume};
+use backup_schedule::{Backups, Manifest, SavedMode, SavedVolume};
 use control::{
     BackupContent, Control, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup,
     VolumeRestore,
 };
+use engine_json::VolumeRevert;
 use model::{BackupTarget, NodeId, TaskId, VolumeId};
 use node_client::VolumeClient;
 use node_client::backup::{Progress, RestoreDump, RestoreVolume, TaskCommand};
 use store::View;
 
-use self::choice::{RestoreCommand, describe_available, restore_command};
+use self::choice::{RestoreCommand, restore_command};
+pub(super) use self::request::{Request, describe_restore};
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
 use super::volume_move::{api_error, to_progress};
 use crate::api_http::operation::{self, OnDisconnect};
 use crate::permission::Permission;
-use crate::request::{App, Name, Query, RouteResult};
-use crate::{ApiError, Status};
+use crate::request::{App, Json, Name, Query, RouteResult};
+use crate::{ApiError, Status, respond};
 
 pub(super) fn routes() -> Routes {
-    Routes::default().post(Permission::Administer, "/drover/volumes/{name}/restore", restore)
+    Routes::default()
+        .get(Permission::Administer, "/drover/volumes/{name}/restore", preview)
+        .post(Permission::Administer, "/drover/volumes/{name}/restore", restore)
+        .post(Permission::Administer, "/drover/volumes/revert", revert)
+}
+
+async fn preview(app: App, Name(name): Name, query: Query) -> RouteResult {
+    let (request, view) = (Request::new(name, &query)?, current_view(&app).await?);
+    request.check(&view)?;
+    let manifest = request.choose(&app, configured(&view)?).await?;
+    Ok(respond::ok(&describe_restore(&view, &manifest, &request.new_name)))
 }
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let [at, from, node, new_name] = ["at", "from", "node", "as"].map(|key| query.text(key).to_owned());
-    let at = super::recovery::parse_at(&at)?;
-    let view = current_view(&app).await?;
+    let (request, view) = (Request::new(name, &query)?, current_view(&app).await?);
     let target = configured(&view)?.clone();
-    let has_several =
-        view.volume_binding(&name).is_some_and(|it| it.copies.len() > 1 || !it.displaced.is_empty());
-    if has_several && from.is_empty() && !matches!(at, BackupSelector::Id(_)) {
-        let message = format!("volume {name} has several copies: name the node of the saved one with --from");
-        return Err(ApiError::new(Status::Conflict, message));
-    }
+    request.check(&view)?;
     // A user who has chosen the wrong backup can interrupt the command.
     Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
         let report = move |step: CutoverStep| reporter.report(to_progress(step));
-        let (manifests, unreadable) = app.backend.backups()?.list_all(&target).await?;
-        let (manifest, saved) = choose(&manifests, &name, &at, &from)?;
-        backup_schedule::check_choice(manifest, &at, &unreadable)?;
+        let manifest = &request.choose(&app, &target).await?;
+        let (Request { name, node, new_name, .. }, saved) = (request, &manifest.volumes()[0]);
         let source = format!(
             "backup {} of {:.19}Z from node {}",
             manifest.id,
@@ -52,7 +57,6 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
         );
         report(CutoverStep::new(&name, &format!("reading {source}")));
         let (names, restored) = if new_name.is_empty() {
-            let manifest = &present_group(&current_view(&app).await?, manifest, saved);
             (volume_names(manifest), restore_backup(&app, &target, manifest, &node, &report).await?)
         } else {
             if matches!(saved.mode, SavedMode::Command { .. }) {
@@ -63,15 +67,39 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
             let restored = app.control()?.restore_volume_as(&name, &content, &request, &new_name).await;
             (new_name, restored.map_err(api_error)?)
         };
-        let mut lines = vec![format!("restored {names} on node {}: {source}", restored.node)];
-        lines.extend(restored.notes);
-        let (control, mut replicas) = (app.control()?, restored.replicas);
-        lines.extend(replicas.remove_blocked(&control.view()));
-        if let Err(error) = control.wait_for_replicas(&replicas, &names, &report).await {
-            return Err(ApiError::new(Status::Conflict, format!("{}; but {error}", lines.join("; "))));
-        }
-        Ok::<_, ApiError>(lines)
+        let summary = format!("restored {names} on node {}: {source}", restored.node);
+        wait_for_replicas(&app.control()?, &names, summary, restored, &report).await
     }))
+}
+
+async fn revert(app: App, Json(VolumeRevert { node, copies }): Json<VolumeRevert>) -> RouteResult {
+    let (control, nodes) = (app.control()?, VolumeClient(app.nodes.clone()));
+    if copies.is_empty() {
+        return Err(ApiError::bad_request("name the former copies that a restore has printed"));
+    }
+    Ok(operation::respond(OnDisconnect::Cancel, move |reporter| async move {
+        let report = move |step: CutoverStep| reporter.report(to_progress(step));
+        let reverted = control.revert_volumes(&nodes, &node, &copies, &report).await.map_err(api_error)?;
+        let names = copies.join(", ");
+        let summary = format!("returned to {names} on node {}", reverted.node);
+        wait_for_replicas(&control, &names, summary, reverted, &report).await
+    }))
+}
+
+/// Returns the lines for the user, once the replicas of the volumes with these names run.
+async fn wait_for_replicas(
+    control: &Control,
+    names: &str,
+    summary: String,
+    Restored { notes, mut replicas, .. }: Restored,
+    progress: CutoverProgress<'_>,
+) -> Result<Vec<String>, ApiError> {
+    let mut lines = [vec![summary], notes].concat();
+    lines.extend(replicas.remove_blocked(&control.view()));
+    match control.wait_for_replicas(&replicas, names, progress).await {
+        Ok(()) => Ok(lines),
+        Err(error) => Err(ApiError::new(Status::Conflict, format!("{}; but {error}", lines.join("; ")))),
+    }
 }
 
 /// Restores all volumes of a backup on one node, which is chosen if `node` is empty.
@@ -85,36 +113,6 @@ pub(super) async fn restore_backup(
     let request = to_request(&current_view(app).await?, manifest, node)?;
     let content = Content::new(app, target, manifest, progress)?;
     app.control()?.restore_volumes(&content.nodes, &content, &request, progress).await.map_err(api_error)
-}
-
-/// Returns a backup without the volumes that now belong to other services than the named one does.
-fn present_group(view: &View, manifest: &Manifest, named: &SavedVolume) -> Manifest {
-    let backup = |it: &SavedVolume| VolumeBackup {
-        name: it.name.clone(),
-        replicas: it.replicas.clone(),
-        dump_service: None,
-    };
-    let mut volumes = manifest.volumes().to_vec();
-    volumes.retain(|saved| backup(saved).accompanies(&backup(named), view));
-    Manifest { content: backup_schedule::Content::Volumes(volumes), ..manifest.clone() }
-}
-
-fn choose<'a>(
-    manifests: &'a [Manifest],
-    name: &str,
-    at: &BackupSelector,
-    from: &str,
-) -> Result<(&'a Manifest, &'a SavedVolume), ApiError> {
-    let candidates = manifests.iter().filter(|manifest| {
-        manifest.volume(name).is_some_and(|saved| from.is_empty() || saved.host == from || saved.node == from)
-    });
-    let chosen = backup_schedule::choose(candidates, at).and_then(|it| Some((it, it.volume(name)?)));
-    chosen.ok_or_else(|| {
-        ApiError::not_found(format!(
-            "volume {name} has no such backup: {}",
-            describe_available(manifests, name)
-        ))
-    })
 }
 
 fn volume_names(manifest: &Manifest) -> String {
@@ -142,10 +140,9 @@ fn to_request(view: &View, manifest: &Manifest, node: &str) -> Result<VolumeRest
 }
 
 fn dump_error(saved: &SavedVolume, reason: &str) -> ApiError {
-    let SavedVolume { name, snapshot, repository, .. } = saved;
-    let message = format!(
-        "the backup of volume {name} is a dump, {reason}: `restic restore {snapshot}` reads it from the repository {repository}"
-    );
+    let name = &saved.name;
+    let message =
+        format!("the backup of volume {name} is a dump, {reason}: `drover backup cat {name}` prints it");
     ApiError::new(Status::Conflict, message)
 }
 
@@ -212,7 +209,8 @@ impl BackupContent for Content<'_> {
             .map_err(|error| target_error(&error))?;
         let files = saved.filter(|saved| !matches!(saved.mode, SavedMode::Command { .. }));
         let volume = RestoreVolume {
-            name: new_name.to_owned(),
+            // The node resolves a path, and names the copy beside it.
+            name: if model::is_host_directory(new_name) { name } else { new_name }.to_owned(),
             id: id.to_string(),
             labels: saved.map_or_else(BTreeMap::new, |saved| saved.labels.clone()),
             repository,

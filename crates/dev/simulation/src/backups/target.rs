@@ -9,9 +9,10 @@ use backup_repository::{
     Access, Error, ErrorKind, Inspection, OnProgress, Repository, SaveOptions, Secret, Snapshot,
     SnapshotListing, Subset, Target,
 };
-use backup_schedule::{Manifest, Storage, Tombstones};
+use backup_schedule::{Manifest, Output, Storage, Tombstones};
 use engine_json::Time;
 use node_client::backup::{Operation, Record, SaveGroup, SavedCopy, SavedGroup, VolumeSnapshot};
+use tokio::io::AsyncWriteExt;
 use tonic::async_trait;
 
 use super::full::VOLUME;
@@ -209,9 +210,10 @@ impl Storage for Client {
         }))
     }
 
-    async fn read_bytes(&self, _: &Repository, snapshot: &str, _: &str) -> Result<Vec<u8>, Error> {
+    async fn read(&self, _: &Repository, snapshot: &str, _: &str, output: Output<'_>) -> Result<(), Error> {
         transmit().await?;
-        with(|state| state.content(snapshot))
+        let content = with(|state| state.content(snapshot))?;
+        output.write_all(&content).await.map_err(|error| Error::new(ErrorKind::Other, error.to_string()))
     }
 
     async fn read_each(
@@ -249,6 +251,14 @@ impl Storage for Client {
 
     async fn inspect(&self, _: &Repository, _: BTreeSet<String>) -> Result<Inspection, Error> {
         Ok(Inspection::default())
+    }
+
+    async fn add_passphrase(&self, repository: &Repository, _: &Secret) -> Result<(), Error> {
+        write(&repository.target, |_| {}).await
+    }
+
+    async fn remove_other_passphrases(&self, repository: &Repository, _: &Secret) -> Result<(), Error> {
+        write(&repository.target, |_| {}).await
     }
 
     async fn repair(&self, repository: &Repository) -> Result<(), Error> {

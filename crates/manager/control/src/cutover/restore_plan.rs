@@ -1,6 +1,6 @@
 //! The decisions of a restore: the copies that it replaces, its destination, and its changes to the bindings.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     Availability, CopyState, Cutover, CutoverPhase, FormerCopy, Node, NodeId, NodeState, Replicas, Timestamp,
@@ -11,7 +11,7 @@ use store::{Change, Coverage, UncoveredReason, View};
 use super::group::Group;
 use super::record::{self, Records, is_gone};
 use crate::volume_binding::{node_name, refusal};
-use crate::volume_move_plan::{check_target, mount_options_error};
+use crate::volume_move_plan::{check_target, mount_options_error, random_id};
 use crate::{Error, find};
 
 /// The arguments of [`Control::restore_volumes`](crate::Control::restore_volumes).
@@ -41,6 +41,15 @@ impl VolumeBackup {
         own.is_empty() || !own.is_disjoint(&other.group(view).replicas)
     }
 
+    /// Returns the services that its restore restarts.
+    pub fn services(&self, view: &View) -> BTreeSet<String> {
+        let mut users = Group::default();
+        let bound =
+            self.former_node(view).and_then(|node| view.volume_binding(&self.name)?.copies.get(&node));
+        users.add_users(view, &self.name, bound.map_or(&self.replicas, |copy| &copy.replicas));
+        users.replicas.into_iter().map(|(service, _)| service).collect()
+    }
+
     fn group(&self, view: &View) -> Group {
         let mut group =
             self.former_node(view).map(|node| Group::of(view, &self.name, node)).unwrap_or_default();
@@ -68,7 +77,55 @@ impl VolumeBackup {
     }
 }
 
+/// Returns the replicas of the bound copy of a volume on a node, or else those of its only copy.
+pub fn bound_replicas(view: &View, name: &str, node: Option<NodeId>) -> Result<Replicas, Error> {
+    let subject = model::describe_binding(name);
+    let binding =
+        view.volume_binding(name).ok_or_else(|| refusal(format!("no replica is bound to {subject}")))?;
+    let only = binding.copies.values().next().filter(|_| binding.copies.len() == 1);
+    let copy = node.and_then(|node| binding.copies.get(&node)).or(only);
+    let copy = copy
+        .ok_or_else(|| refusal(format!("{subject} has several copies: name the node of one with --node")))?;
+    Ok(copy.replicas.clone())
+}
+
 impl VolumeRestore {
+    /// Returns the request that activates former copies of a node, and their ids. A copy has a standby name, or still
+    /// that of its volume.
+    pub(super) fn of_former_copies(
+        view: &View,
+        node: &str,
+        copies: &[String],
+    ) -> Result<(Self, Vec<VolumeId>), Error> {
+        let node = find::node(view, node)?;
+        let mut request = Self { volumes: Vec::new(), host: node.name(), node: node.id.to_string() };
+        let mut ids = Vec::new();
+        for copy in copies {
+            let (name, id) = model::parse_standby_name(copy).unwrap_or((copy, random_id()));
+            // Nodes report no host directories.
+            let id = if model::is_host_directory(name) {
+                Some(id)
+            } else {
+                node.volume(copy).and_then(|it| it.id)
+            };
+            let is_in_use = view.volume_binding(copy).is_some_and(|it| it.copies.contains_key(&node.id));
+            let absent = || refusal(format!("node {} has no former copy {copy} of a restore", node.name()));
+            ids.push(id.filter(|_| !is_in_use).ok_or_else(absent)?);
+            if request.volumes.iter().any(|other| other.name == name) {
+                return Err(refusal(format!("name only one copy of {}", model::describe_binding(name))));
+            }
+            let replicas = bound_replicas(view, name, Some(node.id))?;
+            request.volumes.push(VolumeBackup { name: name.to_owned(), replicas, dump_service: None });
+        }
+        Ok((request, ids))
+    }
+
+    /// Returns the records of a new cutover.
+    pub(super) fn records(&self, destination: NodeId) -> Records {
+        let names = self.volumes.iter().map(|volume| volume.name.clone()).collect();
+        Records { id: random_id(), names, destination }
+    }
+
     /// Returns the node that gets the volumes: preferably the one that has them, then the one that had them.
     pub(super) fn destination(&self, view: &View, now: Timestamp) -> Result<NodeId, Error> {
         let refusals = self.refusals(view, now);
@@ -199,7 +256,8 @@ impl VolumeRestore {
             {
                 return Err(record::changed_error(&volume.name));
             }
-            binding.rebind(cutover.node, node, CopyState::Created(Some(*id)));
+            let id = Some(*id).filter(|_| !model::is_host_directory(&volume.name));
+            binding.rebind(cutover.node, node, CopyState::Created(id));
             if former.is_none() {
                 binding.copies.entry(node).or_default().replicas.clone_from(&volume.replicas);
             }

@@ -2,7 +2,9 @@
 
 use std::path::Path;
 
-use model::{DockerPath, Mount, Node, ProjectArchive, Risk, RiskFinding, ServiceSpec, VolumeContent};
+use model::{
+    BackupSubject, DockerPath, Mount, Node, ProjectArchive, Risk, RiskFinding, ServiceSpec, VolumeContent,
+};
 use store::View;
 
 use super::directory::binds;
@@ -30,6 +32,7 @@ pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk
     of_change.extend(postgres::note(view, spec));
     of_change.extend(replaced_archives(view, spec));
     of_change.extend(schedule::note(view, spec, facts));
+    of_change.extend(unrestored_volumes(view, spec));
     of_change.extend(writers::sharing_note(view, spec));
     if let Some(service) = view.service_by_name(&spec.name).filter(|_| facts.is_rollback) {
         of_change.extend(rollback::earlier_secrets(&service.spec, spec));
@@ -59,6 +62,24 @@ fn moved_volumes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
         moved.find(|mount| is_moved(mount, spec) && !writers::is_exclusive(view, current, mount))?;
     let text = format!("the data of volume {source} is no longer at {target}");
     Some(RiskFinding::new(Risk::AbandonedData, text, "make sure that the program uses the new path"))
+}
+
+/// Reports volumes that no node has, although the target has a backup of them.
+fn unrestored_volumes(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
+    let mut findings = Vec::new();
+    for record in view.backup_records().filter(|record| record.newest.is_some()) {
+        let BackupSubject::Volume { name, .. } = &record.subject else { continue };
+        let is_mounted = |node: &Node| VolumeName::all(view, spec).any(|volume| volume.matches(node, name));
+        if view.volume_binding(name).is_none()
+            && view.nodes().all(|node| node.volume(name).is_none())
+            && view.nodes().any(|node| is_mounted(node))
+        {
+            let text = format!("volume {name} starts empty, although it has a backup");
+            let remedy = format!("to get its data back, run `drover volume restore {name}`");
+            findings.push(RiskFinding::new(Risk::MissingVolume, text, remedy));
+        }
+    }
+    findings
 }
 
 /// Reports bind mounts that replace uploaded files, as `docker stack deploy` sends them for relative paths.

@@ -63,6 +63,22 @@ fn bound_copies_are_covered_in_groups_and_other_data_is_named() {
 }
 
 #[test]
+fn unsaved_data_is_a_problem_until_it_is_excluded() {
+    for (service, is_problem) in [
+        ("db bind=/srv/data", true),
+        ("db per-node volume=p", true),
+        ("db bind=/srv/data drover.backups./srv/data.enabled=false", false),
+        ("db per-node volume=p drover.backup.enabled=false", false),
+        ("db bind=/var/run/docker.sock", false),
+        ("db bind=/srv/data drover.host_directories=/srv/data", false),
+    ] {
+        let view = with_target(&format!("node a | {service}"), TargetAccess::ReadWrite);
+
+        assert_eq!(find(&view, Kind::BackupIncomplete).is_some(), is_problem, "{service}");
+    }
+}
+
+#[test]
 fn policy_outlives_its_service() {
     let mut view = with_target(
         "node a | db volume=data drover.backup.keep=9y | bound data a:x=db.1",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{NodeId, Task};
 use store::View;
 
-use super::{Replica, bound_volume_names};
+use super::{Replica, binding_names};
 
 /// Returns the tasks on a node that have not ended, and are bound to its copy of a volume.
 pub fn users_of_copy(view: &View, name: &str, node: NodeId) -> Vec<Arc<Task>> {
@@ -35,5 +35,5 @@ pub(crate) fn awaited_cutover(view: &View, task: &Task) -> Option<String> {
 fn volumes_of<'a>(view: &'a View, task: &Task) -> Option<(Replica<'a>, Vec<String>)> {
     let spec = view.template(task.template_id())?;
     let service = view.service(spec.source_service()).filter(|service| view.binds_replicas(&service.spec))?;
-    Some((Replica::of(service, task.slot), bound_volume_names(spec, task.slot)))
+    Some((Replica::of(service, task.slot), binding_names(view, &service.spec, spec, task.slot)))
 }

@@ -28,6 +28,22 @@ impl Group {
         self.copies.iter().any(|copy| view.volume_binding(&copy.name).is_some_and(|it| it.cutover.is_some()))
     }
 
+    pub fn has_dump(&self) -> bool {
+        self.manifest.volumes().iter().any(|saved| matches!(saved.mode, SavedMode::Command { .. }))
+    }
+
+    /// Takes over the nodes on which replicas have created their missing volumes since the plan.
+    pub fn follow_bindings(&mut self, view: &View) {
+        let present = PlacedCopy::all(view);
+        for copy in self.copies.iter_mut().filter(|copy| copy.bound.state.id().is_none()) {
+            if let Some(created) =
+                present.iter().find(|it| it.name == copy.name && it.is_used_by(&copy.bound.replicas))
+            {
+                copy.node = created.node;
+            }
+        }
+    }
+
     pub fn names(&self) -> String {
         self.copies.iter().map(|copy| copy.name.as_str()).collect::<Vec<_>>().join(", ")
     }
@@ -59,12 +75,7 @@ pub fn groups(
                     .push(format!("wait until the move or restore of volume {} has ended", binding.name));
             }
         }
-        Scope::Stack(stack) => {
-            copies = stack_copies(view, manifests, stack, copies);
-            if copies.is_empty() {
-                report.remaining.push(format!("stack {stack} has no backup: see `drover backup ls`"));
-            }
-        }
+        Scope::Stack(stack) => copies = stack_copies(view, manifests, stack, copies),
     }
     let mut groups = BTreeMap::<(&str, NodeId), Group>::new();
     for copy in copies {
@@ -95,10 +106,16 @@ pub fn groups(
     }
     let mut groups: Vec<Group> = groups.into_values().collect();
     // A dump needs its service to run, which may depend on other services.
-    groups.sort_by_key(|group| {
-        group.manifest.volumes().iter().any(|saved| matches!(saved.mode, SavedMode::Command { .. }))
-    });
+    groups.sort_by_key(Group::has_dump);
     groups
+}
+
+/// Describes a stack that has no volumes to restore.
+pub fn describe_unsaved_stack(view: &View, manifests: &[Manifest], scope: &Scope) -> Option<String> {
+    let Scope::Stack(stack) = scope else { return None };
+    stack_copies(view, manifests, stack, PlacedCopy::all(view))
+        .is_empty()
+        .then(|| format!("stack {stack} has no backup: see `drover backup ls`"))
 }
 
 /// Replicas identify a copy, since a move or a restore changes its node and its id.

@@ -1,0 +1,73 @@
+//! Backups of a project that is deployed from a checkout on the server.
+
+use std::fs;
+
+use super::backup_runs::undo_command;
+use crate::support::{Client, Lab, eventually, eventually_prints};
+
+const COMPOSE_FILE: &str = "
+services:
+  web:
+    image: busybox
+    command: sleep 9999
+    stop_signal: SIGKILL
+    volumes: ['./data:/data', './db.sqlite:/db', './site.conf:/site.conf:ro']
+    deploy:
+      labels: {drover.host_directories: '${PWD}/data,${PWD}/db.sqlite'}
+      placement: {constraints: [node.labels.shop == yes]}
+  agent: {image: busybox, command: sleep 9999, stop_signal: SIGKILL, volumes: ['/var/tmp:/spool']}
+";
+const READ: &str = "exec shop_web.1 sh -c 'cat /data/file /db /site.conf; stat -c %u /data/file /db'";
+const SAVED: &str = "saved\nsaved\nsite\n33\n33";
+
+#[test]
+fn directories_of_a_checkout_are_saved_and_restored() {
+    let checkout = tempfile::tempdir_in("/var/tmp").unwrap();
+    let project = checkout.path().to_str().unwrap();
+    let lab = &Lab::start_with("backup-directories", 1, 1, &["--production", "--private-dir", project]);
+    let [drover, worker] = ["m1", "w1"].map(|host| Client { lab, host, program: "drover" });
+    let sh = |line: &str| lab.sh("m1", &format!("cd {project} && {line}"));
+    let (file, target) = (lab.host_dir("m1").join("compose.yaml"), lab.host_dir("m1").join("target"));
+    drover.load("busybox");
+    worker.load("busybox");
+    fs::write(&file, COMPOSE_FILE).unwrap();
+    sh(&format!("cp {} . && mkdir data && echo site >site.conf", file.display())).success();
+    sh("echo saved | tee data/file >db.sqlite && chown 33 data/file db.sqlite").success();
+    // A single file is mounted only if all eligible nodes have it.
+    drover.run("node update --label-add shop=yes m1").success();
+    sh("drover stack deploy --detach=false --resolve-image never --accept-risk host-path shop").success();
+    sh(&format!("mkdir {0} && echo 'a passphrase' | drover backup target set {0}", target.display()))
+        .success();
+
+    let run = drover.run("backup run shop");
+
+    assert!(run.stderr.contains("warning: /var/tmp of service shop_agent is not saved"), "{run:?}");
+    run.prints(&[&format!("Saved {project}/data on m1"), &format!("Saved {project}/db.sqlite on m1")]);
+    eventually("the unsaved path is a problem", || {
+        let why = drover.run("why");
+        if why.stdout.contains("backups leave out /var/tmp") { Ok(()) } else { Err(why.stdout) }
+    });
+
+    sh("echo later | tee data/file >db.sqlite").success();
+    let restored = drover.run("backup restore shop").success();
+
+    assert!(restored.contains(&format!("stays on node m1 as {project}/data.copy-")), "{restored}");
+    assert_eq!(drover.run(READ).success(), SAVED);
+    assert_eq!(sh("cat data.copy-*/file db.sqlite.copy-*").success(), "later\nlater");
+    assert_eq!(drover.run(&format!("backup cat {project}/db.sqlite")).success(), "saved");
+
+    sh(undo_command(&restored)).success();
+
+    assert_eq!(sh("cat data/file db.sqlite data.copy-*/file").success(), "later\nlater\nsaved");
+
+    // The other node has never had the checkout.
+    drover.run("node update --label-add shop=yes w1").success();
+    let moved = drover.run(&format!("volume restore {project}/data --node w1")).success();
+
+    assert_eq!(drover.run(READ).success(), SAVED);
+    drover.run("service ps --filter desired-state=running --format {{.Node}} shop_web").prints(&["w1"]);
+
+    sh(undo_command(&moved)).success();
+
+    eventually_prints(&["later\nlater"], || drover.run("exec shop_web.1 cat /data/file /db"));
+}
