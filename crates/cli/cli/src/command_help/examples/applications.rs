@@ -324,6 +324,13 @@ pub(super) const EXAMPLES: &[Examples] = &[
         )],
     },
     Examples {
+        commands: &["volume revert"],
+        lines: &[(
+            "Undo a restore, as it has printed",
+            "drover volume revert --node w1 data.copy-4k2j9x0d7f3a",
+        )],
+    },
+    Examples {
         commands: &["volume prune"],
         lines: &[("Remove the unused anonymous volumes of this node", "drover volume prune")],
     },

@@ -85,6 +85,17 @@ pub(super) const EXAMPLES: &[Examples] = &[
             ("Return a stack to its data of two hours ago", "drover backup restore shop --at 2h"),
         ],
     },
+    Examples {
+        commands: &["backup cat"],
+        lines: &[("Get a file of yesterday", "drover backup cat shop_uploads logo.png --at 1d -o logo.png")],
+    },
+    Examples {
+        commands: &["backup target passphrase"],
+        lines: &[(
+            "Change the passphrase",
+            "drover backup target passphrase --passphrase-file new-passphrase",
+        )],
+    },
     Examples { commands: &["node add"], lines: &[("Add a worker", "drover node add ubuntu@d")] },
     Examples {
         commands: &["swarm init"],
