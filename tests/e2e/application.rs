@@ -23,6 +23,8 @@ use cluster::Cluster;
 pub use scenario::Scenario;
 
 const SEEDS: &str = "0..8";
+/// Each of these needs a lab of its own.
+const LOSS_SEEDS: &str = "0..2";
 /// The number of scenarios that share a lab at a time. They mostly wait for the monitor periods of updates.
 const PARALLEL: usize = 2;
 /// The time after which no further attempt to shorten a failure starts.
@@ -38,18 +40,34 @@ fn contract_holds_on_three_hosts() {
     check_selected_seeds(3);
 }
 
+#[test]
+fn contract_holds_after_the_loss_of_all_servers() {
+    let scenarios = selected_scenarios(LOSS_SEEDS).into_iter().map(Scenario::with_loss_of_all_servers);
+
+    map_in_parallel(parallel_count(), scenarios.collect(), |scenario| check(&[scenario], 1));
+}
+
 fn check_selected_seeds(hosts: u8) {
-    let seeds = variable("APPLICATION_SEEDS").unwrap_or_else(|| SEEDS.to_owned());
+    let mut scenarios = selected_scenarios(SEEDS);
+    scenarios.retain(|scenario| scenario.project.hosts == hosts);
+    check(&scenarios, parallel_count());
+}
+
+fn parallel_count() -> usize {
+    variable("APPLICATION_PARALLEL").unwrap_or(PARALLEL)
+}
+
+fn selected_scenarios(default_seeds: &str) -> Vec<Scenario> {
+    let seeds = variable("APPLICATION_SEEDS").unwrap_or_else(|| default_seeds.to_owned());
     let (first, end) = seeds.split_once("..").expect("APPLICATION_SEEDS is a range, such as 100..200");
     let mut scenarios: Vec<_> = (first.parse().unwrap()..end.parse().unwrap()).map(Scenario::new).collect();
-    scenarios.retain(|scenario| scenario.project.hosts == hosts);
     if let Some(steps) = variable::<String>("APPLICATION_STEPS") {
         let numbers: Vec<usize> = steps.split(',').map(|number| number.parse().unwrap()).collect();
         for scenario in &mut scenarios {
             scenario.steps.retain(|(number, _)| *number == 0 || numbers.contains(number));
         }
     }
-    check(&scenarios, variable("APPLICATION_PARALLEL").unwrap_or(PARALLEL));
+    scenarios
 }
 
 /// Runs scenarios with the same number of hosts in one lab. Panics with a report of each that fails.

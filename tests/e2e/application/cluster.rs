@@ -74,6 +74,20 @@ impl Cluster {
         eventually("the cluster has a leader", || self.administer("node ls").into_result());
     }
 
+    /// Replaces each host by an empty one with its name and address.
+    pub fn erase_all_hosts(&self) {
+        // No node is left that would have to detect the failures in time.
+        CommandOutput::run(self.lab.lab_command("kill").args(self.lab.hosts())).success();
+        for host in self.lab.hosts() {
+            let projects = Path::new("private").join(self.projects.path().strip_prefix("/").unwrap());
+            for dir in [Path::new("data"), &projects].map(|dir| self.lab.host_dir(host).join(dir)) {
+                fs::remove_dir_all(&dir).unwrap();
+                fs::create_dir(&dir).unwrap();
+            }
+        }
+        self.lab.run_lab("start", &self.lab.hosts()).success();
+    }
+
     fn push_images(&self) {
         let dir = self.shared.path().join("image");
         fs::create_dir(&dir).unwrap();
@@ -86,12 +100,14 @@ impl Cluster {
     }
 
     fn set_backup_target(&self) {
-        let (target, passphrase) =
-            (self.shared.path().join("backups"), self.shared.path().join("passphrase"));
-        fs::create_dir(&target).unwrap();
-        fs::write(&passphrase, "the passphrase of the application test").unwrap();
-        let flags = format!("--passphrase-file '{}'", passphrase.display());
-        self.administer(&format!("backup target set {flags} '{}'", target.display())).success();
+        fs::create_dir(self.shared.path().join("backups")).unwrap();
+        fs::write(self.shared.path().join("passphrase"), "the passphrase of the application test").unwrap();
+        self.administer(&format!("backup target set {}", self.target_arguments())).success();
+    }
+
+    /// Returns the location of the target, with the flag for its passphrase.
+    pub fn target_arguments(&self) -> String {
+        format!("'{0}/backups' --passphrase-file '{0}/passphrase'", self.shared.path().display())
     }
 }
 

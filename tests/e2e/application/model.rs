@@ -119,6 +119,7 @@ impl Model {
                 next.acknowledged.retain(|item| backup.earlier.contains(item));
                 next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
             }
+            Step::LoseAllServers => next.acknowledged.retain(|item| item.store != Store::Keys),
         }
         Some(next)
     }
@@ -191,8 +192,8 @@ impl Model {
     /// Records the writes that were acknowledged during a step, unless the step may have deleted them.
     pub fn record(&mut self, step: Step, visits: &[Visit]) {
         for item in visits.iter().filter(|visit| visit.error.is_none()).filter_map(|visit| visit.item) {
-            let is_deleted =
-                step == Step::Restore || (step == Step::RemoveAndDeploy && item.store == Store::Keys);
+            let is_deleted = matches!(step, Step::Restore | Step::LoseAllServers)
+                || (step == Step::RemoveAndDeploy && item.store == Store::Keys);
             if step == Step::BackUp {
                 self.acknowledged.insert(item);
             } else if !is_deleted {
@@ -235,7 +236,10 @@ impl Model {
     /// Judges the requests during a step: clause 5.
     pub fn judge_visits(&self, before: &Self, step: Step, visits: &[Visit]) -> Vec<Violation> {
         // No orchestrator serves an application that does not exist, or whose files are being replaced.
-        if matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy | Step::Restore) {
+        if matches!(
+            step,
+            Step::FirstDeployment | Step::RemoveAndDeploy | Step::Restore | Step::LoseAllServers
+        ) {
             return Vec::new();
         }
         if matches!(step, Step::BadRelease(defect, ..) if !defect.prevents_start()) {

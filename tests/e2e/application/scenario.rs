@@ -11,11 +11,12 @@ use super::known_defects;
 use super::model::{Model, Violation, WITHDRAWAL_MAX};
 use super::project::Project;
 use super::report::Failure;
-use super::step::{Client, Fault, Step};
+use super::step::{Client, Edit, Fault, Step};
 use super::team::Team;
 use super::visitors::{INTERVAL, Visitors};
 
 const STEPS: usize = 15;
+const STEPS_BEFORE_LOSS: usize = 2;
 
 #[derive(Clone)]
 pub struct Scenario {
@@ -43,6 +44,13 @@ impl Scenario {
             }
         }
         Self { seed, project, steps }
+    }
+
+    /// Ends after some steps with the loss of all servers, and a release on the new ones.
+    pub fn with_loss_of_all_servers(mut self) -> Self {
+        self.steps.truncate(STEPS_BEFORE_LOSS + 1);
+        self.steps.extend([(STEPS + 1, Step::LoseAllServers), (STEPS + 2, Step::Deploy(&[Edit::Code]))]);
+        self
     }
 
     pub fn needs_git_or_docker(&self) -> bool {

@@ -26,6 +26,8 @@ pub enum Step {
     RemoveAndDeploy,
     BackUp,
     Restore,
+    /// Backs up, loses all servers with their disks, and restores the cluster on empty ones. It needs a lab of its own.
+    LoseAllServers,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -196,7 +198,8 @@ impl Step {
             | Self::RollBack
             | Self::RemoveAndDeploy
             | Self::BackUp
-            | Self::Restore => &[],
+            | Self::Restore
+            | Self::LoseAllServers => &[],
         }
     }
 }

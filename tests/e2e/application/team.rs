@@ -86,7 +86,11 @@ impl<'a> Team<'a> {
                 self.backup = backup_selector(&output.stdout);
             }
         }
-        if step == Step::Restore && self.project.is_on_server {
+        if step == Step::LoseAllServers {
+            self.cluster.erase_all_hosts();
+            self.restore_cluster()?;
+        }
+        if matches!(step, Step::Restore | Step::LoseAllServers) && self.project.is_on_server {
             // No orchestrator tells code from data in a directory of the server, so that a mounted checkout returns with
             // all its files. The team checks its version out again.
             self.check_out(model, false)?;
@@ -96,6 +100,26 @@ impl<'a> Team<'a> {
             self.check_history(1, "succeeded")?;
         }
         Ok(violations)
+    }
+
+    /// Restores the cluster on its empty hosts, as the manual says.
+    fn restore_cluster(&mut self) -> Result<(), Violation> {
+        let (cluster, address) = (self.cluster, self.cluster.lab.address(MANAGER));
+        let mut run = |host: &str, args: &str| {
+            self.transcript.push(format!("  {host}$ drover {args}"));
+            let output = cluster.lab.run_program(host, drover().to_str().unwrap(), args);
+            require_success(&output).map(|()| output.stdout)
+        };
+        run(
+            MANAGER,
+            &format!("swarm init --advertise-addr {address} --restore {}", cluster.target_arguments()),
+        )?;
+        let token = run(MANAGER, "swarm join-token -q worker")?;
+        for host in cluster.lab.hosts_except(&[MANAGER]) {
+            run(host, &format!("swarm join --token {} {address}", token.trim()))?;
+        }
+        run(MANAGER, "backup restore --all")?;
+        run(MANAGER, "backup resume").map(drop)
     }
 
     /// Deploys a version with a defect, and rolls it back unless a hotfix follows: clauses 2 and 6.
@@ -246,7 +270,7 @@ impl<'a> Team<'a> {
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
             Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
-            Step::BackUp => (Developer, format!("drover backup run {stack}")),
+            Step::BackUp | Step::LoseAllServers => (Developer, format!("drover backup run {stack}")),
             Step::Restore => (Administrator, format!("drover backup restore --at {} {stack}", self.backup)),
         });
         commands
