@@ -16,6 +16,7 @@ mod repository;
 mod reserve;
 mod restore;
 mod save;
+mod tree_cache;
 mod walk;
 
 use serde::{Deserialize, Serialize};

@@ -5,6 +5,7 @@
 //!
 //! The caller creates the host and cleans it up; the harness does not know its type.
 
+mod http_relay;
 mod s3_server;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -12,6 +13,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 use std::time::Instant;
 
+pub use http_relay::HttpRelay;
 pub use s3_server::S3Server;
 
 /// A test: its name and its function.

@@ -10,6 +10,7 @@ use sha2::{Digest, Sha256};
 
 use super::lock;
 use super::process::{fail, own_files};
+use super::tree_cache::TreeCache;
 use crate::error::optional;
 use crate::storage::{ByteRange, Storage};
 use crate::{Error, ErrorKind};
@@ -29,6 +30,9 @@ pub struct Backend {
     pending_snapshot: Mutex<Option<(String, Bytes)>>,
     /// The files of the index that any listing has had during this attempt of a verification.
     listed_index: Mutex<BTreeSet<Id>>,
+    tree_cache: TreeCache,
+    /// `rustic_core` lists and reads this file for each handle of the repository.
+    config: OnceLock<Bytes>,
 }
 
 pub fn path(kind: FileType, id: &Id) -> String {
@@ -55,12 +59,22 @@ impl Backend {
             index_overrides: Mutex::default(),
             pending_snapshot: Mutex::default(),
             listed_index: Mutex::default(),
+            tree_cache: TreeCache::default(),
+            config: OnceLock::new(),
         }
+    }
+
+    fn config(&self) -> Result<Bytes, Error> {
+        if let Some(config) = self.config.get() {
+            return Ok(config.clone());
+        }
+        let config = self.storage.read(CONFIG)?;
+        Ok(self.config.get_or_init(|| config).clone())
     }
 
     pub fn files(&self, kind: FileType) -> Result<Vec<(Id, u32)>, Error> {
         if kind == FileType::Config {
-            let config = optional(self.storage.read(CONFIG))?;
+            let config = optional(self.config())?;
             return Ok(config.iter().map(|config| (Id::default(), config.len() as u32)).collect());
         }
         let files = self.storage.files(kind.dirname())?.into_iter();
@@ -118,10 +132,13 @@ impl Backend {
 
     /// Reads a file and compares it with its name. A second attempt rules out a faulty transfer.
     pub fn read_verified(&self, kind: FileType, id: &Id) -> Result<Bytes, Error> {
+        if kind == FileType::Config {
+            return self.config();
+        }
         let path = path(kind, id);
         for _ in 0..2 {
             let content = self.storage.read(&path)?;
-            if kind == FileType::Config || digest(&content) == id.to_hex().as_str() {
+            if digest(&content) == id.to_hex().as_str() {
                 return Ok(content);
             }
         }
@@ -193,10 +210,16 @@ impl ReadBackend for Backend {
         &self,
         kind: FileType,
         id: &Id,
-        _cacheable: bool,
+        is_tree: bool,
         offset: u32,
         length: u32,
     ) -> RusticResult<Bytes> {
+        if is_tree
+            && let Some(pack) = self.tree_cache.get(id, || self.read_full(kind, id).ok())
+            && let Some(tree) = pack.get(offset as usize..offset as usize + length as usize)
+        {
+            return Ok(pack.slice_ref(tree));
+        }
         read_result(
             self.storage
                 .read_range(&path(kind, id), ByteRange { offset: offset.into(), length: length.into() }),

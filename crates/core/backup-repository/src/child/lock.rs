@@ -94,6 +94,12 @@ pub fn encode(cipher: &Aes256CtrPoly1305Aes, value: &impl Serialize) -> Result<B
     Ok(content.into())
 }
 
+/// Decrypts a file or a blob. Returns `None` if it is damaged.
+pub fn decrypt(cipher: &Aes256CtrPoly1305Aes, content: &[u8]) -> Option<Vec<u8>> {
+    let (nonce, encrypted) = content.split_first_chunk::<NONCE_BYTES>()?;
+    cipher.decrypt(&Nonce::from(*nonce), encrypted).ok()
+}
+
 /// Locks the repository until the process exits.
 pub fn acquire(repository: &OpenRepository, mode: Mode) -> Result<(), Error> {
     let storage = repository.storage().clone();
@@ -155,8 +161,7 @@ impl Lock {
     }
 
     fn decode(&self, content: &[u8]) -> Option<LockFile> {
-        let (nonce, encrypted) = content.split_first_chunk::<NONCE_BYTES>()?;
-        let mut json = self.cipher.decrypt(&Nonce::from(*nonce), encrypted).ok()?;
+        let mut json = decrypt(&self.cipher, content)?;
         if json.first() == Some(&COMPRESSED) {
             json = zstd::decode_all(&json[1..]).ok()?;
         }

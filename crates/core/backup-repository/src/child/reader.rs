@@ -8,12 +8,40 @@ use std::sync::{OnceLock, PoisonError, RwLock};
 
 use bytes::Bytes;
 use rustic_core::repofile::{BlobType, Node};
-use rustic_core::{BlobId, DataId, IndexedFullStatus, Repository, RusticResult};
+use rustic_core::{BlobId, DataId, FileType, Id, IndexedFullStatus, ReadBackend, Repository, RusticResult};
 
+use super::lock;
 use super::repository::{OpenRepository, parse_id};
 use crate::{Error, ErrorKind};
 
 type Indexed = Repository<IndexedFullStatus>;
+
+/// A longer gap between two blobs takes more time than another request.
+const MAX_GAP_BYTES: u32 = 1 << 20;
+/// It exceeds the packs that Drover writes. Those of restic may have 128 MiB.
+const MAX_RANGE_BYTES: u32 = 32 << 20;
+
+/// A data blob, ordered by its position in the repository.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PackedBlob {
+    pack: Id,
+    start: u32,
+    end: u32,
+    id: DataId,
+    is_compressed: bool,
+    /// The size of its content.
+    pub size_bytes: u32,
+}
+
+/// Splits sorted blobs into the ranges that one request each reads.
+pub fn ranges(blobs: &[PackedBlob]) -> Vec<&[PackedBlob]> {
+    let is_same_range = |a: &PackedBlob, b: &PackedBlob| {
+        a.pack == b.pack
+            && b.start.saturating_sub(a.end) <= MAX_GAP_BYTES
+            && a.start / MAX_RANGE_BYTES == b.start / MAX_RANGE_BYTES
+    };
+    blobs.chunk_by(is_same_range).collect()
+}
 
 pub struct Reader<'a> {
     repository: &'a OpenRepository,
@@ -64,8 +92,34 @@ impl<'a> Reader<'a> {
         self.read(|indexed| indexed.get_blob_cached(&BlobId::from(id.into_inner()), BlobType::Data))
     }
 
-    pub fn blob_size(&self, id: &DataId) -> Result<u64, Error> {
-        self.read(|indexed| indexed.get_index_entry(id)).map(|entry| u64::from(entry.data_length()))
+    pub fn locate(&self, id: &DataId) -> Result<PackedBlob, Error> {
+        let entry = self.read(|indexed| indexed.get_index_entry(id))?;
+        Ok(PackedBlob {
+            pack: entry.pack.into_inner(),
+            start: entry.location.offset,
+            end: entry.location.offset.saturating_add(entry.location.length),
+            id: *id,
+            is_compressed: entry.location.uncompressed_length.is_some(),
+            size_bytes: entry.data_length(),
+        })
+    }
+
+    /// Returns the content of each blob in one of the [`ranges`]. Damaged and moved blobs are read on their own.
+    pub fn blobs(&self, range: &[PackedBlob]) -> impl Iterator<Item = Result<Bytes, Error>> {
+        let (first, last) = (range[0], range[range.len() - 1]);
+        let length = last.end - first.start;
+        let bytes =
+            self.repository.backend.read_partial(FileType::Pack, &first.pack, false, first.start, length);
+        let cipher = lock::cipher(self.repository);
+        let decode = move |blob: &PackedBlob| {
+            let position = (blob.start - first.start) as usize..(blob.end - first.start) as usize;
+            let mut content = lock::decrypt(&cipher, bytes.as_ref().ok()?.get(position)?)?;
+            if blob.is_compressed {
+                content = zstd::bulk::decompress(&content, blob.size_bytes as usize).ok()?;
+            }
+            (content.len() == blob.size_bytes as usize).then(|| Bytes::from(content))
+        };
+        range.iter().map(move |blob| decode(blob).map_or_else(|| self.blob(&blob.id), Ok))
     }
 
     pub fn children(&self, directory: &Node) -> Result<Vec<Node>, Error> {
@@ -97,4 +151,34 @@ impl<'a> Reader<'a> {
 
 fn no_file(snapshot: &str, path: &str) -> Error {
     Error::new(ErrorKind::NotFound, format!("snapshot {snapshot:.8} has no file {path}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn range_ends_at_another_pack_a_long_gap_or_its_maximum_size() {
+        let blob = |&(pack, start, end): &(u8, u32, u32)| PackedBlob {
+            pack: Id::new([pack; 32]),
+            start: start << 20,
+            end: end << 20,
+            id: DataId::default(),
+            is_compressed: false,
+            size_bytes: 0,
+        };
+
+        for (positions, expected) in [
+            ([(1, 0, 1), (1, 1, 2), (1, 3, 4)], vec![3]),
+            ([(1, 0, 1), (2, 1, 2), (2, 2, 3)], vec![1, 2]),
+            ([(1, 0, 1), (1, 1, 2), (1, 4, 5)], vec![2, 1]),
+            ([(1, 24, 30), (1, 30, 36), (1, 36, 42)], vec![2, 1]),
+        ] {
+            let blobs: Vec<PackedBlob> = positions.iter().map(blob).collect();
+
+            let lengths: Vec<usize> = ranges(&blobs).iter().map(|range| range.len()).collect();
+
+            assert_eq!(lengths, expected, "{positions:?}");
+        }
+    }
 }

@@ -1,48 +1,41 @@
 //! Restores a directory. `rustic_core` would only log a failure to set an owner, a mode or an attribute.
 //!
-//! One thread creates all files, and others write their blobs. Each path is new, so that none leads through a symbolic link.
+//! It creates a batch of files, writes their blobs in the order of the packs, and then sets their metadata.
+//! Each path is new, so that none leads through a symbolic link.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
+use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt, lchown, symlink};
 use std::path::{Path, PathBuf};
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{Arc, Mutex};
-use std::{io, thread};
+use std::sync::Arc;
 
 use nix::fcntl::AT_FDCWD;
 use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
 use nix::sys::time::TimeSpec;
+use rustic_core::RusticProgress;
 use rustic_core::repofile::{Node, NodeType};
-use rustic_core::{DataId, RusticProgress};
 
 use super::process::fail;
 use super::progress::ByteCounter;
-use super::reader::Reader;
+use super::reader::{PackedBlob, Reader, ranges};
 use super::repository::{OpenRepository, describe, parse_id};
 use super::walk::ROOT;
-use super::{READERS, mode};
+use super::{map_concurrently, mode};
 use crate::error::is_full;
 use crate::{Error, ErrorKind};
 
 /// Blocks of zeros of this size become holes.
 static HOLE: [u8; 32 * 1024] = [0; 32 * 1024];
-
-struct PendingFile {
-    file: File,
-    path: PathBuf,
-    node: Node,
-}
-
-struct BlobWrite {
-    file: Arc<PendingFile>,
-    offset: u64,
-    id: DataId,
-}
+/// The number of blobs and files in a batch, which limits its memory.
+const BATCH_SIZE: usize = 50_000;
 
 struct TreeWriter<'a> {
     reader: &'a Reader<'a>,
-    queue: SyncSender<BlobWrite>,
+    /// The files and offsets to which each blob of the batch belongs.
+    pending_blobs: BTreeMap<PackedBlob, Vec<(Arc<Path>, u64)>>,
+    /// A directory follows its content.
+    pending_metadata: Vec<(PathBuf, Node)>,
     /// The first path of each file with several links, by its former device and inode.
     hard_links: BTreeMap<(u64, u64), PathBuf>,
 }
@@ -52,15 +45,14 @@ pub fn run(repository: &OpenRepository, snapshot: &str, destination: &Path) -> R
     let reader = Reader::new(repository)?;
     let root = reader.node(snapshot, ROOT)?;
     let directory = prepare(destination).map_err(failure(destination))?;
-    let (queue, writes) = sync_channel(READERS);
-    let writes = Mutex::new(writes);
-    thread::scope(|scope| {
-        for _ in 0..READERS {
-            scope.spawn(|| write_blobs(&reader, &writes).unwrap_or_else(|error| fail(error)));
-        }
-        let mut writer = TreeWriter { reader: &reader, queue, hard_links: BTreeMap::new() };
-        writer.fill(destination, &root)
-    })?;
+    let mut writer = TreeWriter {
+        reader: &reader,
+        pending_blobs: BTreeMap::new(),
+        pending_metadata: Vec::new(),
+        hard_links: BTreeMap::new(),
+    };
+    writer.fill(destination, &root)?;
+    writer.finish_batch()?;
     set_metadata(&destination.join("."), &root).map_err(failure(destination))?;
     nix::unistd::syncfs(directory).map_err(io::Error::from).map_err(failure(destination))
 }
@@ -90,6 +82,7 @@ impl TreeWriter<'_> {
                 return Err(Error::damaged(format!("invalid file name {name:?}")));
             }
             self.create(&path.join(name), node)?;
+            self.finish_batch_if_full()?;
         }
         Ok(())
     }
@@ -120,41 +113,63 @@ impl TreeWriter<'_> {
         if node.is_dir() {
             self.fill(path, &node)?;
         }
-        set_metadata(path, &node).map_err(failure(path))
+        self.pending_metadata.push((path.to_owned(), node));
+        Ok(())
     }
 
-    fn create_file(&self, path: &Path, node: Node) -> Result<(), Error> {
+    fn create_file(&mut self, path: &Path, node: Node) -> Result<(), Error> {
         let file = File::create_new(path).map_err(failure(path))?;
-        let pending = Arc::new(PendingFile { file, path: path.to_owned(), node });
-        let mut offset = 0;
-        for id in pending.node.content.iter().flatten() {
-            self.queue.send(BlobWrite { file: pending.clone(), offset, id: *id }).map_err(Error::other)?;
-            offset += self.reader.blob_size(id)?;
+        let (shared_path, mut offset) = (Arc::<Path>::from(path), 0);
+        for id in node.content.iter().flatten() {
+            let blob = self.reader.locate(id)?;
+            self.pending_blobs.entry(blob).or_default().push((shared_path.clone(), offset));
+            offset += u64::from(blob.size_bytes);
+            self.finish_batch_if_full()?;
         }
-        pending.file.set_len(offset).map_err(failure(path))?;
-        release(pending)
+        self.pending_metadata.push((path.to_owned(), node));
+        file.set_len(offset).map_err(failure(path))
+    }
+
+    fn finish_batch_if_full(&mut self) -> Result<(), Error> {
+        if self.pending_blobs.len() + self.pending_metadata.len() < BATCH_SIZE {
+            return Ok(());
+        }
+        self.finish_batch()
+    }
+
+    fn finish_batch(&mut self) -> Result<(), Error> {
+        let blobs: Vec<PackedBlob> = self.pending_blobs.keys().copied().collect();
+        map_concurrently(&ranges(&blobs), |range| {
+            self.write_range(range).unwrap_or_else(|error| fail(error))
+        });
+        self.pending_blobs.clear();
+        for (path, node) in self.pending_metadata.drain(..) {
+            set_metadata(&path, &node).map_err(failure(&path))?;
+        }
+        Ok(())
+    }
+
+    fn write_range(&self, range: &[PackedBlob]) -> Result<(), Error> {
+        for (blob, content) in range.iter().zip(self.reader.blobs(range)) {
+            let content = content?;
+            for (path, offset) in &self.pending_blobs[blob] {
+                write_sparse(path, *offset, &content).map_err(failure(path))?;
+            }
+        }
+        Ok(())
     }
 }
 
-fn write_blobs(reader: &Reader<'_>, writes: &Mutex<Receiver<BlobWrite>>) -> Result<(), Error> {
-    let next = || writes.lock().ok()?.recv().ok();
-    while let Some(BlobWrite { file: pending, mut offset, id }) = next() {
-        for block in reader.blob(&id)?.chunks(HOLE.len()) {
-            if !HOLE.starts_with(block) {
-                pending.file.write_all_at(block, offset).map_err(failure(&pending.path))?;
-            }
-            offset += block.len() as u64;
-            ByteCounter.inc(block.len() as u64);
+fn write_sparse(path: &Path, mut offset: u64, content: &[u8]) -> io::Result<()> {
+    let file = File::options().write(true).open(path)?;
+    for block in content.chunks(HOLE.len()) {
+        if !HOLE.starts_with(block) {
+            file.write_all_at(block, offset)?;
         }
-        release(pending)?;
+        offset += block.len() as u64;
+        ByteCounter.inc(block.len() as u64);
     }
     Ok(())
-}
-
-/// Sets the metadata after the last write.
-fn release(pending: Arc<PendingFile>) -> Result<(), Error> {
-    let Some(pending) = Arc::into_inner(pending) else { return Ok(()) };
-    set_metadata(&pending.path, &pending.node).map_err(failure(&pending.path))
 }
 
 fn set_metadata(path: &Path, node: &Node) -> io::Result<()> {

@@ -19,11 +19,11 @@ pub fn passphrase() -> Secret {
     Secret("correct horse".to_owned())
 }
 
-pub fn s3_target(server: &S3Server, secret_access_key: &str) -> Target {
+pub fn s3_target(endpoint: &str, secret_access_key: &str) -> Target {
     let bucket = Bucket {
         name: "target".to_owned(),
         prefix: "prod".to_owned(),
-        endpoint: Some(server.endpoint.clone()),
+        endpoint: Some(endpoint.to_owned()),
         region: None,
         access_key_id: S3Server::ACCESS_KEY_ID.to_owned(),
         secret_access_key: Secret(secret_access_key.to_owned()),

@@ -4,18 +4,20 @@ mod fixture;
 
 use std::io::{self, Write};
 use std::process::{ExitCode, Stdio};
+use std::time::Duration;
 
 use backup_repository::{Access, ErrorKind, Inspection, SaveOptions, Secret, Subset, Target};
 use bytes::Bytes;
 use fixture::{Fixture, passphrase, s3_target};
 use futures_util::stream;
-use harness::S3Server;
+use harness::{HttpRelay, S3Server};
 
 const TESTS: &[harness::Test<Fixture>] = &[
     (
         "restic_and_drover_restore_all_kinds_of_files_from_s3",
         restic_and_drover_restore_all_kinds_of_files_from_s3,
     ),
+    ("packs_are_read_once_for_all_their_files", packs_are_read_once_for_all_their_files),
     ("lost_pack_and_damaged_snapshot_are_named", lost_pack_and_damaged_snapshot_are_named),
     ("target_without_its_marker_is_only_read", target_without_its_marker_is_only_read),
     ("full_target_is_freed_at_once", full_target_is_freed_at_once),
@@ -63,7 +65,7 @@ fn main() -> ExitCode {
 
 fn restic_and_drover_restore_all_kinds_of_files_from_s3(test: &Fixture) {
     let server = S3Server::start(&test.path(""));
-    let target = s3_target(&server, S3Server::SECRET_ACCESS_KEY);
+    let target = s3_target(&server.endpoint, S3Server::SECRET_ACCESS_KEY);
     test.fails(ErrorKind::MissingMarker, test.client.check_target(&target));
     test.initialize(&target);
     let repository = test.ok(test.client.open_or_create(&target, "volumes/a", &passphrase()));
@@ -91,7 +93,30 @@ fn restic_and_drover_restore_all_kinds_of_files_from_s3(test: &Fixture) {
     assert_eq!(test.ok(test.client.list_repositories(&target, "volumes")), ["volumes/a"]);
     test.fails(ErrorKind::Other, test.restore(&repository, &snapshot, "restored"));
     test.fails(ErrorKind::WrongPassphrase, test.client.open(&target, "cluster", &Secret("wrong".to_owned())));
-    test.fails(ErrorKind::Denied, test.client.check_target(&s3_target(&server, "wrong")));
+    test.fails(ErrorKind::Denied, test.client.check_target(&s3_target(&server.endpoint, "wrong")));
+}
+
+fn packs_are_read_once_for_all_their_files(test: &Fixture) {
+    let server = S3Server::start(&test.path(""));
+    let relay = HttpRelay::start(&server.endpoint, Duration::ZERO).expect("loopback has a free port");
+    let repository = test.initialize(&s3_target(&relay.endpoint, S3Server::SECRET_ACCESS_KEY));
+    let pack_reads = || {
+        let requests = relay.take_requests();
+        requests.iter().filter(|line| line.starts_with("GET /target/prod/cluster/data/")).count()
+    };
+    test.shell("cd source; for n in $(seq 300); do mkdir $n; echo $n >$n/file; echo equal >$n/copy; done");
+    test.ok(test.save(&repository));
+    test.shell("echo changed >source/150/file");
+
+    let snapshot = test.ok(test.save(&repository));
+    let by_save = pack_reads();
+    test.ok(test.restore(&repository, &snapshot, "restored"));
+    let by_restore = pack_reads();
+
+    // Each save has written one pack of trees and one of data.
+    assert_eq!(by_save, 1);
+    assert!(by_restore <= 4, "{by_restore} reads");
+    assert_eq!(test.listing("restored"), test.listing("source"));
 }
 
 fn new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning(test: &Fixture) {
@@ -207,7 +232,7 @@ fn full_target_is_freed_at_once(test: &Fixture) {
 fn full_s3_target_is_reported_and_freed(test: &Fixture) {
     test.shell("mount -t tmpfs -o size=33m tmpfs target");
     let server = S3Server::start(&test.path(""));
-    fill_and_free(test, &s3_target(&server, S3Server::SECRET_ACCESS_KEY));
+    fill_and_free(test, &s3_target(&server.endpoint, S3Server::SECRET_ACCESS_KEY));
     drop(server);
     test.shell("umount target");
 }
@@ -343,6 +368,9 @@ fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {
     let repository = test.initialize(&test.directory_target());
     test.shell("head -c 100K /dev/urandom >source/large; echo intact >source/small");
     let old = test.ok(test.save(&repository));
+    test.shell("mv source/large .");
+    let only_small = test.ok(test.save(&repository));
+    test.shell("mv large source");
     test.shell("dd if=/dev/zero of=$(find target/cluster -type f -size +90k) seek=100 count=1 conv=notrunc");
 
     test.fails(ErrorKind::Damaged, test.client.check(&repository, Subset::ALL, &|_| {}));
@@ -350,6 +378,8 @@ fn damage_is_reported_and_does_not_spread_after_a_repair(test: &Fixture) {
     test.ok(test.client.repair(&repository));
 
     assert_eq!(test.ok(test.client.read_bytes(&repository, &old.id, "data/small")), b"intact\n");
+    test.ok(test.restore(&repository, &only_small, "from-moved-pack"));
+    assert_eq!(test.shell("cat from-moved-pack/*"), "intact\n");
     let new = test.ok(test.save(&repository));
     test.ok(test.client.check(&repository, Subset::ALL, &|_| {}));
     test.shell("truncate -s 50 target/cluster/index/*");
