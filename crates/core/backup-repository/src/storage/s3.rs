@@ -19,12 +19,16 @@ use crate::{Bucket, Error, ErrorKind, Secret};
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(15 * 60);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const MIN_UPLOAD_BYTES_PER_SECOND: usize = 32 * 1024;
+const MAX_PREALLOCATED_BYTES: u64 = 32 << 20;
 /// The retries while the server has not answered yet. They are few, so that a wrong address is reported soon.
 const INITIAL_RETRIES: u32 = 1;
 /// Their pauses add up to about half a minute.
 const RETRIES: u32 = 7;
 /// The retries of an upload for which the server seems to have no room.
 const FULL_RETRIES: u32 = 4;
+/// The XML namespace that `rusty_s3` requires of a listing.
+const AWS_NAMESPACE: &str = "http://s3.amazonaws.com/doc/2006-03-01/";
+const GOOGLE_NAMESPACE: &str = "http://doc.s3.amazonaws.com/2006-03-01";
 
 pub struct S3 {
     runtime: tokio::runtime::Runtime,
@@ -96,7 +100,9 @@ impl S3 {
         let limit = IDLE_TIMEOUT + Duration::from_secs((size / MIN_UPLOAD_BYTES_PER_SECOND) as u64);
         let mut response =
             timeout(limit, self.http.execute(request)).await.map_err(timed_out)?.map_err(failed)?;
-        let mut body = Vec::new();
+        // A growing buffer would be copied, and leave its old memory to the process.
+        let mut body =
+            Vec::with_capacity(response.content_length().unwrap_or(0).min(MAX_PREALLOCATED_BYTES) as usize);
         while let Some(chunk) =
             timeout(IDLE_TIMEOUT, response.chunk()).await.map_err(timed_out)?.map_err(failed)?
         {
@@ -123,9 +129,14 @@ impl S3 {
         let mut pages = Vec::new();
         let mut next = action.clone();
         loop {
-            let body = self.send(prefix, &|| self.http.get(next.sign(SIGNATURE_LIFETIME)))?;
-            let mut page = ListObjectsV2::parse_response(&String::from_utf8_lossy(&body))
-                .map_err(|error| Error::other(format!("invalid S3 listing of {prefix}: {error}")))?;
+            let body = match self.send(prefix, &|| self.http.get(next.sign(SIGNATURE_LIFETIME))) {
+                // The server has taken the name of the bucket for that of an object.
+                Err(error) if error.kind == ErrorKind::NotFound => {
+                    return Err(Error::other(format!("{error}; the endpoint must not include the bucket")));
+                }
+                response => response?,
+            };
+            let mut page = parse_listing(prefix, &String::from_utf8_lossy(&body))?;
             let token = page.next_continuation_token.take();
             pages.push(page);
             let Some(token) = token else { return Ok(pages) };
@@ -188,6 +199,11 @@ fn back_off(retry: u32) {
     std::thread::sleep(Duration::from_millis(pause_millis << retry));
 }
 
+fn parse_listing(prefix: &str, body: &str) -> Result<ListObjectsV2Response, Error> {
+    ListObjectsV2::parse_response(&body.replacen(GOOGLE_NAMESPACE, AWS_NAMESPACE, 1))
+        .map_err(|error| Error::other(format!("invalid S3 listing of {prefix}: {error}")))
+}
+
 fn relative(key: &str, prefix: &str) -> Result<String, Error> {
     let path = key
         .strip_prefix(prefix)
@@ -221,6 +237,8 @@ fn response_error(object: &str, status: StatusCode, body: &str) -> Error {
     let detail = detail.trim_end();
     match (status.as_u16(), code.as_str()) {
         (507, _) | (_, "QuotaExceeded" | "XMinioAdminBucketQuotaExceeded") => Error::full(detail),
+        // Garage has no code for its quotas.
+        (403, _) if detail.contains("quota is reached") => Error::full(detail),
         (408 | 429 | 500.., _) | (_, "NoSuchBucket" | "RequestTimeout") => Error::unreachable(detail),
         (401 | 403, _) | (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch") => Error::denied(detail),
         (404, _) => Error::new(ErrorKind::NotFound, detail),
@@ -234,6 +252,23 @@ fn response_error(object: &str, status: StatusCode, body: &str) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn listing_of_google_cloud_storage_is_read() {
+        let body = "<ListBucketResult xmlns='http://doc.s3.amazonaws.com/2006-03-01'>\
+            <Contents><Key>a/b</Key><Generation>7</Generation><Size>3</Size></Contents></ListBucketResult>";
+
+        let listing = parse_listing("a/", body).unwrap();
+
+        assert_eq!((listing.contents[0].key.as_str(), listing.contents[0].size), ("a/b", Some(3)));
+    }
+
+    #[test]
+    fn quota_of_garage_means_full() {
+        let body = "<Error><Code>AccessDenied</Code><Message>Bucket size quota is reached</Message></Error>";
+
+        assert_eq!(response_error("a", StatusCode::FORBIDDEN, body).kind, ErrorKind::Full);
+    }
 
     #[test]
     fn responses_are_classified_by_status_and_code() {

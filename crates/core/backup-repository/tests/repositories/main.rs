@@ -18,6 +18,7 @@ const TESTS: &[harness::Test<Fixture>] = &[
         restic_and_drover_restore_all_kinds_of_files_from_s3,
     ),
     ("packs_are_read_once_for_all_their_files", packs_are_read_once_for_all_their_files),
+    ("endpoint_with_the_bucket_is_explained", endpoint_with_the_bucket_is_explained),
     ("lost_pack_and_damaged_snapshot_are_named", lost_pack_and_damaged_snapshot_are_named),
     ("target_without_its_marker_is_only_read", target_without_its_marker_is_only_read),
     ("full_target_is_freed_at_once", full_target_is_freed_at_once),
@@ -117,6 +118,16 @@ fn packs_are_read_once_for_all_their_files(test: &Fixture) {
     assert_eq!(by_save, 1);
     assert!(by_restore <= 4, "{by_restore} reads");
     assert_eq!(test.listing("restored"), test.listing("source"));
+}
+
+fn endpoint_with_the_bucket_is_explained(test: &Fixture) {
+    let server = S3Server::start(&test.path(""));
+    let target = s3_target(&format!("{}/target/", server.endpoint), S3Server::SECRET_ACCESS_KEY);
+
+    let result = test.ok(async { Ok(test.client.initialize_target(&target, &passphrase()).await) });
+
+    let error = result.expect_err("the server cannot list the bucket");
+    assert!(error.message.contains("the endpoint must not include the bucket"), "{error}");
 }
 
 fn new_content_with_the_same_size_and_mtime_is_saved_and_survives_pruning(test: &Fixture) {
