@@ -1,4 +1,6 @@
-//! Backups of a volume beside restic, both into a directory, and the pause of PostgreSQL under load.
+//! Backups of a volume beside restic, into a directory and to S3, and the pause of PostgreSQL under load.
+
+mod s3;
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -8,6 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use harness::S3Server;
 
 use crate::lab_hosts::LabHosts;
 use crate::{binary, memory, report};
@@ -17,9 +20,12 @@ use xtask::{dist, image, program};
 /// The scale of the benchmark.
 #[derive(Debug, clap::Args)]
 pub struct Arguments {
-    /// Sizes of the volume in megabytes; the disk needs three times the largest
+    /// Sizes of the volume in megabytes; the disk needs three times the largest, and 0 omits them
     #[arg(long, value_delimiter = ',', default_value = "1000,10000")]
     megabytes: Vec<usize>,
+    /// Directories of ten small files each, which are saved to a distant S3 server; 0 omits them
+    #[arg(long, default_value_t = 10_000)]
+    directories: usize,
     /// Scale factor of pgbench; 10 makes a volume of about 300 MB, and 0 omits the database
     #[arg(long, default_value_t = 10)]
     scale: u32,
@@ -49,8 +55,11 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let drover = binary::selected_or_built(dist::Arguments { quick: arguments.quick })?;
     report::warn_about_load();
     print!("{version}");
-    for &megabytes in &arguments.megabytes {
+    for &megabytes in arguments.megabytes.iter().filter(|megabytes| **megabytes > 0) {
         Lab::up(&drover, "busybox")?.compare(megabytes)?;
+    }
+    if arguments.directories > 0 {
+        s3::compare(&Lab::up(&drover, "busybox")?, arguments.directories)?;
     }
     if arguments.scale > 0 {
         Lab::up(&drover, "postgres")?.measure_pauses(arguments.scale)?;
@@ -100,10 +109,12 @@ impl Lab {
         self.hosts.cluster.command_on("m1", &["backup", "run"])
     }
 
-    fn restic(&self, args: &[&str]) -> Result<Measurement> {
+    fn restic(&self, repository: &str, args: &[&str]) -> Result<Measurement> {
         let mut command = Command::new("restic");
+        command.env("AWS_ACCESS_KEY_ID", S3Server::ACCESS_KEY_ID);
+        command.env("AWS_SECRET_ACCESS_KEY", S3Server::SECRET_ACCESS_KEY);
         command.args(["--cache-dir", &self.path("restic-cache")]);
-        command.args(["-r", &self.path("restic"), "-p", &self.path("passphrase")]).args(args);
+        command.args(["-r", repository, "-p", &self.path("passphrase")]).args(args);
         measure(command, |pid| memory::process_memory(pid).pss)
     }
 
@@ -111,12 +122,13 @@ impl Lab {
         let volume = self.start_service("/data", "busybox sleep 99999", "true")?;
         fill(Path::new(&volume), megabytes).context("fill the volume")?;
         thread::sleep(SETTLE_TIME);
+        let repository = self.path("restic");
         // Drover's first backup creates its repository too.
-        let creation = self.restic(&["init"])?;
-        let mut restic_first = self.restic(&["backup", &volume])?;
+        let creation = self.restic(&repository, &["init"])?;
+        let mut restic_first = self.restic(&repository, &["backup", &volume])?;
         restic_first.seconds += creation.seconds;
-        let restic_unchanged = self.restic(&["backup", &volume])?;
-        fs::remove_dir_all(self.path("restic")).context("remove the repository of restic")?;
+        let restic_unchanged = self.restic(&repository, &["backup", &volume])?;
+        fs::remove_dir_all(repository).context("remove the repository of restic")?;
 
         let (daemon, repositories) = (self.hosts.daemon_pid("m1")?, self.path("target/volumes"));
         let first = measure(self.backup_command(), |_| daemon_memory(daemon))?;
