@@ -16,6 +16,17 @@ pub struct Snapshot {
     pub added_bytes: u64,
 }
 
+/// The start of the tag that has the size of the holes in sparse files. restic's format has no field for it.
+pub(crate) const HOLES_TAG: &str = "hole-bytes=";
+
+impl Snapshot {
+    /// Returns the space that a restore needs.
+    pub fn allocated_bytes(&self) -> u64 {
+        let holes = self.tags.iter().find_map(|tag| tag.strip_prefix(HOLES_TAG)?.parse().ok());
+        self.size_bytes.saturating_sub(holes.unwrap_or(0))
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SaveOptions {
     pub tags: BTreeSet<String>,

@@ -154,7 +154,7 @@ impl NodeBackups {
         Ok(snapshots
             .iter()
             .find(|it| Some(&it.id) == request.snapshot.as_ref())
-            .map_or(0, |it| it.size_bytes))
+            .map_or(0, Snapshot::allocated_bytes))
     }
 
     /// Returns a volume if it has this id.

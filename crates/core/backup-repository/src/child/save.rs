@@ -15,6 +15,7 @@ use super::inspection::{Trees, is_repaired};
 use super::lock::{self, Mode};
 use super::repository::{OpenRepository, describe};
 use super::walk::{Content, Entry, HAS_READ_TREE_START, ROOT, Walk};
+use crate::snapshot::HOLES_TAG;
 use crate::{Error, ErrorKind, SaveOptions, Snapshot};
 
 /// The host of all snapshots, so that they remain one series when a volume moves.
@@ -25,6 +26,8 @@ struct Source {
     path: PathBuf,
     /// Without a directory, the source is the standard input.
     directory: Option<PathBuf>,
+    /// Unknown for the standard input.
+    size_bytes: Option<u64>,
     listed_files: Arc<AtomicU64>,
 }
 
@@ -33,10 +36,7 @@ impl ReadSource for Source {
     type Iter = Box<dyn Iterator<Item = RusticResult<Entry>> + Send>;
 
     fn size(&self) -> RusticResult<Option<u64>> {
-        Ok(self
-            .directory
-            .clone()
-            .map(|directory| Walk::new(directory).map(|entry| entry.node.meta.size).sum()))
+        Ok(self.size_bytes)
     }
 
     fn entries(&self) -> Self::Iter {
@@ -86,13 +86,16 @@ impl Read for Frames {
 pub fn directory(
     repository: &OpenRepository,
     directory: PathBuf,
-    options: SaveOptions,
+    mut options: SaveOptions,
 ) -> Result<Snapshot, Error> {
-    save(
-        repository,
-        &Source { path: ROOT.into(), directory: Some(directory), listed_files: Arc::default() },
-        options,
-    )
+    let mut walk = Walk::new(directory.clone());
+    let size_bytes = Some(walk.by_ref().map(|entry| entry.node.meta.size).sum());
+    if walk.hole_bytes > 0 {
+        options.tags.insert(format!("{HOLES_TAG}{}", walk.hole_bytes));
+    }
+    let source =
+        Source { path: ROOT.into(), directory: Some(directory), size_bytes, listed_files: Arc::default() };
+    save(repository, &source, options)
 }
 
 pub fn stream(repository: &OpenRepository, file_name: &str, options: SaveOptions) -> Result<Snapshot, Error> {
@@ -101,7 +104,12 @@ pub fn stream(repository: &OpenRepository, file_name: &str, options: SaveOptions
     }
     save(
         repository,
-        &Source { path: Path::new("/").join(file_name), directory: None, listed_files: Arc::default() },
+        &Source {
+            path: Path::new("/").join(file_name),
+            directory: None,
+            size_bytes: None,
+            listed_files: Arc::default(),
+        },
         options,
     )
 }

@@ -101,11 +101,13 @@ struct OpenDirectory {
 pub struct Walk {
     root: Option<PathBuf>,
     stack: Vec<OpenDirectory>,
+    /// The size of the holes in the files up to now.
+    pub hole_bytes: u64,
 }
 
 impl Walk {
     pub fn new(root: PathBuf) -> Self {
-        Self { root: Some(root), stack: Vec::new() }
+        Self { root: Some(root), stack: Vec::new(), hole_bytes: 0 }
     }
 
     fn visit(&mut self, handle: File, path: &Path) -> io::Result<Entry> {
@@ -119,6 +121,7 @@ impl Walk {
         add_attributes(&mut metadata, &link)?;
         let mut open = None;
         if status.is_file() {
+            self.hole_bytes += status.len().saturating_sub(status.blocks() * 512);
             open = Some(Content::new(path, File::open(&link)?.take(status.len())));
         } else if status.is_dir() {
             let names = fs::read_dir(&link)?.map(|entry| entry.map(|entry| entry.file_name()));

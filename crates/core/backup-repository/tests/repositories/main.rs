@@ -91,6 +91,7 @@ fn restic_and_drover_restore_all_kinds_of_files_from_s3(test: &Fixture) {
         );
     }
     test.shell("test $(stat -c %b restored/sparse) -lt 100");
+    assert_eq!(snapshot.size_bytes - snapshot.allocated_bytes(), 4 << 20);
     assert_eq!(test.ok(test.client.list_repositories(&target, "volumes")), ["volumes/a"]);
     test.fails(ErrorKind::Other, test.restore(&repository, &snapshot, "restored"));
     test.fails(ErrorKind::WrongPassphrase, test.client.open(&target, "cluster", &Secret("wrong".to_owned())));
