@@ -1,6 +1,7 @@
 //! This build together with the previous release. `make test-release` runs these through `tests/scripts/previous-release.sh`,
 //! which provides the binary and the tests of that release.
 
+mod backups;
 mod clients;
 mod cluster;
 mod shop;
