@@ -55,6 +55,7 @@ fn directories_of_a_checkout_are_saved_and_restored() {
     assert_eq!(drover.run(READ).success(), SAVED);
     assert_eq!(sh("cat data.copy-*/file db.sqlite.copy-*").success(), "later\nlater");
     assert_eq!(drover.run(&format!("backup cat {project}/db.sqlite")).success(), "saved");
+    assert_eq!(sh("drover backup cat ./data/ file").success(), "saved");
 
     sh(undo_command(&restored)).success();
 

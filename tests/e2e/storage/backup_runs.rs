@@ -100,6 +100,30 @@ fn removed_stack_returns_with_its_services_secrets_and_files() {
 }
 
 #[test]
+fn removed_stack_loads_its_dump_before_its_migration_runs() {
+    const WITH_DUMP: &str = "
+services:
+  db: {image: busybox, command: sleep 9999, stop_signal: SIGKILL, volumes: ['data:/data']}
+  migrate:
+    image: busybox
+    command: sh -c 'echo migrated >>/data/file'
+    volumes: ['data:/data']
+    depends_on: [db]
+    deploy: {mode: replicated-job}
+volumes:
+  data: {x-drover-backup: {service: db, command: cat /data/file, restore_command: cat >/data/file}}
+";
+    let shop = Shop::deploy("backup-removed-dump");
+    fs::write(shop.0.host_dir("m1").join("compose.yaml"), WITH_DUMP).unwrap();
+    shop.sh(&format!("{DEPLOY} notes && drover exec notes_db.1 sh -c 'echo saved >/data/file'")).success();
+    shop.sh("drover backup run notes && drover stack rm --detach=false notes").success();
+
+    shop.sh("drover backup restore notes").prints(&["The restore is complete."]);
+
+    assert_eq!(shop.sh("drover exec notes_db.1 cat /data/file").success(), "saved\nmigrated");
+}
+
+#[test]
 fn changed_passphrase_opens_the_earlier_backups() {
     let shop = Shop::deploy("backup-passphrase");
     let run = shop.write_and_back_up("first");

@@ -42,6 +42,7 @@ mod volume_list;
 pub use command::{Command, TopLevelCommand};
 pub use create::pull;
 pub use run::Arguments as RunArguments;
+pub use volume_binding::parse_binding_name;
 
 #[cfg(test)]
 mod output_tests;

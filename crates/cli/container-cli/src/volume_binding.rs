@@ -1,5 +1,7 @@
 //! `volume move`, `restore`, `revert` and `bind`: the commands that change which copy of a volume replicas use.
 
+use std::path::PathBuf;
+
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route, operation, percent_encode};
@@ -39,6 +41,7 @@ pub struct Bind {
 #[derive(Debug, Args)]
 pub struct Restore {
     /// The volume, or the path of a host directory; those that were saved with it are restored too
+    #[arg(value_parser = parse_binding_name)]
     volume: String,
     /// The backup: its id, or the newest before a time or an age such as 2h; by default, the newest
     #[arg(long, value_name = "TIME")]
@@ -61,6 +64,14 @@ pub struct Restore {
     /// Only list what would be restored
     #[arg(long)]
     dry_run: bool,
+}
+
+/// Returns the name of a volume as it is, and a path in the form in which bindings have it.
+pub fn parse_binding_name(text: &str) -> std::io::Result<String> {
+    if !text.starts_with(['/', '.']) && !text.contains('/') {
+        return Ok(text.to_owned());
+    }
+    Ok(PathBuf::from_iter(std::path::absolute(text)?.components()).display().to_string())
 }
 
 /// Arguments of `volume revert`.

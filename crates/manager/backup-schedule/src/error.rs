@@ -77,6 +77,8 @@ pub enum Error {
     StillCovered(String),
     #[error("the backup target is read-only")]
     ReadOnly,
+    #[error("another command has changed the target or its passphrase meanwhile")]
+    PassphraseChanged,
 }
 
 /// The status of HTTP with which a node reports a full target.

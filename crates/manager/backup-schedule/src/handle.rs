@@ -8,7 +8,7 @@ use backup_repository::{CLUSTER_REPOSITORY, Client, ErrorKind, Repository, Secre
 use file_system::{FileSystem, unblock};
 use model::{BackupSubject, BackupTarget};
 use serde::Deserialize;
-use tokio::sync::{RwLock, watch};
+use tokio::sync::{Mutex, RwLock, watch};
 
 use crate::encryption::{Encryption, StandardEncryption};
 use crate::storage::{Output, Storage, passphrase, read_only};
@@ -33,6 +33,8 @@ pub struct Backups {
     pub(crate) lacking_space: watch::Sender<BTreeSet<BackupSubject>>,
     /// All jobs write to the cluster's repository. They wait here instead of failing on its exclusive lock.
     pub(crate) cluster_lock: Arc<RwLock<()>>,
+    /// A change of the passphrase continues without its client, and the next one has to start from its result.
+    pub(crate) passphrase_lock: Arc<Mutex<()>>,
 }
 
 /// The manifests in a target.
@@ -73,8 +75,18 @@ impl Backups {
         encryption: Arc<dyn Encryption>,
     ) -> Self {
         let files = files.map(|config| BackupFiles::new(config, file_system.clone(), encryption.clone()));
-        let (cache, steps, lacking_space, cluster_lock) = Default::default();
-        Self { storage, file_system, encryption, files, cache, steps, lacking_space, cluster_lock }
+        let (cache, steps, lacking_space, cluster_lock, passphrase_lock) = Default::default();
+        Self {
+            storage,
+            file_system,
+            encryption,
+            files,
+            cache,
+            steps,
+            lacking_space,
+            cluster_lock,
+            passphrase_lock,
+        }
     }
 
     /// Returns the backups that the settings of the daemon ask for.

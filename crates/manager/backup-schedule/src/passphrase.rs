@@ -18,6 +18,7 @@ impl Backups {
         new: &str,
         progress: Progress<'_>,
     ) -> Result<(), Error> {
+        let _exclusive = self.passphrase_lock.lock().await;
         let target = control.linearizable_view().await?.backup_target().cloned().ok_or(Error::NoTarget)?;
         if target.is_read_only() {
             return Err(Error::ReadOnly);
@@ -45,21 +46,42 @@ impl Backups {
             self.storage.add_passphrase(&self.open_with_any(&target, &name, &known).await?, &new).await?;
         }
         control.set_backup_passphrase(&target, BackupSecret(new.0.clone())).await?;
-        // Backups with the former passphrase fail from here on, and create no further repository with it.
-        self.storage.remove_other_passphrases(&cluster, &new).await?;
-        known.push(new.clone());
-        for name in self.repository_names(&target).await? {
+        let changed = BackupTarget { passphrase: BackupSecret(new.0.clone()), ..target };
+        // Backups with the former passphrase fail after this, and create no further repository with it.
+        self.keep_only_passphrase(control, &changed, &cluster).await?;
+        known.push(new);
+        for name in
+            self.repository_names(&changed).await?.into_iter().filter(|name| name != CLUSTER_REPOSITORY)
+        {
             progress(Step {
                 subject: name.clone(),
                 action: "removing other passphrases".into(),
                 ..Step::default()
             });
-            let repository = self.open_with_any(&target, &name, &known).await?;
-            // It may have been created meanwhile.
-            self.storage.add_passphrase(&repository, &new).await?;
-            self.storage.remove_other_passphrases(&repository, &new).await?;
+            self.keep_only_passphrase(control, &changed, &self.open_with_any(&changed, &name, &known).await?)
+                .await?;
         }
         Ok(())
+    }
+
+    /// Fails if another manager has stored a later passphrase, whose keys this would remove.
+    async fn keep_only_passphrase(
+        &self,
+        control: &Control,
+        target: &BackupTarget,
+        repository: &Repository,
+    ) -> Result<(), Error> {
+        // The repository may have been created meanwhile.
+        self.storage.add_passphrase(repository, &passphrase(target)).await?;
+        if control
+            .linearizable_view()
+            .await?
+            .backup_target()
+            .is_none_or(|it| it.passphrase != target.passphrase)
+        {
+            return Err(Error::PassphraseChanged);
+        }
+        Ok(self.storage.remove_other_passphrases(repository, &passphrase(target)).await?)
     }
 
     /// Returns the former passphrases in the cluster's repository, newest first.

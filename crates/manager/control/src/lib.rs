@@ -140,6 +140,7 @@ pub use routes::label_format;
 pub use service::spec_warnings;
 pub use spec_change::scale_down_warning;
 pub use stack_record::{abandon_paths, record_paths, stack_record};
+pub use stack_restore::{StackPart, is_stack_removed};
 pub use stack_writes::{StackWrites, WriteProgress};
 pub use user::{NewUserCredentials, UserRenewal};
 pub use volume_binding::BindRequest;

@@ -1,5 +1,6 @@
 //! The return of a removed stack from a saved cluster state.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::{Labels, Release, ReleaseId, ReleaseStep, STACK_LABEL, Service, TaskTemplateId};
@@ -7,26 +8,85 @@ use store::View;
 
 use crate::{Control, Error, ReleaseRequest};
 
+/// The messages of the releases. The first one tells a repeated restore that the other services are still missing.
+const PARTIAL_MESSAGE: &str = "restored from a backup, to load its dumps";
+const COMPLETE_MESSAGE: &str = "restored from a backup";
+
+/// The services that a step of a restore creates.
+#[derive(Debug, Clone, Copy)]
+pub enum StackPart<'a> {
+    /// Those that load dumps, with their dependencies. No migration or client may meet them before that.
+    DumpServices(&'a [String]),
+    All,
+}
+
+/// Returns `true` if a stack has no services, or only those that an unfinished restore has created.
+pub fn is_stack_removed(view: &View, stack: &str) -> bool {
+    view.services_of_stack(stack).next().is_none()
+        || view.releases_of_stack(stack).next_back().is_some_and(|latest| latest.message == PARTIAL_MESSAGE)
+}
+
 impl Control {
-    /// Creates the missing secrets, configs and networks of a stack, and releases its saved services.
-    pub async fn restore_stack(&self, saved: &View, stack: &str) -> Result<Arc<Release>, Error> {
+    /// Releases saved services of a stack, after it has created their missing secrets, configs and networks.
+    pub async fn restore_stack(
+        &self,
+        saved: &View,
+        stack: &str,
+        part: StackPart<'_>,
+    ) -> Result<Arc<Release>, Error> {
+        self.restore_stack_objects(saved, stack).await?;
+        let mut services = Vec::from_iter(saved.services_of_stack(stack));
+        let message = match part {
+            StackPart::DumpServices(names) => {
+                let needed = with_dependencies(saved, names);
+                services.retain(|service| needed.contains(service.spec.name.as_str()));
+                PARTIAL_MESSAGE
+            }
+            StackPart::All => COMPLETE_MESSAGE,
+        };
+        let view = self.linearizable_view().await?;
+        let steps = services.into_iter().map(|service| step(&view, saved, service)).collect();
+        let request = ReleaseRequest::new(ReleaseId::from_bits(rand::random()), stack, steps);
+        self.create_release(ReleaseRequest { message: message.to_owned(), ..request }).await
+    }
+
+    async fn restore_stack_objects(&self, saved: &View, stack: &str) -> Result<(), Error> {
         let view = self.linearizable_view().await?;
         let is_own = |labels: &Labels| labels.get(STACK_LABEL).is_some_and(|own| own == stack);
-        for secret in saved.secrets().filter(|secret| is_own(&secret.spec.labels)) {
-            if view.secret_by_name(secret.kind, &secret.spec.name).is_none() {
+        let tasks = || saved.services_of_stack(stack).map(|service| &service.spec.task);
+        for secret in saved.secrets() {
+            let is_mounted =
+                tasks().flat_map(|task| &task.container.secrets).any(|mount| mount.id == secret.id);
+            if (is_mounted || is_own(&secret.spec.labels))
+                && view.secret_by_name(secret.kind, &secret.spec.name).is_none()
+            {
                 self.create_secret(secret.kind, secret.spec.clone()).await?;
             }
         }
-        for network in saved.networks().filter(|network| is_own(&network.spec.labels)) {
-            if view.network_by_name(&network.spec.name).is_none() {
+        for network in saved.networks() {
+            let id = network.id.to_string();
+            let is_attached =
+                tasks().flat_map(|task| &task.networks).any(|attachment| attachment.target == id);
+            if (is_attached || is_own(&network.spec.labels))
+                && view.network_by_name(&network.spec.name).is_none()
+            {
                 self.create_network(network.spec.clone()).await?;
             }
         }
-        let view = self.linearizable_view().await?;
-        let steps = saved.services_of_stack(stack).map(|service| step(&view, saved, service)).collect();
-        let request = ReleaseRequest::new(ReleaseId::from_bits(rand::random()), stack, steps);
-        self.create_release(ReleaseRequest { message: "restored from a backup".to_owned(), ..request }).await
+        Ok(())
     }
+}
+
+fn with_dependencies<'a>(view: &'a View, names: &'a [String]) -> BTreeSet<&'a str> {
+    let (mut found, mut queue) = (BTreeSet::new(), Vec::from_iter(names.iter().map(String::as_str)));
+    while let Some(name) = queue.pop() {
+        if found.insert(name)
+            && let Some(service) = view.service_by_name(name)
+        {
+            queue.extend(service.spec.labels.extensions().dependencies.iter().map(|it| it.service.as_str()));
+        }
+    }
+    found
 }
 
 /// Returns the step that creates a saved service. It refers to the present objects that have the saved names.

@@ -2,7 +2,8 @@
 
 use engine_json::Time;
 use model::{
-    BackupMode, BackupSchedule, BackupSubject, BackupTarget, NodeId, Retention, TargetAccess, Timestamp,
+    BackupMode, BackupSchedule, BackupSubject, BackupTarget, HostDirectories, NodeId, Retention,
+    TargetAccess, Timestamp,
 };
 use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, command_line, name_some};
 use store::{BackupGroup, Coverage, Uncovered, UncoveredReason, View};
@@ -40,12 +41,16 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
 }
 
 fn incomplete(view: &View, Uncovered { name, service, reason, .. }: Uncovered) -> Option<Detected> {
-    let object = Object::service(view.service_by_name(&service?)?);
+    let service = view.service_by_name(&service?)?;
     let binding = if reason == UncoveredReason::BindMount {
-        ", or list the path in the label drover.host_directories, which binds the replica to its node"
+        // The label of a compose file replaces the one that the deployment has derived.
+        let listed = service.spec.labels.extensions().host_directories.paths();
+        let paths = HostDirectories::label_text(listed.iter().chain([&name]).map(String::as_str));
+        format!(", or bind the replica to its node with the label drover.host_directories={paths}")
     } else {
-        ""
+        String::new()
     };
+    let object = Object::service(service);
     let remedy = Remedy::advice(format!(
         "keep the data in a named volume{binding}. If it is saved in another way, or needs no backup, give the service \
          the label drover.backups.{name}.enabled=false"

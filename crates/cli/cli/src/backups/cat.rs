@@ -10,6 +10,7 @@ use client::{Context, Route, percent_encode};
 #[derive(Debug, Args)]
 pub struct Arguments {
     /// The volume, or the path of a host directory
+    #[arg(value_parser = container_cli::parse_binding_name)]
     volume: String,
     /// The path of the file within the volume; omit it for a dump
     path: Option<String>,

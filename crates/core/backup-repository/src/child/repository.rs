@@ -79,9 +79,13 @@ impl OpenRepository {
 
     pub fn remove_other_passphrases(&self, kept: &Secret) -> Result<(), Error> {
         let files = self.backend.files(FileType::Key)?;
-        let kept = key_file(&self.open_with(kept)?);
-        for (id, _) in files.iter().filter(|(id, _)| id.to_hex().as_str() != kept) {
+        let kept_file = key_file(&self.open_with(kept)?);
+        for (id, _) in files.iter().filter(|(id, _)| id.to_hex().as_str() != kept_file) {
             self.storage().remove(&backend::path(FileType::Key, id))?;
+        }
+        // Two concurrent calls remove each other's files. A repository without a key is lost.
+        if self.backend.files(FileType::Key)?.is_empty() {
+            self.rustic.add_key(&kept.0, &KeyOptions::default())?;
         }
         Ok(())
     }

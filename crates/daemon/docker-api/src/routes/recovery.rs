@@ -7,7 +7,7 @@ mod state;
 use std::time::Duration;
 
 use backup_schedule::{BackupSelector, Manifest};
-use control::{AwaitedReplicas, Control, CutoverStep};
+use control::{AwaitedReplicas, Control, CutoverStep, StackPart};
 use engine_json::{BackupEntry, OperationProgress, RestoreReport, StateRestoreRequest, Time};
 use model::BackupTarget;
 use node_client::backup::{IMAGE_REPOSITORY, Progress};
@@ -117,7 +117,7 @@ impl Recovery {
         let notes = self.control.replace_lost_nodes().await?;
         let view = self.control.linearizable_view().await?;
         let mut report = RestoreReport { notes, remaining: Vec::new(), rehearsal: view.is_rehearsal() };
-        let mut removed = RemovedStack::find(&backups, &view, &manifests, scope, &at).await?;
+        let removed = RemovedStack::find(&backups, &view, &manifests, scope, &at).await?;
         report
             .remaining
             .extend(plan::describe_unsaved_stack(&view, &manifests, scope).filter(|_| removed.is_none()));
@@ -131,10 +131,15 @@ impl Recovery {
             report.notes.extend(missing.map(|image| format!("the backup lacks the image {image}")));
         }
         let mut replicas = AwaitedReplicas::default();
-        for mut group in plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default()) {
-            // The services of a removed stack start on their files, and then load their dumps.
-            if let Some(stack) = removed.take_if(|_| group.has_dump()) {
-                stack.restore(&self.control, &self.reporter, &mut report).await;
+        let groups = plan::groups(&view, &manifests, scope, &at, &mut RestoreReport::default());
+        let mut dump_services = Vec::from_iter(groups.iter().flat_map(Group::dump_services));
+        for mut group in groups {
+            // Groups with dumps come last, and need their services.
+            if let Some(stack) = removed.as_ref().filter(|_| group.has_dump() && !dump_services.is_empty()) {
+                let names = std::mem::take(&mut dump_services);
+                stack
+                    .restore(&self.control, StackPart::DumpServices(&names), &self.reporter, &mut report)
+                    .await;
             }
             if let Err(error) = backup_schedule::check_choice(&group.manifest, &at, &unreadable) {
                 report.remaining.push(format!("{}: {error}", group.names()));
@@ -147,7 +152,7 @@ impl Recovery {
             }
         }
         if let Some(stack) = removed {
-            stack.restore(&self.control, &self.reporter, &mut report).await;
+            stack.restore(&self.control, StackPart::All, &self.reporter, &mut report).await;
         }
         // What lacks a backup has to go to the nodes that were just chosen, unless it was created there.
         plan::groups(&self.control.linearizable_view().await?, &manifests, scope, &at, &mut report);

@@ -10,7 +10,7 @@ use control::{
     BackupContent, Control, CutoverProgress, CutoverStep, Error, ErrorKind, Restored, VolumeBackup,
     VolumeRestore,
 };
-use engine_json::VolumeRevert;
+use engine_json::{Time, VolumeRevert};
 use model::{BackupTarget, NodeId, TaskId, VolumeId};
 use node_client::VolumeClient;
 use node_client::backup::{Progress, RestoreDump, RestoreVolume, TaskCommand};
@@ -37,7 +37,17 @@ async fn preview(app: App, Name(name): Name, query: Query) -> RouteResult {
     let (request, view) = (Request::new(name, &query)?, current_view(&app).await?);
     request.check(&view)?;
     let manifest = request.choose(&app, configured(&view)?).await?;
-    Ok(respond::ok(&describe_restore(&view, &manifest, &request.new_name)))
+    let mut entries = describe_restore(&view, &manifest, &request.new_name);
+    if request.new_name.is_empty() {
+        let node = to_request(&view, &manifest, &request.node)?.destination(&view, Time::now().into());
+        let node = view.node(node.map_err(api_error)?).map(|node| node.name()).unwrap_or_default();
+        for entry in entries.iter_mut().filter(|entry| !entry.details.is_empty()) {
+            entry.details = format!("{} on node {node}", entry.details);
+        }
+    } else {
+        check_not_dump(&manifest.volumes()[0])?;
+    }
+    Ok(respond::ok(&entries))
 }
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
@@ -59,9 +69,7 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
         let (names, restored) = if new_name.is_empty() {
             (volume_names(manifest), restore_backup(&app, &target, manifest, &node, &report).await?)
         } else {
-            if matches!(saved.mode, SavedMode::Command { .. }) {
-                return Err(dump_error(saved, "which only its service can load"));
-            }
+            check_not_dump(saved)?;
             let content = Content::new(&app, &target, manifest, &report)?;
             let request = VolumeRestore { volumes: Vec::new(), host: saved.host.clone(), node };
             let restored = app.control()?.restore_volume_as(&name, &content, &request, &new_name).await;
@@ -137,6 +145,13 @@ fn to_request(view: &View, manifest: &Manifest, node: &str) -> Result<VolumeRest
         });
     }
     Ok(request)
+}
+
+fn check_not_dump(saved: &SavedVolume) -> Result<(), ApiError> {
+    match saved.mode {
+        SavedMode::Command { .. } => Err(dump_error(saved, "which only its service can load")),
+        SavedMode::Freeze | SavedMode::Live => Ok(()),
+    }
 }
 
 fn dump_error(saved: &SavedVolume, reason: &str) -> ApiError {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{NodeId, describe_binding};
+use model::{NodeId, describe_binding, is_host_directory};
 use problem::command_line;
 use store::View;
 
@@ -33,6 +33,12 @@ pub(super) fn describe(view: &View, copies: &[KeptCopy]) -> Vec<String> {
     for (node, copies) in by_node {
         commands
             .push(command_line(["drover", "volume", "revert", "--node", &node].into_iter().chain(copies)));
+    }
+    if copies.iter().any(|copy| is_host_directory(&copy.name) && copy.kept_as != copy.name) {
+        lines.push(
+            "a shell in a replaced directory is now in the former copy: enter the path again with `cd`"
+                .into(),
+        );
     }
     if !commands.is_empty() {
         lines.push(format!("to undo this, run: {}", commands.join(" && ")));

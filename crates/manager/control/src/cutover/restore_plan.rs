@@ -127,7 +127,7 @@ impl VolumeRestore {
     }
 
     /// Returns the node that gets the volumes: preferably the one that has them, then the one that had them.
-    pub(super) fn destination(&self, view: &View, now: Timestamp) -> Result<NodeId, Error> {
+    pub fn destination(&self, view: &View, now: Timestamp) -> Result<NodeId, Error> {
         let refusals = self.refusals(view, now);
         let mut nodes: Vec<&Node> = view.nodes().map(|node| &**node).collect();
         nodes.sort_by_cached_key(|node| {
@@ -213,6 +213,11 @@ impl VolumeRestore {
                     notes.push(format!("volume {name} starts empty, since its backup is disabled"));
                     request.volumes.push(VolumeBackup { name, replicas: copy.replicas.clone(), dump_service: None });
                 }
+                None if view.newest_backup(&name, node).is_some() => notes.push(format!(
+                    "the replicas start once {} is restored on node {} too",
+                    model::describe_binding(&name),
+                    node_name(view, destination)
+                )),
                 None => notes.push(format!(
                     "the replicas still wait for {}, which is not in this backup: restore it on node {target} too, or give \
                      up its data with `drover volume bind {name} {target} --force`",

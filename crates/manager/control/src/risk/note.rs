@@ -67,15 +67,18 @@ fn moved_volumes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
 /// Reports volumes that no node has, although the target has a backup of them.
 fn unrestored_volumes(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let mut findings = Vec::new();
-    for record in view.backup_records().filter(|record| record.newest.is_some()) {
-        let BackupSubject::Volume { name, .. } = &record.subject else { continue };
+    for record in view.backup_records() {
+        let (BackupSubject::Volume { name, .. }, Some(backup)) = (&record.subject, &record.newest) else {
+            continue;
+        };
         let is_mounted = |node: &Node| VolumeName::all(view, spec).any(|volume| volume.matches(node, name));
         if view.volume_binding(name).is_none()
             && view.nodes().all(|node| node.volume(name).is_none())
             && view.nodes().any(|node| is_mounted(node))
         {
             let text = format!("volume {name} starts empty, although it has a backup");
-            let remedy = format!("to get its data back, run `drover volume restore {name}`");
+            let remedy =
+                format!("to get its data back, run `drover volume restore {name} --at {}`", backup.id);
             findings.push(RiskFinding::new(Risk::MissingVolume, text, remedy));
         }
     }

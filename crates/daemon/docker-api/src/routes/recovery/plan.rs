@@ -29,7 +29,15 @@ impl Group {
     }
 
     pub fn has_dump(&self) -> bool {
-        self.manifest.volumes().iter().any(|saved| matches!(saved.mode, SavedMode::Command { .. }))
+        self.dump_services().next().is_some()
+    }
+
+    /// Returns the services that load its dumps.
+    pub fn dump_services(&self) -> impl Iterator<Item = String> {
+        self.manifest.volumes().iter().filter_map(|saved| match &saved.mode {
+            SavedMode::Command { service } => Some(service.clone()),
+            SavedMode::Freeze | SavedMode::Live => None,
+        })
     }
 
     /// Takes over the nodes on which replicas have created their missing volumes since the plan.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use backup_schedule::{BackupSelector, Backups, Manifest};
-use control::Control;
+use control::{Control, StackPart, is_stack_removed};
 use engine_json::{BackupEntry, OperationProgress, RestoreReport};
 use model::ReleaseState;
 use store::View;
@@ -34,7 +34,7 @@ impl RemovedStack {
         at: &BackupSelector,
     ) -> Result<Option<Self>, ApiError> {
         let Scope::Stack(name) = scope else { return Ok(None) };
-        if view.services_of_stack(name).next().is_some() {
+        if !is_stack_removed(view, name) {
             return Ok(None);
         }
         let cluster = view.cluster().map(|cluster| cluster.id.to_string()).unwrap_or_default();
@@ -42,7 +42,7 @@ impl RemovedStack {
             Vec::from_iter(manifests.iter().filter(|it| it.state().is_some() && it.cluster == cluster));
         while let Some(manifest) = backup_schedule::choose(states.iter().copied(), at) {
             let state = backups.read_state(configured(view)?, manifest).await?.state;
-            if state.services_of_stack(name).next().is_some() {
+            if !is_stack_removed(&state, name) {
                 return Ok(Some(Self { name: name.clone(), manifest: manifest.clone(), state }));
             }
             states.retain(|other| other.id != manifest.id);
@@ -61,21 +61,33 @@ impl RemovedStack {
         }
     }
 
-    /// Creates the stack, unless a part of its data is missing, and waits for its release.
-    pub async fn restore(&self, control: &Control, reporter: &Reporter, report: &mut RestoreReport) {
+    /// Creates services, unless a part of their data is missing, and waits for their release.
+    pub async fn restore(
+        &self,
+        control: &Control,
+        part: StackPart<'_>,
+        reporter: &Reporter,
+        report: &mut RestoreReport,
+    ) {
         let name = &self.name;
+        let is_last = matches!(part, StackPart::All);
         if !report.remaining.is_empty() {
-            return report
-                .remaining
-                .push(format!("the services of stack {name} are created once its data is restored"));
+            let advice = format!(
+                "repeat the command, which creates the services of stack {name} once its data is restored"
+            );
+            return report.remaining.extend(is_last.then_some(advice));
         }
         reporter.report(OperationProgress::new(name, "creating the services"));
-        let id = match control.restore_stack(&self.state, name).await {
+        let id = match control.restore_stack(&self.state, name, part).await {
             Ok(release) => release.id,
             Err(error) => return report.remaining.push(format!("stack {name}: {}", error.message)),
         };
-        let instant = self.manifest.instant.to_fixed_width();
-        report.notes.push(format!("restored the services {}, as of {instant:.19}Z", self.service_names()));
+        if is_last {
+            let instant = self.manifest.instant.to_fixed_width();
+            report
+                .notes
+                .push(format!("restored the services {}, as of {instant:.19}Z", self.service_names()));
+        }
         let mut views = control.proposer().views();
         let ended = views.wait_for(|view: &View| view.release(id).is_none_or(|it| it.state.has_ended()));
         let _is_late = tokio::time::timeout(RELEASE_TIMEOUT, ended).await.is_err();

@@ -25,7 +25,9 @@ pub struct Request {
     pub new_name: String,
     /// The name of another bound volume that gets the content.
     into: String,
-    /// Whether the volumes that were saved with it stay as they are.
+    /// Whether the user wants the other bound volumes to stay as they are.
+    is_only: bool,
+    /// Whether the volumes that were saved with it are not read.
     pub is_alone: bool,
 }
 
@@ -36,8 +38,9 @@ impl Request {
         if is_host_directory(&new_name) || (!new_name.is_empty() && !into.is_empty()) {
             return Err(ApiError::bad_request("--as takes the name of a new volume, and excludes --into"));
         }
-        let is_alone = query.flag("only") || !new_name.is_empty() || !into.is_empty();
-        Ok(Self { name, at: parse_at(query.text("at"))?, from, node, new_name, into, is_alone })
+        let is_only = query.flag("only");
+        let is_alone = is_only || !new_name.is_empty() || !into.is_empty();
+        Ok(Self { name, at: parse_at(query.text("at"))?, from, node, new_name, into, is_only, is_alone })
     }
 
     /// Refuses a request that may mean several copies.
@@ -66,7 +69,12 @@ impl Request {
         };
         backup_schedule::check_choice(manifest, at, &unreadable)?;
         let view = current_view(app).await?;
-        let volumes = if !self.into.is_empty() {
+        let volumes = if self.is_only
+            && let Some(nested) = view.volume_bindings().find(|it| is_inside(&it.name, name))
+        {
+            let message = format!("{name} contains {}, which returns with it: omit --only", nested.name);
+            return Err(ApiError::new(Status::Conflict, message));
+        } else if !self.into.is_empty() {
             vec![self.redirected(&view, named)?]
         } else if self.is_alone {
             vec![named.clone()]
@@ -102,10 +110,16 @@ impl Request {
 fn present_group(view: &View, manifest: &Manifest, named: &SavedVolume) -> Vec<SavedVolume> {
     let is_included = |saved: &&SavedVolume| {
         // A directory of data does not take the checkout along that contains it.
-        let contains_named = Path::new(&named.name).starts_with(&saved.name);
-        saved.name == named.name || (!contains_named && to_backup(saved).accompanies(&to_backup(named), view))
+        let is_sibling =
+            !is_inside(&named.name, &saved.name) && to_backup(saved).accompanies(&to_backup(named), view);
+        saved.name == named.name || is_inside(&saved.name, &named.name) || is_sibling
     };
     manifest.volumes().iter().filter(is_included).cloned().collect()
+}
+
+/// Returns `true` for a host path below a directory.
+fn is_inside(path: &str, directory: &str) -> bool {
+    path != directory && Path::new(path).starts_with(directory)
 }
 
 fn to_backup(saved: &SavedVolume) -> VolumeBackup {
