@@ -27,6 +27,22 @@ fn image_of_one_node_runs_on_every_node() {
     worker_refuses_a_removed_node(&lab);
 }
 
+#[test]
+fn task_waits_for_the_restarting_daemon_that_has_its_image() {
+    let lab = Lab::start("spread-restart", 1, 1);
+    let docker = |host| Client { lab: &lab, host, program: "docker" };
+    docker("w1").load("busybox");
+    build(docker("w1"), "shop:1");
+    lab.run_lab("kill", &["--daemon", "w1"]).success();
+
+    let flags = "--constraint node.role==manager --restart-condition none";
+    let service = create(docker("m1"), "shop", &format!("{flags} shop:1 sleep 1000"));
+    docker("m1").wait_for_output("service ps --format {{.CurrentState}} shop", "Preparing");
+    lab.run_lab("start", &["w1"]).success();
+
+    service.wait_until_running(1);
+}
+
 /// `w1` is off. Its certificate asks `w2` for content that no node has.
 fn worker_refuses_a_removed_node(lab: &Lab) {
     let request = lab.host_dir("m1").join("read-request");

@@ -391,7 +391,19 @@ impl Runtime {
         name: &str,
         credentials: &[&model::RegistryAuth],
     ) -> Result<image::Image, RuntimeError> {
-        self.image_for(pull::Requester::Task, name, credentials).await
+        /// The daemon of the only node with a new image may be restarting. A rejected task would fail its release.
+        const HOLDER_TIMEOUT: Duration = Duration::from_secs(20);
+        const RETRY_INTERVAL: Duration = Duration::from_secs(2);
+        let deadline = tokio::time::Instant::now() + HOLDER_TIMEOUT;
+        loop {
+            let result = self.image_for(pull::Requester::Task, name, credentials).await;
+            let lacks_holder =
+                result.as_ref().is_err_and(|error| error.detail == Some(model::ErrorDetail::ImageOnLostNode));
+            if !lacks_holder || tokio::time::Instant::now() >= deadline {
+                return result;
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
     }
 
     async fn image_for(
