@@ -12,7 +12,7 @@ use std::sync::mpsc;
 use std::thread;
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use nix::sched::{CloneFlags, setns, unshare};
+use nix::sched::{CloneFlags, CpuSet, sched_setaffinity, setns, unshare};
 use nix::unistd::{gettid, sethostname};
 
 use crate::egress::resolv_conf;
@@ -34,7 +34,8 @@ pub(crate) enum NamespaceKind {
 }
 
 impl NamespaceKind {
-    const ALL: [Self; 3] = [Self::Net, Self::Mount, Self::Uts];
+    /// The mount namespace is pinned first, so that its refusal leaves no other pin.
+    const ALL: [Self; 3] = [Self::Mount, Self::Net, Self::Uts];
 
     fn file(self) -> &'static str {
         match self {
@@ -119,12 +120,21 @@ impl PinnedNamespaces {
 
     /// Creates and pins a network namespace that belongs to no host.
     pub(crate) fn create_network_namespace(&self, owner: &str) -> Result<()> {
-        self.create(owner, &[NamespaceKind::Net], || Ok(()))
+        self.create(owner, &[NamespaceKind::Net], None, || Ok(()))
     }
 
     /// Creates and pins the namespaces of a host.
     pub(crate) fn create_host_namespaces(&self, host: &LabHost) -> Result<()> {
-        self.create(&host.name, &NamespaceKind::ALL, || configure_host(host))
+        let create =
+            |cpu: Option<usize>| self.create(&host.name, &NamespaceKind::ALL, cpu, || configure_host(host));
+        let result = create(None);
+        // The kernel pins a mount namespace only in one with a lower id. Linux 6.18 takes these ids from a range for
+        // each CPU, so that only the CPU that has numbered the caller's namespace is sure to give a higher one.
+        let is_refused = matches!(result, Err(Error::System { source: nix::errno::Errno::EINVAL, .. }));
+        if is_refused && (0..CpuSet::count()).any(|cpu| create(Some(cpu)).is_ok()) {
+            return Ok(());
+        }
+        result
     }
 
     /// Unpins the namespaces of a host, and returns the errors. The kernel destroys them with the last reference.
@@ -136,6 +146,7 @@ impl PinnedNamespaces {
         &self,
         owner: &str,
         kinds: &[NamespaceKind],
+        cpu: Option<usize>,
         configure: impl FnOnce() -> Result<()> + Send,
     ) -> Result<()> {
         let flags = kinds.iter().fold(CloneFlags::empty(), |flags, kind| flags | kind.flag());
@@ -143,7 +154,9 @@ impl PinnedNamespaces {
         let (release, released) = mpsc::channel::<()>();
         thread::scope(|scope| {
             scope.spawn(move || {
-                let result = unshare(flags)
+                let result = cpu
+                    .map_or(Ok(()), move_to_cpu)
+                    .and_then(|()| unshare(flags))
                     .map_err(Error::system(format!("create namespaces for {owner}")))
                     .and_then(|()| configure())
                     .map(|()| gettid());
@@ -204,6 +217,12 @@ impl PinnedNamespaces {
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
     }
+}
+
+fn move_to_cpu(cpu: usize) -> nix::Result<()> {
+    let mut set = CpuSet::new();
+    set.set(cpu)?;
+    sched_setaffinity(gettid(), &set)
 }
 
 fn pin(source: &Path, target: &Path) -> Result<()> {
