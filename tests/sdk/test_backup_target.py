@@ -5,7 +5,7 @@ import tempfile
 
 from requests import HTTPError
 
-from lab import TestCase, manager, running_tasks, send
+from lab import TestCase, eventually, manager, running_tasks, send
 
 ROUTE = "/drover/backups"
 PASSPHRASE = "confidential passphrase"
@@ -18,7 +18,12 @@ class BackupTarget(TestCase):
         self.addCleanup(directory.cleanup)
         target = {"Location": directory.name, "Passphrase": PASSPHRASE}
         labels = {"com.docker.stack.namespace": "saved"}
-        running_tasks(self.create_service("saved_idle", labels=labels), 1)
+        self.addCleanup(manager.volumes.create("saved_data").remove)
+        script = "echo text >/data/file; sleep 1000"
+        placement = {"mounts": ["saved_data:/data"], "constraints": ["node.role==manager"]}
+        (task,) = running_tasks(self.create_service("saved_idle", script, labels=labels, **placement), 1)
+        container = manager.containers.get(task["Status"]["ContainerStatus"]["ContainerID"])
+        eventually("the file is written", lambda: container.exec_run("test -s /data/file").exit_code == 0)
 
         with self.assertRaises(HTTPError):
             send(manager, "POST", f"{ROUTE}/target", json={"Target": {**target, "Location": f"{directory.name}/a/b"}})
@@ -30,6 +35,8 @@ class BackupTarget(TestCase):
         stored = send(manager, "POST", f"{ROUTE}/target", json={"Target": target}).json()
         self.assertEqual((stored["Keep"], stored["ReadOnly"]), ("30d", False))
 
+        overview = f"{ROUTE}?stack=saved"
+        eventually("the volume is saved", lambda: send(manager, "GET", overview).json()["Subjects"][0].get("ID"))
         # The stack leaves out the volumes of other tests.
         for verb, query in (("run", STACK), ("verify", {})):
             lines = send(manager, "POST", f"{ROUTE}/{verb}", params=query).text.splitlines()
@@ -41,10 +48,10 @@ class BackupTarget(TestCase):
         history = send(manager, "GET", f"{ROUTE}/history").json()
         self.assertIn("(state and images)", [entry["Name"] for entry in history])
         self.assertIn("has no such backup", send(manager, "POST", "/drover/volumes/unsaved/restore").text)
-        for path in ("restore", "backup-file"):
-            with self.assertRaises(HTTPError):
-                send(manager, "GET", f"/drover/volumes/unsaved/{path}")
-        self.assertIn("has no backup", send(manager, "GET", f"{ROUTE}/restore", params=STACK).json()[0]["Details"])
+        volume = "/drover/volumes/saved_data"
+        self.assertEqual(send(manager, "GET", f"{volume}/backup-file", params={"path": "file"}).text, "text\n")
+        for path in (f"{volume}/restore", f"{ROUTE}/restore?stack=saved"):
+            self.assertIn("restarts saved_idle", send(manager, "GET", path).json()[0]["Details"])
         revert = {"Node": manager.info()["Swarm"]["NodeID"], "Copies": ["unsaved"]}
         self.assertIn("has no former copy", send(manager, "POST", "/drover/volumes/revert", json=revert).text)
         self.assertIn("Result", send(manager, "POST", f"{ROUTE}/passphrase", json={"Passphrase": PASSPHRASE}).text)

@@ -94,7 +94,8 @@ impl OldServer {
     fn follow(&self, section: &str) {
         for step in transcript::steps(&code_blocks(section, "console")) {
             let output = self.sh(&format!("({}) 2>&1", step.command)).success();
-            assert!(!output.contains("starts empty"), "{output}");
+            // The plan precedes the copy of the data.
+            assert!(step.command.contains("stack plan") || !output.contains("starts empty"), "{output}");
             for line in &step.output {
                 assert!(
                     transcript::occurs_in(line, &output),

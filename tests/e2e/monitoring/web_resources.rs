@@ -67,5 +67,5 @@ fn pages_of_resources_show_their_services_and_respect_roles() {
                    --mount target=/cache --mount source=shared,target=/shared,volume-opt=type=nfs,volume-opt=device=:/shared \
                    drover/whoami";
     lab.drover("m1", unsaved).success();
-    show("backups", &["unsaved: a bind mount", "unsaved: an anonymous volume", "such as NFS"]);
+    show("backups", &["unsaved: a host path", "unsaved: an anonymous volume", "such as NFS"]);
 }

@@ -107,6 +107,7 @@ components:
         Weight: {type: integer, description: 'The share of requests, relative to other services with the same URL.'}
         CertificateExpiresAt: {type: string, description: The end of the validity of the certificate.}
         Problems: {type: array, items: {type: string}, description: 'What keeps the route from working, or makes it unsafe.'}
+        PortClosed: {type: boolean, description: Present if no replica has opened the target port yet.}
 
     SettingsUpdated:
       type: object
