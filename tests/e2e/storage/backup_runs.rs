@@ -117,6 +117,8 @@ volumes:
     fs::write(shop.0.host_dir("m1").join("compose.yaml"), WITH_DUMP).unwrap();
     shop.sh(&format!("{DEPLOY} notes && drover exec notes_db.1 sh -c 'echo saved >/data/file'")).success();
     shop.sh("drover backup run notes && drover stack rm --detach=false notes").success();
+    assert_eq!(shop.sh("drover backup cat notes_data").success(), "saved");
+    shop.sh("drover volume restore notes_data --as copy --dry-run").fails_with(&["is a dump", "backup cat"]);
 
     shop.sh("drover backup restore notes").prints(&["The restore is complete."]);
 
@@ -128,7 +130,13 @@ fn changed_passphrase_opens_the_earlier_backups() {
     let shop = Shop::deploy("backup-passphrase");
     let run = shop.write_and_back_up("first");
 
-    shop.sh("echo 'a new passphrase' | drover backup target passphrase").success();
+    // The second change completes one that had added the key of another passphrase, and the third one repeats it.
+    shop.sh("echo 'an interim passphrase' | drover backup target passphrase").success();
+    shop.sh("echo 'an interim passphrase' >interim && echo 'an abandoned passphrase' >abandoned").success();
+    shop.sh("restic --no-cache -r target/cluster -p interim key add --new-password-file abandoned").success();
+    for _ in 0..2 {
+        shop.sh("echo 'a new passphrase' | drover backup target passphrase").success();
+    }
 
     shop.sh("echo 'a passphrase' | drover backup target set $PWD/target").fails_with(&["wrong passphrase"]);
     assert_eq!(shop.sh("ls target/cluster/keys/* target/*/*/keys/* | wc -l").success(), "4");
