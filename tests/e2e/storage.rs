@@ -14,5 +14,6 @@ mod postgres_faults;
 mod volume_access;
 mod volume_import;
 mod volume_listing;
+mod volume_operations;
 mod volume_placement;
 mod volume_writers;

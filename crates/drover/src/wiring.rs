@@ -174,6 +174,7 @@ fn controller_resources(config: &Config) -> ControllerResources {
     ControllerResources {
         acme: Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() }),
         backups: Backups::new(repository_client(config), config.backups.clone()),
+        volume_access: None,
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),

@@ -7,11 +7,11 @@ use crate::{NodeId, Timestamp, VolumeId};
 /// The record of a cutover. All bindings that take part in it have one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Cutover {
-    /// Identifies the command. No copy has this id.
+    /// Identifies the attempt. No copy has this id.
     pub id: VolumeId,
     /// The node whose copy the replicas are bound to.
     pub node: NodeId,
-    /// The time at which the planner undoes the cutover. The command postpones it while it runs.
+    /// The time at which the planner undoes the cutover. The controller postpones it while the attempt runs.
     pub deadline: Timestamp,
     pub phase: CutoverPhase,
 }
@@ -35,7 +35,7 @@ pub struct FormerCopy {
 }
 
 impl Cutover {
-    /// The time by which a cutover outlasts its command.
+    /// The time by which a cutover outlasts its controller.
     pub const TIME_TO_LIVE: Duration = Duration::from_secs(20);
 
     /// Returns `true` if no task may use the copy.
@@ -43,7 +43,7 @@ impl Cutover {
         !matches!(self.phase, CutoverPhase::Loading(_))
     }
 
-    /// Returns what remains of a cutover whose command has failed.
+    /// Returns what remains of a cutover whose attempt has failed.
     pub fn aborted(self) -> Option<Self> {
         match self.phase {
             CutoverPhase::Stopping => None,
@@ -66,9 +66,14 @@ pub fn parse_standby_name(standby: &str) -> Option<(&str, VolumeId)> {
     (standby_name(name, id) == standby).then_some((name, id))
 }
 
-/// Returns the standby name that a host directory gets when the copy with this id replaces it. It has no id of its own.
+/// Returns the id that a host directory gets when the copy with this id replaces it. It has no id of its own.
+pub fn replaced_id(id: VolumeId) -> VolumeId {
+    VolumeId::from_bits(!id.bits())
+}
+
+/// Returns the standby name that a host directory gets when the copy with this id replaces it.
 pub fn replaced_path(path: &str, id: VolumeId) -> String {
-    standby_name(path, VolumeId::from_bits(!id.bits()))
+    standby_name(path, replaced_id(id))
 }
 
 /// A request to a node about a standby copy.

@@ -138,6 +138,10 @@ id!(
     BackupRecordId
 );
 id!(
+    /// The id of a volume operation.
+    VolumeOperationId
+);
+id!(
     /// The id of a certificate, derived from its host.
     CertificateId
 );

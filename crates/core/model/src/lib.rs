@@ -78,6 +78,7 @@ mod volume;
 mod volume_access;
 mod volume_binding;
 mod volume_import;
+mod volume_operation;
 mod wait;
 
 pub use address_pool::check_pools;
@@ -100,7 +101,8 @@ pub use confidential_label::is_confidential_label;
 pub use container::{AppArmor, ContainerSpec, Dns, Healthcheck, LogDriver, Privileges, Seccomp, Ulimit};
 pub use container_id::{container_id, is_usable_as_hostname};
 pub use cutover::{
-    Cutover, CutoverPhase, FormerCopy, StandbyAction, parse_standby_name, replaced_path, standby_name,
+    Cutover, CutoverPhase, FormerCopy, StandbyAction, parse_standby_name, replaced_id, replaced_path,
+    standby_name,
 };
 pub use daemon_ports::DaemonPorts;
 pub use docker_path::DockerPath;
@@ -138,7 +140,7 @@ pub use grant::{Grant, GrantKind};
 pub use id::{
     AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
     NetworkId, NodeId, NotAnId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, VolumeBindingId,
-    VolumeId,
+    VolumeId, VolumeOperationId,
 };
 pub use image_reference::ProjectArchive;
 pub use image_tag::{ImageTag, STACK_IMAGE_PREFIX, TagChange, TagTarget};
@@ -196,4 +198,8 @@ pub use volume_access::{
 };
 pub use volume_binding::{BoundCopy, BoundDatabase, CopyState, Replicas, TaskVolume, VolumeBinding};
 pub use volume_import::{ImportMode, ImportOptions};
+pub use volume_operation::{
+    AttemptPhase, CutoverAttempt, CutoverStep, FailureKind, OperationFailure, OperationOutcome, ReplacedCopy,
+    RestoreKind, RestoredVolume, VolumeAction, VolumeOperation, VolumeRestore,
+};
 pub use wait::{BlockReason, Blocker, Wait};

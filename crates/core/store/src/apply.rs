@@ -172,6 +172,7 @@ impl View {
             | Object::ImageTag(_)
             | Object::StackRecord(_)
             | Object::BackupRecord(_)
+            | Object::VolumeOperation(_)
             | Object::Certificate(_)
             | Object::Revision(_)
             | Object::KeptImage(_)
@@ -289,6 +290,7 @@ impl Tables {
             Object::KeptImage(image) => self.kept_images.insert(image),
             Object::StackRecord(record) => _ = self.stack_records.insert(record.id, record),
             Object::BackupRecord(record) => _ = self.backup_records.insert(record.id, record),
+            Object::VolumeOperation(operation) => _ = self.volume_operations.insert(operation.id, operation),
             Object::Certificate(certificate) => {
                 self.certificates.insert(certificate.id, certificate);
             }
@@ -343,6 +345,7 @@ impl Tables {
             Key::KeptImage(id) => self.kept_images.remove(id),
             Key::StackRecord(id) => _ = self.stack_records.remove(&id),
             Key::BackupRecord(id) => _ = self.backup_records.remove(&id),
+            Key::VolumeOperation(id) => _ = self.volume_operations.remove(&id),
             Key::Certificate(id) => {
                 self.certificates.remove(&id);
             }

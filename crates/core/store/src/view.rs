@@ -8,7 +8,7 @@ use model::{
     BackupRecord, BackupRecordId, Certificate, CertificateId, Cluster, ClusterId, ImageTag, ImageTagId,
     ManifestReference, ManifestReferenceId, Network, NetworkId, Node, NodeId, NodeState, Secret, SecretId,
     SecretKind, Service, ServiceId, SpecVersion, StackRecord, StackRecordId, Task, TaskId, TaskTemplate,
-    TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId,
+    TaskTemplateId, Timestamp, VolumeBinding, VolumeBindingId, VolumeOperation, VolumeOperationId,
 };
 
 use crate::index::Indexes;
@@ -51,6 +51,7 @@ pub struct Tables {
     pub(crate) manifest_references: Table<ManifestReferenceId, ManifestReference>,
     pub(crate) stack_records: Table<StackRecordId, StackRecord>,
     pub(crate) backup_records: Table<BackupRecordId, BackupRecord>,
+    pub(crate) volume_operations: Table<VolumeOperationId, VolumeOperation>,
     pub(crate) certificates: Table<CertificateId, Certificate>,
     pub(crate) volume_bindings: Table<VolumeBindingId, VolumeBinding>,
     pub(crate) kept_images: KeptImages,
@@ -71,6 +72,7 @@ thread_safe::declare!(Tables {
     image_tags,
     stack_records,
     backup_records,
+    volume_operations,
     certificates,
     volume_bindings,
     kept_images,
@@ -165,6 +167,16 @@ impl View {
         self.volume_bindings.rows()
     }
 
+    /// Returns the volume operation with this id.
+    pub fn volume_operation(&self, id: VolumeOperationId) -> Option<&Arc<VolumeOperation>> {
+        self.volume_operations.get(&id)
+    }
+
+    /// Returns all volume operations, ordered by id.
+    pub fn volume_operations(&self) -> impl Iterator<Item = &Arc<VolumeOperation>> {
+        self.volume_operations.rows()
+    }
+
     /// Returns the ACME settings, unless they are invalid.
     pub fn acme_settings(&self) -> Option<&model::AcmeSettings> {
         self.cluster()?.spec.labels.extensions().acme.as_ref()
@@ -206,6 +218,7 @@ impl View {
             Key::Revision(id) => self.revision(id).cloned().map(Object::Revision),
             Key::StackRecord(id) => self.stack_records.get(&id).cloned().map(Object::StackRecord),
             Key::BackupRecord(id) => self.backup_records.get(&id).cloned().map(Object::BackupRecord),
+            Key::VolumeOperation(id) => self.volume_operations.get(&id).cloned().map(Object::VolumeOperation),
             Key::Certificate(id) => {
                 self.certificates.get(&id).map(|object| Object::Certificate(Arc::clone(object)))
             }
@@ -326,6 +339,7 @@ impl View {
             .chain(self.revisions().cloned().map(Object::Revision))
             .chain(self.stack_records().cloned().map(Object::StackRecord))
             .chain(self.backup_records().cloned().map(Object::BackupRecord))
+            .chain(self.volume_operations().cloned().map(Object::VolumeOperation))
             .chain(self.certificates().map(|object| Object::Certificate(Arc::clone(object))))
             .chain(self.releases().cloned().map(Object::Release))
             .chain(self.volume_bindings().map(|object| Object::VolumeBinding(Arc::clone(object))))
@@ -449,6 +463,7 @@ impl View {
             image_tags,
             stack_records,
             backup_records,
+            volume_operations,
             certificates,
             volume_bindings,
             kept_images,
@@ -463,6 +478,7 @@ impl View {
             + releases.table.len()
             + stack_records.len()
             + backup_records.len()
+            + volume_operations.len()
             + certificates.len()
             + kept_images.table.len();
         clusters.len() + nodes.len() + networks.len() + volume_bindings.len() + files + tasks_and_specs

@@ -59,3 +59,4 @@ mod task;
 mod task_template;
 mod update;
 mod volume;
+mod volume_operation;

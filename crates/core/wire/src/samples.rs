@@ -402,6 +402,7 @@ pub(crate) fn object() -> impl Strategy<Value = Object> {
         service::revision().prop_map(Object::from),
         backup::record().prop_map(Object::from),
         volume::binding().prop_map(Object::from),
+        volume::operation().prop_map(Object::from),
     ]
 }
 

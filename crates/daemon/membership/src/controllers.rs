@@ -5,14 +5,14 @@
 use std::sync::Arc;
 
 use acme::CertificateController;
-use backup_schedule::Backups;
+use backup_schedule::{Backups, RestoreSource};
 use cluster_monitoring::StateHistory;
 use consensus::Proposer;
-use control::Control;
+use control::{BackupSource, Control, NodeVolumes};
 use dispatcher::{Dispatcher, ManagerAddresses};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use node_client::NodeClient;
+use node_client::{NodeClient, VolumeClient};
 use problem_monitor::notification::Notifier;
 use problem_monitor::{ProblemMonitor, ProblemState, SnapshotFile};
 use tokio::sync::watch;
@@ -49,6 +49,7 @@ pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "autolock", create: autolock },
     Controller { name: "certificates", create: certificates },
     Controller { name: "backups", create: backups },
+    Controller { name: "volume-operations", create: volume_operations },
     Controller { name: "state-history", create: state_history },
     Controller { name: "autoscaler", create: autoscaler },
     Controller { name: "request-check", create: check_requests },
@@ -70,6 +71,8 @@ pub struct Controller {
 pub struct ControllerResources {
     pub acme: Arc<dyn acme::Connector>,
     pub backups: Backups,
+    /// Replaces the calls of moves and restores to the nodes and to the target, in the simulation.
+    pub volume_access: Option<(Arc<dyn NodeVolumes>, Arc<dyn BackupSource>)>,
     pub state_history: Arc<StateHistory>,
     pub autoscaling: Arc<autoscaler::Statuses>,
     pub problems: Arc<ProblemState>,
@@ -123,6 +126,14 @@ fn certificates(context: &mut Context) -> Loop {
 fn backups(context: &mut Context) -> Loop {
     let client = NodeClient::new(context.dispatcher.clone());
     context.resources.backups.clone().run_controller(context.control.clone(), client).boxed()
+}
+
+fn volume_operations(context: &mut Context) -> Loop {
+    let (control, client) = (context.control.clone(), NodeClient::new(context.dispatcher.clone()));
+    let source = RestoreSource::new(context.resources.backups.clone(), control.clone(), client.clone());
+    let replaced = context.resources.volume_access.clone();
+    let (nodes, backups) = replaced.unwrap_or((Arc::new(VolumeClient(client)), Arc::new(source)));
+    control.run_operation_controller(nodes, backups).boxed()
 }
 
 fn autoscaler(context: &mut Context) -> Loop {

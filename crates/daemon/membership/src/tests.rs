@@ -103,6 +103,7 @@ fn resources() -> ControllerResources {
     ControllerResources {
         acme: Arc::new(acme::HttpsConnector::default()),
         backups: backup_schedule::Backups::new(client, None),
+        volume_access: None,
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),

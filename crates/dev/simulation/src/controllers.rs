@@ -22,6 +22,8 @@ use rand::Rng;
 
 use crate::cluster::Cluster;
 use crate::convergence::require;
+use crate::volume::node_calls::NodeCalls;
+use crate::volume::restores::Backups;
 use crate::{Workload, convergence, faults, history, operator, tunnel, workload};
 pub use acme_server::{DIRECTORY as ACME_DIRECTORY, observe_assignments};
 pub use autoscaling::report_load;
@@ -39,6 +41,7 @@ pub fn resources(workload: Workload, disk: Arc<dyn FileSystem>) -> ControllerRes
     ControllerResources {
         acme: Arc::new(acme_server::Connector),
         backups: backups::handle(workload, disk),
+        volume_access: Some((Arc::new(NodeCalls), Arc::new(Backups))),
         state_history: Arc::default(),
         autoscaling: Arc::default(),
         problems: Arc::default(),

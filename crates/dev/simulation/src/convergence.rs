@@ -76,6 +76,8 @@ pub fn check(cluster: &Cluster) -> Result<(), String> {
         );
     }
     view.services().try_for_each(|service| check_service(service, &view))?;
+    let unfinished = view.volume_operations().find(|operation| operation.outcome.is_none());
+    require!(unfinished.is_none(), "{unfinished:?} has not ended");
     volume::with(|volumes| volumes.check_bindings(&view))
 }
 

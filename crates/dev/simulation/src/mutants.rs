@@ -24,12 +24,10 @@ const CLUSTER: [(&str, &str); 17] = [
 ];
 
 /// The mutants of the cluster model that need volumes.
-const VOLUMES: [(&str, &str); 5] = [
+const VOLUMES: [(&str, &str); 3] = [
     ("binding-ignored", "the scheduler places a replica without regard to its binding"),
     ("lease-ignored", "a node keeps a fenced task after its lease has expired"),
     ("truncated-import-accepted", "an archive that breaks off is imported"),
-    ("move-ignores-placement", "a move is committed although a task has used the original"),
-    ("move-removes-source-first", "a move removes the original before it is committed"),
 ];
 
 /// The mutants within controllers. Each controller is also a mutant itself, so that none can be added without a check.
@@ -114,7 +112,11 @@ pub fn all() -> Vec<Mutant> {
         name,
         description,
         model: Model::Cluster,
-        workload: if name == "releases" { Workload::Releases } else { Workload::Controllers },
+        workload: match name {
+            "releases" => Workload::Releases,
+            "volume-operations" => Workload::Restores,
+            _ => Workload::Controllers,
+        },
     });
     storage
         .chain(services)

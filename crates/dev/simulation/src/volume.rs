@@ -5,7 +5,7 @@
 mod copies;
 pub mod faults;
 mod invariants;
-mod node_calls;
+pub mod node_calls;
 pub mod restores;
 pub mod workload;
 

@@ -34,6 +34,7 @@ pub(crate) fn check(scope: Scope<'_>, change: &Change) -> Result<(), Denied> {
         | Object::ImageTag(_)
         | Object::StackRecord(_)
         | Object::BackupRecord(_)
+        | Object::VolumeOperation(_)
         | Object::Certificate(_)
         | Object::Revision(_)
         | Object::KeptImage(_)
@@ -66,6 +67,7 @@ pub(crate) fn check_owner(scope: Scope<'_>, object: &Object) -> Result<(), Denie
         | Object::ImageTag(_)
         | Object::StackRecord(_)
         | Object::BackupRecord(_)
+        | Object::VolumeOperation(_)
         | Object::Certificate(_)
         | Object::KeptImage(_)
         | Object::VolumeBinding(_) => refuse_kind(object),

@@ -4,141 +4,101 @@
 //! 2. A record in the bindings makes the planner stop the replicas, and keep their replacements pending.
 //! 3. One log entry binds the replicas to all new copies.
 //!
-//! The command renews the record. If it dies, the planner starts the replicas on their former copies.
+//! The controller of [volume operations](crate::volume_operation) renews the record. Without that, the planner starts the
+//! replicas on their former copies.
 
+mod commands;
+mod former_copies;
 pub(crate) mod group;
-mod group_move;
-mod kept_copy;
+mod move_plan;
+mod move_steps;
 mod record;
-mod restore;
-mod restore_plan;
+pub(crate) mod restore_plan;
+mod restore_steps;
 mod start;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use model::{Cutover, NodeId, StandbyAction, VolumeId};
-use record::Records;
-pub(crate) use record::check_idle;
-pub use restore::{BackupContent, Restored};
-pub use restore_plan::{VolumeBackup, VolumeRestore, bound_replicas};
+pub use commands::{MoveRequest, Restored};
+pub use former_copies::revert_request;
+use model::{AttemptPhase, Cutover, CutoverStep, NodeId, VolumeAction, VolumeId, VolumeOperation};
+use move_steps::MoveSteps;
+pub(crate) use record::{Records, check_idle, is_gone};
+pub use restore_plan::{accompanies, bound_replicas, restarted_services, restore_destination};
+use restore_steps::RestoreSteps;
 pub use start::AwaitedReplicas;
 use store::View;
 use tokio::sync::watch;
 
 use crate::volume_binding::refusal;
-use crate::{Control, Error, ErrorKind, NodeVolumes, Transfer};
+use crate::volume_operation::Execution;
+use crate::{Error, ErrorKind, NodeVolumes, Transfer};
 
-/// The current step of a move or a restore.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CutoverStep {
-    pub subject: String,
-    pub action: String,
-    pub done_bytes: u64,
-    /// Zero if unknown.
-    pub total_bytes: u64,
-}
-
-impl CutoverStep {
-    /// Creates a step without sizes.
-    pub fn new(subject: &str, action: &str) -> Self {
-        Self { subject: subject.to_owned(), action: action.to_owned(), done_bytes: 0, total_bytes: 0 }
-    }
-}
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The receiver of steps.
 pub type CutoverProgress<'a> = &'a (dyn Fn(CutoverStep) + Send + Sync);
 
-/// The incremental transfer of a copy to another node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CopyTransfer {
-    pub name: String,
-    pub route: Transfer,
-    pub original: VolumeId,
-    pub new_id: VolumeId,
+/// Executes the remaining steps of a move or a restore. A reversible attempt must have been undone.
+pub(crate) async fn advance(execution: &Execution, operation: &VolumeOperation) -> Result<(), Error> {
+    let attempt = operation.attempt.clone();
+    if let VolumeAction::Move { name, source, target } = &operation.action {
+        let route = Transfer { source: *source, target: *target };
+        MoveSteps { execution, route }.advance(name, attempt).await?;
+    } else if let VolumeAction::Restore(request) = &operation.action {
+        RestoreSteps::advance(execution, request, attempt).await?;
+    }
+    Ok(())
 }
 
-/// A round of a transfer, which sends what has changed since the previous one.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TransferRound {
-    /// The original may be in use.
-    Precopy,
-    /// The new copy appears at its end.
-    Last,
+/// Ends an attempt that has not been committed, and removes its copies. Returns notes on those that stay.
+pub(crate) async fn undo(execution: &Execution, operation: &VolumeOperation) -> Result<Vec<String>, Error> {
+    let attempt = operation.attempt.as_ref().filter(|attempt| attempt.phase != AttemptPhase::Committed);
+    let Some(attempt) = attempt else { return Ok(Vec::new()) };
+    execution.update(|view, _| Ok(Records(attempt).abort(view))).await?;
+    if let VolumeAction::Move { source, target, .. } = operation.action {
+        MoveSteps { execution, route: Transfer { source, target } }.undo(attempt).await;
+    } else if let VolumeAction::Restore(request) = &operation.action {
+        return Ok(RestoreSteps { execution, request, attempt }.undo().await);
+    }
+    Ok(Vec::new())
 }
 
-/// The calls to nodes that a cutover needs. They require format 5.
-#[async_trait::async_trait]
-pub trait CutoverNodes: NodeVolumes {
-    /// Copies the images of the running containers of a volume to the target, so that their replacements start at once.
-    /// A failure is only reported as a step, because a task pulls the image that it lacks.
-    async fn prefetch_images(&self, _transfer: &CopyTransfer, _progress: CutoverProgress<'_>) {}
-
-    /// Runs a round of a transfer.
-    async fn transfer(
-        &self,
-        transfer: &CopyTransfer,
-        round: TransferRound,
-        progress: CutoverProgress<'_>,
-    ) -> Result<(), Error>;
-
-    /// Discards the files of an unfinished transfer, if its nodes respond.
-    async fn cancel_transfer(&self, transfer: &CopyTransfer);
-
-    /// Applies an action to the copy of a volume with this id.
-    async fn change_standby(
-        &self,
-        node: NodeId,
-        name: &str,
-        id: VolumeId,
-        action: StandbyAction,
-    ) -> Result<(), Error>;
+/// Renews the records of a cutover during `work`, which is cancelled if they are gone.
+async fn during_cutover<T>(
+    execution: &Execution,
+    records: Records<'_>,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    tokio::select! {
+        biased;
+        result = work => result,
+        error = renew(execution, records) => Err(error),
+    }
 }
 
-impl Control {
-    /// Renews the records of a cutover during `work`, which is cancelled if they are gone.
-    async fn during_cutover<T>(
-        &self,
-        records: &Records,
-        work: impl Future<Output = Result<T, Error>>,
-    ) -> Result<T, Error> {
-        tokio::select! {
-            biased;
-            result = work => result,
-            error = self.renew_cutover(records) => Err(error),
+async fn renew(execution: &Execution, records: Records<'_>) -> Error {
+    loop {
+        tokio::time::sleep(Cutover::TIME_TO_LIVE / 4).await;
+        let renewed = execution.update(|view, _| records.renew(view, execution.control.proposer.now())).await;
+        if let Some(error) = renewed.err().filter(|error| error.kind != ErrorKind::Unavailable) {
+            return error;
         }
     }
+}
 
-    async fn renew_cutover(&self, records: &Records) -> Error {
-        loop {
-            tokio::time::sleep(Cutover::TIME_TO_LIVE / 4).await;
-            let renewed = self.proposer.update(|view: &View| records.renew(view, self.proposer.now())).await;
-            if let Some(error) = renewed.err().filter(|error| error.kind != ErrorKind::Unavailable) {
-                return error;
-            }
-        }
-    }
-
-    /// Undoes a cutover now, unless it has been committed. After an error, its deadline does so.
-    async fn abort_cutover(&self, records: &Records) -> Result<View, Error> {
-        self.proposer.update(|view: &View| Ok(records.abort(view))).await
-    }
-
-    /// Waits until the planner has stopped the users of the copies, and they have ended.
-    async fn wait_until_stopped(
-        &self,
-        records: &Records,
-        progress: CutoverProgress<'_>,
-    ) -> Result<(), Error> {
-        progress(CutoverStep::new(&records.names.join(", "), "stopping the replicas"));
-        let limit = records.stop_timeout(&self.view());
-        poll_view(self.proposer.views(), limit, |view| records.check_stopped(view)).await
-    }
+/// Waits until the planner has stopped the users of the copies, and they have ended.
+async fn wait_until_stopped(execution: &Execution, records: Records<'_>) -> Result<(), Error> {
+    let names = Vec::from_iter(records.names().map(String::as_str)).join(", ");
+    execution.report(CutoverStep::new(&names, "stopping the replicas"));
+    let limit = records.stop_timeout(&execution.control.view());
+    poll_view(execution.control.proposer.views(), limit, |view| records.check_stopped(view)).await
 }
 
 /// Waits until a check succeeds, or returns its last error.
-async fn poll_view<T>(
+pub(crate) async fn poll_view<T>(
     mut views: watch::Receiver<View>,
     limit: Duration,
     check: impl Fn(&View) -> Result<T, Error>,
@@ -150,7 +110,7 @@ async fn poll_view<T>(
 
 /// Refuses a copy with a running container that no cutover stops.
 async fn check_containers(
-    nodes: &dyn CutoverNodes,
+    nodes: &dyn NodeVolumes,
     view: &View,
     name: &str,
     node: NodeId,
@@ -172,4 +132,8 @@ async fn check_containers(
 fn in_use_error(view: &View, name: &str, node: NodeId, user: &str, help: &str) -> Error {
     let node = crate::volume_binding::node_name(view, node);
     refusal(format!("volume {name} is in use on node {node} by {user}: {help}"))
+}
+
+fn random_id() -> VolumeId {
+    VolumeId::from_bits(rand::random())
 }

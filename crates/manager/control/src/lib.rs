@@ -24,6 +24,7 @@ mod acme_secret;
 mod admission;
 mod attachment;
 mod authorized_proposer;
+mod backup_source;
 mod backup_target;
 mod ca_rotation;
 mod certificate;
@@ -86,10 +87,9 @@ mod user;
 mod version_check;
 mod volume_binding;
 mod volume_copy;
-mod volume_move;
-mod volume_move_plan;
 mod volume_name;
 mod volume_nodes;
+mod volume_operation;
 mod volume_options;
 mod volume_release;
 mod volume_reservation;
@@ -98,13 +98,14 @@ mod waiting_edit;
 pub use acme_secret::{ExternalAccount, dns_config, external_account};
 pub use admission::{Admission, authority_from_view};
 pub use attachment::Attachments;
+pub use backup_source::{BackupSource, NewCopy};
 pub use ca_rotation::tls_info;
 pub use certificate_source::{CertificateSource, CertificateSources};
 pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use cutover::{
-    AwaitedReplicas, BackupContent, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Restored,
-    TransferRound, VolumeBackup, VolumeRestore, bound_replicas,
+    AwaitedReplicas, CutoverProgress, MoveRequest, Restored, accompanies, bound_replicas, restarted_services,
+    restore_destination, revert_request,
 };
 pub use dry_run::DryRun;
 pub use entry_points::entry_points;
@@ -118,9 +119,7 @@ pub use network::is_used;
 pub use node_drain::Quorum;
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
-pub use recovery::{
-    PlacedCopy, restore_destination, unmet_constraints, unreplaced_services, unrestored_volumes,
-};
+pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestored_volumes};
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
 pub use release::{
@@ -140,11 +139,13 @@ pub use routes::label_format;
 pub use service::spec_warnings;
 pub use spec_change::scale_down_warning;
 pub use stack_record::{abandon_paths, record_paths, stack_record};
-pub use stack_restore::{StackPart, is_stack_removed};
+pub use stack_restore::{is_stack_removed, missing_data_error};
 pub use stack_writes::{StackWrites, WriteProgress};
 pub use user::{NewUserCredentials, UserRenewal};
 pub use volume_binding::BindRequest;
 pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
-pub use volume_move::MoveRequest;
-pub use volume_nodes::{CopyRemoval, CopyStatus, NodeVolumes, Transfer, VolumeContainer};
+pub use volume_nodes::{
+    CopyRemoval, CopyStatus, CopyTransfer, NodeVolumes, Transfer, TransferRound, VolumeContainer,
+};
+pub use volume_operation::OperationClient;
 pub use waiting_edit::waiting_edit_warning;

@@ -60,28 +60,6 @@ impl PlacedCopy {
     }
 }
 
-/// Returns the node on which copies of one node are restored together, if their services accept any.
-pub fn restore_destination<'a>(view: &'a View, copies: &[PlacedCopy]) -> Option<&'a Arc<Node>> {
-    let former = view.node(copies.first()?.node);
-    if former.is_some_and(|node| node.status.state == NodeState::Ready) {
-        return former;
-    }
-    let all = PlacedCopy::all(view);
-    let services: Vec<_> = copies.iter().flat_map(|copy| copy.services(view)).collect();
-    let ranked = usable_nodes(view).filter_map(|node| {
-        let present: Vec<&PlacedCopy> = all.iter().filter(|other| other.node == node.id).collect();
-        let is_taken = present.iter().any(|other| copies.iter().any(|copy| copy.name == other.name));
-        let has_replica =
-            present.iter().any(|other| copies.iter().any(|copy| copy.is_used_by(&other.bound.replicas)));
-        let is_namesake = former.is_some_and(|former| former.name() == node.name());
-        (!is_taken && services.iter().all(|service| accepts(service, node))).then_some((
-            (!has_replica, !is_namesake, present.len(), view.tasks_on_node(node.id).count()),
-            node,
-        ))
-    });
-    ranked.min_by_key(|(rank, _)| *rank).map(|(_, node)| node)
-}
-
 /// Describes each service whose constraints no node meets, with the command that continues.
 pub fn unmet_constraints(view: &View) -> Vec<String> {
     let describe = |service: &Arc<Service>| {
@@ -143,7 +121,7 @@ impl Control {
     }
 
     /// Removes the lost nodes that have neither labels nor data left.
-    pub async fn remove_replaced_nodes(&self) -> Result<(), Error> {
+    pub(crate) async fn remove_replaced_nodes(&self) -> Result<(), Error> {
         let ids: Vec<NodeId> = lost_nodes(&self.view()).iter().map(|node| node.id).collect();
         for id in ids {
             let decide = |view: &View| {

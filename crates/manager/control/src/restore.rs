@@ -4,7 +4,7 @@ use model::{
     Availability, BackupSubject, BackupTarget, Node, NodeDescription, NodeId, NodeSpec, NodeState,
     NodeStatus, Role, RunState, SavedBackup, Service, SkipReason, StopReason, TargetAccess, Timestamp,
 };
-use store::{Change, Conflict, View};
+use store::{Change, Conflict, Key, View};
 
 use crate::cluster::admitted_node;
 use crate::former_node::is_manager;
@@ -65,6 +65,10 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
         Node { description: description.map(Box::new), ..admitted_node(id, Role::Manager, availability) };
     let nodes = view.nodes().filter_map(|node| after_restore(node)).chain([new_node]);
     let mut changes: Vec<Change> = nodes.map(|node| Change::Put(node.into())).collect();
+    // A move or restore that was under way at the time of the backup has long ended.
+    changes.extend(
+        view.volume_operations().map(|it| Change::Delete(Key::VolumeOperation(it.id), it.meta.version)),
+    );
     if let Some(cluster) = view.cluster() {
         let mut cluster = (**cluster).clone();
         for node in view.nodes().filter(|node| is_manager(node)) {

@@ -1,24 +1,21 @@
 //! The return of a removed stack from a saved cluster state.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::time::Duration;
 
-use model::{Labels, Release, ReleaseId, ReleaseStep, STACK_LABEL, Service, TaskTemplateId};
+use model::{
+    Labels, ReleaseId, ReleaseState, ReleaseStep, STACK_LABEL, Service, TaskTemplateId, VolumeOperationId,
+};
 use store::View;
 
+use crate::volume_binding::refusal;
 use crate::{Control, Error, ReleaseRequest};
 
+/// The time for which a restore waits for the services, as it does for the replicas of a volume.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The messages of the releases. The first one tells a repeated restore that the other services are still missing.
 const PARTIAL_MESSAGE: &str = "restored from a backup, to load its dumps";
 const COMPLETE_MESSAGE: &str = "restored from a backup";
-
-/// The services that a step of a restore creates.
-#[derive(Debug, Clone, Copy)]
-pub enum StackPart<'a> {
-    /// Those that load dumps, with their dependencies. No migration or client may meet them before that.
-    DumpServices(&'a [String]),
-    All,
-}
 
 /// Returns `true` if a stack has no services, or only those that an unfinished restore has created.
 pub fn is_stack_removed(view: &View, stack: &str) -> bool {
@@ -26,28 +23,46 @@ pub fn is_stack_removed(view: &View, stack: &str) -> bool {
         || view.releases_of_stack(stack).next_back().is_some_and(|latest| latest.message == PARTIAL_MESSAGE)
 }
 
+/// Returns the reason why the services of a stack are not created after a part of its restore has failed.
+pub fn missing_data_error(stack: &str) -> Error {
+    refusal(format!(
+        "repeat the command, which creates the services of stack {stack} once its data is restored"
+    ))
+}
+
 impl Control {
     /// Releases saved services of a stack, after it has created their missing secrets, configs and networks.
-    pub async fn restore_stack(
+    ///
+    /// If `dump_services` names any, only these and their dependencies are released, since no migration or client may meet
+    /// them before their dumps are loaded.
+    pub(crate) async fn restore_stack(
         &self,
         saved: &View,
         stack: &str,
-        part: StackPart<'_>,
-    ) -> Result<Arc<Release>, Error> {
+        dump_services: &[String],
+        operation: VolumeOperationId,
+    ) -> Result<(), Error> {
         self.restore_stack_objects(saved, stack).await?;
-        let mut services = Vec::from_iter(saved.services_of_stack(stack));
-        let message = match part {
-            StackPart::DumpServices(names) => {
-                let needed = with_dependencies(saved, names);
-                services.retain(|service| needed.contains(service.spec.name.as_str()));
-                PARTIAL_MESSAGE
-            }
-            StackPart::All => COMPLETE_MESSAGE,
-        };
+        let (mut services, mut message) = (Vec::from_iter(saved.services_of_stack(stack)), COMPLETE_MESSAGE);
+        if !dump_services.is_empty() {
+            let needed = with_dependencies(saved, dump_services);
+            services.retain(|service| needed.contains(service.spec.name.as_str()));
+            message = PARTIAL_MESSAGE;
+        }
         let view = self.linearizable_view().await?;
         let steps = services.into_iter().map(|service| step(&view, saved, service)).collect();
-        let request = ReleaseRequest::new(ReleaseId::from_bits(rand::random()), stack, steps);
-        self.create_release(ReleaseRequest { message: message.to_owned(), ..request }).await
+        // A new leader finds the release that the former one has committed. Users see the first digits of its id.
+        let id = ReleaseId::from_bits(operation.bits().reverse_bits());
+        let request = ReleaseRequest { message: message.to_owned(), ..ReleaseRequest::new(id, stack, steps) };
+        let submitted = self.create_release(request).await?;
+        let state = |view: &View| view.release(id).unwrap_or(&submitted).state;
+        let mut views = self.proposer.views();
+        let _is_late =
+            tokio::time::timeout(RELEASE_TIMEOUT, views.wait_for(|it| state(it).has_ended())).await.is_err();
+        if state(&self.view()) != ReleaseState::Succeeded {
+            return Err(refusal(format!("the services of stack {stack} do not run yet: see `drover why`")));
+        }
+        Ok(())
     }
 
     async fn restore_stack_objects(&self, saved: &View, stack: &str) -> Result<(), Error> {

@@ -1,12 +1,17 @@
-//! The calls to nodes with which a manager moves and binds volumes.
+//! The calls to nodes with which a manager moves, restores and binds volumes.
 
-use model::{NodeId, TaskId, VolumeId};
+use model::{NodeId, StandbyAction, TaskId, VolumeId};
 
 use crate::{CutoverProgress, Error};
 
 /// The volumes of the nodes of a cluster. After an error, a call may have taken effect, or may still do so.
 #[async_trait::async_trait]
 pub trait NodeVolumes: Send + Sync {
+    /// Returns `true` if the node answers a call.
+    async fn is_reachable(&self, node: NodeId) -> bool {
+        self.status(node, "any-volume").await.is_ok()
+    }
+
     /// Returns the status of a node's copy of a volume, if it has one.
     async fn status(&self, node: NodeId, name: &str) -> Result<Option<CopyStatus>, Error>;
 
@@ -16,14 +21,28 @@ pub trait NodeVolumes: Send + Sync {
     /// Removes a stopped container, if it still exists.
     async fn remove_container(&self, node: NodeId, id: &str) -> Result<(), Error>;
 
-    /// Creates a copy with this id, and with the files and labels of the original. The copy exists only once it is
-    /// complete. Fails if the target has a volume of this name.
-    async fn copy(
+    /// Copies the images of the running containers of a volume to the target, so that their replacements start at once.
+    /// A failure is only reported as a step, because a task pulls the image that it lacks.
+    async fn prefetch_images(&self, _transfer: &CopyTransfer, _progress: CutoverProgress<'_>) {}
+
+    /// Runs a round of a transfer. The error is `Unavailable` only if a node did not answer.
+    async fn transfer(
         &self,
-        name: &str,
-        route: Transfer,
-        id: VolumeId,
+        transfer: &CopyTransfer,
+        round: TransferRound,
         progress: CutoverProgress<'_>,
+    ) -> Result<(), Error>;
+
+    /// Discards the files of an unfinished transfer, if its nodes respond.
+    async fn cancel_transfer(&self, transfer: &CopyTransfer);
+
+    /// Applies an action to the copy of a volume with this id.
+    async fn change_standby(
+        &self,
+        node: NodeId,
+        name: &str,
+        id: VolumeId,
+        action: StandbyAction,
     ) -> Result<(), Error>;
 
     /// Removes a copy if it has this id and generation, and no container mounts it.
@@ -35,6 +54,24 @@ pub trait NodeVolumes: Send + Sync {
 pub struct Transfer {
     pub source: NodeId,
     pub target: NodeId,
+}
+
+/// The incremental transfer of a copy to another node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CopyTransfer {
+    pub name: String,
+    pub route: Transfer,
+    pub original: VolumeId,
+    pub new_id: VolumeId,
+}
+
+/// A round of a transfer, which sends what has changed since the previous one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TransferRound {
+    /// The original may be in use.
+    Precopy,
+    /// The new copy appears at its end.
+    Last,
 }
 
 /// The status of a copy, as its node has it at the moment.

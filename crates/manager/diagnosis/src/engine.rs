@@ -39,6 +39,7 @@ const RULES: &[Rule] = &[
     |input| host::problems(input.view, input.reports, input.now),
     cluster::problems,
     |input| crate::backup::problems(input.view, input.now),
+    |input| crate::volume_operation::problems(input.view, input.now),
     |input| Vec::from_iter(crate::registry::advice(input)),
     network::problems,
     crate::observations::problems,

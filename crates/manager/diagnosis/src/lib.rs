@@ -39,6 +39,7 @@ mod summary;
 mod symptom;
 mod update;
 mod volume;
+mod volume_operation;
 
 pub use capacity::{
     PlacementLimit, capacity_warnings, placement_limit, scaling_note, unreachable_maximum_warning,

@@ -81,7 +81,8 @@ fn is_addition(difference: &Difference) -> bool {
                 | Object::Release(_)
                 | Object::KeptImage(_)
                 | Object::StackRecord(_)
-                | Object::BackupRecord(_),
+                | Object::BackupRecord(_)
+                | Object::VolumeOperation(_),
             ),
         ) => true,
         (Some(Object::Task(old)), Some(Object::Task(new))) => {

@@ -1,7 +1,7 @@
 //! The way in which a manager calls a node: a request to its Engine API, over a connection that its agent opens.
 //!
 //! * [`NodeClient`] has a method for each call, with one file per subject. Routes and controllers use it.
-//! * [`VolumeClient`] has the calls with which `control` moves and binds volumes.
+//! * [`VolumeClient`] has the calls with which `control` moves, restores and binds volumes.
 //!
 //! It authorizes nothing. A node trusts its managers, so a route checks its user before it calls a node.
 
@@ -32,5 +32,5 @@ pub use error::Error;
 pub use load::LoadStream;
 pub use usage::USAGE_TIMEOUT;
 pub use volume::{Archive, INCONSISTENCY_HEADER};
-pub use volume_move::VolumeClient;
+pub use volume_move::{VolumeClient, operation_kind};
 pub use volume_transfer::VolumeTransfer;

@@ -1,4 +1,4 @@
-//! The calls with which `control` moves and binds volumes.
+//! The calls with which `control` moves, restores and binds volumes.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -6,20 +6,19 @@ use std::time::Duration;
 
 use axum::body::Body;
 use control::{
-    CopyRemoval, CopyStatus, CopyTransfer, CutoverNodes, CutoverProgress, CutoverStep, Error, ErrorKind,
-    NodeVolumes, Transfer, TransferRound, VolumeContainer,
+    CopyRemoval, CopyStatus, CopyTransfer, CutoverProgress, Error, ErrorKind, NodeVolumes, Transfer,
+    TransferRound, VolumeContainer,
 };
 use engine_json::Filters;
 use engine_json::container::{Summary, TASK_LABEL, Volume, VolumeState};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::Method;
-use hyper::body::{Bytes, Frame, Incoming};
-use model::{ImportMode, ImportOptions, NodeId, StandbyAction, VolumeId};
+use hyper::body::Incoming;
+use model::{CutoverStep, NodeId, StandbyAction, VolumeId};
 use serde::de::DeserializeOwned;
 
 use crate::client::encode;
-use crate::volume::{export_path, import_path};
 use crate::{NodeClient, VolumeTransfer};
 
 /// The deadline of requests whose duration does not depend on the size of a volume.
@@ -72,8 +71,13 @@ impl VolumeClient {
     }
 
     /// Converts the error of a call to a node.
-    pub fn call_error(&self, node: NodeId, error: &crate::Error) -> Error {
+    fn call_error(&self, node: NodeId, error: &crate::Error) -> Error {
         self.error(node, kind_of(error), error)
+    }
+
+    /// Converts the error of a long operation.
+    pub fn operation_error(&self, node: NodeId, error: &crate::Error) -> Error {
+        self.error(node, operation_kind(error), error)
     }
 
     fn error(&self, node: NodeId, kind: ErrorKind, cause: impl ToString) -> Error {
@@ -114,21 +118,6 @@ impl NodeVolumes for VolumeClient {
             .map(drop)
     }
 
-    async fn copy(
-        &self,
-        name: &str,
-        route: Transfer,
-        id: VolumeId,
-        progress: CutoverProgress<'_>,
-    ) -> Result<(), Error> {
-        let volume: Volume = self.read(route.source, &path(name)).await?;
-        let options = ImportOptions { mode: ImportMode::EmptyOnly, labels: volume.labels, id: Some(id) };
-        let archive = self.send(route.source, Method::GET, &export_path(name), Body::empty()).await?;
-        let (import, sent) = (import_path(name, &options), Arc::new(AtomicU64::new(0)));
-        let call = self.send(route.target, Method::POST, &import, counted(archive, sent.clone())).boxed();
-        with_progress(call, CutoverStep::new(name, "copying"), &sent, progress).await.map(drop)
-    }
-
     async fn remove(&self, node: NodeId, name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
         let path =
             format!("/drover{}?id={}&generation={}", path(name), expected.id, encode(&expected.generation));
@@ -138,10 +127,7 @@ impl NodeVolumes for VolumeClient {
             Err(error) => Err(error),
         }
     }
-}
 
-#[async_trait::async_trait]
-impl CutoverNodes for VolumeClient {
     async fn prefetch_images(&self, transfer: &CopyTransfer, progress: CutoverProgress<'_>) {
         if let Err(error) = self.copy_images(&transfer.name, transfer.route, IMAGE_TIMEOUT, progress).await {
             let action = format!("the image was not copied, so the new task pulls it: {error}");
@@ -166,7 +152,7 @@ impl CutoverNodes for VolumeClient {
         };
         with_progress(call, CutoverStep::new(name, action), &sent, progress).await.map_err(|error| {
             Error::new(
-                kind_of(&error),
+                operation_kind(&error),
                 format!("volume {name} was not copied, and stays on its node: {error}"),
             )
         })
@@ -188,13 +174,6 @@ impl CutoverNodes for VolumeClient {
             tokio::time::timeout(READ_TIMEOUT, self.send(node, Method::POST, &path, Body::empty())).await;
         response.map_err(|_elapsed| self.error(node, ErrorKind::Unavailable, "no response"))?.map(drop)
     }
-}
-
-fn counted(body: Incoming, sent_bytes: Arc<AtomicU64>) -> Body {
-    Body::new(http_body_util::BodyExt::map_frame(body, move |frame: Frame<Bytes>| {
-        sent_bytes.fetch_add(frame.data_ref().map_or(0, Bytes::len) as u64, Ordering::Relaxed);
-        frame
-    }))
 }
 
 /// Reports a step with the bytes sent so far, until a call ends.
@@ -236,6 +215,15 @@ fn kind_of(error: &crate::Error) -> ErrorKind {
         409 => ErrorKind::FailedPrecondition,
         400..=499 => ErrorKind::Invalid,
         _ => ErrorKind::Unavailable,
+    }
+}
+
+/// Returns `Unavailable` unless the node has answered, because only then a long operation is worth repeating.
+pub fn operation_kind(error: &crate::Error) -> ErrorKind {
+    if matches!(error, crate::Error::Refused { .. }) {
+        ErrorKind::FailedPrecondition
+    } else {
+        ErrorKind::Unavailable
     }
 }
 

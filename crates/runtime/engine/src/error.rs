@@ -140,6 +140,7 @@ impl From<volume::Error> for Error {
         let kind = match &error {
             volume::Error::NotFound { .. }
             | volume::Error::OtherCopy { .. }
+            | volume::Error::StandbyPathMissing { .. }
             | volume::Error::UnknownDriver { .. } => ErrorKind::NotFound,
             volume::Error::InvalidName { .. } | volume::Error::InvalidOption { .. } => ErrorKind::Invalid,
             volume::Error::InUse { .. }

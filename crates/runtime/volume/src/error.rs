@@ -44,6 +44,8 @@ pub enum Error {
     /// A host directory that is, or contains, a mount point cannot be renamed.
     #[error("{path} cannot be replaced, since a file system is mounted at {}: restore it with --as, and copy its files", .mount.display())]
     MountInHostPath { path: String, mount: PathBuf },
+    #[error("{} does not exist", .path.display())]
+    StandbyPathMissing { path: PathBuf },
     /// The copy that a replica is bound to is not on this node.
     #[error(
         "the replica's data is missing here, and nothing was started: this node lacks the copy of volume {name} with id \

@@ -59,10 +59,8 @@ pub(crate) fn change_standby(path: &str, id: VolumeId, action: StandbyAction) ->
     let (standby, replaced) =
         (PathBuf::from(standby_name(&path, id)), PathBuf::from(replaced_path(&path, id)));
     match action {
-        StandbyAction::Check => {
-            fs::metadata(&standby).map_err(Error::file("find", &standby))?;
-            check_unmounted(&path)
-        }
+        StandbyAction::Check if standby.exists() => check_unmounted(&path),
+        StandbyAction::Check => Err(Error::StandbyPathMissing { path: standby }),
         StandbyAction::Activate if standby.exists() => {
             // Between the renames the path is missing, so that a crash starts no replica on mixed files.
             if Path::new(&path).exists() && !replaced.exists() {

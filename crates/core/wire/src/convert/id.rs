@@ -3,7 +3,7 @@
 use model::{
     AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
     NetworkId, NodeId, ReleaseId, SecretId, ServiceId, SpecVersion, StackRecordId, TaskId, TaskTemplateId,
-    VolumeBindingId, VolumeId,
+    VolumeBindingId, VolumeId, VolumeOperationId,
 };
 use store::Key;
 
@@ -32,6 +32,7 @@ id!(
     AttachmentId,
     StackRecordId,
     BackupRecordId,
+    VolumeOperationId,
     CertificateId,
     ClusterId,
     KeptImageId,
@@ -77,6 +78,7 @@ impl From<Key> for pb::Key {
             Key::Revision(id) => Kind::Revision(id.into()),
             Key::StackRecord(id) => Kind::StackRecord(id.into()),
             Key::BackupRecord(id) => Kind::BackupRecord(id.into()),
+            Key::VolumeOperation(id) => Kind::VolumeOperation(id.into()),
             Key::Certificate(id) => Kind::Certificate(id.into()),
             Key::Release(id) => Kind::Release(id.into()),
             Key::KeptImage(id) => Kind::KeptImage(id.into()),
@@ -105,6 +107,7 @@ impl TryFrom<pb::Key> for Key {
             Kind::Revision(id) => Self::Revision(convert_message(id, "revision")?),
             Kind::StackRecord(id) => Self::StackRecord(id.into()),
             Kind::BackupRecord(id) => Self::BackupRecord(id.into()),
+            Kind::VolumeOperation(id) => Self::VolumeOperation(id.into()),
             Kind::Certificate(id) => Self::Certificate(id.into()),
             Kind::Release(id) => Self::Release(id.into()),
             Kind::KeptImage(id) => Self::KeptImage(id.into()),

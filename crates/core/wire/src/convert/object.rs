@@ -19,6 +19,7 @@ impl From<&Object> for pb::Object {
             Object::Secret(secret) => Kind::Secret(secret.as_ref().into()),
             Object::Revision(revision) => Kind::Revision(Box::new(revision.as_ref().into())),
             Object::StackRecord(record) => Kind::StackRecord(record.as_ref().into()),
+            Object::VolumeOperation(operation) => Kind::VolumeOperation(operation.as_ref().into()),
             Object::BackupRecord(record) => Kind::BackupRecord(record.as_ref().into()),
             Object::Certificate(certificate) => Kind::Certificate(certificate.as_ref().into()),
             Object::Release(release) => Kind::Release(Box::new(release.as_ref().into())),
@@ -46,6 +47,9 @@ impl TryFrom<pb::Object> for Object {
             Kind::Network(network) => convert_message::<_, model::Network>(network, "network")?.into(),
             Kind::Secret(secret) => convert_message::<_, model::Secret>(secret, "secret")?.into(),
             Kind::Revision(revision) => convert_message::<_, model::Revision>(*revision, "revision")?.into(),
+            Kind::VolumeOperation(operation) => {
+                convert_message::<_, model::VolumeOperation>(operation, "volume_operation")?.into()
+            }
             Kind::BackupRecord(record) => {
                 convert_message::<_, model::BackupRecord>(record, "backup_record")?.into()
             }

@@ -151,12 +151,12 @@ fn convert_obsolete(copy: pb::ObsoleteCopy) -> Result<(NodeId, VolumeId), Error>
     Ok((convert_required(node, "obsolete.node")?, convert_required(id, "obsolete.id")?))
 }
 
-fn replicas_to_messages(replicas: &Replicas) -> Vec<pb::BoundReplicas> {
+pub(super) fn replicas_to_messages(replicas: &Replicas) -> Vec<pb::BoundReplicas> {
     let slots = replicas.iter().map(|(service, slots)| (service.clone(), slots.iter().copied().collect()));
     slots.map(|(service, slots)| pb::BoundReplicas { service, slots }).collect()
 }
 
-fn convert_replicas(messages: Vec<pb::BoundReplicas>) -> Replicas {
+pub(super) fn convert_replicas(messages: Vec<pb::BoundReplicas>) -> Replicas {
     messages
         .into_iter()
         .map(|pb::BoundReplicas { service, slots }| (service, slots.into_iter().collect()))

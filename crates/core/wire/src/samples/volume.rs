@@ -1,5 +1,9 @@
 //! Random volumes and bindings.
 
+use model::{
+    AttemptPhase, CutoverAttempt, CutoverStep, FailureKind, OperationFailure, OperationOutcome, ReplacedCopy,
+    RestoreKind, RestoredVolume, VolumeAction, VolumeOperation, VolumeOperationId, VolumeRestore,
+};
 use proptest::collection::btree_set;
 
 use super::*;
@@ -54,6 +58,65 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
             obsolete,
             displaced,
             cutover,
+        })
+        .boxed()
+}
+
+fn action() -> BoxedStrategy<VolumeAction> {
+    use RestoreKind::{Create, Replace, ReplaceUnavailable, Revert};
+    let replicas = btree_map(text(), btree_set(any::<u32>(), 0..3), 0..3);
+    let volume =
+        (text(), text(), replicas, maybe(text())).prop_map(|(name, source, replicas, dump_service)| {
+            RestoredVolume { name, source, replicas, dump_service }
+        });
+    let kind = select(vec![Replace, ReplaceUnavailable, Create, Revert]);
+    prop_oneof![
+        (text(), node_id(), node_id()).prop_map(|(name, source, target)| VolumeAction::Move {
+            name,
+            source,
+            target
+        }),
+        (kind, text(), vec(volume, 0..3), text(), text()).prop_map(|(kind, backup, volumes, host, node)| {
+            VolumeAction::Restore(VolumeRestore { kind, backup, volumes, host, node })
+        }),
+        text().prop_map(|backup| VolumeAction::RestoreImages { backup }),
+        (text(), text(), vec(text(), 0..3)).prop_map(|(backup, name, dump_services)| {
+            VolumeAction::RestoreStack { backup, name, dump_services }
+        }),
+        Just(VolumeAction::RemoveReplacedNodes),
+    ]
+    .boxed()
+}
+
+fn attempt() -> BoxedStrategy<CutoverAttempt> {
+    use AttemptPhase::{Committed, Loading, Preparing, Switching};
+    let copy = (text(), node_id(), volume_id(), text(), any::<bool>()).prop_map(
+        |(name, node, id, generation, was_bound)| ReplacedCopy { name, node, id, generation, was_bound },
+    );
+    let phase = select(vec![Preparing, Switching, Loading, Committed]);
+    (volume_id(), phase, node_id(), btree_map(text(), volume_id(), 0..3), vec(copy, 0..3))
+        .prop_map(|(id, phase, destination, new_ids, replaced)| CutoverAttempt {
+            id,
+            phase,
+            destination,
+            new_ids,
+            replaced,
+        })
+        .boxed()
+}
+
+pub(super) fn operation() -> BoxedStrategy<VolumeOperation> {
+    let ids = any::<[u128; 2]>().prop_map(|bits| bits.map(VolumeOperationId::from_bits));
+    let progress = (text(), text(), any::<u64>(), any::<u64>()).prop_map(
+        |(subject, action, done_bytes, total_bytes)| CutoverStep { subject, action, done_bytes, total_bytes },
+    );
+    let kind = select(vec![FailureKind::Refused, FailureKind::NotFound, FailureKind::Unavailable]);
+    let failure = (kind, text()).prop_map(|(kind, message)| OperationFailure { kind, message });
+    let outcome =
+        (time(), maybe(failure)).prop_map(|(ended_at, failure)| OperationOutcome { ended_at, failure });
+    (ids, meta(), action(), any::<bool>(), maybe(attempt()), progress, vec(text(), 0..3), maybe(outcome))
+        .prop_map(|([id, batch], meta, action, is_cancelled, attempt, progress, notes, outcome)| {
+            VolumeOperation { id, meta, batch, action, is_cancelled, attempt, progress, notes, outcome }
         })
         .boxed()
 }

@@ -60,6 +60,7 @@ fn for_summary(object: &Object) -> Option<pb::Object> {
         Kind::TaskTemplate(_)
         | Kind::StackRecord(_)
         | Kind::BackupRecord(_)
+        | Kind::VolumeOperation(_)
         | Kind::Certificate(_)
         | Kind::VolumeBinding(_)
         | Kind::Revision(_)

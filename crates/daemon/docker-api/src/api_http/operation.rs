@@ -33,6 +33,11 @@ impl Reporter {
     pub fn report(&self, progress: OperationProgress) {
         let _ = self.0.try_send(progress);
     }
+
+    /// Returns `true` if the client has gone.
+    pub fn is_disconnected(&self) -> bool {
+        self.0.is_closed()
+    }
 }
 
 /// Responds with 200, and runs an operation in a task of its own, so that a client that stops reading cannot delay it.

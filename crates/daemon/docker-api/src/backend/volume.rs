@@ -95,10 +95,11 @@ impl Volumes for engine::Engine {
         id: model::VolumeId,
         action: model::StandbyAction,
     ) -> Result<(), Error> {
+        self.volume_service().change_standby(name, id, action).await?;
         if model::is_host_directory(name) && action == model::StandbyAction::Check {
             self.check_replaceable(name)?;
         }
-        self.volume_service().change_standby(name, id, action).await
+        Ok(())
     }
 
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {

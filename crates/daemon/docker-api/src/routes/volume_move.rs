@@ -1,12 +1,11 @@
 //! Moving a volume to another node of the cluster.
 
-use control::{AwaitedReplicas, Control, CutoverProgress, CutoverStep, Error, ErrorKind, MoveRequest, find};
+use control::{Control, CutoverProgress, Error, ErrorKind, MoveRequest, OperationClient};
 use engine_json::OperationProgress;
-use node_client::VolumeClient;
+use model::CutoverStep;
 
 use super::route_table::Routes;
 use crate::api_http::operation::{self, OnDisconnect};
-use crate::forward::node_client;
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
@@ -18,17 +17,16 @@ pub(super) fn routes() -> Routes {
 
 async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     let control = app.control()?;
-    let nodes = VolumeClient(node_client(app.backend.clone()));
     let request =
         MoveRequest { name, node: query.text("node").to_owned(), from: query.text("from").to_owned() };
     // It is completed even if the client disconnects, so that no leftover remains.
     if query.flag("progress") {
         return Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
             let report = move |step: CutoverStep| reporter.report(to_progress(step));
-            move_and_wait(&control, &nodes, &request, &report).await.map_err(api_error)
+            move_and_wait(&control, &request, &report).await.map_err(api_error)
         }));
     }
-    let moved = tokio::spawn(async move { move_and_wait(&control, &nodes, &request, &|_| {}).await });
+    let moved = tokio::spawn(async move { move_and_wait(&control, &request, &|_| {}).await });
     moved.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(api_error)?;
     Ok(respond::empty())
 }
@@ -36,14 +34,11 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
 /// Moves a volume, and waits until the replicas that ran before run again.
 async fn move_and_wait(
     control: &Control,
-    nodes: &VolumeClient,
     request: &MoveRequest,
     progress: CutoverProgress<'_>,
 ) -> Result<(), Error> {
-    let before = control.linearizable_view().await?;
-    let target = find::node(&before, &request.node)?.id;
-    control.move_volume_group(nodes, request, progress).await?;
-    let (name, moved) = (&request.name, AwaitedReplicas::moved(&before, &control.view(), target));
+    let client = OperationClient { progress, has_cancelled: &|| false };
+    let (name, moved) = (&request.name, control.move_volume(request, client).await?);
     let started = control.wait_for_replicas(&moved, name, progress).await;
     started.map_err(|error| Error::new(error.kind, format!("volume {name} was moved, but {error}")))
 }

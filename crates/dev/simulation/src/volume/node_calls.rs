@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use control::{
-    CopyRemoval, CopyStatus, CopyTransfer, CutoverNodes, CutoverProgress, Error, ErrorKind, NodeVolumes,
-    Transfer, TransferRound, VolumeContainer,
+    CopyRemoval, CopyStatus, CopyTransfer, CutoverProgress, Error, ErrorKind, NodeVolumes, Transfer,
+    TransferRound, VolumeContainer,
 };
 use model::{NodeId, StandbyAction, VolumeId};
 use rand::Rng;
@@ -54,31 +54,6 @@ impl NodeVolumes for NodeCalls {
         .await
     }
 
-    async fn copy(
-        &self,
-        name: &str,
-        route: Transfer,
-        id: VolumeId,
-        _: CutoverProgress<'_>,
-    ) -> Result<(), Error> {
-        let original = call(route.source, |volumes, host| Ok(volumes.host(host).get(name).cloned())).await?;
-        let writes = original.ok_or_else(|| Error::new(ErrorKind::NotFound, "no such volume"))?.writes;
-        let name = name.to_owned();
-        // The target finishes an import that it has received, also if the command ends.
-        let import = tokio::spawn(async move {
-            delay(400).await;
-            call(route.target, |volumes, host| {
-                if volumes.host(host).get(&name).is_some() {
-                    return Err(Error::new(ErrorKind::FailedPrecondition, "the volume exists"));
-                }
-                volumes.host(host).insert(&name, VolumeCopy { id, writes });
-                Ok(())
-            })
-            .await
-        });
-        import.await.expect("a panic ends the run")
-    }
-
     async fn remove(&self, node: NodeId, name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
         call(node, |volumes, host| {
             let copies = volumes.host(host);
@@ -95,10 +70,7 @@ impl NodeVolumes for NodeCalls {
         })
         .await
     }
-}
 
-#[tonic::async_trait]
-impl CutoverNodes for NodeCalls {
     async fn transfer(
         &self,
         transfer: &CopyTransfer,
@@ -107,7 +79,7 @@ impl CutoverNodes for NodeCalls {
     ) -> Result<(), Error> {
         match round {
             TransferRound::Precopy => call(transfer.route.target, |_, _| Ok(())).await,
-            TransferRound::Last => self.copy(&transfer.name, transfer.route, transfer.new_id, &|_| {}).await,
+            TransferRound::Last => copy(&transfer.name, transfer.route, transfer.new_id).await,
         }
     }
 
@@ -126,6 +98,25 @@ impl CutoverNodes for NodeCalls {
             .then_some(())
             .ok_or_else(|| Error::new(ErrorKind::FailedPrecondition, "the copy is missing or in use"))
     }
+}
+
+async fn copy(name: &str, route: Transfer, id: VolumeId) -> Result<(), Error> {
+    let original = call(route.source, |volumes, host| Ok(volumes.host(host).get(name).cloned())).await?;
+    let writes = original.ok_or_else(|| Error::new(ErrorKind::NotFound, "no such volume"))?.writes;
+    let name = name.to_owned();
+    // The target finishes an import that it has received, also if its manager has stopped.
+    let import = tokio::spawn(async move {
+        delay(400).await;
+        call(route.target, |volumes, host| {
+            if volumes.host(host).get(&name).is_some() {
+                return Err(Error::new(ErrorKind::FailedPrecondition, "the volume exists"));
+            }
+            volumes.host(host).insert(&name, VolumeCopy { id, writes });
+            Ok(())
+        })
+        .await
+    });
+    import.await.expect("a panic ends the run")
 }
 
 fn status(name: &str, copy: &VolumeCopy) -> CopyStatus {

@@ -1,17 +1,19 @@
-//! The workload that restores the two volumes of a running replica, while commands and daemons are killed.
+//! The workload that restores the two volumes of a running replica, while users interrupt it and daemons are killed.
 //!
-//! After each restore, the replica runs on both former copies or on both complete new ones, and no former write is gone.
+//! After each restore, the replica runs on both former copies or on both complete new ones, and no former write is gone. A
+//! restore that has lost its command or its leader still ends, with an outcome that says which of the two is the case.
 
 use std::time::Duration;
 
-use control::{BackupContent, Error, VolumeBackup, VolumeRestore};
-use model::{NodeId, TaskId, VolumeId};
+use control::{BackupSource, CutoverProgress, Error, NewCopy, OperationClient};
+use model::{RestoredVolume, TaskId, VolumeId, VolumeRestore};
 use rand::Rng;
 use rand::seq::IteratorRandom;
+use store::View;
 
 use super::copies::{VolumeCopy, Write};
-use super::node_calls::{NodeCalls, call};
-use super::workload::{create, service_spec};
+use super::node_calls::call;
+use super::workload::{CLIENT, create, service_spec};
 use super::{Volumes, with};
 use crate::cluster::Cluster;
 use crate::convergence::{self, require};
@@ -23,68 +25,92 @@ use crate::{clock, history};
 pub(super) const TABLES: &str = "tables";
 const NAMES: [&str; 2] = [TABLES, "uploads"];
 const SERVICE: &str = "shop";
-const ROUNDS: u32 = 8;
+const ROUNDS: u32 = 9;
 const LIMIT: Duration = Duration::from_secs(90);
-/// The time in which a restore ends without a fault.
-const RESTORE_TIME: Duration = Duration::from_secs(5);
+/// The time in which a command has submitted its restore.
+const SUBMISSION_TIME: Duration = Duration::from_millis(500);
 
-/// A backup in which each volume has one write.
-#[derive(Debug, Clone, Copy)]
-struct Backup {
-    write: Write,
-    /// The volume that is saved as a dump.
-    dump: Option<&'static str>,
-}
+/// The backups, in each of which a volume has one write. That write is the id of the backup.
+pub struct Backups;
 
 #[tonic::async_trait]
-impl BackupContent for Backup {
-    async fn create(&self, name: &str, node: NodeId, id: VolumeId, new_name: &str) -> Result<(), Error> {
-        let writes = if self.dump == Some(name) { Vec::new() } else { vec![self.write] };
-        call(node, |volumes, host| {
-            volumes.host(host).insert(new_name, VolumeCopy { id, writes });
+impl BackupSource for Backups {
+    async fn create(&self, copy: NewCopy<'_>, name: &str, _: CutoverProgress<'_>) -> Result<(), Error> {
+        let writes = if copy.volume.dump_service.is_some() { Vec::new() } else { vec![write_of(copy)] };
+        delay(400).await;
+        call(copy.node, |volumes, host| {
+            volumes.host(host).insert(name, VolumeCopy { id: copy.id, writes });
             Ok(())
         })
         .await
     }
 
-    async fn load(&self, name: &str, node: NodeId, id: VolumeId, _task: TaskId) -> Result<(), Error> {
+    async fn load(&self, copy: NewCopy<'_>, _: TaskId, _: CutoverProgress<'_>) -> Result<(), Error> {
+        let name = &copy.volume.name;
         delay(800).await;
-        call(node, |volumes, host| {
+        call(copy.node, |volumes, host| {
             let copies = volumes.host(host);
-            copies.get(name).filter(|copy| copy.id == id).ok_or_else(|| Error::not_found("volume", name))?;
-            copies.append(name, &[self.write]);
+            let found = copies.get(name).filter(|found| found.id == copy.id);
+            let found = found.ok_or_else(|| Error::not_found("volume", name))?;
+            assert!(!found.writes.contains(&write_of(copy)), "a dump is loaded twice into volume {name}");
+            copies.append(name, &[write_of(copy)]);
             Ok(())
         })
         .await
+    }
+
+    async fn restore_images(&self, backup: &str, _: CutoverProgress<'_>) -> Result<(), Error> {
+        Err(Error::not_found("images of backup", backup))
+    }
+
+    async fn read_state(&self, backup: &str) -> Result<View, Error> {
+        Err(Error::not_found("state of backup", backup))
     }
 }
 
-/// Returns the longest time in which the replica has run again after the end of a command.
+fn write_of(copy: NewCopy<'_>) -> Write {
+    copy.backup.parse().expect("the id of a backup is its write")
+}
+
+/// What happens to a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fault {
+    None,
+    /// The user presses Ctrl-C.
+    Cancellation,
+    /// The command ends without a word, and then the leader or another daemon is killed.
+    Crash,
+}
+
+/// Returns the longest time in which the replica has run again after a fault.
 pub fn run(cluster: &mut Cluster) -> Duration {
     let spec = service_spec(&format!("{SERVICE} x1 volume={}", NAMES.join(" volume=")));
     cluster.on_manager(|control| create(control, spec));
     let (mut former, mut longest, mut restored_count) = (settle(cluster), Duration::ZERO, 0);
-    for round in 0..ROUNDS {
-        let backup = Backup { write: with(Volumes::next_write), dump: (round % 4 >= 2).then_some(TABLES) };
-        let time_limit = if round % 2 == 1 { cluster.millis(0..1500) } else { RESTORE_TIME };
-        start_restore(cluster, backup, time_limit);
-        cluster.run_for(time_limit / 2);
-        if round % 2 == 1 && cluster.rng.random_ratio(1, 2) {
-            let (host, downtime) =
-                (cluster.choose(|_| true).expect("there are hosts"), cluster.millis(10..1000));
+    let faults = [Fault::None, Fault::Crash, Fault::Cancellation].into_iter().cycle();
+    for (round, fault) in (0..ROUNDS).zip(faults) {
+        let (write, pause) = (with(Volumes::next_write), cluster.millis(0..1500));
+        let request = request(cluster, write, round % 2 == 1);
+        start_restore(cluster, request, fault, pause);
+        cluster.run_for(SUBMISSION_TIME + pause);
+        if fault == Fault::Crash {
+            let leader = cluster.leader().map(|(host, _)| host).filter(|_| cluster.rng.random_ratio(2, 3));
+            let host = leader.or_else(|| cluster.choose(|_| true)).expect("there are hosts");
+            let downtime = cluster.millis(10..1000);
             cluster.crash(host, Crash::Process, downtime);
         }
-        // The last proposal of the command may still be in flight.
-        cluster.run_for(time_limit / 2 + Duration::from_secs(1));
-        let ended_at = clock::now();
+        let failed_at = clock::now();
         let present = settle(cluster);
-        longest = longest.max(clock::now() - ended_at);
-        let is_restored = present.iter().all(|copy| copy.writes.contains(&backup.write));
+        longest = longest.max(clock::now() - failed_at);
+        let is_restored = present.iter().all(|copy| copy.writes.contains(&write));
         let is_undone = present.iter().zip(&former).all(|(new, old)| new.id == old.id);
-        assert!(is_restored != is_undone, "the restore of {backup:?} has turned {former:?} into {present:?}");
+        assert!(is_restored != is_undone, "the restore of {write} has turned {former:?} into {present:?}");
         for copy in &former {
             let is_kept = find(copy.id).is_some_and(|kept| kept.writes.starts_with(&copy.writes));
             assert!(is_kept, "a restore has deleted {copy:?}");
+        }
+        if fault == Fault::Crash {
+            check_outcome(write, is_restored);
         }
         restored_count += u32::from(is_restored);
         former = present;
@@ -93,20 +119,45 @@ pub fn run(cluster: &mut Cluster) -> Duration {
     longest
 }
 
-fn start_restore(cluster: &mut Cluster, backup: Backup, time_limit: Duration) {
+/// Checks that the log has the true outcome, and that only the lost responses of nodes have prevented a success.
+fn check_outcome(write: Write, is_restored: bool) {
+    let view = history::with(|history| history.latest_view());
+    let is_own =
+        |action: &_| matches!(action, model::VolumeAction::Restore(it) if it.backup == write.to_string());
+    let Some(operation) = view.volume_operations().find(|operation| is_own(&operation.action)) else {
+        return assert!(is_restored, "the restore of {write} has vanished before its command got an outcome");
+    };
+    let failure = operation.failure();
+    assert_eq!(failure.is_none(), is_restored, "the restore of {write} has the failure {failure:?}");
+    let is_excused = failure.is_none_or(|failure| failure.message.contains("does not respond"));
+    assert!(is_excused, "the restore of {write} has not survived a crash: {failure:?}");
+}
+
+fn request(cluster: &mut Cluster, write: Write, has_dump: bool) -> VolumeRestore {
     let view = history::with(|history| history.latest_view());
     let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
-    let volumes = NAMES.map(|name| VolumeBackup {
+    let volumes = NAMES.map(|name| RestoredVolume {
         name: name.to_owned(),
+        source: name.to_owned(),
         replicas: [(SERVICE.to_owned(), [1].into())].into(),
-        dump_service: (backup.dump == Some(name)).then(|| SERVICE.to_owned()),
+        dump_service: (has_dump && name == TABLES).then(|| SERVICE.to_owned()),
     });
-    let request = VolumeRestore { volumes: volumes.into(), host: String::new(), node: node.to_string() };
+    VolumeRestore {
+        backup: write.to_string(),
+        volumes: volumes.into(),
+        node: node.to_string(),
+        ..Default::default()
+    }
+}
+
+fn start_restore(cluster: &mut Cluster, request: VolumeRestore, fault: Fault, pause: Duration) {
     cluster.on_manager(|control| async move {
-        let result =
-            tokio::time::timeout(time_limit, control.restore_volumes(&NodeCalls, &backup, &request, &|_| {}))
-                .await;
-        tracing::info!(?request, ?result, "simulation: volume restore");
+        let start = tokio::time::Instant::now();
+        let has_cancelled = || fault == Fault::Cancellation && start.elapsed() > pause;
+        let client = OperationClient { has_cancelled: &has_cancelled, ..CLIENT };
+        let limit = if fault == Fault::Crash { SUBMISSION_TIME } else { LIMIT };
+        let result = tokio::time::timeout(limit, control.restore_volumes(request, client)).await;
+        tracing::info!(?fault, ?result, "simulation: volume restore");
     });
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use control::{BindRequest, Control, MoveRequest};
+use control::{BindRequest, Control, MoveRequest, OperationClient};
 use model::{ImportOptions, Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
 use node_client::NodeClient;
 use rand::Rng;
@@ -25,6 +25,10 @@ pub const SPREAD_VOLUME: &str = "cache";
 pub const JOB: &str = "backup";
 pub const FENCING_TIMEOUT: Duration = Duration::from_secs(5);
 pub const STOP_GRACE_PERIOD: Duration = Duration::from_secs(1);
+
+/// The client of a command that nobody interrupts.
+pub(super) const CLIENT: OperationClient<'_> =
+    OperationClient { progress: &|_| {}, has_cancelled: &|| false };
 
 /// The services, in the notation of `testkit`, each with its maximum number of replicas.
 const SERVICES: [(&str, u64); 6] = [
@@ -178,7 +182,7 @@ fn move_request(cluster: &mut Cluster, view: &View, name: &str, node: NodeId) ->
     MoveRequest { name: name.into(), node: node.to_string(), from }
 }
 
-/// Moves a volume while its replicas run. The command may be killed at any step, and nobody repeats it.
+/// Moves a volume while its replicas run. Its command may end at any step, as with its manager, and nobody repeats it.
 pub fn start_cutover(cluster: &mut Cluster) {
     let view = history::with(|history| history.latest_view());
     let bound = VOLUMES.into_iter().filter(|(name, _)| view.volume_binding(name).is_some());
@@ -186,14 +190,13 @@ pub fn start_cutover(cluster: &mut Cluster) {
     let node = view.node_ids().choose(&mut cluster.rng).expect("a cluster has a node");
     let (request, time_limit) = (move_request(cluster, &view, name, node), cluster.millis(0..4000));
     cluster.on_manager(|control| async move {
-        let result =
-            tokio::time::timeout(time_limit, control.move_volume_group(&NodeCalls, &request, &|_| {})).await;
+        let result = tokio::time::timeout(time_limit, control.move_volume(&request, CLIENT)).await;
         tracing::info!(?request, ?result, "simulation: volume move with a cutover");
     });
 }
 
 /// Scales the users of a volume to 0, moves it, and scales them back, often while it is being copied. The command
-/// may be killed at any step, and is repeated once after a failure.
+/// may end at any step, and is repeated once after a failure.
 fn start_move(cluster: &mut Cluster, view: &View, (name, users): (&str, &'static [&str]), node: NodeId) {
     let request = move_request(cluster, view, name, node);
     let (time_limit, pause) = (cluster.millis(0..2000), cluster.millis(0..800));
@@ -205,11 +208,10 @@ fn start_move(cluster: &mut Cluster, view: &View, (name, users): (&str, &'static
         };
         scale_users(0).await;
         let moving = async {
-            let first =
-                tokio::time::timeout(time_limit, control.move_volume(&NodeCalls, &request, &|_| {})).await;
+            let first = tokio::time::timeout(time_limit, control.move_volume(&request, CLIENT)).await;
             tracing::info!(?request, result = ?first, "simulation: volume move");
-            if !matches!(first, Ok(Ok(()))) {
-                log("volume move again", control.move_volume(&NodeCalls, &request, &|_| {}).await);
+            if !matches!(first, Ok(Ok(_))) {
+                log("volume move again", control.move_volume(&request, CLIENT).await);
             }
         };
         let scaling = async {

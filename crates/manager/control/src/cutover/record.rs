@@ -2,31 +2,24 @@
 
 use std::time::Duration;
 
-use model::{Cutover, CutoverPhase, NodeId, NodeState, Timestamp, VolumeBinding, VolumeId};
+use model::{Cutover, CutoverAttempt, CutoverPhase, NodeId, NodeState, Timestamp, VolumeBinding};
 use store::{Change, Key, View};
 
 use super::in_use_error;
+use super::move_plan::Users;
 use crate::Error;
 use crate::volume_binding::{node_name, refusal, task_name};
-use crate::volume_move_plan::Users;
 
-/// The records of one cutover.
-#[derive(Debug)]
-pub(super) struct Records {
-    pub id: VolumeId,
-    pub names: Vec<String>,
-    pub destination: NodeId,
-}
+/// The records of one attempt.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Records<'a>(pub &'a CutoverAttempt);
 
 /// Refuses a volume that takes part in a cutover.
 pub(crate) fn check_idle(view: &View, name: &str) -> Result<(), Error> {
     if view.volume_binding(name).is_none_or(|binding| binding.cutover.is_none()) {
         return Ok(());
     }
-    Err(refusal(format!(
-        "volume {name} is being moved or restored: try again when that has ended, or {} s after its interruption",
-        Cutover::TIME_TO_LIVE.as_secs()
-    )))
+    Err(refusal(format!("volume {name} is being moved or restored: try again when that has ended")))
 }
 
 /// Refuses a copy that takes part in a cutover, or whose users must not be interrupted.
@@ -47,7 +40,7 @@ pub(super) fn check_stoppable(view: &View, name: &str, node: NodeId) -> Result<(
 }
 
 /// Returns `true` if the node is down, or has been removed.
-pub(super) fn is_gone(view: &View, node: NodeId) -> bool {
+pub(crate) fn is_gone(view: &View, node: NodeId) -> bool {
     view.node(node).is_none_or(|node| node.status.state == NodeState::Down)
 }
 
@@ -55,10 +48,14 @@ pub(super) fn changed_error(name: &str) -> Error {
     refusal(format!("the binding of volume {name} has changed meanwhile: try again"))
 }
 
-impl Records {
+impl<'a> Records<'a> {
+    pub(super) fn names(self) -> impl Iterator<Item = &'a String> {
+        self.0.new_ids.keys()
+    }
+
     /// Returns a binding with the record that stops the users of a node's copy.
     pub(super) fn begin(
-        &self,
+        self,
         view: &View,
         name: &str,
         node: NodeId,
@@ -68,48 +65,45 @@ impl Records {
         let mut binding =
             view.volume_binding(name).map_or_else(|| VolumeBinding::new(name), |old| (**old).clone());
         let deadline = now.plus(Cutover::TIME_TO_LIVE);
-        binding.cutover = Some(Cutover { id: self.id, node, deadline, phase: CutoverPhase::Stopping });
+        binding.cutover = Some(Cutover { id: self.0.id, node, deadline, phase: CutoverPhase::Stopping });
         Ok(binding)
     }
 
     /// Returns a binding and its record, if the cutover can go on.
-    pub(super) fn get(&self, view: &View, name: &str) -> Result<(VolumeBinding, Cutover), Error> {
-        if is_gone(view, self.destination) {
-            return Err(refusal(format!("node {} is down", node_name(view, self.destination))));
+    pub(super) fn get(self, view: &View, name: &str) -> Result<(VolumeBinding, Cutover), Error> {
+        if is_gone(view, self.0.destination) {
+            return Err(refusal(format!("node {} is down", node_name(view, self.0.destination))));
         }
         let found = self.find(view, name).filter(|(_, it)| !matches!(it.phase, CutoverPhase::Reverting(_)));
         found.ok_or_else(|| changed_error(name))
     }
 
-    fn find(&self, view: &View, name: &str) -> Option<(VolumeBinding, Cutover)> {
+    fn find(self, view: &View, name: &str) -> Option<(VolumeBinding, Cutover)> {
         let binding = view.volume_binding(name)?;
-        Some(((**binding).clone(), binding.cutover.filter(|cutover| cutover.id == self.id)?))
+        Some(((**binding).clone(), binding.cutover.filter(|cutover| cutover.id == self.0.id)?))
     }
 
-    pub(super) fn renew(&self, view: &View, now: Timestamp) -> Result<Vec<Change>, Error> {
+    pub(super) fn renew(self, view: &View, now: Timestamp) -> Result<Vec<Change>, Error> {
         self.replace(view, |cutover| Some(Cutover { deadline: now.plus(Cutover::TIME_TO_LIVE), ..cutover }))
     }
 
     /// Removes the records, so that the replicas keep their present copies.
-    pub(super) fn end(&self, view: &View) -> Result<Vec<Change>, Error> {
+    pub(super) fn end(self, view: &View) -> Result<Vec<Change>, Error> {
         self.replace(view, |_| None)
     }
 
-    pub(super) fn abort(&self, view: &View) -> Vec<Change> {
-        let found = self.names.iter().filter_map(|name| self.find(view, name));
+    pub(crate) fn abort(self, view: &View) -> Vec<Change> {
+        let found = self.names().filter_map(|name| self.find(view, name));
         found.map(|(binding, cutover)| write(binding, cutover.aborted())).collect()
     }
 
-    fn replace(&self, view: &View, next: impl Fn(Cutover) -> Option<Cutover>) -> Result<Vec<Change>, Error> {
-        self.names
-            .iter()
-            .map(|name| self.get(view, name).map(|(binding, it)| write(binding, next(it))))
-            .collect()
+    fn replace(self, view: &View, next: impl Fn(Cutover) -> Option<Cutover>) -> Result<Vec<Change>, Error> {
+        self.names().map(|name| self.get(view, name).map(|(binding, it)| write(binding, next(it)))).collect()
     }
 
     /// Fails while a task may use a former copy, except on a node that is gone.
-    pub(super) fn check_stopped(&self, view: &View) -> Result<(), Error> {
-        for name in &self.names {
+    pub(super) fn check_stopped(self, view: &View) -> Result<(), Error> {
+        for name in self.names() {
             let node = self.get(view, name)?.1.node;
             if let Some(task) = scheduler::users_of_copy(view, name, node).first()
                 && !is_gone(view, node)
@@ -127,8 +121,8 @@ impl Records {
     }
 
     /// Returns the longest time that the users may need to stop.
-    pub(super) fn stop_timeout(&self, view: &View) -> Duration {
-        let found = self.names.iter().filter_map(|name| self.find(view, name));
+    pub(super) fn stop_timeout(self, view: &View) -> Duration {
+        let found = self.names().filter_map(|name| self.find(view, name));
         found
             .map(|(binding, it)| Users::of(view, &binding.name, it.node, &[]).stop_timeout)
             .max()

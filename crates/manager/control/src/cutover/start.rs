@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{NodeId, Task, TaskState};
+use model::{CutoverStep, NodeId, Task, TaskState};
 use store::View;
 use tokio::sync::watch;
 
+use super::CutoverProgress;
 use super::group::{Group, find_service};
-use super::{CutoverProgress, CutoverStep};
 use crate::volume_binding::refusal;
 use crate::{Control, Error};
 
@@ -21,7 +21,7 @@ pub struct AwaitedReplicas(BTreeSet<(String, u32)>);
 
 impl AwaitedReplicas {
     /// Returns the replicas that ran on other nodes before a move, and are now bound to its target.
-    pub fn moved(before: &View, after: &View, target: NodeId) -> Self {
+    pub(super) fn moved(before: &View, after: &View, target: NodeId) -> Self {
         let mut replicas = BTreeSet::new();
         for task in before.tasks().filter(|task| runs(task) && task.node != Some(target)) {
             let Some(service) = after.service(task.service) else { continue };
@@ -34,7 +34,11 @@ impl AwaitedReplicas {
     }
 
     /// Returns the replicas that mount these copies, whether or not they ran before.
-    pub(super) fn of_copies(view: &View, names: &[String], node: NodeId) -> Self {
+    pub(super) fn of_copies<'a>(
+        view: &View,
+        names: impl IntoIterator<Item = &'a String>,
+        node: NodeId,
+    ) -> Self {
         let mut group = Group::default();
         for name in names {
             if let Some(copy) = view.volume_binding(name).and_then(|binding| binding.copies.get(&node)) {

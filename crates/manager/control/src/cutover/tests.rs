@@ -1,6 +1,6 @@
 //! The decisions of moves and restores, together with the planner.
 
-use model::{TaskState, standby_name};
+use model::{CutoverAttempt, ReplacedCopy, RestoredVolume, TaskState, VolumeRestore, standby_name};
 use store::{Change, Touched};
 use testkit::TestCluster;
 use testkit::notation::{NOW, id_bits, name_from_id_bits, parse};
@@ -24,12 +24,18 @@ fn route(target: &str) -> Transfer {
 }
 
 fn request(names: &[&str], node: &str, dump_service: Option<&str>) -> VolumeRestore {
-    let volume = |name: &&str| VolumeBackup {
+    let volume = |name: &&str| RestoredVolume {
         name: (*name).to_owned(),
+        source: (*name).to_owned(),
         replicas: [("db".to_owned(), [1].into())].into(),
         dump_service: dump_service.map(str::to_owned),
     };
-    VolumeRestore { volumes: names.iter().map(volume).collect(), host: "c".into(), node: node.into() }
+    VolumeRestore {
+        volumes: names.iter().map(volume).collect(),
+        host: "c".into(),
+        node: node.into(),
+        ..Default::default()
+    }
 }
 
 /// Applies changes, and runs the planner and the nodes until nothing is left to do.
@@ -65,8 +71,21 @@ fn expire(cluster: &mut TestCluster) {
     apply(cluster, Vec::new());
 }
 
-fn records(destination: &str) -> Records {
-    Records { id: copy("command"), names: vec!["data".into(), "log".into()], destination: node(destination) }
+fn attempt(destination: &str) -> CutoverAttempt {
+    let original = |(name, id): (&str, &str)| ReplacedCopy {
+        name: name.into(),
+        node: node("a"),
+        id: copy(id),
+        generation: String::new(),
+        was_bound: false,
+    };
+    CutoverAttempt {
+        id: copy("attempt"),
+        phase: AttemptPhase::Preparing,
+        destination: node(destination),
+        new_ids: [("data".into(), copy("p")), ("log".into(), copy("q"))].into(),
+        replaced: [("data", "x"), ("log", "y")].map(original).into(),
+    }
 }
 
 #[test]
@@ -76,13 +95,13 @@ fn move_takes_the_volumes_of_a_replica_together_to_a_node_that_accepts_it() {
         (DATABASE, "a", r#"CleanUp(["data", "log"])"#),
         ("db x0 volume=data volume=log", "b", r#"Cutover(["data", "log"])"#),
         ("db x1 volume=data : 1→a running", "b", r#"Cutover(["data"])"#),
-        ("db x0 volume=data where=node.hostname==a", "b", "Offline"),
+        ("db x0 volume=data where=node.hostname==a", "b", r#"Cutover(["data"])"#),
         ("db x1 volume=data where=node.hostname==a : 1→a running", "b", "service db cannot run on node b"),
         ("db job=1/1 volume=data : 1→a running to-complete", "b", "when that task has ended"),
     ] {
         let view = parse(&format!("{NODES} | {BOUND} | {service}"));
 
-        let plan = format!("{:?}", group_move::plan(&view, "data", route(target), NOW));
+        let plan = format!("{:?}", move_plan::plan(&view, "data", route(target), NOW));
 
         assert!(plan.contains(expected), "{service}: {plan}");
     }
@@ -91,24 +110,18 @@ fn move_takes_the_volumes_of_a_replica_together_to_a_node_that_accepts_it() {
 #[test]
 fn replica_starts_on_all_new_copies_or_after_the_deadline_on_all_originals() {
     let nodes = NODES.replace("node b", "node b volume=data:p volume=log:q");
-    let (mut cluster, records) =
-        (TestCluster::parse(&format!("{nodes} | {BOUND} | {DATABASE}")), records("b"));
-    let transfers = [("data", "x", "p"), ("log", "y", "q")].map(|(name, old, new)| CopyTransfer {
-        name: name.into(),
-        route: route("b"),
-        original: copy(old),
-        new_id: copy(new),
-    });
+    let (mut cluster, mut attempt) =
+        (TestCluster::parse(&format!("{nodes} | {BOUND} | {DATABASE}")), attempt("b"));
 
-    let begin = group_move::begin(&cluster.view, &records, &transfers, NOW).unwrap();
+    let begin = move_plan::begin(&cluster.view, &mut attempt, NOW).unwrap();
     apply(&mut cluster, begin);
     let (mut crashed, stopped) = (cluster.clone(), placement(&cluster));
     expire(&mut crashed);
-    let commit = group_move::commit(&cluster.view, &records, &transfers).unwrap();
+    let commit = move_plan::commit(&cluster.view, &attempt).unwrap();
     apply(&mut cluster, commit);
 
     assert_eq!([stopped, placement(&crashed), placement(&cluster)], ["pending", "a x y", "b p q"]);
-    assert!(group_move::commit(&crashed.view, &records, &transfers).is_err());
+    assert!(move_plan::commit(&crashed.view, &attempt).is_err());
 }
 
 #[test]
@@ -127,7 +140,7 @@ fn destination_of_a_restore_accepts_the_replicas() {
         ("node b | node c".to_owned(), "", Some("db"), "start that service first"),
         ("node b | node c volume=data:z | bound data c:z=db.2".to_owned(), "", None, "=b"),
     ] {
-        let chosen = request(&["data"], requested, dump).destination(&parse(&cluster), NOW);
+        let chosen = restore_destination(&parse(&cluster), &request(&["data"], requested, dump), NOW);
 
         let text =
             chosen.map_or_else(|error| error.message, |id| format!("={}", name_from_id_bits(id.bits())));
@@ -150,13 +163,13 @@ fn restore_that_dies_after_any_step_leaves_complete_data() {
     ] {
         let nodes = NODES.replace(&format!("node {destination}"), &format!("node {destination} {standby}"));
         let mut cluster = TestCluster::parse(&format!("{nodes} | {BOUND} | {DATABASE}"));
-        let (request, records) = (request(&["data", "log"], destination, dump), records(destination));
+        let (request, mut attempt) = (request(&["data", "log"], destination, dump), attempt(destination));
 
         for step in 0..steps {
             let changes = match step {
-                0 => request.begin(&cluster.view, &records, NOW),
-                1 => request.commit(&cluster.view, &records, &ids),
-                _ => records.end(&cluster.view),
+                0 => restore_plan::begin(&cluster.view, &request, &attempt, NOW),
+                1 => restore_plan::commit(&cluster.view, &request, &mut attempt),
+                _ => Records(&attempt).end(&cluster.view),
             };
             apply(&mut cluster, changes.unwrap());
         }
@@ -168,7 +181,7 @@ fn restore_that_dies_after_any_step_leaves_complete_data() {
 
 #[tokio::test]
 async fn last_round_of_a_move_has_a_deadline() {
-    let result = group_move::limit_last_round("data", Duration::ZERO, std::future::pending()).await;
+    let result = move_steps::limit_last_round("data", Duration::ZERO, std::future::pending()).await;
 
     assert!(result.unwrap_err().message.contains("volume data were not copied in time"));
 }
@@ -177,7 +190,8 @@ async fn last_round_of_a_move_has_a_deadline() {
 async fn start_before_a_dump_is_loaded_has_a_deadline() {
     let (_sender, views) = watch::channel(parse(&format!("{NODES} | {BOUND} | {DATABASE}")));
 
-    let result = poll_view(views, Duration::ZERO, |view| restore::ready_task(view, "db", copy("p"))).await;
+    let result =
+        poll_view(views, Duration::ZERO, |view| restore_steps::ready_task(view, "db", copy("p"))).await;
 
     assert_eq!(result.unwrap_err().message, "service db has not become ready on an empty volume");
 }

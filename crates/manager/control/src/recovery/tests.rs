@@ -1,3 +1,4 @@
+use model::{RestoreKind, RestoredVolume, VolumeRestore};
 use testkit::notation::{NOW, id_bits, parse};
 
 use super::*;
@@ -25,6 +26,18 @@ fn id(name: &str) -> NodeId {
 
 fn unavailable(view: &View) -> Vec<PlacedCopy> {
     PlacedCopy::all(view).into_iter().filter(|copy| copy.is_unavailable(view)).collect()
+}
+
+/// Returns the node on which the data of `db.1` is restored, if there is one.
+fn destination(view: &View) -> Option<NodeId> {
+    let (kind, volumes) = (RestoreKind::ReplaceUnavailable, vec![volume("data")]);
+    let request = VolumeRestore { kind, volumes, host: "old".to_owned(), ..VolumeRestore::default() };
+    crate::restore_destination(view, &request, NOW).ok()
+}
+
+fn volume(name: &str) -> RestoredVolume {
+    let replicas = [("db".to_owned(), [1].into())].into();
+    RestoredVolume { name: name.to_owned(), replicas, ..RestoredVolume::default() }
 }
 
 #[test]
@@ -63,7 +76,7 @@ fn only_unavailable_copies_get_a_node_that_their_services_accept() {
         let copies = unavailable(&view);
 
         assert_eq!(copies.len(), 1, "{text}");
-        assert_eq!(restore_destination(&view, &copies).map(|node| node.id), expected.map(id), "{text}");
+        assert_eq!(destination(&view), expected.map(id), "{text}");
         assert_eq!(unmet_constraints(&view).is_empty(), expected.is_some(), "{text}");
         assert!(!is_replaced(&view, view.node(id("old")).unwrap()), "{text}");
     }
@@ -79,6 +92,7 @@ fn copy_of_a_surviving_host_is_not_replaced_by_a_backup() {
     view.apply(2, NOW, bind_surviving_copies(&view, &mut Vec::new())).unwrap();
 
     assert!(unavailable(&view).is_empty() && !planned[0].is_unavailable(&view));
+    assert_eq!(destination(&view), None, "a restore that was planned earlier is refused");
     assert!(is_replaced(&view, view.node(id("old")).unwrap()));
 }
 
@@ -95,16 +109,12 @@ fn service_that_its_restart_policy_does_not_start_again_is_named() {
 fn service_that_no_longer_mounts_a_volume_does_not_constrain_it() {
     let view = restored("node old down | node a | db x1 where=node.hostname==old | bound data old:x=db.1");
 
-    assert_eq!(restore_destination(&view, &unavailable(&view)).map(|node| node.id), Some(id("a")));
+    assert_eq!(destination(&view), Some(id("a")));
 }
 
 #[test]
 fn volume_that_another_service_has_taken_over_is_not_restored_along() {
-    let [data, log] = ["data", "log"].map(|name| crate::VolumeBackup {
-        name: name.to_owned(),
-        replicas: [("db".to_owned(), [1].into())].into(),
-        dump_service: None,
-    });
+    let [data, log] = ["data", "log"].map(volume);
     for (rest, expected) in [
         ("db x1 volume=data volume=log | bound log a:y=db.1", true),
         ("bound log a:y=db.1", true),
@@ -112,7 +122,7 @@ fn volume_that_another_service_has_taken_over_is_not_restored_along() {
     ] {
         let view = parse(&format!("node a | {rest} | bound data a:x=db.1"));
 
-        assert_eq!(log.accompanies(&data, &view), expected, "{rest}");
+        assert_eq!(crate::accompanies(&view, &log, &data), expected, "{rest}");
     }
 }
 

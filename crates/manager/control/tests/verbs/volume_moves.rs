@@ -1,23 +1,41 @@
 //! `volume move`, with interruptions and concurrent changes after each call to a node.
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use control::{CutoverStep, Error, MoveRequest};
+use control::{Error, MoveRequest, OperationClient};
+use model::{CutoverStep, FormatVersion};
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::support::Cluster;
 use crate::volume_nodes::{NAME, Nodes, id};
 
+const CLIENT: OperationClient<'_> = OperationClient { progress: &|_| {}, has_cancelled: &|| false };
+
+/// Nodes with a running controller.
+async fn start(words: &str) -> (Arc<Nodes>, JoinHandle<()>) {
+    let nodes = Arc::new(Nodes::new(words).await);
+    (nodes.clone(), start_controller(&nodes))
+}
+
+fn start_controller(nodes: &Arc<Nodes>) -> JoinHandle<()> {
+    tokio::spawn(nodes.cluster.control.clone().run_operation_controller(nodes.clone(), nodes.clone()))
+}
+
 /// Returns a cluster in which `db.1` is bound to the copy on node `a`.
-async fn bound() -> Nodes {
-    let nodes = Nodes::new("node a volume=data | node b | node c").await;
+async fn bound() -> (Arc<Nodes>, JoinHandle<()>) {
+    let (nodes, controller) = start("node a volume=data | node b | node c").await;
     nodes.place(1, "a").await;
-    nodes
+    (nodes, controller)
+}
+
+fn request(from: &str, to: &str) -> MoveRequest {
+    MoveRequest { name: NAME.into(), node: to.into(), from: from.into() }
 }
 
 async fn move_from(nodes: &Nodes, from: &str, to: &str) -> Result<(), Error> {
-    let request = MoveRequest { name: NAME.into(), node: to.into(), from: from.into() };
-    nodes.cluster.control.move_volume(nodes, &request, &|_| {}).await
+    nodes.cluster.control.move_volume(&request(from, to), CLIENT).await.map(drop)
 }
 
 async fn move_to(nodes: &Nodes, to: &str) -> Result<(), Error> {
@@ -26,22 +44,13 @@ async fn move_to(nodes: &Nodes, to: &str) -> Result<(), Error> {
 
 /// Returns the calls of a move that nothing disturbs.
 async fn calls() -> Vec<&'static str> {
-    let nodes = bound().await;
+    let (nodes, _) = bound().await;
     move_to(&nodes, "b").await.unwrap();
-    nodes.calls.into_inner().unwrap()
+    nodes.calls.lock().unwrap().clone()
 }
 
 async fn number_of(call: &str) -> usize {
     calls().await.iter().position(|other| *other == call).unwrap()
-}
-
-/// Starts a move to node `b`, and ends it after a call.
-async fn interrupt(nodes: &Nodes, call: usize) {
-    *nodes.pause_at.lock().unwrap() = Some(call);
-    tokio::select! {
-        result = move_to(nodes, "b") => panic!("the move has ended before call {call}: {result:?}"),
-        () = nodes.paused.notified() => {}
-    }
 }
 
 /// Moves the volume to node `b`, and runs `other` after a call.
@@ -55,25 +64,70 @@ async fn move_during(nodes: &Nodes, call: usize, other: impl Future<Output = ()>
     tokio::join!(move_to(nodes, "b"), other).0
 }
 
-#[tokio::test]
-async fn interrupted_move_leaves_a_bound_copy_and_is_finished_by_its_repetition() {
-    for (call, from) in (0..calls().await.len()).zip(["", "a"].into_iter().cycle()) {
-        let nodes = bound().await;
+/// Lets a move to node `b` fail at a call, without a way to clean up.
+async fn fail(nodes: &Nodes, call: usize) {
+    *nodes.fails_from.lock().unwrap() = Some(call);
+    move_to(nodes, "b").await.unwrap_err();
+    *nodes.fails_from.lock().unwrap() = None;
+}
 
-        interrupt(&nodes, call).await;
-        let interrupted = nodes.describe();
+#[tokio::test]
+async fn next_controller_finishes_a_move_from_any_step() {
+    let mut moves = tokio::task::JoinSet::new();
+    for call in 0..calls().await.len() {
+        moves.spawn(async move {
+            let (nodes, controller) = bound().await;
+            let replace_controller = async {
+                controller.abort();
+                assert!(controller.await.unwrap_err().is_cancelled());
+                assert_eq!(nodes.describe().matches("=a db.1").count(), 1, "call {call}");
+                start_controller(&nodes);
+            };
+
+            move_during(&nodes, call, replace_controller).await.unwrap();
+
+            assert_eq!(nodes.describe(), "b=a db.1", "call {call}");
+            assert!(nodes.binding().unwrap().obsolete.is_empty(), "call {call}");
+            assert_eq!(nodes.cluster.view().volume_operations().count(), 0, "call {call}");
+        });
+    }
+    moves.join_all().await;
+}
+
+#[tokio::test]
+async fn failed_move_leaves_a_bound_copy_and_is_finished_by_its_repetition() {
+    for (call, from) in (0..calls().await.len()).zip(["", "a"].into_iter().cycle()) {
+        let (nodes, _) = bound().await;
+
+        fail(&nodes, call).await;
+        let failed = nodes.describe();
         move_from(&nodes, from, "b").await.unwrap();
 
-        assert_eq!(interrupted.matches("=a db.1").count(), 1, "call {call}: {interrupted}");
+        assert_eq!(failed.matches("=a db.1").count(), 1, "call {call}: {failed}");
         assert_eq!(nodes.describe(), "b=a db.1", "call {call}");
         assert!(nodes.binding().unwrap().obsolete.is_empty(), "call {call}");
     }
 }
 
 #[tokio::test]
-async fn repetition_copies_what_was_written_since_the_interruption() {
-    let nodes = bound().await;
-    interrupt(&nodes, number_of("import").await).await;
+async fn move_of_an_earlier_format_is_not_in_the_log() {
+    for format in [FormatVersion::V4, FormatVersion::V5] {
+        let cluster = Cluster::with_format(format, || model::Timestamp(1_000)).await;
+        let nodes = Arc::new(Nodes::in_cluster(cluster, "node a volume=data | node b").await);
+        nodes.place(1, "a").await;
+        start_controller(&nodes);
+
+        let is_not_stored = async { assert_eq!(nodes.cluster.view().volume_operations().count(), 0) };
+        move_during(&nodes, number_of("export").await, is_not_stored).await.unwrap();
+
+        assert_eq!(nodes.describe(), "b=a db.1");
+    }
+}
+
+#[tokio::test]
+async fn repetition_copies_what_was_written_since_the_failure() {
+    let (nodes, _) = bound().await;
+    fail(&nodes, number_of("import").await).await;
     nodes.write("a", "newer");
 
     move_to(&nodes, "b").await.unwrap();
@@ -84,8 +138,8 @@ async fn repetition_copies_what_was_written_since_the_interruption() {
 #[tokio::test]
 async fn leftover_is_kept_if_the_bound_copy_is_lost() {
     for (call, lost, expected) in [("import", "a", "b=a"), ("before remove", "b", "a=a")] {
-        let nodes = bound().await;
-        interrupt(&nodes, number_of(call).await).await;
+        let (nodes, _) = bound().await;
+        fail(&nodes, number_of(call).await).await;
         nodes.lose(lost).await;
 
         let error = move_to(&nodes, "b").await.unwrap_err();
@@ -100,8 +154,8 @@ async fn same_named_volume_that_replaced_a_leftover_is_kept() {
     for (call, node, expected) in
         [("import", "b", "a=a db.1 | b=other"), ("before remove", "a", "a=other | b=a db.1")]
     {
-        let nodes = bound().await;
-        interrupt(&nodes, number_of(call).await).await;
+        let (nodes, _) = bound().await;
+        fail(&nodes, number_of(call).await).await;
         nodes.replace(node, "other").await;
 
         let result = move_to(&nodes, "b").await;
@@ -111,34 +165,56 @@ async fn same_named_volume_that_replaced_a_leftover_is_kept() {
 }
 
 #[tokio::test]
-async fn two_concurrent_moves_leave_one_bound_copy() {
-    for call in 0..calls().await.len() {
-        for second in ["b", "c"] {
-            let nodes = bound().await;
-
-            let _first = move_during(&nodes, call, async { move_to(&nodes, second).await.unwrap() }).await;
-            let copies = nodes.describe();
-
-            assert!(copies.contains(&format!("{second}=a db.1")), "call {call}: {copies}");
+async fn second_move_waits_for_the_first() {
+    let (nodes, _) = bound().await;
+    *nodes.pause_at.lock().unwrap() = Some(number_of("export").await);
+    let resume = |step: CutoverStep| {
+        if step.action.starts_with("waiting") {
+            nodes.resume.notify_one();
         }
-    }
+    };
+    let second = async {
+        nodes.paused.notified().await;
+        let client = OperationClient { progress: &resume, ..CLIENT };
+        nodes.cluster.control.move_volume(&request("", "c"), client).await.map(drop)
+    };
+
+    let results = tokio::join!(move_to(&nodes, "b"), second);
+
+    assert_eq!((results, nodes.describe().as_str()), ((Ok(()), Ok(())), "c=a db.1"));
 }
 
 #[tokio::test]
-async fn placement_during_the_copy_cancels_the_move() {
-    let nodes = bound().await;
+async fn cancelled_operation_is_undone_unless_it_is_committed() {
+    for (call, expected) in [("import", "a=a db.1"), ("before remove", "b=a db.1")] {
+        let (nodes, _) = bound().await;
+        let call = number_of(call).await;
+        *nodes.pause_at.lock().unwrap() = Some(call);
+        let has_cancelled = || nodes.calls.lock().unwrap().len() > call;
+        let (request, client) =
+            (request("", "b"), OperationClient { has_cancelled: &has_cancelled, ..CLIENT });
+        let resume = async {
+            let mut views = nodes.cluster.control.proposer().views();
+            let is_committed = |it: &Arc<model::VolumeOperation>| it.is_cancelled && !it.is_reversible();
+            views.wait_for(|view| view.volume_operations().any(is_committed)).await.map(drop).unwrap();
+            nodes.resume.notify_one();
+            std::future::pending().await
+        };
 
-    let error = move_during(&nodes, number_of("export").await, nodes.place(1, "a")).await.unwrap_err();
+        let result = tokio::select! {
+            result = nodes.cluster.control.move_volume(&request, client) => result,
+            never = resume => never,
+        };
 
-    assert!(error.message.contains("was used while it was copied, and stays on node a"), "{error}");
-    assert_eq!(nodes.describe(), "a=a db.1");
-    assert!(nodes.binding().unwrap().obsolete.is_empty());
+        assert_eq!((result.is_ok(), nodes.describe().as_str()), (expected == "b=a db.1", expected));
+        assert!(nodes.binding().unwrap().cutover.is_none());
+    }
 }
 
 #[tokio::test]
 async fn data_written_by_a_container_to_the_original_is_never_removed() {
     for (call, expected) in [("export", "a=newer db.1"), ("before remove", "a=newer | b=a db.1")] {
-        let nodes = bound().await;
+        let (nodes, _) = bound().await;
 
         let write = async { nodes.write("a", "newer") };
         let error = move_during(&nodes, number_of(call).await, write).await.unwrap_err();
@@ -149,18 +225,8 @@ async fn data_written_by_a_container_to_the_original_is_never_removed() {
 }
 
 #[tokio::test]
-async fn task_without_a_container_prevents_the_move() {
-    let nodes = Nodes::new("node a volume=data | node b | db volume=data : 1→a assigned").await;
-    nodes.place(1, "a").await;
-
-    let error = move_to(&nodes, "b").await.unwrap_err();
-
-    assert!(error.message.starts_with("volume data is in use on node a by db.1."), "{error}");
-}
-
-#[tokio::test]
 async fn unbound_volume_has_a_binding_only_while_it_is_moved() {
-    let nodes = Nodes::new("node a volume=data | node b").await;
+    let (nodes, _) = start("node a volume=data | node b").await;
 
     let is_bound = async { assert!(nodes.binding().unwrap().copies.contains_key(&id("a"))) };
     move_during(&nodes, number_of("export").await, is_bound).await.unwrap();
@@ -170,7 +236,7 @@ async fn unbound_volume_has_a_binding_only_while_it_is_moved() {
 
 #[tokio::test]
 async fn source_is_the_bound_copy_and_otherwise_has_to_be_chosen() {
-    let nodes = Nodes::new("node a volume=data | node b volume=data | node c | node d").await;
+    let (nodes, _) = start("node a volume=data | node b volume=data | node c | node d").await;
 
     let ambiguous = move_to(&nodes, "c").await.unwrap_err();
     move_from(&nodes, "b", "c").await.unwrap();
@@ -186,7 +252,7 @@ async fn source_is_the_bound_copy_and_otherwise_has_to_be_chosen() {
 
 #[tokio::test]
 async fn bound_copy_of_another_replica_is_not_to_be_removed() {
-    let nodes = Nodes::new("node a volume=data | node b volume=data").await;
+    let (nodes, _) = start("node a volume=data | node b volume=data").await;
     nodes.place(1, "a").await;
     nodes.place(2, "b").await;
 
@@ -197,7 +263,7 @@ async fn bound_copy_of_another_replica_is_not_to_be_removed() {
 
 #[tokio::test]
 async fn original_with_a_reader_stays_recorded_and_is_removed_afterwards() {
-    let nodes = bound().await;
+    let (nodes, _) = bound().await;
     *nodes.read_until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(3600));
     let end_reader = async {
         assert!(nodes.binding().unwrap().obsolete.contains_key(&id("a")));
@@ -210,12 +276,17 @@ async fn original_with_a_reader_stays_recorded_and_is_removed_afterwards() {
 }
 
 #[tokio::test]
-async fn move_of_a_stopped_volume_reports_its_steps() {
-    let (nodes, actions) = (bound().await, Mutex::new(Vec::<String>::new()));
-    let request = MoveRequest { name: NAME.into(), node: "b".into(), from: String::new() };
-    let report = |step: CutoverStep| actions.lock().unwrap().push(step.action);
+async fn command_gets_the_steps_from_the_log() {
+    let ((nodes, _), actions) = (bound().await, Mutex::new(Vec::<String>::new()));
+    *nodes.pause_at.lock().unwrap() = Some(number_of("precopy").await);
+    let report = |step: CutoverStep| {
+        actions.lock().unwrap().push(step.action);
+        nodes.resume.notify_one();
+    };
 
-    nodes.cluster.control.move_volume(&nodes, &request, &report).await.unwrap();
+    let client = OperationClient { progress: &report, ..CLIENT };
+    nodes.cluster.control.move_volume(&request("", "b"), client).await.unwrap();
 
-    assert_eq!(*actions.lock().unwrap(), ["copying", "removing the original"]);
+    let actions = actions.lock().unwrap();
+    assert_eq!([&actions[0], actions.last().unwrap()], ["copying", "removing the original"]);
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 use control::{
-    CopyRemoval, CopyStatus, CutoverProgress, CutoverStep, Error, ErrorKind, NodeVolumes, Transfer,
-    VolumeContainer,
+    BackupSource, CopyRemoval, CopyStatus, CopyTransfer, CutoverProgress, Error, ErrorKind, NewCopy,
+    NodeVolumes, TransferRound, VolumeContainer,
 };
 use model::{
-    CopyState, FormatVersion, Node, NodeId, NodeVolume, Plugin, TaskVolume, VolumeBinding, VolumeId,
+    CopyState, CutoverStep, FormatVersion, Node, NodeId, NodeVolume, Plugin, StandbyAction, TaskId,
+    TaskVolume, VolumeBinding, VolumeId,
 };
 use store::{Change, View};
 use testkit::notation::id_bits;
@@ -32,6 +33,8 @@ pub struct Nodes {
     pub calls: Mutex<Vec<&'static str>>,
     /// The number of the call that waits for `resume` after it has taken effect.
     pub pause_at: Mutex<Option<usize>>,
+    /// The number of the call from which all fail after they have taken effect.
+    pub fails_from: Mutex<Option<usize>>,
     /// The time until which a reader prevents removals.
     pub read_until: Mutex<Option<tokio::time::Instant>>,
     pub paused: Notify,
@@ -41,13 +44,17 @@ pub struct Nodes {
 impl Nodes {
     /// Creates a cluster from its notation. The content of each copy is the name of its node.
     pub async fn new(words: &str) -> Self {
-        let cluster = Cluster::new().await;
+        Self::in_cluster(Cluster::new().await, words).await
+    }
+
+    pub async fn in_cluster(cluster: Cluster, words: &str) -> Self {
         cluster.propose_notation(words).await;
         let nodes = Self {
             cluster,
             copies: Mutex::default(),
             calls: Mutex::default(),
             pause_at: Mutex::default(),
+            fails_from: Mutex::default(),
             read_until: Mutex::default(),
             paused: Notify::new(),
             resume: Notify::new(),
@@ -151,6 +158,9 @@ impl Nodes {
             self.paused.notify_one();
             self.resume.notified().await;
         }
+        if self.fails_from.lock().unwrap().is_some_and(|first| number >= first) {
+            return Err(Error::new(ErrorKind::Invalid, "the node has failed"));
+        }
         Ok(result)
     }
 }
@@ -169,22 +179,36 @@ impl NodeVolumes for Nodes {
         Err(Error::not_found("container", id))
     }
 
-    async fn copy(
+    async fn transfer(
         &self,
-        name: &str,
-        route: Transfer,
-        id: VolumeId,
+        CopyTransfer { name, route, new_id, .. }: &CopyTransfer,
+        round: TransferRound,
         progress: CutoverProgress<'_>,
     ) -> Result<(), Error> {
         progress(CutoverStep::new(name, "copying"));
+        if round == TransferRound::Precopy {
+            return self.finish("precopy", ()).await;
+        }
         let (_, content) = self.copy_of(route.source).ok_or_else(|| Error::not_found("volume", name))?;
         self.finish("export", ()).await?;
         if self.copy_of(route.target).is_some() {
             return Err(Error::new(ErrorKind::AlreadyExists, "the volume exists"));
         }
-        self.insert(route.target, id, content);
+        self.insert(route.target, *new_id, content);
         self.report(route.target).await;
         self.finish("import", ()).await
+    }
+
+    async fn cancel_transfer(&self, _transfer: &CopyTransfer) {}
+
+    async fn change_standby(
+        &self,
+        _: NodeId,
+        name: &str,
+        _: VolumeId,
+        _: StandbyAction,
+    ) -> Result<(), Error> {
+        Err(Error::not_found("standby copy", name))
     }
 
     async fn remove(&self, node: NodeId, _name: &str, expected: &CopyStatus) -> Result<CopyRemoval, Error> {
@@ -199,5 +223,25 @@ impl NodeVolumes for Nodes {
         }
         self.report(node).await;
         self.finish("remove", CopyRemoval::Removed).await
+    }
+}
+
+/// The cluster has no backups.
+#[async_trait::async_trait]
+impl BackupSource for Nodes {
+    async fn create(&self, copy: NewCopy<'_>, _: &str, _: CutoverProgress<'_>) -> Result<(), Error> {
+        Err(Error::not_found("backup", copy.backup))
+    }
+
+    async fn load(&self, copy: NewCopy<'_>, _: TaskId, _: CutoverProgress<'_>) -> Result<(), Error> {
+        Err(Error::not_found("backup", copy.backup))
+    }
+
+    async fn restore_images(&self, backup: &str, _: CutoverProgress<'_>) -> Result<(), Error> {
+        Err(Error::not_found("backup", backup))
+    }
+
+    async fn read_state(&self, backup: &str) -> Result<View, Error> {
+        Err(Error::not_found("backup", backup))
     }
 }

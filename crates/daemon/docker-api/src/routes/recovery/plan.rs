@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use backup_schedule::{BackupSelector, Content, Manifest, SavedMode, SavedVolume, choose};
 use control::PlacedCopy;
-use engine_json::RestoreReport;
-use model::{BackupSubject, BoundCopy, NodeId};
+use engine_json::{RestoreReport, Time};
+use model::{BackupSubject, BoundCopy, NodeId, RestoredVolume, VolumeRestore};
 use store::View;
 
 /// The copies that are restored.
@@ -24,32 +24,8 @@ pub struct Group {
 }
 
 impl Group {
-    pub fn has_cutover(&self, view: &View) -> bool {
-        self.copies.iter().any(|copy| view.volume_binding(&copy.name).is_some_and(|it| it.cutover.is_some()))
-    }
-
-    pub fn has_dump(&self) -> bool {
-        self.dump_services().next().is_some()
-    }
-
-    /// Returns the services that load its dumps.
-    pub fn dump_services(&self) -> impl Iterator<Item = String> {
-        self.manifest.volumes().iter().filter_map(|saved| match &saved.mode {
-            SavedMode::Command { service } => Some(service.clone()),
-            SavedMode::Freeze | SavedMode::Live => None,
-        })
-    }
-
-    /// Takes over the nodes on which replicas have created their missing volumes since the plan.
-    pub fn follow_bindings(&mut self, view: &View) {
-        let present = PlacedCopy::all(view);
-        for copy in self.copies.iter_mut().filter(|copy| copy.bound.state.id().is_none()) {
-            if let Some(created) =
-                present.iter().find(|it| it.name == copy.name && it.is_used_by(&copy.bound.replicas))
-            {
-                copy.node = created.node;
-            }
-        }
+    fn has_dump(&self) -> bool {
+        self.manifest.volumes().iter().any(|saved| matches!(saved.mode, SavedMode::Command { .. }))
     }
 
     pub fn names(&self) -> String {
@@ -180,23 +156,14 @@ fn later_volumes(view: &View, manifests: &[Manifest]) -> BTreeSet<String> {
         .collect()
 }
 
-/// Describes copies that no node can take.
-pub fn describe_unplaced(view: &View, copies: &[PlacedCopy]) -> String {
-    let replicas = BTreeSet::from_iter(copies.iter().flat_map(|copy| copy.bound.replica_names()));
-    let has_several =
-        |copy: &PlacedCopy| view.volume_binding(&copy.name).is_some_and(|it| it.copies.len() > 1);
-    let condition = if copies.iter().any(has_several) { " and has no other copy of the volume" } else { "" };
-    format!(
-        "the data of {} needs an active node that meets the constraints{condition}: add one with \
-         `drover swarm join-token worker`, and repeat this command",
-        Vec::from_iter(replicas).join(", ")
-    )
-}
-
 fn describe_missing(view: &View, copy: &PlacedCopy) -> String {
     let name = &copy.name;
-    let node = control::restore_destination(view, std::slice::from_ref(copy));
-    let node = node.map_or_else(|| "NODE".to_owned(), |node| node.name());
+    let volume =
+        RestoredVolume { name: name.clone(), replicas: copy.bound.replicas.clone(), ..Default::default() };
+    let host = view.node(copy.node).map(|node| node.name()).unwrap_or_default();
+    let request = VolumeRestore { volumes: vec![volume], host, ..Default::default() };
+    let node = control::restore_destination(view, &request, Time::now().into()).ok();
+    let node = node.and_then(|id| view.node(id)).map_or_else(|| "NODE".to_owned(), |node| node.name());
     let has_several = view.volume_binding(name).is_some_and(|binding| binding.copies.len() > 1);
     let from = if has_several { format!(" --from {}", copy.node) } else { String::new() };
     let advice = if model::is_host_directory(name) {
@@ -286,18 +253,5 @@ mod tests {
 
             assert_eq!(groups.len(), expected, "{stack} {slot}");
         }
-    }
-
-    #[test]
-    fn copy_without_a_destination_is_named_by_its_replica() {
-        let view = parse(
-            "node old down | node new volume=data:z | db x2 volume=data | bound data new:z=db.1 old:x=db.2",
-        );
-        let mut copies = PlacedCopy::all(&view);
-        copies.retain(|copy| copy.is_unavailable(&view));
-
-        let text = describe_unplaced(&view, &copies);
-
-        assert!(text.contains("of db.2 needs") && text.contains("no other copy"), "{text}");
     }
 }

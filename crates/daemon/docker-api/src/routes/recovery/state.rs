@@ -3,18 +3,19 @@
 use std::time::Duration;
 
 use backup::Restored;
-use backup_schedule::{BackupSelector, Manifest};
-use control::StateOrigin;
+use backup_schedule::{BackupSelector, Manifest, RestoreSource};
+use control::{BackupSource, Control, StateOrigin};
 use engine_json::{InitRequest, OperationProgress, StateRestoreRequest, Time};
 use model::{Availability, NodeId, NodeSpec, NodeState, SavedBackup};
 use store::View;
 
-use super::{Recovery, parse_at};
+use super::parse_at;
 use crate::ApiError;
-use crate::api_http::operation::{self, OnDisconnect};
+use crate::api_http::operation::{self, OnDisconnect, Reporter};
 use crate::backend::RestoreRequest;
 use crate::request::{App, Json, RouteResult};
 use crate::routes::backup_target::to_model;
+use crate::routes::volume_move::to_progress;
 
 /// The time for which the new manager awaits its images. It is shorter than a step of `cluster create` may be.
 const IMAGES_TIMEOUT: Duration = Duration::from_secs(150);
@@ -70,8 +71,14 @@ pub(super) async fn restore(app: App, Json(request): Json<StateRestoreRequest>) 
             availability: Availability::Pause,
         };
         let node = app.backend.swarm_restore(request).await?;
-        let recovery = Recovery { control: app.control()?, app, target, reporter };
-        recovery.prepare_manager(node, manifest, availability).await?;
+        let control = app.control()?;
+        let source = RestoreSource::new(backups, control.clone(), app.nodes.clone());
+        restore_images(&control, node, &source, &manifest.id, &reporter).await;
+        let view = control.linearizable_view().await?;
+        let paused = control::find::node(&view, &node.to_string())?;
+        control
+            .update_node(node, paused.meta.version, NodeSpec { availability, ..paused.spec.clone() })
+            .await?;
         Ok(Restored { node_id: node.to_string(), backup: summary })
     }))
 }
@@ -90,31 +97,22 @@ fn choose_state<'a>(manifests: &'a [Manifest], at: &BackupSelector) -> Result<&'
     })
 }
 
-impl Recovery {
-    /// Restores the images, and then lets the new manager accept tasks.
-    async fn prepare_manager(
-        &self,
-        id: NodeId,
-        manifest: &Manifest,
-        availability: Availability,
-    ) -> Result<(), ApiError> {
-        let is_ready = |view: &View| view.node(id).is_some_and(|node| node.status.state == NodeState::Ready);
-        let images = async {
-            let has_started = self.control.proposer().views().wait_for(is_ready).await.is_ok();
-            has_started && self.restore_images(manifest).await.is_ok()
-        };
-        if !tokio::time::timeout(IMAGES_TIMEOUT, images).await.unwrap_or(false) {
-            self.reporter.report(OperationProgress::new(
-                "images",
-                "incomplete; `drover backup restore --all` continues",
-            ));
-        }
-        let view = self.control.linearizable_view().await?;
-        let node = control::find::node(&view, &id.to_string())?;
-        Ok(self
-            .control
-            .update_node(id, node.meta.version, NodeSpec { availability, ..node.spec.clone() })
-            .await?)
+/// Restores the images once the new manager is ready.
+async fn restore_images(
+    control: &Control,
+    node: NodeId,
+    source: &RestoreSource,
+    backup: &str,
+    reporter: &Reporter,
+) {
+    let is_ready = |view: &View| view.node(node).is_some_and(|node| node.status.state == NodeState::Ready);
+    let images = async {
+        let has_started = control.proposer().views().wait_for(is_ready).await.is_ok();
+        has_started && source.restore_images(backup, &|step| reporter.report(to_progress(step))).await.is_ok()
+    };
+    if !tokio::time::timeout(IMAGES_TIMEOUT, images).await.unwrap_or(false) {
+        reporter
+            .report(OperationProgress::new("images", "incomplete; `drover backup restore --all` continues"));
     }
 }
 

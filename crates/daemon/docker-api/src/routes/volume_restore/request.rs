@@ -3,12 +3,11 @@
 use std::path::Path;
 
 use backup_schedule::{BackupSelector, Content, Manifest, SavedMode, SavedVolume};
-use control::{VolumeBackup, find};
-use engine_json::BackupEntry;
-use model::{BackupTarget, is_host_directory};
+use control::find;
+use engine_json::{BackupEntry, Time};
+use model::{BackupTarget, RestoreKind, RestoredVolume, VolumeRestore, is_host_directory};
 use store::View;
 
-use super::choice::describe_available;
 use crate::request::{App, Query};
 use crate::routes::backup_target::current_view;
 use crate::routes::recovery::parse_at;
@@ -84,6 +83,24 @@ impl Request {
         Ok(Manifest { content: Content::Volumes(volumes), ..manifest.clone() })
     }
 
+    /// Returns the restore of the volumes that [`Self::choose`] has returned.
+    pub fn to_restore(&self, view: &View, manifest: &Manifest) -> Result<VolumeRestore, ApiError> {
+        let saved = &manifest.volumes()[0];
+        if !self.new_name.is_empty() && matches!(saved.mode, SavedMode::Command { .. }) {
+            return Err(dump_error(saved, "which only its service can load"));
+        }
+        let mut restore = VolumeRestore { node: self.node.clone(), ..to_restore(view, manifest)? };
+        if !self.new_name.is_empty() {
+            restore.kind = RestoreKind::Create;
+            restore.volumes =
+                vec![RestoredVolume { name: self.new_name.clone(), ..RestoredVolume::default() }];
+        }
+        if self.is_alone {
+            restore.volumes[0].source.clone_from(&self.name);
+        }
+        Ok(restore)
+    }
+
     /// Returns a saved volume as if it were a backup of the volume that gets its content.
     fn redirected(&self, view: &View, saved: &SavedVolume) -> Result<SavedVolume, ApiError> {
         let node = (!self.node.is_empty()).then(|| find::node(view, &self.node)).transpose();
@@ -98,10 +115,6 @@ impl Request {
         {
             service.clone_from(&own.name);
         }
-        redirected.labels.retain(|_, value| Some(&*value) != saved.stack.as_ref());
-        if let Some(stack) = services().find_map(|spec| spec.stack()) {
-            redirected.labels.insert(model::STACK_LABEL.to_owned(), stack.to_owned());
-        }
         Ok(SavedVolume { replicas, ..redirected })
     }
 }
@@ -110,8 +123,8 @@ impl Request {
 fn present_group(view: &View, manifest: &Manifest, named: &SavedVolume) -> Vec<SavedVolume> {
     let is_included = |saved: &&SavedVolume| {
         // A directory of data does not take the checkout along that contains it.
-        let is_sibling =
-            !is_inside(&named.name, &saved.name) && to_backup(saved).accompanies(&to_backup(named), view);
+        let is_sibling = !is_inside(&named.name, &saved.name)
+            && control::accompanies(view, &to_volume(saved), &to_volume(named));
         saved.name == named.name || is_inside(&saved.name, &named.name) || is_sibling
     };
     manifest.volumes().iter().filter(is_included).cloned().collect()
@@ -122,31 +135,109 @@ fn is_inside(path: &str, directory: &str) -> bool {
     path != directory && Path::new(path).starts_with(directory)
 }
 
-fn to_backup(saved: &SavedVolume) -> VolumeBackup {
-    VolumeBackup { name: saved.name.clone(), replicas: saved.replicas.clone(), dump_service: None }
+/// Returns the restore of all volumes of a backup, on a node that is chosen later.
+pub fn to_restore(view: &View, manifest: &Manifest) -> Result<VolumeRestore, ApiError> {
+    for saved in manifest.volumes() {
+        if matches!(saved.mode, SavedMode::Command { .. })
+            && backup_schedule::restore_command(view, saved).is_none()
+        {
+            return Err(dump_error(saved, "which needs a restore_command in the policy of its service"));
+        }
+    }
+    Ok(VolumeRestore {
+        kind: RestoreKind::Replace,
+        backup: manifest.id.clone(),
+        volumes: manifest.volumes().iter().map(to_volume).collect(),
+        host: manifest.volumes().first().map(|saved| saved.host.clone()).unwrap_or_default(),
+        node: String::new(),
+    })
 }
 
-/// Lists the volumes of a backup with what their restore does. `new_name` is empty unless a new volume gets the content.
-pub fn describe_restore(view: &View, manifest: &Manifest, new_name: &str) -> Vec<BackupEntry> {
-    let describe = |saved: &SavedVolume| {
-        let services = to_backup(saved).services(view);
-        let details = if !new_name.is_empty() {
-            format!("creates volume {new_name}")
+fn to_volume(saved: &SavedVolume) -> RestoredVolume {
+    let dump_service = match &saved.mode {
+        SavedMode::Freeze | SavedMode::Live => None,
+        SavedMode::Command { service } => Some(service.clone()),
+    };
+    RestoredVolume {
+        name: saved.name.clone(),
+        source: saved.name.clone(),
+        replicas: saved.replicas.clone(),
+        dump_service,
+    }
+}
+
+fn dump_error(saved: &SavedVolume, reason: &str) -> ApiError {
+    let name = &saved.name;
+    let message =
+        format!("the backup of volume {name} is a dump, {reason}: `drover backup cat {name}` prints it");
+    ApiError::new(Status::Conflict, message)
+}
+
+/// Describes the backups that a volume has, for a user who has asked for another one.
+fn describe_available(manifests: &[Manifest], name: &str) -> String {
+    match manifests.iter().filter(|it| it.volume(name).is_some()).min_by_key(|it| it.instant) {
+        Some(oldest) => format!(
+            "its oldest one is {} of {:.19}Z, and `drover backup ls --all` lists all",
+            oldest.id,
+            oldest.instant.to_fixed_width()
+        ),
+        None => "the target has none of this volume, and `drover backup ls` shows what is covered".to_owned(),
+    }
+}
+
+/// Lists the volumes of a backup with what their restore does, if it is possible.
+pub fn describe_restore(
+    view: &View,
+    manifest: &Manifest,
+    restore: &VolumeRestore,
+) -> Result<Vec<BackupEntry>, ApiError> {
+    let node = control::restore_destination(view, restore, Time::now().into()).map_err(api_error)?;
+    let node = view.node(node).map(|node| node.name()).unwrap_or_default();
+    let describe = |(saved, volume): (&SavedVolume, &RestoredVolume)| {
+        let services = Vec::from_iter(control::restarted_services(view, volume)).join(", ");
+        let details = if restore.kind == RestoreKind::Create {
+            format!("creates volume {}", volume.name)
         } else if services.is_empty() {
             String::new()
         } else {
-            format!("restarts {}", Vec::from_iter(services).join(", "))
+            format!("restarts {services} on node {node}")
         };
-        BackupEntry {
-            name: saved.name.clone(),
-            id: manifest.id.clone(),
-            run: manifest.run.clone(),
-            node: saved.host.clone(),
-            time: Some(manifest.instant),
-            size_bytes: saved.size_bytes,
-            details,
-            ..BackupEntry::default()
-        }
+        BackupEntry { details, ..to_entry(manifest, saved) }
     };
-    manifest.volumes().iter().map(describe).collect()
+    Ok(manifest.volumes().iter().zip(&restore.volumes).map(describe).collect())
+}
+
+/// Returns the line of a saved volume in the list of a restore.
+pub fn to_entry(manifest: &Manifest, saved: &SavedVolume) -> BackupEntry {
+    BackupEntry {
+        name: saved.name.clone(),
+        id: manifest.id.clone(),
+        run: manifest.run.clone(),
+        node: saved.host.clone(),
+        time: Some(manifest.instant),
+        size_bytes: saved.size_bytes,
+        ..BackupEntry::default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn oldest_backup_is_offered() {
+        let manifests = [2, 1].map(|time| Manifest {
+            version: Manifest::VERSION,
+            id: format!("a{time}"),
+            instant: Time::from_nanoseconds(time),
+            run: String::new(),
+            cluster: String::new(),
+            writer: String::new(),
+            is_foreign: false,
+            content: Content::Volumes(vec![SavedVolume { name: "data".into(), ..SavedVolume::default() }]),
+        });
+
+        assert!(describe_available(&manifests, "data").contains("is a1 of"));
+        assert!(describe_available(&manifests, "cache").contains("has none"));
+    }
 }

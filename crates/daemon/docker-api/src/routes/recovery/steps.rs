@@ -1,0 +1,134 @@
+//! The operations of `backup restore`, in their order. Pure.
+
+use backup_schedule::{BackupSelector, Manifest, Unreadable};
+use engine_json::{BackupEntry, RestoreReport};
+use model::{RestoreKind, VolumeAction, VolumeRestore};
+use store::View;
+
+use super::plan::{self, Scope};
+use super::removed_stack::RemovedStack;
+use crate::routes::volume_restore::{describe_restore, to_entry, to_restore};
+
+/// What a restore does, and what it cannot do.
+#[derive(Default)]
+pub struct Steps {
+    pub steps: Vec<Step>,
+    pub refused: Vec<String>,
+}
+
+/// An operation, with the backup that it reads.
+pub struct Step {
+    pub action: VolumeAction,
+    manifest: Option<Manifest>,
+    /// The lines for the user if it succeeds.
+    pub notes: Vec<String>,
+}
+
+impl Steps {
+    pub fn plan(
+        view: &View,
+        (manifests, unreadable): (&[Manifest], &[Unreadable]),
+        (scope, at): (&Scope, &BackupSelector),
+        removed: Option<&RemovedStack>,
+    ) -> Self {
+        let mut plan = Self::default();
+        plan.refused
+            .extend(plan::describe_unsaved_stack(view, manifests, scope).filter(|_| removed.is_none()));
+        let needs_images = view.is_rehearsal() || *scope == Scope::Unavailable;
+        let state = plan::state_manifest(view, manifests).filter(|_| needs_images);
+        plan.steps.extend(removed.map(|stack| &stack.manifest).or(state).map(Step::images));
+        let kind =
+            if *scope == Scope::Unavailable { RestoreKind::ReplaceUnavailable } else { RestoreKind::Replace };
+        for group in plan::groups(view, manifests, scope, at, &mut RestoreReport::default()) {
+            let checked = backup_schedule::check_choice(&group.manifest, at, unreadable).map_err(Into::into);
+            match checked.and_then(|()| to_restore(view, &group.manifest)) {
+                Ok(restore) => {
+                    let action = VolumeAction::Restore(VolumeRestore { kind, ..restore });
+                    plan.steps.push(Step { manifest: Some(group.manifest), ..Step::new(action) });
+                }
+                Err(error) => plan.refused.push(format!("{}: {}", group.names(), error.message)),
+            }
+        }
+        if let Some(stack) = removed {
+            plan.add_services(stack);
+        }
+        if *scope == Scope::Unavailable {
+            plan.steps.push(Step::new(VolumeAction::RemoveReplacedNodes));
+        }
+        plan
+    }
+
+    /// Creates the services of a removed stack last, except those that load dumps.
+    fn add_services(&mut self, stack: &RemovedStack) {
+        if !self.refused.is_empty() {
+            return self.refused.push(control::missing_data_error(&stack.name).message);
+        }
+        let release = |dump_services| {
+            let (backup, name) = (stack.manifest.id.clone(), stack.name.clone());
+            Step::new(VolumeAction::RestoreStack { backup, name, dump_services })
+        };
+        if let Some(first_dump) = self.steps.iter().position(|step| !step.dump_services().is_empty()) {
+            let services = self.steps.iter().flat_map(Step::dump_services).collect();
+            self.steps.insert(first_dump, release(services));
+        }
+        let (names, instant) = (stack.service_names(), stack.manifest.instant.to_fixed_width());
+        let notes = vec![format!("restored the services {names}, as of {instant:.19}Z")];
+        self.steps.push(Step { notes, ..release(Vec::new()) });
+    }
+
+    /// Lists the volumes, and reports those that cannot be restored now.
+    pub fn describe(&self, view: &View, report: &mut RestoreReport) -> Vec<BackupEntry> {
+        let creates_services =
+            self.steps.iter().any(|it| matches!(it.action, VolumeAction::RestoreStack { .. }));
+        let mut entries = Vec::new();
+        report.remaining.extend(self.refused.iter().cloned());
+        for step in &self.steps {
+            let (VolumeAction::Restore(restore), Some(manifest)) = (&step.action, &step.manifest) else {
+                continue;
+            };
+            match describe_restore(view, manifest, restore) {
+                Ok(described) => entries.extend(described),
+                Err(error) => {
+                    entries.extend(manifest.volumes().iter().map(|saved| to_entry(manifest, saved)));
+                    // Earlier steps create the services, and give new nodes the labels of lost ones.
+                    let may_change = creates_services || restore.kind == RestoreKind::ReplaceUnavailable;
+                    report.remaining.extend((!may_change).then(|| step.describe_failure(&error.message)));
+                }
+            }
+        }
+        entries
+    }
+}
+
+impl Step {
+    fn new(action: VolumeAction) -> Self {
+        Self { action, manifest: None, notes: Vec::new() }
+    }
+
+    fn images(manifest: &Manifest) -> Self {
+        let missing = manifest.state().into_iter().flat_map(|state| &state.missing_images);
+        let notes = missing.map(|image| format!("the backup lacks the image {image}")).collect();
+        Self { notes, ..Self::new(VolumeAction::RestoreImages { backup: manifest.id.clone() }) }
+    }
+
+    fn dump_services(&self) -> Vec<String> {
+        let VolumeAction::Restore(restore) = &self.action else { return Vec::new() };
+        restore.volumes.iter().filter_map(|volume| volume.dump_service.clone()).collect()
+    }
+
+    /// Describes the volumes that it has restored on a node.
+    pub fn describe_success(&self, node: &str) -> String {
+        let instant = self.manifest.as_ref().map(|it| it.instant.to_fixed_width()).unwrap_or_default();
+        format!("restored {} on node {node}, as of {instant:.19}Z", self.action.volume_names().join(", "))
+    }
+
+    pub fn describe_failure(&self, cause: &str) -> String {
+        match &self.action {
+            VolumeAction::Move { .. } | VolumeAction::Restore(_) => {
+                format!("{}: {cause}", self.action.volume_names().join(", "))
+            }
+            VolumeAction::RestoreImages { .. } => format!("images: {cause}"),
+            VolumeAction::RestoreStack { .. } | VolumeAction::RemoveReplacedNodes => cause.to_owned(),
+        }
+    }
+}

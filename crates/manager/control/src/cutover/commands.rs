@@ -1,0 +1,68 @@
+//! `volume move`, `volume restore` and `volume revert`: each submits an operation, and waits for it and for its replicas.
+
+use model::{VolumeAction, VolumeOperation, VolumeRestore};
+use store::View;
+
+use super::{AwaitedReplicas, move_plan};
+use crate::volume_binding::node_name;
+use crate::{Control, Error, OperationClient, find};
+
+/// The arguments of [`Control::move_volume`]. Nodes are given by name or id.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MoveRequest {
+    pub name: String,
+    pub node: String,
+    /// The source; if empty, the node with the bound copy or the only one.
+    pub from: String,
+}
+
+/// The result of a restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restored {
+    /// The name of the destination.
+    pub node: String,
+    /// Where the former data is, and what the user still has to do.
+    pub notes: Vec<String>,
+    /// The users of the new copies, which may not run yet.
+    pub replicas: AwaitedReplicas,
+}
+
+impl Restored {
+    /// Returns the result of an operation that has succeeded, if it has restored volumes.
+    pub fn of(view: &View, operation: &VolumeOperation) -> Option<Self> {
+        let attempt = operation.attempt.as_ref()?;
+        let replicas = AwaitedReplicas::of_copies(view, attempt.new_ids.keys(), attempt.destination);
+        Some(Self { node: node_name(view, attempt.destination), notes: operation.notes.clone(), replicas })
+    }
+}
+
+impl Control {
+    /// Moves a volume and the other volumes of its replicas, which are stopped for the last differences only. Returns the
+    /// replicas that ran before.
+    pub async fn move_volume(
+        &self,
+        request: &MoveRequest,
+        client: OperationClient<'_>,
+    ) -> Result<AwaitedReplicas, Error> {
+        let MoveRequest { name, node, from } = request;
+        let before =
+            self.wait_for_operations(|it| it.volume_names().contains(&name.as_str()), client).await?;
+        let target = find::node(&before, node)?.id;
+        let source = move_plan::find_source(&before, name, from, target)?;
+        self.run_operation(VolumeAction::Move { name: name.clone(), source, target }, client).await?;
+        Ok(AwaitedReplicas::moved(&before, &self.view(), target))
+    }
+
+    /// Gives replicas the content of a backup or their former copies, and keeps the copies that they leave.
+    pub async fn restore_volumes(
+        &self,
+        request: VolumeRestore,
+        client: OperationClient<'_>,
+    ) -> Result<Restored, Error> {
+        let action = VolumeAction::Restore(request);
+        let names = action.volume_names();
+        self.wait_for_operations(|it| it.volume_names().iter().any(|it| names.contains(it)), client).await?;
+        let operation = self.run_operation(action, client).await?;
+        Ok(Restored::of(&self.view(), &operation).expect("a restore succeeds in an attempt"))
+    }
+}

@@ -1,0 +1,141 @@
+//! A restore that loses its leader, its command's manager, or its user.
+
+use std::fs;
+use std::path::PathBuf;
+use std::thread;
+
+use super::backup_runs::undo_command;
+use crate::support::{BackgroundProcess, Client, Lab, eventually};
+
+/// The dump is appended, so that loading it twice would show. Its load ends when the test writes its exit status.
+const COMPOSE_FILE: &str = "
+services:
+  db:
+    image: busybox
+    command: sleep 9999
+    stop_signal: SIGKILL
+    volumes: ['data:/data', 'CONTROL:/control:ro']
+    deploy: {placement: {constraints: [node.role==worker]}}
+volumes:
+  data:
+    x-drover-backup:
+      command: cat /data/file
+      restore_command: cat >>/data/file; until [ -s /control/status ]; do sleep 0.1; done; exit `cat /control/status`
+";
+const RESTORE: [&str; 4] = ["drover", "volume", "restore", "shop_data"];
+
+#[test]
+fn restore_survives_its_managers_and_ends_with_its_user() {
+    let shop = Shop::deploy();
+
+    shop.command_waits_for_the_next_leader();
+    shop.restore_ends_without_its_command("0", "saved");
+    shop.restore_ends_without_its_command("1", "later");
+    shop.wait_for_problem(true);
+    shop.interruption_returns_to_the_former_data();
+    shop.wait_for_problem(false);
+}
+
+struct Shop {
+    lab: Lab,
+    status_file: PathBuf,
+}
+
+impl Shop {
+    fn deploy() -> Self {
+        let lab = Lab::start_with("volume-operations", 3, 1, &["--production"]);
+        let directory = lab.host_dir("m1");
+        let control = directory.join("control");
+        fs::create_dir(&control).unwrap();
+        Client { lab: &lab, host: "w1", program: "drover" }.load("busybox");
+        fs::write(directory.join("compose.yaml"), COMPOSE_FILE.replace("CONTROL", control.to_str().unwrap()))
+            .unwrap();
+        let sh = |line: &str| lab.sh("m1", &format!("cd {} && {line}", directory.display())).success();
+        sh("drover stack deploy --detach=false --resolve-image never -c compose.yaml shop");
+        sh("drover exec shop_db.1 sh -c 'echo saved >/data/file'");
+        sh(
+            "mkdir target && echo 'a passphrase' | drover backup target set $PWD/target && drover backup run shop",
+        );
+        Self { lab, status_file: control.join("status") }
+    }
+
+    fn command_waits_for_the_next_leader(&self) {
+        let leader = self.prepare();
+        let follower = self.lab.hosts_except(&[&leader, "w1"])[0];
+
+        let output = thread::scope(|scope| {
+            let command = scope.spawn(|| self.lab.run(follower, &RESTORE));
+            self.wait_for_content(follower, "saved");
+            self.lab.run_lab("kill", &["--daemon", &leader]).success();
+            fs::write(&self.status_file, "0").unwrap();
+            command.join().unwrap().success()
+        });
+
+        self.wait_for_content(follower, "saved");
+        self.lab.run_lab("start", &[&leader]).success();
+        self.lab.sh(follower, undo_command(&output)).success();
+        self.wait_for_content(follower, "later");
+    }
+
+    fn restore_ends_without_its_command(&self, status: &str, expected: &str) {
+        let leader = self.prepare();
+        let follower = self.lab.hosts_except(&[&leader, "w1"])[0];
+        let command = BackgroundProcess::start(self.lab.command_on(&leader, &RESTORE));
+        self.wait_for_content(follower, "saved");
+
+        self.lab.run_lab("kill", &["--daemon", &leader]).success();
+        command.wait();
+        fs::write(&self.status_file, status).unwrap();
+
+        eventually("another manager has ended the restore", || {
+            let logs = self.lab.hosts().into_iter().map(|host| self.lab.host_dir(host).join("daemon.log"));
+            let logs: String = logs.map(|path| fs::read_to_string(path).unwrap()).collect();
+            // The first restore and its undoing have ended before.
+            let expected_count = if status == "0" { 3 } else { 4 };
+            let count = logs.matches("a move or restore has ended").count();
+            if count >= expected_count { Ok(()) } else { Err(format!("{count} have ended")) }
+        });
+        self.wait_for_content(follower, expected);
+        self.lab.run_lab("start", &[&leader]).success();
+    }
+
+    fn interruption_returns_to_the_former_data(&self) {
+        self.prepare();
+        let mut client = self.lab.client(&self.lab.socket("m1"));
+        client.args(&RESTORE[1..]);
+        let command = BackgroundProcess::start(client);
+        self.wait_for_content("m1", "saved");
+
+        drop(command);
+
+        self.wait_for_content("m1", "later");
+        fs::write(&self.status_file, "0").unwrap();
+        self.lab.run("m1", &RESTORE).success();
+        self.wait_for_content("m1", "saved");
+    }
+
+    /// Changes the data, lets the next load wait, and returns the leader.
+    fn prepare(&self) -> String {
+        fs::write(&self.status_file, "").unwrap();
+        for host in ["m1", "m2", "m3"] {
+            let write = "exec shop_db.1 sh -c 'echo later >/data/file'";
+            eventually("the manager reaches the task", || self.lab.drover(host, write).into_result());
+        }
+        eventually("there is a leader", || self.lab.leader("m1")).0
+    }
+
+    fn wait_for_problem(&self, is_expected: bool) {
+        eventually("the list of problems follows the failed restore", || {
+            let problems = self.lab.drover("m1", "why").stdout;
+            let is_listed = problems.contains("the restore of shop_data has failed: load the dump");
+            if is_listed == is_expected { Ok(()) } else { Err(problems) }
+        });
+    }
+
+    fn wait_for_content(&self, manager: &str, expected: &str) {
+        eventually(&format!("the volume has {expected}"), || {
+            let content = self.lab.drover(manager, "exec shop_db.1 cat /data/file").into_result()?;
+            if content == expected { Ok(()) } else { Err(content) }
+        });
+    }
+}
