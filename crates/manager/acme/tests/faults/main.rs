@@ -57,9 +57,9 @@ impl Cluster {
     async fn wait(&self, host: &str, condition: impl Fn(&Certificate) -> bool) -> Certificate {
         let find = |view: &View| view.certificate(CertificateId::of_host(host)).map(|it| (**it).clone());
         let mut views = self.manager.control.proposer().views();
-        let is_met = |view: &View| {
-            view.index() >= self.manager.view().index() && find(view).is_some_and(|it| condition(&it))
-        };
+        // The condition runs under the lock of the views, so reading them again there could deadlock with a writer.
+        let index = self.manager.view().index();
+        let is_met = |view: &View| view.index() >= index && find(view).is_some_and(|it| condition(&it));
         let view = tokio::time::timeout(Duration::from_secs(60), views.wait_for(is_met)).await;
         find(&view.unwrap_or_else(|_| panic!("{:?}", find(&self.manager.view()))).unwrap()).unwrap()
     }
