@@ -49,6 +49,13 @@ fn execute(Request { target, proxy, operation }: Request) -> Result<Value, Error
     if matches!(operation, TargetOperation::Initialize) && target.access == Access::ReadWrite {
         initialize(&storage)?;
     }
+    // Opening the repository has checked the marker, which protects only against writes to a wrong place.
+    let operation = match operation {
+        TargetOperation::InRepository { name, key, operation } if operation.only_reads() => {
+            return execute_in(&OpenRepository::new(storage.folder(&name)?, &key)?, operation);
+        }
+        operation => operation,
+    };
     let is_marker_optional = matches!(operation, TargetOperation::SetOwner(_))
         || (target.access == Access::ReadOnly && !matches!(operation, TargetOperation::Owner));
     let marker: Marker = match optional(storage.read(MARKER))? {

@@ -63,6 +63,15 @@ pub enum Operation {
     RemoveOtherPassphrases(Secret),
 }
 
+impl Operation {
+    pub fn only_reads(&self) -> bool {
+        matches!(
+            self,
+            Self::Snapshots { .. } | Self::Read { .. } | Self::ReadEach { .. } | Self::Inspect { .. }
+        )
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub enum Message {
     Progress(Progress),

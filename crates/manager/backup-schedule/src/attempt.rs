@@ -12,10 +12,11 @@ use format::error_chain;
 use model::{BackupRecord, BackupSubject, BackupTarget, Timestamp};
 use node_client::NodeClient;
 use store::{Change, View};
+use tokio::sync::Mutex;
 use tokio::time::{sleep, timeout};
 
 use crate::group::{has_outdated_dump, is_bound};
-use crate::handle::MANIFEST_FILE;
+use crate::handle::{Listing, MANIFEST_FILE};
 use crate::plan::{Job, Work};
 use crate::retention::{self, GARBAGE_AGE, Rule};
 use crate::storage::{passphrase, read_only, writable};
@@ -39,6 +40,8 @@ pub(crate) struct Attempt<'a> {
     pub job: Job,
     /// The manifest whose write has begun. It may arrive even after an error.
     pub sent: OnceLock<Manifest>,
+    /// The repositories that it has opened, by name. Opening one takes three requests.
+    pub opened: Mutex<BTreeMap<String, Repository>>,
 }
 
 impl Attempt<'_> {
@@ -151,11 +154,17 @@ impl Attempt<'_> {
 
     /// Returns a repository for writing.
     pub async fn open(&self, name: &str) -> Result<Repository, Error> {
-        Ok(self
-            .backups
-            .storage
-            .open_or_create(&writable(&self.target), name, &passphrase(&self.target))
-            .await?)
+        let mut opened = self.opened.lock().await;
+        if let Some(repository) = opened.get(name) {
+            return Ok(repository.clone());
+        }
+        let (target, passphrase) = (writable(&self.target), passphrase(&self.target));
+        let repository = self.backups.storage.open_or_create(&target, name, &passphrase).await?;
+        Ok(opened.entry(name.to_owned()).or_insert(repository).clone())
+    }
+
+    pub async fn listing(&self) -> Result<Listing, Error> {
+        self.backups.listing_in(&self.target, &self.open(CLUSTER_REPOSITORY).await?).await
     }
 
     /// Repairs a repository that is known or found to be damaged, so that a new snapshot refers to no damaged data.
@@ -222,7 +231,10 @@ impl Attempt<'_> {
             return Err(Error::Superseded);
         }
         self.sent.get_or_init(|| manifest.clone());
-        self.save_file(MANIFEST_FILE, serde_json::to_vec(&manifest).expect("all keys are text")).await?;
+        let file =
+            self.save_file(MANIFEST_FILE, serde_json::to_vec(&manifest).expect("all keys are text")).await?;
+        // It has just been read back, so the next listing need not read it again.
+        self.backups.cache.send_modify(|cache| drop(cache.insert(file.id, manifest.clone())));
         tracing::info!(id = manifest.id, subjects = ?self.job.subjects.keys(), "backup saved in the target");
         Ok(manifest)
     }
@@ -232,7 +244,7 @@ impl Attempt<'_> {
         if let Some(requested_at) = self.job.run_requested_at {
             return Ok(run::id(requested_at));
         }
-        let newest = self.backups.list(&self.target).await?.pop();
+        let newest = self.listing().await?.into_manifests().pop();
         Ok(newest.filter(|it| it.state().is_none()).map_or_else(|| run::id(self.started_at), |it| it.run))
     }
 
@@ -275,7 +287,7 @@ impl Attempt<'_> {
         for repository in repositories {
             candidates.push((repository, storage.snapshots(repository).await?));
         }
-        let listing = self.backups.listing(&self.target).await?;
+        let listing = self.listing().await?;
         let view = self.confirm().await?;
         let id = view.cluster().ok_or(Error::NoCluster)?.id.to_string();
         let Some(newest) = saved.or_else(|| retention::newest(&listing, &id, rules)) else { return Ok(()) };

@@ -88,6 +88,7 @@ impl Backups {
                     started_at: now,
                     job,
                     sent: OnceLock::new(),
+                    opened: Default::default(),
                 };
                 pending.push(attempt.execute().map(|()| FinishedJob::Attempt(subjects)).boxed());
             }

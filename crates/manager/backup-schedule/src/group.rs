@@ -61,7 +61,7 @@ impl Attempt<'_> {
     async fn request(&self, group: &BackupGroup) -> Result<SaveGroup, Error> {
         let view = self.control.view();
         let cluster = view.cluster().ok_or(Error::NoCluster)?.id.to_string();
-        let mut manifests = self.backups.list(&self.target).await?;
+        let mut manifests = self.listing().await?.into_manifests();
         manifests.retain(|manifest| manifest.cluster == cluster);
         let mut volumes = Vec::new();
         for copy in &group.copies {

@@ -51,6 +51,14 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
+    /// Returns the backups, oldest first.
+    pub fn into_manifests(self) -> Vec<Manifest> {
+        let mut manifests: Vec<_> = self.manifests.into_values().collect();
+        manifests.sort_by_key(|manifest| manifest.instant);
+        crate::run::migrate(&mut manifests);
+        manifests
+    }
+
     pub fn apply(&mut self, tombstones: &Tombstones) {
         for (snapshot, stored) in std::mem::take(&mut self.manifests) {
             self.needed_tombstones.extend(tombstones.needed_by(&stored));
@@ -106,11 +114,9 @@ impl Backups {
 
     /// Like [`Self::list`], with the damaged manifests.
     pub async fn list_all(&self, target: &BackupTarget) -> Result<(Vec<Manifest>, Vec<Unreadable>), Error> {
-        let listing = self.listing(target).await?;
-        let mut manifests: Vec<_> = listing.manifests.into_values().collect();
-        manifests.sort_by_key(|manifest| manifest.instant);
-        crate::run::migrate(&mut manifests);
-        Ok((manifests, listing.unreadable))
+        let mut listing = self.listing(target).await?;
+        let unreadable = std::mem::take(&mut listing.unreadable);
+        Ok((listing.into_manifests(), unreadable))
     }
 
     /// Returns the cluster state of a backup.
@@ -148,8 +154,16 @@ impl Backups {
     }
 
     pub(crate) async fn listing(&self, target: &BackupTarget) -> Result<Listing, Error> {
+        self.listing_in(target, &self.repository(target, CLUSTER_REPOSITORY).await?).await
+    }
+
+    pub(crate) async fn listing_in(
+        &self,
+        target: &BackupTarget,
+        cluster: &Repository,
+    ) -> Result<Listing, Error> {
         loop {
-            if let Some(mut listing) = self.try_listing(target).await? {
+            if let Some(mut listing) = self.try_listing(cluster).await? {
                 if let Some(writer) = self.followed_writer(target).await? {
                     crate::ownership::mark_foreign(&mut listing.manifests, &writer);
                 }
@@ -159,10 +173,9 @@ impl Backups {
     }
 
     /// Returns `None` if a manifest was removed meanwhile, because a newer backup may have replaced it.
-    async fn try_listing(&self, target: &BackupTarget) -> Result<Option<Listing>, Error> {
-        let repository = self.repository(target, CLUSTER_REPOSITORY).await?;
+    async fn try_listing(&self, repository: &Repository) -> Result<Option<Listing>, Error> {
         let (mut listing, mut unknown) = (Listing::default(), Vec::new());
-        let snapshots = self.storage.snapshot_listing(&repository).await?;
+        let snapshots = self.storage.snapshot_listing(repository).await?;
         let tombstones = Tombstones::new(&snapshots.readable);
         for snapshot in snapshots.readable {
             if let Some(manifest) = self.cache.borrow().get(&snapshot.id) {
@@ -173,7 +186,7 @@ impl Backups {
         }
         if !unknown.is_empty() {
             let ids: Vec<String> = unknown.iter().map(|snapshot| snapshot.id.clone()).collect();
-            let files = self.storage.read_each(&repository, &ids, MANIFEST_FILE).await?;
+            let files = self.storage.read_each(repository, &ids, MANIFEST_FILE).await?;
             for (snapshot, file) in unknown.into_iter().zip(files) {
                 match parse(file)? {
                     Some(manifest) => drop(listing.manifests.insert(snapshot.id, manifest)),
@@ -184,7 +197,7 @@ impl Backups {
             }
         }
         if !listing.unreadable.is_empty() {
-            let present = self.snapshot_ids(&repository).await?;
+            let present = self.snapshot_ids(repository).await?;
             if listing.unreadable.iter().any(|it| !present.contains(&it.snapshot)) {
                 return Ok(None);
             }

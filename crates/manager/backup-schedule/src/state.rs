@@ -52,7 +52,7 @@ impl Attempt<'_> {
     /// Returns the images of the newest backup whose snapshots are intact, as far as is known.
     async fn reusable_images(&self, repository: &Repository) -> Result<Vec<SavedImage>, Error> {
         let listed = self.backups.snapshot_ids(repository).await?;
-        let manifests = self.backups.list(&self.target).await?;
+        let manifests = self.listing().await?.into_manifests();
         let mut images = manifests
             .iter()
             .rev()
