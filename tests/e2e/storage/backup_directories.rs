@@ -71,4 +71,15 @@ fn directories_of_a_checkout_are_saved_and_restored() {
     sh(undo_command(&moved)).success();
 
     eventually_prints(&["later\nlater"], || drover.run("exec shop_web.1 cat /data/file /db"));
+
+    sh("drover backup run shop && mount --bind data data").success();
+    drover.run(&format!("volume restore {project}/data --only")).fails_with(&["a file system is mounted at"]);
+
+    sh("umount data && drover stack rm --detach=false shop && rm -r data").success();
+    lab.sh("w1", &format!("rm -r {project}/data")).success();
+
+    let restore = format!("first run `drover volume restore {project}/data --at");
+    sh("drover stack plan --resolve-image never shop").fails_with(&["abandoned-data", &restore]);
+    let planned = sh("mkdir data && drover stack plan --resolve-image never shop 2>&1");
+    planned.prints(&["./data starts without its data", &restore]);
 }

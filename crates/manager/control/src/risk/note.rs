@@ -68,21 +68,31 @@ fn moved_volumes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
 fn unrestored_volumes(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let mut findings = Vec::new();
     for record in view.backup_records() {
-        let (BackupSubject::Volume { name, .. }, Some(backup)) = (&record.subject, &record.newest) else {
-            continue;
-        };
+        let BackupSubject::Volume { name, .. } = &record.subject else { continue };
         let is_mounted = |node: &Node| VolumeName::all(view, spec).any(|volume| volume.matches(node, name));
         if view.volume_binding(name).is_none()
             && view.nodes().all(|node| node.volume(name).is_none())
             && view.nodes().any(|node| is_mounted(node))
+            && let Some(restore) = restore_command(view, name)
         {
             let text = format!("volume {name} starts empty, although it has a backup");
-            let remedy =
-                format!("to get its data back, run `drover volume restore {name} --at {}`", backup.id);
-            findings.push(RiskFinding::new(Risk::MissingVolume, text, remedy));
+            findings.push(RiskFinding::new(
+                Risk::MissingVolume,
+                text,
+                format!("to get its data back, run `{restore}`"),
+            ));
         }
     }
     findings
+}
+
+/// Returns the command that restores a volume or host directory, if it has a backup with files.
+pub(super) fn restore_command(view: &View, name: &str) -> Option<String> {
+    let is_own =
+        |subject: &BackupSubject| matches!(subject, BackupSubject::Volume { name: own, .. } if own == name);
+    let backups = view.backup_records().filter(|it| is_own(&it.subject)).filter_map(|it| it.newest.as_ref());
+    let newest = backups.max_by_key(|backup| backup.instant).filter(|backup| backup.size_bytes > 0)?;
+    Some(problem::command_line(["drover", "volume", "restore", name, "--at", &newest.id]))
 }
 
 /// Reports bind mounts that replace uploaded files, as `docker stack deploy` sends them for relative paths.

@@ -43,6 +43,7 @@ pub(super) fn check(view: &View, spec: &ServiceSpec, facts: &DeploymentFacts) ->
             check.foreign_writer(),
             check.unbound_file(),
             check.missing_directory(),
+            check.saved_directory(),
         ];
         let open = |finding: RiskFinding| OpenRisk { finding, is_new: !mount.is_running };
         notes.extend(own.into_iter().flatten().map(open));
@@ -210,6 +211,20 @@ impl Check<'_> {
                 "only some nodes have the directory {path}, and a task on another one fails or starts without its data"
             );
             missing(text, "add a constraint for the node with the data")
+        })
+    }
+
+    /// Reports a host directory that is gone or empty, although the target has a backup with files.
+    fn saved_directory(&self) -> Option<RiskFinding> {
+        let (mount, path) = (self.mount, host_path(self.mount).unwrap_or(&self.mount.path));
+        let restore = super::note::restore_command(self.view, path)?;
+        let is_gone = mount.present.is_empty() && mount.unknown.is_empty();
+        let is_empty = self.facts.directories.iter().any(|it| it.path == path && it.is_bound_empty);
+        (writes(mount) && !mount.is_running && (is_gone || is_empty)).then(|| {
+            missing(
+                format!("{} starts without its data, although {path} has a backup", mount.source),
+                &format!("to get its data back, first run `{restore}`"),
+            )
         })
     }
 

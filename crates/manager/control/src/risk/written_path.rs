@@ -7,6 +7,7 @@ use engine_json::DeploymentFacts;
 use model::{FormatVersion, PathMount, Risk, RiskFinding, ServiceSpec, WrittenPath};
 use store::View;
 
+use super::note::restore_command;
 use super::project_mount::is_covered;
 use super::volume::is_empty;
 use super::writers::leaves_to_others;
@@ -34,7 +35,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
         left.extend(change.paths.iter().filter(|path| change.hides(path)));
     }
     left.retain(|path| has_data(view, path) && !change.ends_binding(path));
-    left.into_iter().map(finding).collect()
+    left.into_iter().map(|path| finding(view, path)).collect()
 }
 
 /// Returns those risks of a spec that only the whole deployment shows, by their locations.
@@ -44,14 +45,16 @@ pub(super) fn abandoned_by_deployment(
     facts: &DeploymentFacts,
 ) -> BTreeMap<String, RiskFinding> {
     let Some(change) = MountChange::new(view, spec) else { return BTreeMap::new() };
-    change.unused(facts).into_iter().map(|path| (path.location.clone(), finding(path))).collect()
+    change.unused(facts).into_iter().map(|path| (path.location.clone(), finding(view, path))).collect()
 }
 
 /// Returns `true` if a recorded risk concerns a volume that has been removed.
 pub(super) fn has_ended(view: &View, spec: &ServiceSpec, recorded: &RiskFinding) -> bool {
     let mut paths =
         spec.stack().and_then(|stack| view.stack_record(stack)).into_iter().flat_map(|it| &it.paths);
-    paths.any(|path| path.volume().is_some() && finding(path).text == recorded.text && !has_data(view, path))
+    paths.any(|path| {
+        path.volume().is_some() && finding(view, path).text == recorded.text && !has_data(view, path)
+    })
 }
 
 impl<'a> MountChange<'a> {
@@ -183,12 +186,17 @@ fn has_data(view: &View, path: &WrittenPath) -> bool {
     }
 }
 
-fn finding(path: &WrittenPath) -> RiskFinding {
+fn finding(view: &View, path: &WrittenPath) -> RiskFinding {
     let location = &path.location;
     let source = if path.source.is_empty() { "its earlier path" } else { path.source.as_str() };
     let mount = format!("mount {source} without `:ro`, with `drover stack deploy`");
     let (kind, remedy) = match path.volume() {
-        None => ("host path", "if that data is needed, mount the absolute path without `:ro`".to_owned()),
+        None => {
+            let restore =
+                restore_command(view, location).map(|it| format!("; if it is gone, first run `{it}`"));
+            let remedy = "if that data is needed, mount the absolute path without `:ro`";
+            ("host path", format!("{remedy}{}", restore.unwrap_or_default()))
+        }
         Some(name) if name == location => ("volume", mount),
         Some(_) => ("volume path", format!("{mount}, or move its files first")),
     };
