@@ -158,6 +158,13 @@ fn emptied_target_is_reported_and_filled_again() {
     shop.write_and_back_up("second");
     shop.sh("drover backup verify").success();
 
+    shop.sh("rm -r target/volumes/shop_data-* && drover backup target set --keep 8d").success();
+
+    shop.sh("drover backup ls").prints(&["have vanished", "shop_data on m1"]);
+
+    shop.write_and_back_up("second");
+    shop.sh("drover backup verify").success();
+
     shop.sh("rm -r target/* && drover backup target set --keep 7d").prints(&["7d"]);
 
     shop.sh("drover backup ls").prints(&["have vanished"]);

@@ -21,8 +21,9 @@ use crate::records::record_changes;
 /// The pause between two passes over the view, and what each service adds to it.
 const DEBOUNCE: Duration = Duration::from_millis(200);
 const DEBOUNCE_PER_SERVICE: Duration = Duration::from_micros(400);
-/// The pause between two listings of the target, each of which costs a few requests.
+/// The pause between two checks of the target, and its minimum per volume, each of which costs a few requests.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
+const CHECK_INTERVAL_PER_VOLUME: Duration = Duration::from_secs(10);
 
 /// A job that has ended.
 enum FinishedJob {
@@ -48,7 +49,8 @@ impl Backups {
 
     async fn check_target_periodically(&self, control: &Control) {
         loop {
-            sleep(CHECK_INTERVAL).await;
+            let volume_count = u32::try_from(control.view().backup_records().count()).unwrap_or(u32::MAX);
+            sleep(CHECK_INTERVAL.max(CHECK_INTERVAL_PER_VOLUME.saturating_mul(volume_count))).await;
             let is_responsible =
                 control.proposer().status().is_leader() && writable_target(&control.view()).is_some();
             if is_responsible && let Err(error) = self.check_target(control).await {

@@ -1,11 +1,12 @@
 //! Keeps the records of the newest backups true to the target. The records exist so that a status needs no target.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use backup_repository::{ErrorKind, SnapshotListing};
 use consensus::UpdateError;
 use control::Control;
 use engine_json::Time;
-use model::{BackupRecord, BackupSubject, SavedBackup, Timestamp};
+use model::{BackupRecord, BackupSubject, BackupTarget, SavedBackup, Timestamp};
 use store::{Change, View};
 
 use crate::attempt::note_attempt;
@@ -21,10 +22,19 @@ impl Backups {
         // Only a backup that was recorded before the listing has to be in it.
         let expected = newest_backups(&view);
         drop(view);
-        let (manifests, unreadable) = self.list_all(&target).await?;
+        let (mut manifests, unreadable) = self.list_all(&target).await?;
         if !unreadable.is_empty() {
             // The verification reports these.
             return Ok(());
+        }
+        let newest = manifests.iter().filter(|it| expected.values().any(|backup| backup.id == it.id));
+        let repositories =
+            BTreeSet::from_iter(newest.flat_map(Manifest::volumes).map(|it| it.repository.clone()));
+        for name in repositories {
+            let Some(present) = self.present_snapshots(&target, &name).await? else { continue };
+            manifests.retain(|it| {
+                it.volumes().iter().all(|it| it.repository != name || present.contains(&it.snapshot))
+            });
         }
         let mut vanished = Vec::new();
         let correct = |view: &View| {
@@ -34,6 +44,28 @@ impl Backups {
         };
         control.proposer().update(correct).await?;
         if vanished.is_empty() { Ok(()) } else { Err(Error::Vanished(vanished)) }
+    }
+
+    /// Returns the snapshots that a repository lists, or `None` if it is damaged, which the verification reports. Their packs
+    /// are not compared with the index, since that would download the whole index at each check.
+    async fn present_snapshots(
+        &self,
+        target: &BackupTarget,
+        name: &str,
+    ) -> Result<Option<BTreeSet<String>>, Error> {
+        let repository = match self.repository(target, name).await {
+            Err(Error::Repository(error)) if error.kind == ErrorKind::NotFound => {
+                return Ok(Some(BTreeSet::new()));
+            }
+            Err(Error::Repository(error))
+                if matches!(error.kind, ErrorKind::Damaged | ErrorKind::WrongPassphrase) =>
+            {
+                return Ok(None);
+            }
+            opened => opened?,
+        };
+        let SnapshotListing { readable, unreadable } = self.storage.snapshot_listing(&repository).await?;
+        Ok(Some(readable.into_iter().map(|snapshot| snapshot.id).chain(unreadable).collect()))
     }
 
     /// Does so periodically. A target that cannot be listed gets a backup of the state, whose failure is the problem.
