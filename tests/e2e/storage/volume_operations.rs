@@ -1,7 +1,9 @@
 //! A restore that loses its leader, its command's manager, or its user.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
+use std::process::Stdio;
 use std::thread;
 
 use super::backup_runs::undo_command;
@@ -29,11 +31,10 @@ fn restore_survives_its_managers_and_ends_with_its_user() {
     let shop = Shop::deploy();
 
     shop.command_waits_for_the_next_leader();
-    shop.restore_ends_without_its_command("0", "saved");
-    shop.restore_ends_without_its_command("1", "later");
-    shop.wait_for_problem(true);
-    shop.interruption_returns_to_the_former_data();
-    shop.wait_for_problem(false);
+    shop.restore_ends_without_its_command("0", "saved", "to undo this, run: drover volume revert");
+    shop.restore_ends_without_its_command("1", "later", "the restore of shop_data has failed: load the dump");
+    shop.repeated_command_cancels_the_restore();
+    shop.wait_for_entry("m1", "No problems.");
 }
 
 struct Shop {
@@ -77,7 +78,7 @@ impl Shop {
         self.wait_for_content(follower, "later");
     }
 
-    fn restore_ends_without_its_command(&self, status: &str, expected: &str) {
+    fn restore_ends_without_its_command(&self, status: &str, expected: &str, entry: &str) {
         let leader = self.prepare();
         let follower = self.lab.hosts_except(&[&leader, "w1"])[0];
         let command = BackgroundProcess::start(self.lab.command_on(&leader, &RESTORE));
@@ -87,28 +88,29 @@ impl Shop {
         command.wait();
         fs::write(&self.status_file, status).unwrap();
 
-        eventually("another manager has ended the restore", || {
-            let logs = self.lab.hosts().into_iter().map(|host| self.lab.host_dir(host).join("daemon.log"));
-            let logs: String = logs.map(|path| fs::read_to_string(path).unwrap()).collect();
-            // The first restore and its undoing have ended before.
-            let expected_count = if status == "0" { 3 } else { 4 };
-            let count = logs.matches("a move or restore has ended").count();
-            if count >= expected_count { Ok(()) } else { Err(format!("{count} have ended")) }
-        });
+        self.wait_for_entry(follower, entry);
         self.wait_for_content(follower, expected);
         self.lab.run_lab("start", &[&leader]).success();
     }
 
-    fn interruption_returns_to_the_former_data(&self) {
-        self.prepare();
-        let mut client = self.lab.client(&self.lab.socket("m1"));
-        client.args(&RESTORE[1..]);
-        let command = BackgroundProcess::start(client);
-        self.wait_for_content("m1", "saved");
+    fn repeated_command_cancels_the_restore(&self) {
+        let leader = self.prepare();
+        let follower = self.lab.hosts_except(&[&leader, "w1"])[0];
+        let lost = BackgroundProcess::start(self.lab.command_on(follower, &RESTORE));
+        self.wait_for_content(&leader, "saved");
+        self.lab.run_lab("kill", &["--daemon", follower]).success();
+        lost.wait();
+        self.lab.run_lab("start", &[follower]).success();
+        self.wait_for_entry(&leader, "the restore of shop_data is under way");
 
-        drop(command);
+        let mut client = self.lab.client(&self.lab.socket(&leader));
+        let mut repeated = client.args(&RESTORE[1..]).stderr(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(repeated.stderr.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("under way already")));
+        repeated.kill().unwrap();
+        repeated.wait().unwrap();
 
-        self.wait_for_content("m1", "later");
+        self.wait_for_content(&leader, "later");
         fs::write(&self.status_file, "0").unwrap();
         self.lab.run("m1", &RESTORE).success();
         self.wait_for_content("m1", "saved");
@@ -124,11 +126,10 @@ impl Shop {
         eventually("there is a leader", || self.lab.leader("m1")).0
     }
 
-    fn wait_for_problem(&self, is_expected: bool) {
-        eventually("the list of problems follows the failed restore", || {
-            let problems = self.lab.drover("m1", "why").stdout;
-            let is_listed = problems.contains("the restore of shop_data has failed: load the dump");
-            if is_listed == is_expected { Ok(()) } else { Err(problems) }
+    fn wait_for_entry(&self, manager: &str, text: &str) {
+        eventually(&format!("`why` prints {text:?}"), || {
+            let problems = self.lab.drover(manager, "why").stdout;
+            if problems.contains(text) { Ok(()) } else { Err(problems) }
         });
     }
 

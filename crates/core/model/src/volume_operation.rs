@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::{Meta, NodeId, Replicas, Timestamp, VolumeId, VolumeOperationId};
 
-/// A move, or a part of a restore. Its command waits for the outcome, and then removes it.
+/// A move, or a part of a restore. Its command waits for the outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VolumeOperation {
     pub id: VolumeOperationId,
@@ -177,6 +177,8 @@ impl CutoverStep {
 pub struct OperationOutcome {
     pub ended_at: Timestamp,
     pub failure: Option<OperationFailure>,
+    /// Whether a user has got it. Written by: its command, or a later one that prints it.
+    pub is_reported: bool,
 }
 
 /// The reason why an operation has failed.

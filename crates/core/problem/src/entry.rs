@@ -37,9 +37,16 @@ impl Problem {
 
     /// Returns `true` for a risk that is not accepted, and for advice. Nothing has failed, so it changes no exit status.
     pub fn is_risk(&self) -> bool {
-        [Kind::Risk, Kind::NoBackup, Kind::RegistryWritable, Kind::RouteWithoutBackend, Kind::TwoManagers]
-            .into_iter()
-            .any(|kind| self.is(kind))
+        [
+            Kind::Risk,
+            Kind::NoBackup,
+            Kind::RegistryWritable,
+            Kind::RouteWithoutBackend,
+            Kind::TwoManagers,
+            Kind::VolumeOperation,
+        ]
+        .into_iter()
+        .any(|kind| self.is(kind))
     }
 
     /// Returns `true` if it affects the object with this id.

@@ -95,6 +95,7 @@ kinds! {
     UpdatePaused = "update-paused",
     UserCertificateExpiring = "user-certificate-expiring",
     VolumeFull = "volume-full",
+    VolumeOperation = "volume-operation",
     VolumeOperationFailed = "volume-operation-failed",
     VolumeUnavailable = "volume-unavailable",
     WebhookFailing = "webhook-failing",

@@ -7,7 +7,7 @@ mod controller;
 mod execution;
 mod schedule;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -43,68 +43,101 @@ pub struct OperationClient<'a> {
     pub has_cancelled: &'a (dyn Fn() -> bool + Send + Sync),
 }
 
+/// What a command has to tell its user.
+#[derive(Debug)]
+pub struct Outcomes {
+    pub operations: Vec<Arc<VolumeOperation>>,
+    /// The notes of earlier operations on the same volumes that no command has printed.
+    pub earlier_notes: Vec<String>,
+}
+
+impl Outcomes {
+    /// Fails with the first failure.
+    pub(crate) fn check(&self) -> Result<(), Error> {
+        let failure = self.operations.iter().find_map(|operation| operation.failure());
+        failure.map_or(Ok(()), |failure| Err(failure.clone().into()))
+    }
+}
+
 impl Control {
-    /// Executes actions in order, also after one has failed, and returns their ended operations.
+    /// Executes actions in order, also after one has failed, and returns their ended operations. If the same actions are under
+    /// way, as after the loss of their command, it waits for those instead.
     pub async fn run_operations(
         &self,
         actions: Vec<VolumeAction>,
         client: OperationClient<'_>,
-    ) -> Result<Vec<Arc<VolumeOperation>>, Error> {
-        if (client.has_cancelled)() {
-            return Err(cancelled_error());
+    ) -> Result<Outcomes, Error> {
+        let view = self.linearizable_view().await?;
+        let ids = match schedule::same_batch(&self.operations(&view), &actions) {
+            Some(ids) => {
+                (client.progress)(CutoverStep::new("", "this restore is under way already"));
+                ids
+            }
+            None => self.submit(actions, client).await?,
+        };
+        let mut own = Vec::new();
+        for id in &ids {
+            let operation = self.wait_for_outcome(*id, client).await?;
+            // The user may interrupt the command during a later operation.
+            if let Some(last_note) = operation.notes.last().filter(|_| Some(id) != ids.last()) {
+                let names = operation.action.volume_names().join(", ");
+                (client.progress)(CutoverStep::new(&names, &format!("ended; {last_note}")));
+            }
+            own.push(operation);
         }
-        let first = VolumeOperationId::from_bits(rand::random::<u128>() >> 1);
-        let ids = (first.bits()..).map(VolumeOperationId::from_bits);
-        let batch =
-            Vec::from_iter(ids.zip(actions).map(|(id, action)| VolumeOperation::new(id, first, action)));
-        if self.linearizable_view().await?.format() >= FormatVersion::V6 {
-            let changes = batch.iter().map(|operation| Change::Put(operation.clone().into()));
-            self.proposer().propose_in_parts(changes.collect()).await?;
-        } else {
-            let entries = batch.iter().map(|operation| (operation.id, Arc::new(operation.clone())));
-            self.local_operations.table.send_modify(|table| table.extend(entries));
+        let earlier = schedule::unreported(&self.operations(&self.view()), &own);
+        if !(client.has_cancelled)() {
+            // After an error, `drover why` shows them too.
+            let _remain = self.mark_reported(own.iter().chain(&earlier)).await;
         }
-        let mut ended = Vec::new();
-        for operation in &batch {
-            ended.push(self.wait_for_outcome(operation.id, client).await?);
-        }
-        // After an error they expire.
-        let _remain = self.remove_operations(|all| schedule::reported(all, &ended)).await;
-        Ok(ended)
+        let notes = earlier.iter().flat_map(|operation| &operation.notes);
+        let earlier_notes =
+            notes.map(|note| format!("an earlier, interrupted command would have printed: {note}"));
+        Ok(Outcomes { earlier_notes: earlier_notes.collect(), operations: own })
     }
 
-    /// Executes one action, and fails if it does.
-    pub async fn run_operation(
+    /// Waits for the earlier operations on the same volumes, and stores new ones.
+    async fn submit(
         &self,
-        action: VolumeAction,
+        actions: Vec<VolumeAction>,
         client: OperationClient<'_>,
-    ) -> Result<Arc<VolumeOperation>, Error> {
-        let operation = self.run_operations(vec![action], client).await?.remove(0);
-        match operation.failure() {
-            Some(failure) => Err(failure.clone().into()),
-            None => Ok(operation),
+    ) -> Result<Vec<VolumeOperationId>, Error> {
+        let names = BTreeSet::from_iter(actions.iter().flat_map(VolumeAction::volume_names));
+        let overlaps = |other: &VolumeAction| other.volume_names().iter().any(|name| names.contains(name));
+        let format = self.wait_for_operations(overlaps, client).await?.format();
+        let first = VolumeOperationId::from_bits(rand::random::<u128>() >> 1);
+        let ids = Vec::from_iter((first.bits()..).take(actions.len()).map(VolumeOperationId::from_bits));
+        let batch = ids.iter().zip(actions).map(|(id, action)| VolumeOperation::new(*id, first, action));
+        if format >= FormatVersion::V6 {
+            self.proposer().propose_in_parts(batch.map(|it| Change::Put(it.into())).collect()).await?;
+        } else {
+            self.local_operations
+                .table
+                .send_modify(|table| table.extend(batch.map(|it| (it.id, Arc::new(it)))));
         }
+        Ok(ids)
     }
 
-    /// Waits for the operations with whose results a command has to plan. Then shows the notes that no command has printed.
+    /// Waits for the operations with whose results a command has to plan.
     pub async fn wait_for_operations(
         &self,
         is_concerned: impl Fn(&VolumeAction) -> bool,
         client: OperationClient<'_>,
     ) -> Result<View, Error> {
-        loop {
+        while !(client.has_cancelled)() {
             let view = self.linearizable_view().await?;
-            let mut earlier = self.operations(&view);
-            earlier.retain(|operation| is_concerned(&operation.action));
-            if earlier.iter().all(|operation| operation.outcome.is_some()) || (client.has_cancelled)() {
-                for note in earlier.iter().flat_map(|operation| &operation.notes) {
-                    (client.progress)(CutoverStep::new("earlier restore", note));
-                }
+            let all = self.operations(&view);
+            let Some(earlier) = all.iter().find(|it| it.outcome.is_none() && is_concerned(&it.action)) else {
                 return Ok(view);
-            }
-            (client.progress)(CutoverStep::new("", "waiting for an earlier move or restore"));
+            };
+            let names = earlier.action.volume_names().join(", ");
+            (client.progress)(CutoverStep::new(
+                &names,
+                "waiting for an earlier move or restore; see `drover why`",
+            ));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+        Err(cancelled_error())
     }
 
     async fn wait_for_outcome(
@@ -153,8 +186,7 @@ impl Control {
     fn operation(&self, view: &View, id: VolumeOperationId) -> Result<Arc<VolumeOperation>, Error> {
         let found = view.volume_operation(id).cloned();
         let found = found.or_else(|| self.local_operations.table.borrow().get(&id).cloned());
-        found
-            .ok_or_else(|| Error::new(ErrorKind::NotFound, "another command has got the outcome of this one"))
+        found.ok_or_else(|| Error::not_found("volume operation", &id.to_string()))
     }
 
     /// Returns all operations. Those of a batch are in order.
@@ -191,17 +223,26 @@ impl Control {
         Ok(updated)
     }
 
-    async fn remove_operations(
-        &self,
-        select: impl Fn(&[Arc<VolumeOperation>]) -> Vec<Arc<VolumeOperation>>,
-    ) -> Result<(), Error> {
+    async fn mark_reported(&self, ended: impl Iterator<Item = &Arc<VolumeOperation>>) -> Result<(), Error> {
+        for operation in ended {
+            let mark = |_: &View, operation: &mut VolumeOperation| {
+                operation.outcome.iter_mut().for_each(|outcome| outcome.is_reported = true);
+                Ok(Vec::new())
+            };
+            self.update_operation(operation.id, mark).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the expired operations that this manager executes.
+    async fn remove_expired_operations(&self) -> Result<(), Error> {
         let mut changes = Vec::new();
-        for operation in select(&self.operations(&self.view())) {
+        for operation in schedule::expired(&self.operations(&self.view()), self.proposer.now()) {
             if !self.local_operations.table.send_if_modified(|table| table.remove(&operation.id).is_some()) {
                 changes.push(Change::Delete(Key::VolumeOperation(operation.id), operation.meta.version));
             }
         }
-        if !changes.is_empty() {
+        if !changes.is_empty() && self.proposer.status().is_leader() {
             self.proposer().propose_in_parts(changes).await?;
         }
         Ok(())

@@ -176,13 +176,18 @@ impl TryFrom<pb::CutoverAttempt> for CutoverAttempt {
 }
 
 impl From<OperationOutcome> for pb::OperationOutcome {
-    fn from(OperationOutcome { ended_at, failure }: OperationOutcome) -> Self {
+    fn from(OperationOutcome { ended_at, failure, is_reported }: OperationOutcome) -> Self {
         let kind = match failure.as_ref().map(|failure| failure.kind) {
             None | Some(FailureKind::Refused) => pb::FailureKind::Refused,
             Some(FailureKind::NotFound) => pb::FailureKind::NotFound,
             Some(FailureKind::Unavailable) => pb::FailureKind::Unavailable,
         };
-        Self { ended_at: ended_at.0, error: failure.map(|failure| failure.message), kind: kind.into() }
+        Self {
+            ended_at: ended_at.0,
+            error: failure.map(|failure| failure.message),
+            kind: kind.into(),
+            is_reported,
+        }
     }
 }
 
@@ -193,9 +198,10 @@ impl From<pb::OperationOutcome> for OperationOutcome {
             pb::FailureKind::NotFound => FailureKind::NotFound,
             pb::FailureKind::Unavailable => FailureKind::Unavailable,
         };
-        let pb::OperationOutcome { ended_at, error, kind: _ } = outcome;
+        let pb::OperationOutcome { ended_at, error, kind: _, is_reported } = outcome;
         Self {
             ended_at: Timestamp(ended_at),
+            is_reported,
             failure: error.map(|message| OperationFailure { kind, message }),
         }
     }

@@ -112,8 +112,8 @@ pub(super) fn operation() -> BoxedStrategy<VolumeOperation> {
     );
     let kind = select(vec![FailureKind::Refused, FailureKind::NotFound, FailureKind::Unavailable]);
     let failure = (kind, text()).prop_map(|(kind, message)| OperationFailure { kind, message });
-    let outcome =
-        (time(), maybe(failure)).prop_map(|(ended_at, failure)| OperationOutcome { ended_at, failure });
+    let outcome = (time(), maybe(failure), any::<bool>())
+        .prop_map(|(ended_at, failure, is_reported)| OperationOutcome { ended_at, failure, is_reported });
     (ids, meta(), action(), any::<bool>(), maybe(attempt()), progress, vec(text(), 0..3), maybe(outcome))
         .prop_map(|([id, batch], meta, action, is_cancelled, attempt, progress, notes, outcome)| {
             VolumeOperation { id, meta, batch, action, is_cancelled, attempt, progress, notes, outcome }

@@ -6,9 +6,9 @@ mod state;
 mod steps;
 
 use backup_schedule::{BackupSelector, Manifest};
-use control::{AwaitedReplicas, Control, OperationClient, Restored};
+use control::{AwaitedReplicas, Control, OperationClient, Outcomes, Restored};
 use engine_json::{BackupEntry, OperationProgress, RestoreReport, StateRestoreRequest, Time};
-use model::{BackupTarget, CutoverStep, VolumeAction};
+use model::{BackupTarget, CutoverStep, RestoreKind, VolumeAction};
 
 use self::plan::Scope;
 use self::steps::Steps;
@@ -50,7 +50,9 @@ async fn restore(app: App, query: Query) -> RouteResult {
         // A user who has chosen the wrong stack can interrupt the command.
         let has_cancelled = || scope != Scope::Unavailable && reporter.is_disconnected();
         let client = OperationClient { progress: &progress, has_cancelled: &has_cancelled };
-        control.wait_for_operations(|action| !matches!(action, VolumeAction::Move { .. }), client).await?;
+        // What an earlier `--all` restores is not restored again.
+        let is_recovery = |action: &VolumeAction| matches!(action, VolumeAction::Restore(restore) if restore.kind == RestoreKind::ReplaceUnavailable);
+        control.wait_for_operations(|it| scope == Scope::Unavailable && is_recovery(it), client).await?;
         reporter.report(OperationProgress::new("backups", "reading the list"));
         let backups = app.backend.backups()?;
         let (manifests, unreadable) = backups.list_all(&target).await?;
@@ -107,7 +109,8 @@ async fn execute(
     let actions = steps.iter().map(|step| step.action.clone()).collect();
     let mut replicas = AwaitedReplicas::default();
     report.remaining.extend(refused);
-    for (step, operation) in steps.into_iter().zip(control.run_operations(actions, client).await?) {
+    let Outcomes { operations, earlier_notes } = control.run_operations(actions, client).await?;
+    for (step, operation) in steps.into_iter().zip(operations) {
         if let Some(failure) = operation.failure() {
             report.remaining.push(step.describe_failure(&failure.message));
             continue;
@@ -119,6 +122,7 @@ async fn execute(
         }
         report.notes.extend(step.notes);
     }
+    report.notes.extend(earlier_notes);
     // Both releases of a removed stack fail for the same reason.
     let mut seen = std::collections::BTreeSet::new();
     report.remaining.retain(|line| seen.insert(line.clone()));

@@ -49,7 +49,8 @@ impl Control {
             self.wait_for_operations(|it| it.volume_names().contains(&name.as_str()), client).await?;
         let target = find::node(&before, node)?.id;
         let source = move_plan::find_source(&before, name, from, target)?;
-        self.run_operation(VolumeAction::Move { name: name.clone(), source, target }, client).await?;
+        let action = VolumeAction::Move { name: name.clone(), source, target };
+        self.run_operations(vec![action], client).await?.check()?;
         Ok(AwaitedReplicas::moved(&before, &self.view(), target))
     }
 
@@ -59,10 +60,11 @@ impl Control {
         request: VolumeRestore,
         client: OperationClient<'_>,
     ) -> Result<Restored, Error> {
-        let action = VolumeAction::Restore(request);
-        let names = action.volume_names();
-        self.wait_for_operations(|it| it.volume_names().iter().any(|it| names.contains(it)), client).await?;
-        let operation = self.run_operation(action, client).await?;
-        Ok(Restored::of(&self.view(), &operation).expect("a restore succeeds in an attempt"))
+        let outcomes = self.run_operations(vec![VolumeAction::Restore(request)], client).await?;
+        outcomes.check()?;
+        let restored = Restored::of(&self.view(), &outcomes.operations[0]);
+        let mut restored = restored.expect("a restore succeeds in an attempt");
+        restored.notes.extend(outcomes.earlier_notes);
+        Ok(restored)
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{VolumeOperation, VolumeOperationId};
+use model::VolumeOperationId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -19,7 +19,7 @@ impl Control {
         let (mut running, mut started, mut changes) =
             (Running::new(), BTreeSet::new(), self.watch_operations());
         while self.proposer.status().stopped.is_none() {
-            let (status, view, now) = (self.proposer.status(), self.view(), self.proposer.now());
+            let (status, view) = (self.proposer.status(), self.view());
             for operation in schedule::due(&self.operations(&view)) {
                 let (id, is_stored) = (operation.id, view.volume_operation(operation.id).is_some());
                 if (status.is_leader() || !is_stored) && started.insert(id) {
@@ -29,10 +29,7 @@ impl Control {
                 }
             }
             drop(view);
-            let expired = |all: &[Arc<VolumeOperation>]| schedule::expired(all, now);
-            if status.is_leader()
-                && let Err(error) = self.remove_operations(expired).await
-            {
+            if let Err(error) = self.remove_expired_operations().await {
                 tracing::debug!(%error, "cannot remove the outcome of a volume operation yet");
             }
             tokio::select! {

@@ -127,7 +127,8 @@ impl Execution {
 
     async fn end(&self, error: Option<Error>) -> Result<(), Error> {
         let (ended_at, failure) = (self.control.proposer.now(), error.map(Into::into));
-        let (outcome, progress) = (OperationOutcome { ended_at, failure }, self.progress.borrow().clone());
+        let (outcome, progress) =
+            (OperationOutcome { ended_at, failure, is_reported: false }, self.progress.borrow().clone());
         let end = |operation: &mut VolumeOperation| {
             (operation.outcome, operation.progress) = (Some(outcome.clone()), progress.clone());
         };

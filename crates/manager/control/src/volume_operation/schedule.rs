@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Timestamp, VolumeOperation};
+use model::{OperationOutcome, Timestamp, VolumeAction, VolumeOperation, VolumeOperationId};
 
-/// The time for which the outcome of an operation stays if its command has not fetched it.
+/// The time for which an outcome stays if no user has got it, and otherwise for a second command that waits for it.
 const RETENTION: Duration = Duration::from_secs(24 * 60 * 60);
+const REPORTED_RETENTION: Duration = Duration::from_secs(60);
 
 type Operations = Vec<Arc<VolumeOperation>>;
 
@@ -20,23 +21,44 @@ pub(super) fn due(all: &[Arc<VolumeOperation>]) -> Operations {
         .collect()
 }
 
-/// Returns the operations whose outcomes nobody has fetched in time.
+/// Returns the operations whose outcomes are no longer needed.
 pub(super) fn expired(all: &[Arc<VolumeOperation>], now: Timestamp) -> Operations {
-    let is_expired = |operation: &VolumeOperation| {
-        operation.outcome.as_ref().is_some_and(|it| it.ended_at.plus(RETENTION) < now)
+    let is_expired = |outcome: &OperationOutcome| {
+        outcome.ended_at.plus(if outcome.is_reported { REPORTED_RETENTION } else { RETENTION }) < now
     };
-    of_ended_batches(all, is_expired)
+    of_ended_batches(all, |operation| operation.outcome.as_ref().is_some_and(is_expired))
 }
 
-/// Returns the operations of a command that has ended, and the earlier ones that it has repeated.
-pub(super) fn reported(all: &[Arc<VolumeOperation>], own: &[Arc<VolumeOperation>]) -> Operations {
+/// Returns the earlier operations whose outcomes no user has got, and which a command has repeated.
+pub(super) fn unreported(all: &[Arc<VolumeOperation>], own: &[Arc<VolumeOperation>]) -> Operations {
     let names = BTreeSet::from_iter(own.iter().flat_map(|operation| operation.action.volume_names()));
     let parts = Vec::from_iter(own.iter().map(|it| &it.action).filter(|it| it.volume_names().is_empty()));
-    let is_reported = |operation: &VolumeOperation| {
+    of_ended_batches(all, |operation| {
         let has_volume = operation.action.volume_names().iter().any(|name| names.contains(name));
-        has_volume || parts.contains(&&operation.action)
+        (has_volume || parts.contains(&&operation.action))
+            && own.first().is_some_and(|first| first.batch != operation.batch)
+            && operation.outcome.as_ref().is_some_and(|outcome| !outcome.is_reported)
+    })
+}
+
+/// Returns the ids of an unfinished batch that does the same as these actions.
+pub(super) fn same_batch(
+    all: &[Arc<VolumeOperation>],
+    actions: &[VolumeAction],
+) -> Option<Vec<VolumeOperationId>> {
+    let is_same = |(stored, action): (&&Arc<VolumeOperation>, &VolumeAction)| {
+        let mut requested = stored.action.clone();
+        if let VolumeAction::Restore(restore) = &mut requested {
+            // The controller has added these.
+            restore.volumes.retain(|volume| !volume.source.is_empty());
+        }
+        requested == *action && !stored.is_cancelled
     };
-    of_ended_batches(all, is_reported)
+    due(all).iter().find_map(|current| {
+        let batch = Vec::from_iter(all.iter().filter(|operation| operation.batch == current.batch));
+        let is_repeated = batch.len() == actions.len() && batch.iter().zip(actions).all(is_same);
+        is_repeated.then(|| batch.iter().map(|operation| operation.id).collect())
+    })
 }
 
 /// Leaves out the batches that still run, whose later operations depend on the earlier outcomes.
@@ -53,7 +75,7 @@ fn of_ended_batches(
 
 #[cfg(test)]
 mod tests {
-    use model::{NodeId, OperationOutcome, VolumeAction, VolumeOperationId};
+    use model::NodeId;
     use testkit::notation::NOW;
 
     use super::*;
@@ -66,7 +88,11 @@ mod tests {
             let [id, batch] = [number, number / 10].map(VolumeOperationId::from_bits);
             let node = NodeId::from_bits(1);
             let action = VolumeAction::Move { name: name.into(), source: node, target: node };
-            let outcome = word.ends_with('!').then_some(OperationOutcome { ended_at: NOW, failure: None });
+            let outcome = word.ends_with('!').then_some(OperationOutcome {
+                ended_at: NOW,
+                failure: None,
+                is_reported: false,
+            });
             Arc::new(VolumeOperation { outcome, ..VolumeOperation::new(id, batch, action) })
         };
         text.split(' ').map(parse_one).collect()
@@ -82,10 +108,23 @@ mod tests {
     }
 
     #[test]
-    fn command_removes_its_outcomes_and_the_earlier_ones_of_its_volumes() {
+    fn command_prints_the_earlier_outcomes_of_its_volumes() {
         let all = parse("11:a! 12:b! 21:a! 22:c 31:a!");
 
-        assert_eq!(numbers(&reported(&all, &all[4..])), [11, 31]);
+        assert_eq!(numbers(&unreported(&all, &all[4..])), [11]);
+    }
+
+    #[test]
+    fn repeated_command_waits_for_the_operations_of_the_first() {
+        let all = parse("11:a! 21:a! 22:b 31:c");
+
+        for (repeated, expected) in [("1:a 2:b", Some(vec![21, 22])), ("1:a", None), ("1:b", None)] {
+            let actions = Vec::from_iter(parse(repeated).iter().map(|operation| operation.action.clone()));
+
+            let found = same_batch(&all, &actions).map(|ids| Vec::from_iter(ids.iter().map(|id| id.bits())));
+
+            assert_eq!(found, expected, "{repeated}");
+        }
     }
 
     #[test]

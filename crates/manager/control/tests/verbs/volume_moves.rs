@@ -88,7 +88,6 @@ async fn next_controller_finishes_a_move_from_any_step() {
 
             assert_eq!(nodes.describe(), "b=a db.1", "call {call}");
             assert!(nodes.binding().unwrap().obsolete.is_empty(), "call {call}");
-            assert_eq!(nodes.cluster.view().volume_operations().count(), 0, "call {call}");
         });
     }
     moves.join_all().await;
