@@ -61,6 +61,16 @@ fn directories_of_a_checkout_are_saved_and_restored() {
 
     assert_eq!(sh("cat data/file db.sqlite data.copy-*/file").success(), "later\nlater\nsaved");
 
+    sh("drover run -d --name writer -v $PWD/data:/data busybox sleep 999").success();
+    drover.run("backup restore shop --dry-run").prints(&["is in use on node m1 by writer"]);
+    sh("drover rm --force writer && chattr +i db.sqlite").success();
+
+    let failed = drover.run("backup restore shop");
+
+    sh("chattr -i db.sqlite").success();
+    failed.fails_with(&["db.sqlite"]);
+    assert_eq!(sh("cat data/file db.sqlite").success(), "later\nlater");
+
     // The other node has never had the checkout.
     drover.run("node update --label-add shop=yes w1").success();
     let moved = drover.run(&format!("volume restore {project}/data --node w1")).success();

@@ -19,11 +19,12 @@ mod start;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use commands::{MoveRequest, Restored};
 pub use former_copies::revert_request;
-use model::{AttemptPhase, Cutover, CutoverStep, NodeId, VolumeAction, VolumeId, VolumeOperation};
+use model::{AttemptPhase, Cutover, CutoverStep, NodeId, TaskId, VolumeAction, VolumeId, VolumeOperation};
 use move_steps::MoveSteps;
 pub(crate) use record::{Records, check_idle, is_gone};
 pub use restore_plan::{accompanies, bound_replicas, restarted_services, restore_destination};
@@ -57,13 +58,24 @@ pub(crate) async fn advance(execution: &Execution, operation: &VolumeOperation) 
 pub(crate) async fn undo(execution: &Execution, operation: &VolumeOperation) -> Result<Vec<String>, Error> {
     let attempt = operation.attempt.as_ref().filter(|attempt| attempt.phase != AttemptPhase::Committed);
     let Some(attempt) = attempt else { return Ok(Vec::new()) };
+    let restore = match &operation.action {
+        VolumeAction::Restore(request) => Some(RestoreSteps { execution, request, attempt }),
+        VolumeAction::Move { .. }
+        | VolumeAction::RestoreImages { .. }
+        | VolumeAction::RestoreStack { .. }
+        | VolumeAction::RemoveReplacedNodes => None,
+    };
+    let mut notes = Vec::new();
+    if let Some(steps) = restore {
+        notes = steps.return_directories().await;
+    }
     execution.update(|view, _| Ok(Records(attempt).abort(view))).await?;
     if let VolumeAction::Move { source, target, .. } = operation.action {
         MoveSteps { execution, route: Transfer { source, target } }.undo(attempt).await;
-    } else if let VolumeAction::Restore(request) = &operation.action {
-        return Ok(RestoreSteps { execution, request, attempt }.undo().await);
+    } else if let Some(steps) = restore {
+        notes.extend(steps.undo().await);
     }
-    Ok(Vec::new())
+    Ok(notes)
 }
 
 /// Renews the records of a cutover during `work`, which is cancelled if they are gone.
@@ -108,21 +120,19 @@ pub(crate) async fn poll_view<T>(
     check(&view)
 }
 
-/// Refuses a copy with a running container that no cutover stops.
-async fn check_containers(
+/// Refuses copies of a node with a running container that their cutover does not stop.
+pub async fn check_containers(
     nodes: &dyn NodeVolumes,
     view: &View,
-    name: &str,
+    names: &[&str],
     node: NodeId,
 ) -> Result<(), Error> {
-    for container in nodes.containers(node, name).await? {
-        let stays = container.task.is_none_or(|id| {
-            let task = view.task(id).filter(|task| task.is_live());
-            task.is_some_and(|task| {
-                view.service(task.service).is_none_or(|it| !view.binds_replicas(&it.spec))
-            })
-        });
-        if container.is_running && stays {
+    let users = names.iter().flat_map(|name| scheduler::users_of_copy(view, name, node));
+    let stopped = BTreeSet::from_iter(users.map(|task| task.id));
+    let stays = |id: TaskId| view.task(id).is_some_and(|task| task.is_live()) && !stopped.contains(&id);
+    for name in names {
+        let containers = nodes.containers(node, name).await?;
+        if let Some(container) = containers.iter().find(|it| it.is_running && it.task.is_none_or(stays)) {
             return Err(in_use_error(view, name, node, &container.name, "stop it first"));
         }
     }
@@ -130,8 +140,8 @@ async fn check_containers(
 }
 
 fn in_use_error(view: &View, name: &str, node: NodeId, user: &str, help: &str) -> Error {
-    let node = crate::volume_binding::node_name(view, node);
-    refusal(format!("volume {name} is in use on node {node} by {user}: {help}"))
+    let (subject, node) = (model::describe_binding(name), crate::volume_binding::node_name(view, node));
+    refusal(format!("{subject} is in use on node {node} by {user}: {help}"))
 }
 
 fn random_id() -> VolumeId {

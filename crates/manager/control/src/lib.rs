@@ -104,8 +104,8 @@ pub use certificate_source::{CertificateSource, CertificateSources};
 pub use cluster::{InitialCluster, Rotation, initial_changes};
 pub use control::Control;
 pub use cutover::{
-    AwaitedReplicas, CutoverProgress, MoveRequest, Restored, accompanies, bound_replicas, restarted_services,
-    restore_destination, revert_request,
+    AwaitedReplicas, CutoverProgress, MoveRequest, Restored, accompanies, bound_replicas, check_containers,
+    restarted_services, restore_destination, revert_request,
 };
 pub use dry_run::DryRun;
 pub use entry_points::entry_points;

@@ -15,7 +15,7 @@ pub trait NodeVolumes: Send + Sync {
     /// Returns the status of a node's copy of a volume, if it has one.
     async fn status(&self, node: NodeId, name: &str) -> Result<Option<CopyStatus>, Error>;
 
-    /// Returns the containers that mount a copy, including stopped ones.
+    /// Returns the containers that mount a copy, including stopped ones. For a host directory, only its running writers.
     async fn containers(&self, node: NodeId, name: &str) -> Result<Vec<VolumeContainer>, Error>;
 
     /// Removes a stopped container, if it still exists.

@@ -1,5 +1,6 @@
 //! The calls with which `control` moves, restores and binds volumes.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -39,8 +40,15 @@ impl VolumeClient {
         self.0.call(node, method, path, body).await.map_err(|error| self.call_error(node, &error))
     }
 
-    /// Returns all containers that mount a volume.
+    /// Returns all containers that mount a volume, or the running ones that can write to a mount in a host directory.
     async fn summaries(&self, node: NodeId, name: &str) -> Result<Vec<Summary>, Error> {
+        if model::is_host_directory(name) {
+            let mut running: Vec<Summary> = self.read(node, "/containers/json").await?;
+            running.retain(|it| {
+                it.mounts.iter().any(|mount| mount.rw && Path::new(&mount.source).starts_with(name))
+            });
+            return Ok(running);
+        }
         let mut filters = Filters::default();
         filters.add("volume", name);
         let path = format!("/containers/json?all=true&filters={}", encode(&filters.to_json()));

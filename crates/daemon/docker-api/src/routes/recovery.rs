@@ -35,7 +35,7 @@ async fn preview(app: App, query: Query) -> RouteResult {
     let removed = removed_stack::find(&backups, &view, &manifests, &scope, &at).await?;
     let steps = Steps::plan(&view, (&manifests, &unreadable), (&scope, &at), removed.as_ref());
     let mut report = RestoreReport::default();
-    let mut entries = steps.describe(&view, &mut report);
+    let mut entries = steps.describe(&app, &view, &mut report).await;
     entries.extend(removed.as_ref().map(removed_stack::RemovedStack::describe));
     plan::groups(&view, &manifests, &scope, &at, &mut report);
     let notes = report.notes.into_iter().chain(report.remaining);

@@ -26,7 +26,8 @@ async fn preview(app: App, Name(name): Name, query: Query) -> RouteResult {
     let (request, view) = (Request::new(name, &query)?, current_view(&app).await?);
     request.check(&view)?;
     let manifest = request.choose(&app, configured(&view)?).await?;
-    Ok(respond::ok(&describe_restore(&view, &manifest, &request.to_restore(&view, &manifest)?)?))
+    let restore = request.to_restore(&view, &manifest)?;
+    Ok(respond::ok(&describe_restore(&app, &view, &manifest, &restore).await?))
 }
 
 async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {

@@ -93,7 +93,7 @@ impl MoveSteps<'_> {
         if let Some(container) = nodes.containers(source, name).await?.iter().find(|it| it.task.is_none()) {
             return Err(in_use_error(view, name, source, &container.name, "remove that container first"));
         }
-        check_containers(nodes, view, name, source).await?;
+        check_containers(nodes, view, &[name], source).await?;
         Ok(original)
     }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use model::{
     AttemptPhase, CutoverAttempt, CutoverStep, ReplacedCopy, RestoreKind, RestoredVolume, StandbyAction,
-    TaskId, VolumeAction, VolumeId, VolumeRestore, describe_binding, is_host_directory, standby_name,
+    TaskId, VolumeAction, VolumeId, VolumeRestore, describe_binding, is_host_directory, replaced_id,
+    standby_name,
 };
 use store::View;
 use tokio::time::Instant;
@@ -61,10 +62,8 @@ impl RestoreSteps<'_> {
     /// Creates the new copies, and stops the replicas.
     async fn prepare(self) -> Result<CutoverAttempt, Error> {
         let Self { execution, request, attempt } = self;
-        let view = execution.control.view();
-        for name in attempt.new_ids.keys().filter(|name| !is_host_directory(name)) {
-            check_containers(&*execution.nodes, &view, name, attempt.destination).await?;
-        }
+        let names = Vec::from_iter(attempt.new_ids.keys().map(String::as_str));
+        check_containers(&*execution.nodes, &execution.control.view(), &names, attempt.destination).await?;
         if request.kind != RestoreKind::Revert {
             self.create_copies().await?;
         }
@@ -195,6 +194,35 @@ impl RestoreSteps<'_> {
         let is_renamed = nodes.change_standby(*node, name, *id, StandbyAction::Deactivate).await.is_ok()
             || nodes.status(*node, &standby).await.is_ok_and(|status| status.is_some());
         Some(if is_renamed { standby } else { name.clone() })
+    }
+
+    /// Puts back the host directories that a failed attempt has replaced, before the replicas start. Returns notes on those
+    /// for which that fails.
+    pub(super) async fn return_directories(self) -> Vec<String> {
+        let (node, mut remaining) = (self.attempt.destination, Vec::new());
+        for (RestoredVolume { name, .. }, new_id) in new_copies(self.request, self.attempt) {
+            if self.attempt.phase != AttemptPhase::Switching || !is_host_directory(name) {
+                continue;
+            }
+            let id = replaced_id(new_id);
+            let is_as_before = match self.change_standby(name, id, StandbyAction::Check).await {
+                Ok(()) => self.change_standby(name, id, StandbyAction::Activate).await.is_ok(),
+                Err(error) => error.kind == ErrorKind::NotFound,
+            };
+            if !is_as_before {
+                remaining.push(ReplacedCopy {
+                    name: name.clone(),
+                    node,
+                    id,
+                    generation: String::new(),
+                    was_bound: true,
+                });
+            }
+        }
+        let copies = Vec::from_iter(remaining.iter().map(|copy| (copy, standby_name(&copy.name, copy.id))));
+        let replaced =
+            remaining.iter().map(|copy| format!("{} may have the content of the backup", copy.name));
+        replaced.chain(former_copies::describe(&self.execution.control.view(), &copies)).collect()
     }
 
     /// Removes the new copies of an aborted attempt that no replica has used. Returns notes on the others.

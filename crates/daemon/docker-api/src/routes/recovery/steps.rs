@@ -1,4 +1,4 @@
-//! The operations of `backup restore`, in their order. Pure.
+//! The operations of `backup restore`, in their order.
 
 use backup_schedule::{BackupSelector, Manifest, Unreadable};
 use engine_json::{BackupEntry, RestoreReport};
@@ -7,6 +7,7 @@ use store::View;
 
 use super::plan::{self, Scope};
 use super::removed_stack::RemovedStack;
+use crate::request::App;
 use crate::routes::volume_restore::{describe_restore, to_entry, to_restore};
 
 /// What a restore does, and what it cannot do.
@@ -77,7 +78,7 @@ impl Steps {
     }
 
     /// Lists the volumes, and reports those that cannot be restored now.
-    pub fn describe(&self, view: &View, report: &mut RestoreReport) -> Vec<BackupEntry> {
+    pub async fn describe(&self, app: &App, view: &View, report: &mut RestoreReport) -> Vec<BackupEntry> {
         let creates_services =
             self.steps.iter().any(|it| matches!(it.action, VolumeAction::RestoreStack { .. }));
         let mut entries = Vec::new();
@@ -86,7 +87,7 @@ impl Steps {
             let (VolumeAction::Restore(restore), Some(manifest)) = (&step.action, &step.manifest) else {
                 continue;
             };
-            match describe_restore(view, manifest, restore) {
+            match describe_restore(app, view, manifest, restore).await {
                 Ok(described) => entries.extend(described),
                 Err(error) => {
                     entries.extend(manifest.volumes().iter().map(|saved| to_entry(manifest, saved)));

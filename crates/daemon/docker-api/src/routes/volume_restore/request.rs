@@ -6,6 +6,7 @@ use backup_schedule::{BackupSelector, Content, Manifest, SavedMode, SavedVolume}
 use control::find;
 use engine_json::{BackupEntry, Time};
 use model::{BackupTarget, RestoreKind, RestoredVolume, VolumeRestore, is_host_directory};
+use node_client::VolumeClient;
 use store::View;
 
 use crate::request::{App, Query};
@@ -186,12 +187,17 @@ fn describe_available(manifests: &[Manifest], name: &str) -> String {
 }
 
 /// Lists the volumes of a backup with what their restore does, if it is possible.
-pub fn describe_restore(
+pub async fn describe_restore(
+    app: &App,
     view: &View,
     manifest: &Manifest,
     restore: &VolumeRestore,
 ) -> Result<Vec<BackupEntry>, ApiError> {
     let node = control::restore_destination(view, restore, Time::now().into()).map_err(api_error)?;
+    let names = Vec::from_iter(restore.volumes.iter().map(|volume| volume.name.as_str()));
+    control::check_containers(&VolumeClient(app.nodes.clone()), view, &names, node)
+        .await
+        .map_err(api_error)?;
     let node = view.node(node).map(|node| node.name()).unwrap_or_default();
     let describe = |(saved, volume): (&SavedVolume, &RestoredVolume)| {
         let services = Vec::from_iter(control::restarted_services(view, volume)).join(", ");
