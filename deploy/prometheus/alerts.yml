@@ -89,6 +89,16 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.service }} fail"
+      - alert: RequestsSlow
+        # The comparison with the past spares services whose requests always take long.
+        expr: >-
+          histogram_quantile(0.5, sum by (service, le) (rate(drover_ingress_request_duration_seconds_bucket[2m]))) > 1
+          and histogram_quantile(0.5, sum by (service, le) (rate(drover_ingress_request_duration_seconds_bucket[2m])))
+          > 4 * histogram_quantile(0.25, sum by (service, le) (rate(drover_ingress_request_duration_seconds_bucket[6h])))
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "Half of the requests to {{ $labels.service }} take over {{ $value | humanizeDuration }}: see `drover why`"
       - alert: ContainerNearMemoryLimit
         expr: >-
           container_memory_working_set_bytes / (container_spec_memory_limit_bytes > 0) > 0.9

@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::{Family, LabelSet};
 
 /// The upper bounds of the buckets of all histograms, in seconds.
-pub const DURATION_BOUNDS_SECONDS: [f64; 13] =
-    [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0];
+pub const DURATION_BOUNDS_SECONDS: [f64; 16] =
+    [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 120.0];
 const BUCKETS: usize = DURATION_BOUNDS_SECONDS.len() + 1;
 
 /// A histogram of durations, to which any thread adds.
@@ -65,7 +65,7 @@ mod tests {
             histogram.observe(Duration::from_millis(milliseconds));
         }
 
-        assert_eq!(histogram.counts(), [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 1]);
+        assert_eq!(histogram.counts(), [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 1, 0, 0]);
         assert!((histogram.seconds() - 70.003).abs() < 1e-6);
     }
 }

@@ -269,6 +269,10 @@ components:
           description: >-
             The number of requests with a duration up to each of `DurationBounds` and above the previous one, and
             finally of longer ones; empty for ports without HTTP.
+        Statuses:
+          type: object
+          additionalProperties: {type: integer}
+          description: The number of HTTP requests by status; 499 if the client left before the response.
 
     WatchEvent:
       type: object

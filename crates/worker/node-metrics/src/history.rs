@@ -109,7 +109,7 @@ impl History {
     pub fn last_traffic(&self) -> BTreeMap<String, IngressPoint> {
         let last = self.ingress.iter().filter_map(|(service, points)| {
             let (_, point) = points.back().filter(|(slots, _)| slots.contains(&self.last_slot))?;
-            Some((service.clone(), IngressPoint { durations: Vec::new(), ..*point }))
+            Some((service.clone(), IngressPoint { durations: Vec::new(), ..point.clone() }))
         });
         last.collect()
     }

@@ -139,8 +139,9 @@ fn ingress_point(port: &PortCounters) -> IngressPoint {
             requests: http.statuses.values().sum(),
             errors: http.statuses.range(500..).map(|(_, count)| count).sum(),
             durations: http.durations.clone(),
+            statuses: http.statuses.clone(),
         },
-        None => IngressPoint { requests: port.total, errors: port.refused, durations: Vec::new() },
+        None => IngressPoint { requests: port.total, errors: port.refused, ..IngressPoint::default() },
     }
 }
 
@@ -150,7 +151,12 @@ fn difference(now: &IngressPoint, before: &IngressPoint) -> IngressPoint {
         return now.clone();
     }
     let before_durations = before.durations.iter().copied().chain(std::iter::repeat(0));
+    let increase = |(status, count): (&u16, &u64)| {
+        let added = count.saturating_sub(before.statuses.get(status).copied().unwrap_or(0));
+        (added > 0).then_some((*status, added))
+    };
     IngressPoint {
+        statuses: now.statuses.iter().filter_map(increase).collect(),
         requests: now.requests - before.requests,
         errors: now.errors.saturating_sub(before.errors),
         durations: now
@@ -191,8 +197,11 @@ mod tests {
 
     #[test]
     fn traffic_of_a_port_that_was_opened_again_counts_from_zero() {
-        let point =
-            |requests, durations: &[u64]| IngressPoint { requests, errors: 0, durations: durations.to_vec() };
+        let point = |requests, durations: &[u64]| IngressPoint {
+            requests,
+            durations: durations.to_vec(),
+            ..IngressPoint::default()
+        };
 
         assert_eq!(difference(&point(7, &[5, 2]), &point(3, &[3, 0])), point(4, &[2, 2]));
         assert_eq!(difference(&point(7, &[7]), &point(0, &[])), point(7, &[7]));

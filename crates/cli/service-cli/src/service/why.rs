@@ -1,6 +1,7 @@
 //! `service why`
 
 mod repetition;
+mod traffic;
 
 use anyhow::Result;
 use clap::Args;
@@ -35,10 +36,11 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         let mut explanation: Explanation = serde_json::from_value(json.clone())?;
         has_problem |= needs_attention(&explanation);
         repetition::remove(&mut explanation);
-        context.console.write(&match &arguments.format {
+        let text = match &arguments.format {
             Some(format) => format::object(&json, format)? + "\n",
-            None => page(&explanation, context.console.now()),
-        })?;
+            None => page(&explanation, &traffic::fetch(&context.engine, name).await, context.console.now()),
+        };
+        context.console.write(&text)?;
         if !explanation.incomplete.is_empty() {
             context.console.write_error_line(&crate::problems::incomplete_note(&explanation.incomplete));
         }
@@ -58,7 +60,7 @@ fn needs_attention(explanation: &Explanation) -> bool {
             && explanation.findings.iter().any(has_remedy))
 }
 
-fn page(explanation: &Explanation, now: Time) -> String {
+fn page(explanation: &Explanation, traffic: &str, now: Time) -> String {
     let Explanation {
         id: _,
         name,
@@ -78,6 +80,7 @@ fn page(explanation: &Explanation, now: Time) -> String {
         Some(next) => format!("{name}: running, {running} of {wanted} completed; next run: {next}\n"),
         None => format!("{name}: {running} of {wanted} run\n"),
     };
+    page.push_str(traffic);
     if !autoscaling.is_empty() {
         page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
     }

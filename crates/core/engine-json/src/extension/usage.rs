@@ -110,6 +110,9 @@ pub struct IngressPoint {
     /// finally of longer ones; empty for ports without HTTP.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub durations: Vec<u64>,
+    /// The number of HTTP requests by status; 499 if the client left before the response.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub statuses: BTreeMap<u16, u64>,
 }
 
 impl UsageReport {
@@ -127,7 +130,8 @@ impl UsageReport {
             self.traffic.entry(service).or_default().add(&point);
         }
         self.disks.extend(disks);
-        if self.duration_bounds.is_empty() {
+        // Nodes of an earlier release have fewer bounds.
+        if self.duration_bounds.len() < duration_bounds.len() {
             self.duration_bounds = duration_bounds;
         }
         self.missing_nodes.extend(missing_nodes);
@@ -146,11 +150,23 @@ impl UsagePoint {
 
 impl IngressPoint {
     pub fn add(&mut self, other: &Self) {
-        let Self { requests, errors, durations } = other;
+        let Self { requests, errors, durations, statuses } = other;
         self.requests += requests;
         self.errors += errors;
         self.durations.resize(self.durations.len().max(durations.len()), 0);
         self.durations.iter_mut().zip(durations).for_each(|(sum, count)| *sum += count);
+        for (status, count) in statuses {
+            *self.statuses.entry(*status).or_default() += count;
+        }
+    }
+
+    /// Returns the index in [`Self::durations`] up to which this percentage of the requests lies, if there are any.
+    pub fn percentile_bucket(&self, percent: u64) -> Option<usize> {
+        let (total, mut sum) = (self.durations.iter().sum::<u64>(), 0);
+        self.durations.iter().position(|count| {
+            sum += count;
+            sum > 0 && sum * 100 >= total * percent
+        })
     }
 }
 
@@ -162,7 +178,11 @@ mod tests {
     fn reports_of_nodes_add_up() {
         let report = |slot, cpu, durations: &[u64]| UsageReport {
             series: [(slot, UsagePoint { cpu, memory_bytes: 10, ..UsagePoint::default() })].into(),
-            ingress: [(slot, IngressPoint { requests: 1, errors: 0, durations: durations.to_vec() })].into(),
+            ingress: [(
+                slot,
+                IngressPoint { requests: 1, durations: durations.to_vec(), ..IngressPoint::default() },
+            )]
+            .into(),
             traffic: [("web".into(), IngressPoint { requests: 4, ..IngressPoint::default() })].into(),
             ..UsageReport::default()
         };
@@ -172,7 +192,7 @@ mod tests {
         merged.merge(report(6, 1.0, &[1, 2]));
 
         assert_eq!(merged.series[&5], UsagePoint { cpu: 1.5, memory_bytes: 20, ..UsagePoint::default() });
-        assert_eq!(merged.ingress[&5], IngressPoint { requests: 2, errors: 0, durations: vec![1, 2] });
+        assert_eq!((merged.ingress[&5].requests, &merged.ingress[&5].durations[..]), (2, &[1, 2][..]));
         assert_eq!(merged.series.len(), 2);
         assert_eq!(merged.traffic["web"].requests, 12);
     }
