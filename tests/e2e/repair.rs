@@ -7,3 +7,4 @@ mod partition;
 mod problems;
 mod quorum_loss;
 pub mod runbooks;
+mod spike;

@@ -179,8 +179,8 @@ impl Tasks {
         if let Some(port) = config.registry_port.filter(|_| !config.is_registry_port_read_only) {
             self.spawn_until_stopped(daemon::report_writable_registry(daemon.reporter.clone(), port));
         }
-        let metrics = daemon.node_metrics.clone();
-        self.spawn_until_stopped(async move { metrics.sample().await });
+        let (metrics, reporter) = (daemon.node_metrics.clone(), daemon.reporter.clone());
+        self.spawn_until_stopped(async move { metrics.sample(&reporter).await });
         if let Some(traces) = &config.monitoring.traces {
             let exporter = TraceExporter::new(&traces.endpoint, daemon.host.description().hostname)
                 .context("create the client for traces")?;

@@ -76,6 +76,7 @@ kinds! {
     ReleaseBlocked = "release-blocked",
     ReleaseIncomplete = "release-incomplete",
     RequestsFailing = "requests-failing",
+    RequestsSlow = "requests-slow",
     Risk = "risk",
     RolledBack = "rolled-back",
     RouteClosed = "route-closed",

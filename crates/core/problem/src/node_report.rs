@@ -33,4 +33,7 @@ pub struct NodeReport {
     /// The services whose requests fail in the proxy of this node, by id. Their tasks may run on any node.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, requests::FailingRequests>,
+    /// The services whose requests have become slow in that proxy, by name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub slow_requests: BTreeMap<String, requests::SlowRequests>,
 }

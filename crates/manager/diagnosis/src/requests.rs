@@ -1,7 +1,8 @@
-//! Requests that fail, from the reports of proxies and the verdicts of updates, and load beyond an autoscaler's maximum.
+//! Requests that fail or are slow, from the reports of proxies and the verdicts of updates, and load beyond an autoscaler's maximum.
 
 mod failures;
 pub(crate) mod origin;
+mod slow;
 pub(crate) mod stack_change;
 #[cfg(test)]
 mod tests;
@@ -89,6 +90,7 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
             None => found.push(detected),
         }
     }
+    slow::merge(input, found);
     for (service, load) in &input.traffic.saturated {
         let id = service.to_string();
         let mut others = found.iter().map(|it| &it.problem).filter(|it| concerns(it, &id));

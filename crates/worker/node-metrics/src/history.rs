@@ -7,11 +7,15 @@ use engine_json::extension::{
     INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries,
 };
 pub use engine_json::extension::{SeriesSubject, UsageQuery};
+use problem::node_report::requests::SlowRequests;
 
-use crate::reading::{Subject, UsageBetween};
+use crate::reading::{Subject, Traffic, UsageBetween};
+use crate::slowdown;
 
 /// The number of tasks whose usage is stored. Those of former tasks expire.
 const SUBJECTS_MAX: usize = 5000;
+/// Bounds the report of the node.
+const SLOW_SERVICES_MAX: usize = 100;
 
 /// A stored point. An hour of a task takes 7 KiB.
 #[derive(Debug, Clone, Copy)]
@@ -51,7 +55,7 @@ pub(crate) struct History {
     last_slot: u64,
     subjects: BTreeMap<Subject, VecDeque<StoredPoint>>,
     /// By the names of services. Consecutive slots with equal traffic share an entry, so that an idle service has one.
-    ingress: BTreeMap<String, VecDeque<(Range<u64>, IngressPoint)>>,
+    ingress: BTreeMap<String, VecDeque<(Range<u64>, Traffic)>>,
 }
 
 impl History {
@@ -108,7 +112,8 @@ impl History {
     /// Returns the traffic of all services in the last slot, without durations.
     pub fn last_traffic(&self) -> BTreeMap<String, IngressPoint> {
         let last = self.ingress.iter().filter_map(|(service, points)| {
-            let (_, point) = points.back().filter(|(slots, _)| slots.contains(&self.last_slot))?;
+            let (_, Traffic { point, .. }) =
+                points.back().filter(|(slots, _)| slots.contains(&self.last_slot))?;
             Some((service.clone(), IngressPoint { durations: Vec::new(), ..point.clone() }))
         });
         last.collect()
@@ -118,7 +123,22 @@ impl History {
     pub fn ingress(&self, subject: &SeriesSubject) -> IngressSeries {
         let SeriesSubject::Service { name, .. } = subject else { return IngressSeries::new() };
         let points = self.ingress.get(name).into_iter().flatten();
-        points.flat_map(|(slots, point)| slots.clone().map(move |slot| (slot, point.clone()))).collect()
+        points
+            .flat_map(|(slots, traffic)| slots.clone().map(move |slot| (slot, traffic.point.clone())))
+            .collect()
+    }
+
+    /// Returns the services whose requests have become slow, by name.
+    pub fn slow_requests(&self) -> BTreeMap<String, SlowRequests> {
+        let current = self.ingress.iter().filter(|(_, points)| {
+            let is_busy = |traffic: &Traffic| traffic.point.requests > 0 || traffic.in_flight > 0;
+            points.back().is_some_and(|(slots, last)| slots.contains(&self.last_slot) && is_busy(last))
+        });
+        let slow = current.filter_map(|(service, points)| {
+            let series = points.iter().flat_map(|(slots, traffic)| slots.clone().map(move |_| traffic));
+            Some((service.clone(), slowdown::find(&Vec::from_iter(series), self.last_slot)?))
+        });
+        slow.take(SLOW_SERVICES_MAX).collect()
     }
 }
 
@@ -136,7 +156,8 @@ mod tests {
         let subject =
             |service: &str, task: &str| Subject::Task { service: service.into(), task: task.into() };
         let subjects = tasks.iter().map(|(service, task, cpu)| (subject(service, task), point(*cpu)));
-        let ingress = IngressPoint { requests, ..IngressPoint::default() };
+        let ingress =
+            Traffic { point: IngressPoint { requests, ..IngressPoint::default() }, ..Traffic::default() };
         UsageBetween { subjects: subjects.collect(), ingress: [("web".to_owned(), ingress)].into() }
     }
 

@@ -21,6 +21,7 @@ mod node_metrics;
 mod procfs;
 mod reading;
 mod responses;
+mod slowdown;
 pub mod trace_export;
 
 pub use history::{SeriesSubject, UsageQuery};

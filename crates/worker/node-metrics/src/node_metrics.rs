@@ -14,6 +14,7 @@ use engine_json::extension::{
 use futures_util::Stream;
 use ingress::PortCounters;
 use nix::sys::statvfs::statvfs;
+use problem::node_report::Reporter;
 use prometheus_text::{DURATION_BOUNDS_SECONDS, Encoder};
 
 use crate::history::{History, UsageQuery, slot};
@@ -105,8 +106,8 @@ impl NodeMetrics {
         crate::responses::report(self.dataplane.clone(), query).await
     }
 
-    /// Records the usage of each interval, forever.
-    pub async fn sample(&self) -> std::convert::Infallible {
+    /// Records the usage of each interval, and reports the services whose requests have become slow, forever.
+    pub async fn sample(&self, reporter: &Reporter) -> std::convert::Infallible {
         loop {
             // Nodes read at the same times, so that their series add up.
             let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -117,6 +118,8 @@ impl NodeMetrics {
             if let Some(previous) = state.recorded.replace(reading.clone()) {
                 let usage = reading.since(&previous);
                 state.history.add(slot(next) - 1, usage);
+                let slow_requests = state.history.slow_requests();
+                reporter.update(|report| report.slow_requests = slow_requests);
             }
         }
     }

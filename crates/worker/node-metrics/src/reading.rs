@@ -1,6 +1,6 @@
 //! Readings of counters, and the usage between two of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use engine::ContainerMetrics;
@@ -30,7 +30,16 @@ pub(crate) struct Reading {
     pub at: Instant,
     subjects: BTreeMap<Subject, Counters>,
     /// By the names of services.
-    ingress: BTreeMap<String, IngressPoint>,
+    ingress: BTreeMap<String, Traffic>,
+}
+
+/// The traffic of a service, and its state at the end of an interval.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct Traffic {
+    pub point: IngressPoint,
+    /// The HTTP requests that replicas have not finished.
+    pub in_flight: u64,
+    pub replicas: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
@@ -45,7 +54,7 @@ struct Counters {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct UsageBetween {
     pub subjects: BTreeMap<Subject, UsagePoint>,
-    pub ingress: BTreeMap<String, IngressPoint>,
+    pub ingress: BTreeMap<String, Traffic>,
 }
 
 impl Reading {
@@ -60,9 +69,14 @@ impl Reading {
             Some((subject, counters(container)))
         });
         let subjects = tasks.chain([(Subject::Node, host.counters())]).collect();
-        let mut ingress: BTreeMap<String, IngressPoint> = BTreeMap::new();
+        let (mut ingress, mut replicas) = (BTreeMap::<String, Traffic>::new(), BTreeSet::new());
         for port in ports {
-            ingress.entry(port.service.clone()).or_default().add(&ingress_point(port));
+            let traffic = ingress.entry(port.service.clone()).or_default();
+            traffic.point.add(&ingress_point(port));
+            for counters in port.backends.iter().filter(|_| port.http.is_some()) {
+                traffic.in_flight += counters.active as u64;
+                traffic.replicas += u64::from(replicas.insert((&port.service, &counters.backend.task)));
+            }
         }
         Self { at: Instant::now(), subjects, ingress }
     }
@@ -84,7 +98,7 @@ impl Reading {
         });
         let ingress = self.ingress.iter().map(|(service, now)| {
             let before = earlier.ingress.get(service).cloned().unwrap_or_default();
-            (service.clone(), difference(now, &before))
+            (service.clone(), Traffic { point: difference(&now.point, &before.point), ..*now })
         });
         UsageBetween { subjects: subjects.collect(), ingress: ingress.collect() }
     }

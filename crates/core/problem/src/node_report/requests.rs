@@ -101,3 +101,24 @@ impl FailingRequests {
         }
     }
 }
+
+/// The latest requests to a service whose responses take far longer than before. Rates are per second, on one node.
+#[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct SlowRequests {
+    /// The first slow interval, in milliseconds since 1970-01-01 UTC.
+    pub since: i64,
+    /// The duration that most requests exceed now.
+    pub seconds: f64,
+    /// The duration that the fast requests did not exceed before.
+    pub usual_seconds: f64,
+    pub arrival_rate: f64,
+    pub usual_rate: f64,
+    /// The highest recent rate of successful responses of one replica.
+    pub replica_capacity: f64,
+    /// Set if each replica got clearly more requests when the slowdown began.
+    pub has_load_risen: bool,
+    /// The number of replicas before the slowdown, and at its start.
+    pub usual_replicas: u64,
+    pub first_replicas: u64,
+}

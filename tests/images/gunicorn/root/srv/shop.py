@@ -1,4 +1,4 @@
-"""The WSGI applications of `bench spike`: `web` calls `api`, which queries PostgreSQL.
+"""The WSGI applications of `bench spike`: `web` calls `api`, which queries PostgreSQL. `wait` needs neither.
 
 A successful request occupies its worker for REQUEST_SECONDS, by waiting.
 """
@@ -35,6 +35,11 @@ def web(environ, start_response):
     if status != 200:
         return respond(start_response, f"api: status {status}")
     time.sleep(max(0, end - time.monotonic()))
+    return respond(start_response)
+
+
+def wait(environ, start_response):
+    time.sleep(REQUEST_SECONDS)
     return respond(start_response)
 
 

@@ -1,0 +1,251 @@
+//! Requests that are far slower than before: what has changed, and whether more replicas help.
+
+use std::collections::BTreeMap;
+
+use control::RiskFacts;
+use model::{Mode, NodeId, RevisionId, Timestamp};
+use problem::node_report::requests::SlowRequests;
+use problem::{Detected, Kind, Remedy, Severity};
+
+use super::origin::{self, ATTRIBUTION_TIME};
+use super::{concerns, reached_maximum};
+use crate::capacity::placement_limit;
+use crate::replicas::Replicas;
+use crate::{Input, rollback};
+
+/// The capacity beyond the measured load, with which the queues shrink.
+const HEADROOM: f64 = 1.25;
+/// One advice multiplies the replicas by at most this, since the capacity is an estimate.
+const GROWTH_MAX: u64 = 10;
+
+/// The reports of all nodes on a service.
+struct Slowdown<'a> {
+    replicas: Replicas<'a>,
+    total: SlowRequests,
+    reporters: Vec<NodeId>,
+}
+
+/// Adds a problem for each slow service. Overload replaces the problems that it causes.
+pub(super) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
+    for slowdown in Slowdown::all(input) {
+        let (id, mut detected) = (slowdown.replicas.service.id.to_string(), slowdown.problem(input.now));
+        let is_symptom = |it: &Detected| {
+            (it.problem.is(Kind::RequestsFailing) || it.problem.is(Kind::Overloaded))
+                && concerns(&it.problem, &id)
+        };
+        if slowdown.total.has_load_risen {
+            for Detected { problem: symptom, .. } in found.extract_if(.., |it| is_symptom(it)) {
+                detected.problem.severity = detected.problem.severity.min(symptom.severity);
+                detected.problem.evidence.push(symptom.cause);
+            }
+        } else if found.iter().any(is_symptom) {
+            continue;
+        }
+        found.push(detected);
+    }
+}
+
+impl<'a> Slowdown<'a> {
+    fn all(input: &Input<'a>) -> Vec<Self> {
+        let mut all = BTreeMap::<&str, Self>::new();
+        for (node, report) in input.reports {
+            for (name, slow) in &report.slow_requests {
+                let Some(service) = input.view.service_by_name(name) else { continue };
+                match all.get_mut(name.as_str()) {
+                    Some(known) => known.add(*node, slow),
+                    None => {
+                        let replicas = Replicas::of(input.view, service);
+                        all.insert(name, Self { replicas, total: *slow, reporters: vec![*node] });
+                    }
+                }
+            }
+        }
+        all.into_values().filter(|it| it.replicas.live().next().is_some()).collect()
+    }
+
+    /// Each node sees its share of the requests to all replicas.
+    fn add(&mut self, node: NodeId, other: &SlowRequests) {
+        let total = &mut self.total;
+        total.since = total.since.min(other.since);
+        total.seconds = total.seconds.max(other.seconds);
+        total.arrival_rate += other.arrival_rate;
+        total.usual_rate += other.usual_rate;
+        total.replica_capacity += other.replica_capacity;
+        total.has_load_risen |= other.has_load_risen;
+        self.reporters.push(node);
+    }
+
+    fn problem(&self, now: Timestamp) -> Detected {
+        let SlowRequests { seconds, usual_seconds, arrival_rate, usual_rate, replica_capacity, .. } =
+            self.total;
+        let SlowRequests { usual_replicas, first_replicas, has_load_risen, .. } = self.total;
+        let (kind, change, remedy) = if has_load_risen && first_replicas < usual_replicas {
+            let change = format!(" since {first_replicas} replicas serve instead of {usual_replicas}");
+            (Kind::Overloaded, change, self.scaling(now))
+        } else if has_load_risen {
+            (Kind::Overloaded, " since the load has risen".to_owned(), self.scaling(now))
+        } else if let Some(number) = self.revision() {
+            let change = format!(" since {}", origin::name(&self.replicas, number));
+            (Kind::RequestsSlow, change, rollback::remedy(&self.replicas, "deploy a fix"))
+        } else {
+            let text =
+                "the load has not risen, so check the services that it calls, and its nodes in `drover top`";
+            (Kind::RequestsSlow, String::new(), Remedy::advice(text))
+        };
+        let cause = format!(
+            "requests are slow{change}: most take over {seconds} s, instead of up to {usual_seconds} s"
+        );
+        let rates = format!("{arrival_rate:.1} requests arrive per second, and {usual_rate:.1} did before");
+        let capacity =
+            has_load_risen.then(|| format!("a replica has served up to {replica_capacity:.1} per second"));
+        self.replicas
+            .problem(kind, Severity::Warning, cause, remedy)
+            .since(self.since())
+            .evidence([rates])
+            .evidence(capacity)
+            .reported_by(self.reporters.iter().copied())
+    }
+
+    fn since(&self) -> Timestamp {
+        Timestamp(self.total.since.saturating_mul(1_000_000))
+    }
+
+    /// Returns the revision during or shortly after whose update the slowdown began.
+    fn revision(&self) -> Option<u32> {
+        let Replicas { view, service, .. } = self.replicas;
+        let number = service.revisions.active.filter(|number| *number > 1)?;
+        let start = view.revision(RevisionId { service: service.id, number })?.at;
+        let end =
+            service.update_status.as_ref().and_then(|it| it.completed_at).map_or(start, |at| at.max(start));
+        // The slowdown is dated to the start of its first interval.
+        let has_begun = start
+            <= self.since().plus(std::time::Duration::from_secs(engine_json::extension::INTERVAL_SECONDS));
+        (has_begun && (service.is_updating() || self.since() <= end.plus(ATTRIBUTION_TIME))).then_some(number)
+    }
+
+    /// Returns the command that adds the replicas for the measured load, or what prevents that.
+    fn scaling(&self, now: Timestamp) -> Remedy {
+        let (Replicas { view, service, .. }, name) = (&self.replicas, self.replicas.name());
+        let Some(present) = service.spec.replicas() else {
+            return Remedy::advice(
+                "a global service has one replica on each node: add nodes, or more workers to a replica",
+            );
+        };
+        let measured = (self.total.arrival_rate * HEADROOM / self.total.replica_capacity).ceil() as u64;
+        let needed = measured.min(present.saturating_mul(GROWTH_MAX));
+        if needed <= present {
+            return Remedy::advice(format!(
+                "{present} replicas are enough for this load. Unless they have just started, more do not help: check the \
+                 services that it calls, such as its database, and its nodes in `drover top`"
+            ));
+        }
+        if let Some(bounds) = service.spec.autoscale_bounds() {
+            return Remedy::advice(match reached_maximum(&self.replicas) {
+                Some(_) => format!(
+                    "the load needs {needed} replicas: raise the maximum of --autoscale, which is {}",
+                    bounds.max
+                ),
+                None => format!(
+                    "the load needs {needed} replicas: unless the autoscaler adds them, lower its target"
+                ),
+            });
+        }
+        let limit = placement_limit(view, service, needed, now);
+        let (fitting, reason) = limit.map_or((needed, String::new()), |it| (it.replicas, it.reason));
+        let mut scaled = service.spec.clone();
+        scaled.mode = Mode::Replicated { replicas: fitting };
+        let risks = control::risks(view, &scaled, &RiskFacts::default());
+        if let Some(risk) = risks.iter().find(|risk| risk.is_new) {
+            return Remedy::advice(format!(
+                "the load needs {needed} replicas, but with them {}",
+                risk.finding.text
+            ));
+        }
+        let text = if fitting < needed {
+            format!("the load needs {needed} replicas, and the cluster has room for {fitting}: {reason}")
+        } else {
+            format!("the load needs {needed} replicas")
+        };
+        let command = ["drover", "service", "scale", &format!("{name}={fitting}")].map(str::to_owned);
+        if fitting > present { Remedy::advice(text).command(command) } else { Remedy::advice(text) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use problem::Problem;
+    use problem::node_report::requests::FailingRequests;
+    use problem::node_report::{NodeReport, Reports};
+    use testkit::notation::{NOW, parse};
+
+    use super::*;
+
+    const SPIKE: SlowRequests = SlowRequests {
+        since: 0,
+        seconds: 10.0,
+        usual_seconds: 1.0,
+        arrival_rate: 3.0,
+        usual_rate: 1.0,
+        replica_capacity: 1.5,
+        has_load_risen: true,
+        usual_replicas: 1,
+        first_replicas: 1,
+    };
+
+    /// Returns the problems of `web`, about which all nodes make the same report.
+    fn problems(cluster: &str, slow: SlowRequests, failing: Option<FailingRequests>) -> Vec<Problem> {
+        let view = parse(cluster);
+        let id = view.service_by_name("web").unwrap().id.to_string();
+        let requests = failing.map(|failing| (id, failing)).into_iter().collect();
+        let report = NodeReport {
+            slow_requests: [("web".to_owned(), slow)].into(),
+            requests,
+            ..NodeReport::default()
+        };
+        let reports: Reports = view.nodes().map(|node| (node.id, report.clone())).collect();
+        let found = crate::problems(&view, &reports, NOW).into_iter().map(|detected| detected.problem);
+        found.filter(|problem| problem.kind.starts_with("requests") || problem.is(Kind::Overloaded)).collect()
+    }
+
+    #[test]
+    fn scaling_is_advised_only_if_it_helps_and_is_safe() {
+        let steady = SlowRequests { has_load_risen: false, ..SPIKE };
+        for (cluster, slow, command, text) in [
+            ("node a | web x1 : 1→a running", SPIKE, Some("web=3"), "needs 3 replicas"),
+            ("node a | node b | web x1 : 1→a running", SPIKE, Some("web=3"), "needs 3 replicas"),
+            ("node a cpus=2 | web x1 cpus=1 : 1→a running", SPIKE, Some("web=2"), "has room for 2"),
+            ("node a cpus=1 | web x1 cpus=1 : 1→a running", SPIKE, None, "has room for 1"),
+            ("node a | web x3 : 1→a running, 2→a running, 3→a running", SPIKE, None, "more do not help"),
+            ("node a | web x1 : 1→a running", steady, None, "the load has not risen"),
+            ("node a | web x1 drover.autoscale=1..2 : 1→a running", SPIKE, None, "autoscaler"),
+            ("node a | web x1 image=postgres volume=data : 1→a running", SPIKE, None, "but with them"),
+        ] {
+            let found = problems(cluster, slow, None);
+
+            let [Problem { remedy, .. }] = &found[..] else { panic!("{cluster}: {found:?}") };
+            assert_eq!(remedy.command, command.map(|it| format!("drover service scale {it}")), "{cluster}");
+            assert!(remedy.text.contains(text), "{cluster}: {}", remedy.text);
+        }
+    }
+
+    #[test]
+    fn overload_replaces_the_failures_that_it_causes() {
+        for (has_load_risen, expected) in [(true, Kind::Overloaded), (false, Kind::RequestsFailing)] {
+            let failing = FailingRequests {
+                is_unanswered: true,
+                is_outage: true,
+                last_versions: [0].into(),
+                ..Default::default()
+            };
+
+            let found = problems(
+                "node a | web x1 : 1→a running",
+                SlowRequests { has_load_risen, ..SPIKE },
+                Some(failing),
+            );
+
+            assert!(found.len() == 1 && found[0].is(expected), "{found:?}");
+            assert_eq!(found[0].severity, Severity::Critical);
+        }
+    }
+}
