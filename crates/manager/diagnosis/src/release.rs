@@ -58,7 +58,10 @@ fn incomplete(view: &View, release: &Release) -> Option<Detected> {
         name_some(deployed),
         name_some(others.iter().map(|it| it.name.as_str()))
     );
-    let text = format!("deploy a correction, or return with `drover stack rollback {}`", release.stack);
+    let text = format!(
+        "deploy a correction; `drover stack history {}` shows what the release has changed",
+        release.stack
+    );
     let remedy = Remedy::new(text, "a rollback does not undo migrations");
     let evidence = release.failure.iter().map(|it| format!("{}: {}", it.service, it.reason));
     let detected =

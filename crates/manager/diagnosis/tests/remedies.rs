@@ -400,7 +400,10 @@ fn rollback_names_its_variables_and_is_no_command_if_other_services_have_changed
         let remedy = find(&view, Kind::RequestsFailing).unwrap().remedy;
 
         assert_eq!((remedy.command.is_some(), remedy.risk.as_deref()), (risk.is_some(), risk));
-        assert_eq!(remedy.text.contains("api: use `drover stack rollback shop --to 1`"), risk.is_none());
+        assert_eq!(
+            remedy.text.contains("api, which `drover stack history shop --revision 2`"),
+            risk.is_none()
+        );
     }
 }
 
@@ -485,7 +488,8 @@ fn successful_rollbacks_and_labels_without_effect_are_no_cause() {
 
         let text = find_at(&view, &reports, NOW, Kind::RequestsFailing).unwrap().remedy.text;
 
-        assert_eq!(text.contains("stack rollback shop --to 1"), is_cause, "{text}");
+        assert_eq!(text.contains("stack history shop --revision 2"), is_cause, "{text}");
+        assert!(!text.contains("stack rollback"), "{text}");
         assert!(text.contains("scaled to 0 in its stack: api"), "{text}");
     }
 }

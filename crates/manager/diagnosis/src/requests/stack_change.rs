@@ -12,8 +12,6 @@ use crate::replicas::Replicas;
 pub(crate) struct StackChange {
     stack: String,
     number: u32,
-    /// The last earlier revision of the stack whose changes have all succeeded.
-    target: Option<u32>,
     /// The names of the other services.
     others: String,
 }
@@ -52,34 +50,19 @@ impl StackChange {
             .filter(|it| !(is_rollback(it) && it.state == RevisionState::Succeeded))
             .map(|it| it.spec.name.as_str())
             .collect();
-        let earlier = || {
-            replicas
-                .view
-                .revisions()
-                .filter(|it| (1..number).contains(&it.stack_number) && it.spec.stack() == Some(stack))
-        };
-        let unproven: BTreeSet<u32> =
-            earlier().filter(|it| it.state != RevisionState::Succeeded).map(|it| it.stack_number).collect();
-        let target = earlier().map(|it| it.stack_number).filter(|it| !unproven.contains(it)).max();
-        (!others.is_empty()).then(|| Self {
-            stack: stack.to_owned(),
-            number,
-            target,
-            others: name_some(others),
-        })
+        (!others.is_empty()).then(|| Self { stack: stack.to_owned(), number, others: name_some(others) })
     }
 
     pub fn name(&self) -> String {
         format!("revision {} of stack {}, which changed {}", self.number, self.stack, self.others)
     }
 
-    /// It has no command, since the cause may be in any of the services.
+    /// It names no rollback: the cause may be in any of the services, and that of the whole stack may remove a service,
+    /// open a route, or return a database to its former volume.
     pub fn remedy(&self, advice: &str) -> Remedy {
-        let Self { stack, number, target, others } = self;
-        let to = target.map_or_else(|| "REVISION".to_owned(), |it| it.to_string());
+        let Self { stack, number, others } = self;
         Remedy::advice(format!(
-            "{advice}; the cause may be the change of {others}: use `drover stack rollback {stack} --to {to}` to \
-             return to a revision before {number}, which `drover stack history {stack}` lists"
+            "{advice}; the cause may be the change of {others}, which `drover stack history {stack} --revision {number}` shows"
         ))
     }
 }
