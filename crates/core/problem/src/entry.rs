@@ -35,10 +35,12 @@ impl Problem {
         self.kind == kind.as_str()
     }
 
-    /// Returns `true` for a risk that is not accepted, and for advice. Nothing has failed, so it changes no exit status.
-    pub fn is_risk(&self) -> bool {
+    /// Returns `true` for a risk that is not accepted, for advice, and for past crashes. Nothing fails now, so it changes
+    /// no exit status.
+    pub fn is_advisory(&self) -> bool {
         [
             Kind::Risk,
+            Kind::RecurringCrash,
             Kind::NoBackup,
             Kind::RegistryWritable,
             Kind::RouteWithoutBackend,

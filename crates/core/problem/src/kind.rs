@@ -72,6 +72,7 @@ kinds! {
     PidsLimitReached = "pids-limit-reached",
     PortUnavailable = "port-unavailable",
     QuorumLost = "quorum-lost",
+    RecurringCrash = "recurring-crash",
     RegistryWritable = "registry-writable",
     ReleaseBlocked = "release-blocked",
     ReleaseIncomplete = "release-incomplete",

@@ -36,7 +36,7 @@ impl ProblemList {
 
     /// Returns `true` if the cluster is known to have no problem other than risks.
     pub fn is_healthy(&self) -> bool {
-        self.problems.iter().all(Problem::is_risk) && self.is_complete()
+        self.problems.iter().all(Problem::is_advisory) && self.is_complete()
     }
 
     /// Returns `true` if a problem that the list lacks is not open.
@@ -64,7 +64,7 @@ impl ProblemList {
     /// Returns the list for consumers that treat each problem as a failure.
     pub fn without_risks(&self) -> Self {
         let mut list = self.clone();
-        list.problems.retain(|problem| !problem.is_risk());
+        list.problems.retain(|problem| !problem.is_advisory());
         list
     }
 

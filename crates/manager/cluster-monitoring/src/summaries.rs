@@ -51,7 +51,7 @@ impl Summaries {
     fn set_problems(&mut self, problems: &[Problem]) {
         self.problems = problems.to_vec();
         self.by_service.clear();
-        for (position, problem) in problems.iter().enumerate().filter(|(_, problem)| !problem.is_risk()) {
+        for (position, problem) in problems.iter().enumerate().filter(|(_, problem)| !problem.is_advisory()) {
             let services = problem.objects().filter(|object| object.kind == ObjectKind::Service);
             for id in services.filter_map(|service| service.id.parse().ok()) {
                 self.by_service.entry(id).or_default().push(position);

@@ -8,7 +8,7 @@ use engine_json::Finding;
 use model::{EndCause, Restarts, Task, TaskId, TaskState, Timestamp};
 use orchestrator::DelayedStart;
 use problem::node_report::Reports;
-use problem::{Detected, Kind, Remedy};
+use problem::{Detected, Kind, Remedy, Severity};
 
 use crate::Input;
 use crate::conditions::Conditions;
@@ -24,6 +24,8 @@ const PERIOD_MIN: Duration = Duration::from_secs(10);
 /// The time for which failures are reported after the task runs again. It equals the time for which they affect the
 /// scheduling.
 const FAILURE_REPORT_PERIOD: Duration = Duration::from_secs(5 * 60);
+/// The time within which two crashes of a replica that has recovered from both are reported.
+const RECURRENCE_PERIOD: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The state of a slot, from which its problem and its findings follow.
 #[derive(Clone, Copy)]
@@ -74,7 +76,37 @@ pub(crate) fn examine<'a>(
         by_kind.entry(kind).or_default().push(slot);
     }
     found.add(by_kind.iter().map(|(kind, slots)| problem(replicas, input.reports, *kind, slots)));
+    found.add(recurring_crash(replicas, input).filter(|_| by_kind.is_empty()));
     (!by_kind.is_empty()).then_some(Replicas { tasks, ..*replicas })
+}
+
+/// Reports a replica that runs for a while between its crashes, as with a leak. Quicker ones are a crash loop.
+fn recurring_crash(replicas: &Replicas<'_>, input: &Input<'_>) -> Option<Detected> {
+    let is_crash = |task: &&Task| {
+        task.has_ended_unexpectedly()
+            && !replicas.has_finished(task)
+            && matches!(task.end_cause(), Some(EndCause::Exit | EndCause::OutOfMemory | EndCause::Unhealthy))
+            && task.spec_version == replicas.service.spec_version
+            && task.final_uptime() >= RECOVERY_UPTIME_MIN
+            && input.now.duration_since(task.status.at) <= RECURRENCE_PERIOD
+    };
+    let of_slots = replicas.slots().map(|history| Vec::from_iter(history.iter().copied().filter(is_crash)));
+    let crashes =
+        of_slots.max_by_key(Vec::len).filter(|it| it.len() > 1 && !replicas.service.spec.mode.is_job())?;
+    let last = crashes.iter().copied().max_by_key(|task| task.status.at)?;
+    let failure = Failure::new(replicas, last);
+    let cause = format!(
+        "a replica has crashed {} times within a day, and runs again: {}",
+        crashes.len(),
+        failure.describe()
+    );
+    let problem = replicas
+        .problem(Kind::RecurringCrash, Severity::Warning, cause, failure.remedy(input.reports))
+        .evidence([format!(
+            "it had run for {}",
+            format::duration::human(last.final_uptime()).to_lowercase()
+        )]);
+    Some(failure.add_evidence(problem, input.reports))
 }
 
 /// Describes the failures of the current version in a slot.

@@ -45,7 +45,7 @@ fn missing_copy_is_a_problem_with_its_reason() {
         ("node a | web : 1→a rejected cause=image-unavailable", "F", "image-unavailable"),
     ] {
         let mut found = diagnosis::problems(&cluster(text, states), &Reports::new(), NOW);
-        found.retain(|it| !it.problem.is(problem::Kind::NodeDown) && !it.problem.is_risk());
+        found.retain(|it| !it.problem.is(problem::Kind::NodeDown) && !it.problem.is_advisory());
 
         let lines: Vec<_> =
             found.iter().map(|it| format!("{}: {}", it.problem.kind, it.problem.cause)).collect();

@@ -92,7 +92,7 @@ fn writable_registry_is_named_if_a_service_uses_it() {
 
         let found = find_at(&view, &[(node("a").id, report)].into(), NOW, Kind::RegistryWritable);
 
-        assert_eq!(found.map(|it| it.is_risk()), is_named.then_some(true), "{image} {port:?}");
+        assert_eq!(found.map(|it| it.is_advisory()), is_named.then_some(true), "{image} {port:?}");
     }
 }
 
@@ -260,7 +260,7 @@ fn automatic_rollback_is_a_problem_for_a_day_or_until_the_next_revision() {
     put(&mut view, revision(&web, 3, RevisionAction::AutomaticRollback));
 
     let found = find(&view, Kind::RolledBack).unwrap();
-    assert!(!found.is_risk());
+    assert!(!found.is_advisory());
     assert_eq!(diagnosis::Summary::of(&view, &web, &[&found]).state.as_str(), "healthy");
     assert_eq!(find_at(&view, &Reports::new(), NOW.plus(DAY), Kind::RolledBack), None);
     put(&mut view, revision(&web, 4, RevisionAction::Rollback));
@@ -315,8 +315,9 @@ fn settings_and_age_of_the_cluster_decide_its_problems() {
     put(&mut view, cluster);
 
     let is_advice = |kind| {
-        [0_u32, 80, 91, 105]
-            .map(|days| find_at(&view, &Reports::new(), NOW.plus(days * DAY), kind).map(|it| it.is_risk()))
+        [0_u32, 80, 91, 105].map(|days| {
+            find_at(&view, &Reports::new(), NOW.plus(days * DAY), kind).map(|it| it.is_advisory())
+        })
     };
 
     assert_eq!(is_advice(Kind::UserCertificateExpiring), [None, Some(false), Some(false), None]);

@@ -123,6 +123,30 @@ fn restarts_are_counted_beyond_the_history() {
 }
 
 #[test]
+fn crashes_are_reported_although_the_replica_runs_for_long_between_them() {
+    for (uptimes, hours_later, is_reported) in
+        [(&[620, 620][..], 0, true), (&[620], 0, false), (&[620, 620], 25, false), (&[1, 1], 1, false)]
+    {
+        let mut cluster = TestCluster::parse("node a | web delay=0s : 1→a running");
+        for uptime in uptimes {
+            let mut task = Task::clone(&live_task(&cluster.view, "web", 1));
+            task.running_since = Some(cluster.now);
+            cluster.advance_clock(Duration::from_secs(*uptime));
+            (task.status.state, task.status.at) = (TaskState::Failed, cluster.now);
+            cluster.edit(|draft| draft.put(task));
+            cluster.run_stage(orchestrator::plan);
+        }
+        cluster.change_tasks(|task| task.is_live(), |task| task.status.state = TaskState::Running);
+
+        let now = cluster.now.plus(Duration::from_secs(60 + hours_later * 3600));
+        let found = diagnosis::problems(&cluster.view, &Reports::new(), now);
+
+        assert_eq!(found.iter().any(|it| it.problem.is(Kind::RecurringCrash)), is_reported, "{uptimes:?}");
+        assert!(found.iter().all(|it| it.problem.is_advisory()), "{found:?}");
+    }
+}
+
+#[test]
 fn no_command_gives_up_the_data_of_a_volume() {
     for (node, command) in
         [("down volume=data:x", ""), ("drain volume=data:x", "drover node update"), ("removed=x", "")]

@@ -53,7 +53,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 /// Findings count too, since they precede their problem by seconds, and older daemons have nothing else.
 fn needs_attention(explanation: &Explanation) -> bool {
     let has_remedy = |finding: &Finding| !finding.help.is_empty() || !finding.nodes.is_empty();
-    !explanation.problems.iter().all(problem::Problem::is_risk)
+    !explanation.problems.iter().all(problem::Problem::is_advisory)
         || !explanation.incomplete.is_empty()
         || (explanation.silenced.is_empty()
             && explanation.running < explanation.wanted

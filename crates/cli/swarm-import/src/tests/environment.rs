@@ -50,7 +50,8 @@ fn builds_with_the_same_content_are_one_image() {
 
 #[test]
 fn mounted_configuration_file_of_traefik_is_a_risk() {
-    for (target, is_risk) in [("/etc/traefik/", true), ("/traefik.toml", true), ("/certificates", false)] {
+    for (target, is_advisory) in [("/etc/traefik/", true), ("/traefik.toml", true), ("/certificates", false)]
+    {
         let mut sides = Sides::new();
         let container = &mut sides.service("edge", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"];
         container["Image"] = "traefik:3".into();
@@ -60,13 +61,13 @@ fn mounted_configuration_file_of_traefik_is_a_risk() {
 
         let risks = sides.plan().group("edge").unwrap().risks();
 
-        assert_eq!(risks.contains(&Risk::TraefikSettings), is_risk, "{target}");
+        assert_eq!(risks.contains(&Risk::TraefikSettings), is_advisory, "{target}");
     }
 }
 
 #[test]
 fn restrictions_in_the_settings_of_traefik_block_only_if_risks_are_refused() {
-    for (image, field, setting, is_risk) in [
+    for (image, field, setting, is_advisory) in [
         ("traefik:3", "Args", "--entryPoints.web.http.middlewares=sso@file", true),
         ("traefik:3", "Command", "--providers.docker.constraints", true),
         ("traefik:3", "Env", "TRAEFIK_PROVIDERS_SWARM_CONSTRAINTS=Label(`a`,`b`)", true),
@@ -86,7 +87,7 @@ fn restrictions_in_the_settings_of_traefik_block_only_if_risks_are_refused() {
 
         assert_eq!(
             plan.group("edge").unwrap().risks().contains(&Risk::TraefikSettings),
-            is_risk,
+            is_advisory,
             "{setting}"
         );
     }

@@ -38,7 +38,7 @@ fn history_does_not_refuse_a_service_that_a_switch_has_stopped() {
 
 #[test]
 fn placeholder_with_another_value_is_a_risk() {
-    for (text, tasks, is_risk) in [
+    for (text, tasks, is_advisory) in [
         ("{{.Task.Slot}}", "1:a:running 2:a:failed", false),
         ("{{.Task.Slot}}", "1:a:failed 2:a:running", true),
         ("{{.Task.Slot}}", "1:a:failed 2:a:failed", true),
@@ -59,7 +59,7 @@ fn placeholder_with_another_value_is_a_risk() {
 
             assert_eq!(
                 sides.risks(),
-                is_risk.then_some(Risk::ChangedPlaceholder).as_slice(),
+                is_advisory.then_some(Risk::ChangedPlaceholder).as_slice(),
                 "{container} {tasks}"
             );
         }

@@ -238,7 +238,7 @@ fn mount_options_that_docker_applies_decide() {
 #[test]
 fn anonymous_volume_of_an_exited_task_is_a_risk_if_the_switch_deletes_it() {
     let anonymous = "f".repeat(64);
-    for (mode, owner, volume, is_risk) in [
+    for (mode, owner, volume, is_advisory) in [
         ("Replicated", "db", &*anonymous, true),
         ("Global", "db", &anonymous, true),
         ("ReplicatedJob", "db", &anonymous, false),
@@ -252,7 +252,7 @@ fn anonymous_volume_of_an_exited_task_is_a_risk_if_the_switch_deletes_it() {
             Container { service_id: owner.into(), volumes: vec![volume.into()], ..Container::default() };
         sides.dockerd("b").exited_tasks.push(task);
 
-        assert_eq!(sides.risks().contains(&Risk::AnonymousVolume), is_risk, "{mode} {owner} {volume}");
+        assert_eq!(sides.risks().contains(&Risk::AnonymousVolume), is_advisory, "{mode} {owner} {volume}");
     }
 }
 

@@ -286,14 +286,14 @@ async fn open_route_for_an_internal_traefik_is_a_risk() {
     let cluster = start().await;
     set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
     let labels = "traefik.enable=true traefik.http.routers.r.rule=Host(`a`) traefik.constraint-label";
-    for (rest, is_risk) in [
+    for (rest, is_advisory) in [
         ("internal", true),
         ("traefik-public", false),
         ("internal traefik.http.routers.r.middlewares=office@file", false),
     ] {
         let found = risks(&cluster, "shop_web", &format!("{labels}={rest}"));
 
-        assert_eq!(found.contains("open-entry-point"), is_risk, "{rest}: {found}");
+        assert_eq!(found.contains("open-entry-point"), is_advisory, "{rest}: {found}");
     }
 }
 

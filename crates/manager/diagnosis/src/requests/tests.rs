@@ -23,7 +23,7 @@ fn problems(change: impl Fn(&mut FailingRequests, &mut NodeReport, String)) -> V
     let logs = quoted.map(|task| (task, vec!["line".to_owned()])).collect();
     let traffic = Traffic { logs, saturated: [(task.service, "load".to_owned())].into() };
     let found = Engine::default().problems(&Input { traffic: &traffic, ..Input::new(&view, &reports, NOW) });
-    found.into_iter().map(|it| it.problem).filter(|it| !it.is_risk() && it.object.name == "web").collect()
+    found.into_iter().map(|it| it.problem).filter(|it| !it.is_advisory() && it.object.name == "web").collect()
 }
 
 #[test]

@@ -163,7 +163,8 @@ fn active_webhook(view: &View, manager: String) -> Option<Webhook> {
 }
 
 fn is_sent_by_leader(problem: &Problem) -> bool {
-    !problem.is_risk() && !problem.is(Kind::QuorumLost) && !problem.is(Kind::WebhookFailing)
+    let is_notified = !problem.is_advisory() || problem.is(Kind::RecurringCrash);
+    is_notified && !problem.is(Kind::QuorumLost) && !problem.is(Kind::WebhookFailing)
 }
 
 fn completeness(list: &ProblemList) -> Completeness {
