@@ -9,6 +9,8 @@ pub enum ErrorDetail {
     ImageUnauthorized,
     /// The registry has not answered, or only with an error of its own.
     RegistryUnreachable,
+    /// The registry has answered with status 429.
+    RegistryRateLimited,
     /// No registry serves the image or the project files, and neither do the nodes that had them last.
     ImageOnLostNode,
     ProgramNotFound,

@@ -146,6 +146,8 @@ impl Error {
                 | UnexpectedResponse { status: 500.., .. }
         ) {
             Some(ErrorDetail::RegistryUnreachable)
+        } else if matches!(error, registry_client::Error::TooManyRequests { .. }) {
+            Some(ErrorDetail::RegistryRateLimited)
         } else {
             self.is_refusal().then_some(ErrorDetail::ImageUnauthorized)
         }

@@ -8,6 +8,7 @@ use http_client::Proxies;
 use crate::insecure_registry::InsecureRegistry;
 use crate::local_registry::LocalRegistry;
 use crate::mirror::Mirror;
+use crate::rate_limit::RateLimits;
 use crate::retry::RetryPolicy;
 
 /// The configuration of the registry client.
@@ -30,6 +31,7 @@ pub struct Config {
     pub download_attempts_max: u32,
     /// The advice in the error for a registry that is not found on the network, if the likely cause is known.
     pub unreachable_hint: Option<&'static str>,
+    pub rate_limits: RateLimits,
 }
 
 impl Default for Config {
@@ -45,6 +47,7 @@ impl Default for Config {
             stall_timeout: Duration::from_secs(60),
             download_attempts_max: RetryPolicy::DEFAULT.attempts_max,
             unreachable_hint: None,
+            rate_limits: RateLimits::default(),
         }
     }
 }

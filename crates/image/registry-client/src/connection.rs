@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::error::{Error, RequestContext};
 use crate::insecure_registry::Listing;
 use crate::local_registry::LocalRegistry;
+use crate::rate_limit::RateLimits;
 use crate::request_error::{self, RequestError};
 use crate::retry::{RetryPolicy, RetryState};
 use crate::token::{TokenCache, TokenRequest, TokenResponse};
@@ -36,6 +37,7 @@ pub(crate) struct Connection {
     base: String,
     pub(crate) stall_timeout: Duration,
     retry_policy: RetryPolicy,
+    pub(crate) rate_limits: RateLimits,
     auth: Auth,
     auth_state: Mutex<AuthState>,
 }
@@ -140,6 +142,7 @@ impl Connection {
             base: endpoint.base.clone(),
             stall_timeout: config.stall_timeout,
             retry_policy,
+            rate_limits: config.rate_limits.clone(),
             auth: auth.clone(),
             auth_state: Mutex::default(),
         })
@@ -152,6 +155,7 @@ impl Connection {
             base: self.base.clone(),
             stall_timeout: self.stall_timeout,
             retry_policy: self.retry_policy,
+            rate_limits: self.rate_limits.clone(),
             auth: Auth::default(),
             auth_state: Mutex::new(AuthState { challenge: self.challenge(), ..AuthState::default() }),
         }

@@ -32,6 +32,7 @@ mod mirror;
 pub mod oci;
 mod platform;
 mod pull_source;
+mod rate_limit;
 mod repository;
 mod request_error;
 mod retry;
@@ -55,6 +56,7 @@ pub use manifest_search::ManifestSearch;
 pub use mirror::Mirror;
 pub use platform::Platform;
 pub use pull_source::{EMBEDDED_REPOSITORY, PullSource};
+pub use rate_limit::RateLimits;
 pub use repository::Repository;
 pub use upload::{Blob, BlobSource};
 

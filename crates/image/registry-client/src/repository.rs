@@ -1,5 +1,7 @@
 //! Access to the manifests and blobs of a repository.
 
+use std::time::Instant;
+
 use bytes::Bytes;
 use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use reqwest::{RequestBuilder, Response, StatusCode, Url};
@@ -133,23 +135,31 @@ impl Repository {
     /// Downloads and verifies a manifest or index, by digest or else by the tag or digest of the repository's
     /// reference.
     pub async fn get_manifest(&self, digest: Option<Digest>) -> Result<(Bytes, Digest), Error> {
-        let accepted = MANIFEST_TYPES.join(", ");
-        let requested = digest.or(self.name.digest());
-        let url = self.manifest_url(requested);
-        let mut attempts = self.connection.retry_state();
-        let bytes = loop {
-            let response = self.send(|http| http.get(&url).header(ACCEPT, &accepted)).await;
-            match self.read_manifest(response).await {
-                Ok(bytes) => break Bytes::from(bytes),
-                Err(error) => attempts.back_off(self.name_digest(error, requested)).await?,
-            }
-        };
+        let (requested, limits) = (digest.or(self.name.digest()), &self.connection.rate_limits);
+        let account = (self.connection.url(""), self.connection.sends_credentials());
+        let was_limited = limits.check(&account, Instant::now())?;
+        let result = self.download_manifest(requested, was_limited).await;
+        limits.record(&account, result.as_ref().err(), Instant::now());
+        let bytes = result?;
         let actual = requested.map_or_else(|| Digest::of(&bytes), |digest| digest.recompute(&bytes));
         match requested {
             Some(requested) if requested != actual => {
                 Err(self.corrupt(requested, format!("it has {actual}")))
             }
             Some(_) | None => Ok((bytes, actual)),
+        }
+    }
+
+    async fn download_manifest(&self, digest: Option<Digest>, was_limited: bool) -> Result<Bytes, Error> {
+        let (accepted, url) = (MANIFEST_TYPES.join(", "), self.manifest_url(digest));
+        let mut attempts = self.connection.retry_state();
+        loop {
+            let response = self.send(|http| http.get(&url).header(ACCEPT, &accepted)).await;
+            match self.read_manifest(response).await {
+                Ok(bytes) => return Ok(Bytes::from(bytes)),
+                Err(error @ Error::TooManyRequests { .. }) if was_limited => return Err(error),
+                Err(error) => attempts.back_off(self.name_digest(error, digest)).await?,
+            }
         }
     }
 

@@ -221,6 +221,7 @@ fn describe_detail(detail: &ErrorDetail) -> Option<String> {
     let text = match detail {
         ErrorDetail::ImageNotFound => "it does not exist",
         ErrorDetail::RegistryUnreachable => "its registry is unreachable",
+        ErrorDetail::RegistryRateLimited => "its registry limits the rate of pulls",
         ErrorDetail::ImageOnLostNode => "the node that has it is unavailable",
         ErrorDetail::ProgramNotFound => "the image does not contain it",
         ErrorDetail::MissingInterpreter { interpreter, has_crlf: true } => {
@@ -252,6 +253,10 @@ pub(crate) fn detail_advice(detail: &ErrorDetail, node: &str) -> Option<String> 
         }
         ErrorDetail::RegistryUnreachable => {
             format!("start the registry and let {node} reach it, or correct its address with --image")
+        }
+        ErrorDetail::RegistryRateLimited => {
+            "wait, store a login for a higher limit, or set registry-mirrors in the settings of the daemons"
+                .to_owned()
         }
         ErrorDetail::ImageOnLostNode => {
             "start the node that has the image, or build or load it again".to_owned()

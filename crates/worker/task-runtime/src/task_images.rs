@@ -77,7 +77,9 @@ impl Runtime {
         }
         pulled.map_err(|error| {
             let is_refused = !credentials.is_empty() && error.is_refusal();
-            let may_exist = error.is_refusal() || matches!(error, image::Error::LayerNotDelivered(_));
+            let is_limited = error.detail() == Some(model::ErrorDetail::RegistryRateLimited);
+            let may_exist =
+                error.is_refusal() || is_limited || matches!(error, image::Error::LayerNotDelivered(_));
             let summary = if may_exist { "cannot pull" } else { "No such image:" };
             let message = format!("{summary} {name}: {}", error.error_chain());
             let tagged = format!("{}:{}", reference.familiar_name(), reference.tag().unwrap_or("latest"));

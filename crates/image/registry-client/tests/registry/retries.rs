@@ -59,6 +59,20 @@ async fn long_retry_after_is_reported_instead_of_awaited() {
 }
 
 #[tokio::test]
+async fn later_pulls_of_a_daemon_ask_for_no_manifest_during_a_pause() {
+    let fake = start_failing("/manifests/1", usize::MAX, 429, &[("retry-after", "600")]).await;
+    let config = FakeRegistry::config();
+
+    for _ in 0..3 {
+        let error = get_manifest(&fake, &config.clone()).await.unwrap_err();
+        assert!(matches!(error, Error::TooManyRequests { .. }), "{error:?}");
+    }
+
+    // Each connection begins with a request for `/v2/`, which registries do not count.
+    assert_eq!(fake.requests().len(), 4);
+}
+
+#[tokio::test]
 async fn attempts_are_limited() {
     let fake = start_failing("/v2/", usize::MAX, 503, &[]).await;
     let config = Config { download_attempts_max: 2, ..FakeRegistry::config() };
