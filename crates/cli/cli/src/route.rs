@@ -88,7 +88,7 @@ impl Command {
         }
         if format.is_none() {
             // Standard output has only the table, which scripts read.
-            service_cli::problems::render(&list.problems)
+            service_cli::problems::render(&list.problems, None)
                 .lines()
                 .for_each(|line| context.console.write_error_line(line));
         }

@@ -166,6 +166,11 @@ impl Console {
         let _ = self.err.write_all(bytes).and_then(|()| self.err.flush());
     }
 
+    /// Returns the size of the terminal, if standard output is one.
+    pub fn screen(&self) -> Option<crate::terminal::Size> {
+        crate::terminal::size().filter(|size| self.is_terminal() && size.columns > 0 && size.rows > 0)
+    }
+
     /// Returns the current time.
     pub fn now(&self) -> Time {
         Time::now()

@@ -44,10 +44,18 @@ pub fn finish(result: Result<(), impl CommandError>, console: &mut Console) -> u
     let text = error_chain(error);
     // EPIPE: the reader, such as `head`, needs no more output.
     if !text.is_empty() && !error.downcast_ref::<io::Error>().is_some_and(is_closed) {
-        console.write_error_line(&text);
+        console.write_error_line(&if console.is_error_terminal() { without_rpc_status(&text) } else { text });
     }
     let mut causes = std::iter::successors(Some(error), |&error| error.source());
     causes.find_map(|error| error.downcast_ref::<ExitError>()).map_or(1, |exit| exit.code)
+}
+
+/// Removes the prefixes such as `rpc error: code = NotFound desc = `. The API has them for scripts that know Docker's.
+fn without_rpc_status(text: &str) -> String {
+    let mut parts = text.split("rpc error: code = ");
+    let first = parts.next().unwrap_or_default();
+    let messages = parts.map(|part| part.split_once(" desc = ").map_or(part, |(_code, message)| message));
+    std::iter::once(first).chain(messages).collect()
 }
 
 /// Performs an action on each of several names. A failure does not stop the others; all failures are returned at the
@@ -69,4 +77,16 @@ pub async fn for_each_name<T, E: CommandError>(
 /// Returns all failures as one error, if there are any.
 pub fn combine_failures<E: From<Failures>>(failures: &[String]) -> Result<(), E> {
     if failures.is_empty() { Ok(()) } else { Err(Failures(failures.to_vec()).into()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn status_of_grpc_is_left_out() {
+        let text = "a: rpc error: code = InvalidArgument desc = bad name\nrpc error: code = Unknown desc = b";
+
+        assert_eq!(without_rpc_status(text), "a: bad name\nb");
+    }
 }

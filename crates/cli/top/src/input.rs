@@ -192,7 +192,7 @@ impl TopState {
         if problems.is_empty() {
             self.message = format!("No problem of {name} is known");
         } else {
-            self.pager = Some(Pager::text(name, &service_cli::problems::render(&problems)));
+            self.pager = Some(Pager::text(name, &service_cli::problems::render(&problems, None)));
         }
     }
 

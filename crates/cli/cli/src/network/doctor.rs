@@ -64,7 +64,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.format.is_none() {
         context.console.write(&details(&parts))?;
         if !list.problems.is_empty() {
-            context.console.write(&format!("\n{}", service_cli::problems::render(&list.problems)))?;
+            let text = service_cli::problems::render(&list.problems, context.console.screen());
+            context.console.write(&format!("\n{text}"))?;
         }
     }
     if !list.incomplete.is_empty() {

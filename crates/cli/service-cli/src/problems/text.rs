@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::slice;
 
+use client::terminal::Size;
 use engine_json::Time;
 use format::{duration, escape};
 use problem::{Problem, ProblemList, Remedy, Severity, SilencedProblem};
@@ -10,14 +11,17 @@ use problem::{Problem, ProblemList, Remedy, Severity, SilencedProblem};
 /// The number of entries from which a list ends with a summary.
 const SUMMARY_MIN: usize = 4;
 
-/// Returns a paragraph for each problem, with control characters escaped.
-pub fn render(problems: &[Problem]) -> String {
+/// The column at which the values of an entry begin.
+const INDENT: usize = 12;
+
+/// Returns a paragraph for each problem, with control characters escaped. Lines are wrapped to the width of a terminal.
+pub fn render(problems: &[Problem], screen: Option<Size>) -> String {
     let now = Time::now();
-    problems.iter().map(|problem| paragraph(problem, now)).collect::<Vec<_>>().join("\n")
+    problems.iter().map(|problem| paragraph(problem, now, screen)).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns the output of `why`. `hidden` is the number of warnings that were left out.
-pub(super) fn page(list: &ProblemList, hidden: usize) -> String {
+pub(super) fn page(list: &ProblemList, hidden: usize, screen: Option<Size>) -> String {
     let now = Time::now();
     let entry = |it: &Problem| {
         let id = if it.can_be_silenced() {
@@ -25,9 +29,15 @@ pub(super) fn page(list: &ProblemList, hidden: usize) -> String {
         } else {
             String::new()
         };
-        paragraph(it, now) + id.as_str()
+        paragraph(it, now, screen) + id.as_str()
     };
-    let mut page = list.problems.iter().map(entry).collect::<Vec<_>>().join("\n");
+    let mut entries = Vec::from_iter(list.problems.iter().map(entry));
+    let line_count: usize = entries.iter().map(|entry| entry.lines().count() + 1).sum();
+    // The start of a long list scrolls away, so the most important entry comes last.
+    if screen.is_some_and(|screen| line_count > screen.rows.into()) {
+        entries.reverse();
+    }
+    let mut page = entries.join("\n");
     let others = [(list.silenced.len(), "silenced"), (hidden, "of lower severity")];
     let others: Vec<_> =
         others.iter().filter(|it| it.0 > 0).map(|(count, what)| format!("{count} {what}")).collect();
@@ -84,13 +94,14 @@ pub fn incomplete_note(reason: &str) -> String {
     format!("The list of problems is incomplete: {}.", escape::line(reason))
 }
 
-fn paragraph(problem: &Problem, now: Time) -> String {
+fn paragraph(problem: &Problem, now: Time, screen: Option<Size>) -> String {
     let Problem { id: _, kind, severity, object, related: _, since, cause, evidence, output, remedy } =
         problem;
     let Remedy { text, command, node, risk } = remedy;
     let age = duration::human(now.since(Time::from_nanoseconds(since.saturating_mul(1_000_000))));
     let since = format!("{} ago ({kind})", age.to_lowercase());
-    let mut lines = vec![format!("{:<10}{object}: {cause}", severity.as_str())];
+    let width = screen.map_or(usize::MAX, |screen| screen.columns.into());
+    let mut lines = vec![wrap(&format!("{:<10}", severity.as_str()), &format!("{object}: {cause}"), width)];
     for (label, values) in [
         ("Since:", slice::from_ref(&since)),
         ("Evidence:", evidence),
@@ -102,9 +113,34 @@ fn paragraph(problem: &Problem, now: Time) -> String {
     ] {
         let labels = std::iter::once(label).chain(std::iter::repeat(""));
         let values = values.iter().filter(|value| !value.is_empty());
-        lines.extend(labels.zip(values).map(|(label, value)| format!("  {label:<10}{value}")));
+        // A command is copied as one line, and the output of a program stays as it is.
+        let width = if matches!(label, "Run:" | "Output:") { usize::MAX } else { width };
+        lines.extend(labels.zip(values).map(|(label, value)| wrap(&format!("  {label:<10}"), value, width)));
     }
-    lines.iter().map(|line| format!("{}\n", escape::line(line))).collect()
+    lines.concat()
+}
+
+/// Returns a text after a label, with control characters escaped. It breaks lines only at spaces outside of backticks.
+fn wrap(label: &str, text: &str, width: usize) -> String {
+    let (text, mut is_quoted) = (escape::line(text), false);
+    let words = text.split(|character| {
+        is_quoted ^= character == '`';
+        character == ' ' && !is_quoted
+    });
+    let (mut lines, mut column) = (label.to_owned(), label.len());
+    for (index, word) in words.enumerate() {
+        let length = word.chars().count();
+        if index > 0 && column + 1 + length > width {
+            lines.push_str(&format!("\n{:INDENT$}", ""));
+            column = INDENT;
+        } else if index > 0 {
+            lines.push(' ');
+            column += 1;
+        }
+        lines.push_str(word);
+        column += length;
+    }
+    lines + "\n"
 }
 
 #[cfg(test)]
@@ -126,8 +162,11 @@ mod tests {
 
     #[test]
     fn entry_has_cause_evidence_remedy_and_risk() {
-        let text =
-            paragraph(&full_disk().evidence(["one", "two"]).problem, Time::from_nanoseconds(12_000_000_000));
+        let text = paragraph(
+            &full_disk().evidence(["one", "two"]).problem,
+            Time::from_nanoseconds(12_000_000_000),
+            None,
+        );
 
         assert_eq!(
             text,
@@ -147,20 +186,33 @@ critical  node w1: it is full
     #[test]
     fn page_counts_what_it_leaves_out_and_summarizes_long_lists() {
         let mut list = ProblemList::default();
-        assert_eq!(page(&list, 0), "No problems.\n");
+        assert_eq!(page(&list, 0, None), "No problems.\n");
 
         list.silenced.push(SilencedProblem { problem: full_disk().problem, ..SilencedProblem::default() });
         assert!(
-            page(&list, 2).starts_with("No problems, except 1 silenced and 2 of lower severity.\n\nsilenced")
+            page(&list, 2, None)
+                .starts_with("No problems, except 1 silenced and 2 of lower severity.\n\nsilenced")
         );
 
         list.problems = vec![full_disk().problem; 4];
-        assert!(page(&list, 0).contains("4 problems, 4 critical: 4 disk-full."));
+        assert!(page(&list, 0, None).contains("4 problems, 4 critical: 4 disk-full."));
+    }
+
+    #[test]
+    fn terminal_gets_whole_words_and_commands_and_the_first_entry_last() {
+        let mut first = full_disk().problem;
+        first.remedy = Remedy::advice("look for large files with `du -s /var/lib`, and delete them");
+        let list = ProblemList { problems: vec![first, full_disk().problem], ..ProblemList::default() };
+
+        let text = page(&list, 0, Some(Size { rows: 10, columns: 40 }));
+
+        let wrapped = "  Remedy:   look for large files with\n            `du -s /var/lib`, and delete\n            them\n";
+        assert!(text.find("free space") < text.find(wrapped), "{text}");
     }
 
     #[test]
     fn output_of_a_program_cannot_pose_as_a_remedy() {
-        let text = render(&[full_disk().output(["\x1b[2J\r\n  Run:      false"]).problem]);
+        let text = render(&[full_disk().output(["\x1b[2J\r\n  Run:      false"]).problem], None);
 
         assert_eq!(text.lines().filter(|line| line.starts_with("  Run:")).count(), 1);
         assert!(!text.contains(['\x1b', '\r']));

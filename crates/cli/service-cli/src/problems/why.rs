@@ -24,7 +24,7 @@ const EXTRA: &[(&str, &str)] = &[("ID", "ID"), ("Stack", "STACK"), ("Since", "SI
 /// Arguments of `why`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// Show only the problems of this service, stack or node
+    /// Show only the problems of this service, stack, node or host name of a route
     #[arg(value_name = "SERVICE")]
     service: Option<String>,
     #[command(flatten)]
@@ -60,13 +60,14 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let mut list = conclusive_list(&context.engine, arguments.service.as_deref(), lowest).await?;
     let hidden = list.all().filter(|it| it.severity > lowest).count();
     list.retain(|it| it.severity <= lowest);
+    let screen = context.console.screen();
     context.console.write(&match arguments.format.as_deref() {
         Some("json") => format::object(&serde_json::to_value(&list)?, "json")? + "\n",
         Some(format) => {
             let rows = list.problems.iter().map(row).collect();
             Listing { columns: COLUMNS, extra: EXTRA, rows }.render(Some(format))?
         }
-        None => text::page(&list, hidden),
+        None => text::page(&list, hidden, screen),
     })?;
     if arguments.format.is_none()
         && let Some(name) = &arguments.service

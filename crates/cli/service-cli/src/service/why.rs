@@ -38,7 +38,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         repetition::remove(&mut explanation);
         let text = match &arguments.format {
             Some(format) => format::object(&json, format)? + "\n",
-            None => page(&explanation, &traffic::fetch(&context.engine, name).await, context.console.now()),
+            None => page(&explanation, &traffic::fetch(&context.engine, name).await, &context.console),
         };
         context.console.write(&text)?;
         if !explanation.incomplete.is_empty() {
@@ -60,7 +60,8 @@ fn needs_attention(explanation: &Explanation) -> bool {
             && explanation.findings.iter().any(has_remedy))
 }
 
-fn page(explanation: &Explanation, traffic: &str, now: Time) -> String {
+fn page(explanation: &Explanation, traffic: &str, console: &client::Console) -> String {
+    let now = console.now();
     let Explanation {
         id: _,
         name,
@@ -85,7 +86,7 @@ fn page(explanation: &Explanation, traffic: &str, now: Time) -> String {
         page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
     }
     if !problems.is_empty() {
-        page.push_str(&format!("\n{}", crate::problems::render(problems)));
+        page.push_str(&format!("\n{}", crate::problems::render(problems, console.screen())));
     }
     page.push_str(&crate::problems::render_silenced(silenced));
     for finding in findings {

@@ -28,18 +28,31 @@ async fn list(app: App, query: Query) -> RouteResult {
     Ok(match query.text("service") {
         "" => respond::ok(&list),
         name => respond::ok(&match find::service(&view, name) {
-            Err(error) if query.flag("orStackOrNode") => of_stack_or_node(&view, list, name).ok_or(error)?,
+            Err(error) if query.flag("orStackOrNode") => {
+                of_stack_node_or_host(&view, list, name).ok_or(error)?
+            }
             service => list.of_service(service?.id),
         }),
     })
 }
 
-fn of_stack_or_node(view: &View, mut list: ProblemList, name: &str) -> Option<ProblemList> {
+fn of_stack_node_or_host(view: &View, mut list: ProblemList, name: &str) -> Option<ProblemList> {
     if view.services().any(|it| it.spec.labels.get(model::STACK_LABEL).is_some_and(|stack| stack == name)) {
         list.retain(|it| it.is(Kind::QuorumLost) || it.objects().any(|object| object.stack == name));
+    } else if let Ok(node) = find::node(view, name) {
+        list.retain(|it| it.is(Kind::QuorumLost) || it.concerns(ObjectKind::Node, &node.id.to_string()));
     } else {
-        let id = find::node(view, name).ok()?.id.to_string();
-        list.retain(|it| it.is(Kind::QuorumLost) || it.concerns(ObjectKind::Node, &id));
+        let has_host = |service: &&std::sync::Arc<model::Service>| {
+            let routes = route_resolution::routes(view, &service.spec);
+            routes.iter().any(|route| route.host.as_str().eq_ignore_ascii_case(name))
+        };
+        let ids = Vec::from_iter(view.services().filter(has_host).map(|service| service.id.to_string()));
+        if ids.is_empty() {
+            return None;
+        }
+        list.retain(|it| {
+            it.is(Kind::QuorumLost) || ids.iter().any(|id| it.concerns(ObjectKind::Service, id))
+        });
     }
     Some(list)
 }
