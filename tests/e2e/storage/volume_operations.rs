@@ -6,6 +6,9 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::thread;
 
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
 use super::backup_runs::undo_command;
 use crate::support::{BackgroundProcess, Client, Lab, eventually};
 
@@ -17,7 +20,7 @@ services:
     command: sleep 9999
     stop_signal: SIGKILL
     volumes: ['data:/data', 'CONTROL:/control:ro']
-    deploy: {placement: {constraints: [node.role==worker]}}
+    deploy: {placement: {constraints: [node.hostname==HOST]}}
 volumes:
   data:
     x-drover-backup:
@@ -27,8 +30,28 @@ volumes:
 const RESTORE: [&str; 4] = ["drover", "volume", "restore", "shop_data"];
 
 #[test]
+fn restore_survives_the_shutdown_of_a_single_node() {
+    let shop = Shop::deploy("volume-shutdown", 1, 0);
+    shop.prepare();
+    let command = BackgroundProcess::start(shop.lab.command_on("m1", &RESTORE));
+    shop.wait_for_content("m1", "saved");
+
+    let daemon = shop.lab.daemon_pid("m1").unwrap();
+    kill(Pid::from_raw(daemon), Signal::SIGTERM).unwrap();
+    command.wait();
+    eventually("the daemon has exited", || {
+        shop.lab.daemon_pid("m1").map_or(Ok(()), |pid| Err(pid.to_string()))
+    });
+    fs::write(&shop.status_file, "0").unwrap();
+    shop.lab.run_lab("start", &["m1"]).success();
+
+    shop.wait_for_entry("m1", "the restore of shop_data has succeeded");
+    shop.wait_for_content("m1", "saved");
+}
+
+#[test]
 fn restore_survives_its_managers_and_ends_with_its_user() {
-    let shop = Shop::deploy();
+    let shop = Shop::deploy("volume-operations", 3, 1);
 
     shop.command_waits_for_the_next_leader();
     shop.restore_ends_without_its_command("0", "saved", "to undo this, run: drover volume revert");
@@ -43,14 +66,18 @@ struct Shop {
 }
 
 impl Shop {
-    fn deploy() -> Self {
-        let lab = Lab::start_with("volume-operations", 3, 1, &["--production"]);
+    fn deploy(test: &str, managers: u8, workers: u8) -> Self {
+        let lab = Lab::start_with(test, managers, workers, &["--production"]);
         let directory = lab.host_dir("m1");
         let control = directory.join("control");
         fs::create_dir(&control).unwrap();
-        Client { lab: &lab, host: "w1", program: "drover" }.load("busybox");
-        fs::write(directory.join("compose.yaml"), COMPOSE_FILE.replace("CONTROL", control.to_str().unwrap()))
-            .unwrap();
+        let host = if workers > 0 { "w1" } else { "m1" };
+        Client { lab: &lab, host, program: "drover" }.load("busybox");
+        fs::write(
+            directory.join("compose.yaml"),
+            COMPOSE_FILE.replace("HOST", host).replace("CONTROL", control.to_str().unwrap()),
+        )
+        .unwrap();
         let sh = |line: &str| lab.sh("m1", &format!("cd {} && {line}", directory.display())).success();
         sh("drover stack deploy --detach=false --resolve-image never -c compose.yaml shop");
         sh("drover exec shop_db.1 sh -c 'echo saved >/data/file'");
@@ -119,7 +146,7 @@ impl Shop {
     /// Changes the data, lets the next load wait, and returns the leader.
     fn prepare(&self) -> String {
         fs::write(&self.status_file, "").unwrap();
-        for host in ["m1", "m2", "m3"] {
+        for host in self.lab.hosts_except(&["w1"]) {
             let write = "exec shop_db.1 sh -c 'echo later >/data/file'";
             eventually("the manager reaches the task", || self.lab.drover(host, write).into_result());
         }

@@ -28,8 +28,11 @@ pub async fn follow<T: DeserializeOwned>(
     mut lines: ResponseStream,
 ) -> Result<T, Error> {
     let mut display = ProgressDisplay { console, printed: BTreeMap::new() };
-    let unknown =
-        || Error::Stream("the connection has ended, and the outcome of the operation is unknown".into());
+    let unknown = || {
+        Error::Stream(
+            "the connection has ended, and the outcome of the operation is unknown: see `drover why`".into(),
+        )
+    };
     let outcome = loop {
         let line = match lines.next_line().await {
             Err(Error::Connection(_)) => return Err(unknown()),

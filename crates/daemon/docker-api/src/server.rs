@@ -91,6 +91,7 @@ pub async fn serve(
         deleted_tasks: Arc::default(),
         access,
         principal: None,
+        is_stopping: stop.clone(),
         stack_deploy: StackDeploy::default(),
         docker_command: DockerCommand::default(),
     };

@@ -147,5 +147,5 @@ pub use volume_copy::{Replica, VolumeCopy, VolumeCopyStatus, volume_copies};
 pub use volume_nodes::{
     CopyRemoval, CopyStatus, CopyTransfer, NodeVolumes, Transfer, TransferRound, VolumeContainer,
 };
-pub use volume_operation::{OperationClient, Outcomes};
+pub use volume_operation::{ClientState, OperationClient, Outcomes};
 pub use waiting_edit::waiting_edit_warning;

@@ -39,8 +39,17 @@ pub(crate) struct LocalOperations {
 #[derive(Clone, Copy)]
 pub struct OperationClient<'a> {
     pub progress: CutoverProgress<'a>,
-    /// Returns `true` once the user has interrupted a command that ends with that.
-    pub has_cancelled: &'a (dyn Fn() -> bool + Send + Sync),
+    pub state: &'a (dyn Fn() -> ClientState + Send + Sync),
+}
+
+/// The state of the client of a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientState {
+    Waiting,
+    /// The user has interrupted a command that ends with that.
+    Cancelled,
+    /// It has lost its connection, and the command continues.
+    Gone,
 }
 
 /// What a command has to tell its user.
@@ -78,15 +87,15 @@ impl Control {
         let mut own = Vec::new();
         for id in &ids {
             let operation = self.wait_for_outcome(*id, client).await?;
-            // The user may interrupt the command during a later operation.
-            if let Some(last_note) = operation.notes.last().filter(|_| Some(id) != ids.last()) {
+            // The user may interrupt the command during a later operation, or while the replicas start.
+            if let Some(last_note) = operation.notes.last() {
                 let names = operation.action.volume_names().join(", ");
                 (client.progress)(CutoverStep::new(&names, &format!("ended; {last_note}")));
             }
             own.push(operation);
         }
         let earlier = schedule::unreported(&self.operations(&self.view()), &own);
-        if !(client.has_cancelled)() {
+        if (client.state)() == ClientState::Waiting {
             // After an error, `drover why` shows them too.
             let _remain = self.mark_reported(own.iter().chain(&earlier)).await;
         }
@@ -124,7 +133,7 @@ impl Control {
         is_concerned: impl Fn(&VolumeAction) -> bool,
         client: OperationClient<'_>,
     ) -> Result<View, Error> {
-        while !(client.has_cancelled)() {
+        while (client.state)() != ClientState::Cancelled {
             let view = self.linearizable_view().await?;
             let all = self.operations(&view);
             let Some(earlier) = all.iter().find(|it| it.outcome.is_none() && is_concerned(&it.action)) else {
@@ -154,7 +163,7 @@ impl Control {
             if operation.outcome.is_some() {
                 return Ok(operation);
             }
-            if (client.has_cancelled)() && !operation.is_cancelled {
+            if (client.state)() == ClientState::Cancelled && !operation.is_cancelled {
                 let _is_repeated = self.cancel_batch(operation.batch).await;
             }
             match self.check_availability() {

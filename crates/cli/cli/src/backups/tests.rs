@@ -10,7 +10,7 @@ async fn run_succeeds_only_with_a_result() {
     for (last, code, out, err) in [
         (r#"{"Result":["data"]}"#, 0, "Saved data\n", "data: uploading\n"),
         (r#"{"Error":"the target is full"}"#, 1, "", "the target is full\n"),
-        ("", 1, "", "the outcome of the operation is unknown\n"),
+        ("", 1, "", "the outcome of the operation is unknown: see `drover why`\n"),
     ] {
         let lines = json!(format!("{progress}\n{last}\n"));
 

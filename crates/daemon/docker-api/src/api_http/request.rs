@@ -43,6 +43,8 @@ pub struct App {
     pub access: Access,
     /// Absent for a client with full access.
     pub principal: Option<Principal>,
+    /// Becomes `true` when the daemon closes all connections.
+    pub(crate) is_stopping: tokio::sync::watch::Receiver<bool>,
     /// That of the connection.
     pub(crate) stack_deploy: crate::stack_deploy::StackDeploy,
     pub(crate) docker_command: crate::docker_command::DockerCommand,
@@ -55,6 +57,7 @@ thread_safe::declare!(App {
     deleted_tasks,
     access,
     principal,
+    is_stopping,
     stack_deploy,
     docker_command
 });

@@ -14,7 +14,7 @@ use self::plan::Scope;
 use self::steps::Steps;
 use super::backup_target::current_view;
 use super::route_table::Routes;
-use super::volume_move::to_progress;
+use super::volume_move::{client_state, to_progress};
 use crate::api_http::operation::{self, OnDisconnect};
 use crate::permission::Permission;
 use crate::request::{App, Query, RouteResult};
@@ -48,8 +48,10 @@ async fn restore(app: App, query: Query) -> RouteResult {
     Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
         let progress = |step: CutoverStep| reporter.report(to_progress(step));
         // A user who has chosen the wrong stack can interrupt the command.
-        let has_cancelled = || scope != Scope::Unavailable && reporter.is_disconnected();
-        let client = OperationClient { progress: &progress, has_cancelled: &has_cancelled };
+        let on_disconnect =
+            if scope == Scope::Unavailable { OnDisconnect::Continue } else { OnDisconnect::Cancel };
+        let state = || client_state(&app, &reporter, on_disconnect);
+        let client = OperationClient { progress: &progress, state: &state };
         // What an earlier `--all` restores is not restored again.
         let is_recovery = |action: &VolumeAction| matches!(action, VolumeAction::Restore(restore) if restore.kind == RestoreKind::ReplaceUnavailable);
         control.wait_for_operations(|it| scope == Scope::Unavailable && is_recovery(it), client).await?;

@@ -1,11 +1,11 @@
 //! Moving a volume to another node of the cluster.
 
-use control::{Control, CutoverProgress, Error, ErrorKind, MoveRequest, OperationClient};
+use control::{ClientState, Control, Error, ErrorKind, MoveRequest, OperationClient};
 use engine_json::OperationProgress;
 use model::CutoverStep;
 
 use super::route_table::Routes;
-use crate::api_http::operation::{self, OnDisconnect};
+use crate::api_http::operation::{self, OnDisconnect, Reporter};
 use crate::permission::Permission;
 use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
@@ -22,11 +22,15 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
     // It is completed even if the client disconnects, so that no leftover remains.
     if query.flag("progress") {
         return Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
-            let report = move |step: CutoverStep| reporter.report(to_progress(step));
-            move_and_wait(&control, &request, &report).await.map_err(api_error)
+            let report = |step: CutoverStep| reporter.report(to_progress(step));
+            let state = || client_state(&app, &reporter, OnDisconnect::Continue);
+            move_and_wait(&control, &request, OperationClient { progress: &report, state: &state })
+                .await
+                .map_err(api_error)
         }));
     }
-    let moved = tokio::spawn(async move { move_and_wait(&control, &request, &|_| {}).await });
+    let client = OperationClient { progress: &|_| {}, state: &|| ClientState::Waiting };
+    let moved = tokio::spawn(async move { move_and_wait(&control, &request, client).await });
     moved.await.map_err(|error| ApiError::internal(error.to_string()))?.map_err(api_error)?;
     Ok(respond::empty())
 }
@@ -35,12 +39,22 @@ async fn move_volume(app: App, Name(name): Name, query: Query) -> RouteResult {
 async fn move_and_wait(
     control: &Control,
     request: &MoveRequest,
-    progress: CutoverProgress<'_>,
+    client: OperationClient<'_>,
 ) -> Result<(), Error> {
-    let client = OperationClient { progress, has_cancelled: &|| false };
     let (name, moved) = (&request.name, control.move_volume(request, client).await?);
-    let started = control.wait_for_replicas(&moved, name, progress).await;
+    let started = control.wait_for_replicas(&moved, name, client.progress).await;
     started.map_err(|error| Error::new(error.kind, format!("volume {name} was moved, but {error}")))
+}
+
+/// Returns the state of a client. A connection that the daemon has closed for its shutdown is no Ctrl-C.
+pub(super) fn client_state(app: &App, reporter: &Reporter, on_disconnect: OnDisconnect) -> ClientState {
+    if !reporter.is_disconnected() {
+        ClientState::Waiting
+    } else if on_disconnect == OnDisconnect::Cancel && !*app.is_stopping.borrow() {
+        ClientState::Cancelled
+    } else {
+        ClientState::Gone
+    }
 }
 
 pub(super) fn to_progress(step: CutoverStep) -> OperationProgress {

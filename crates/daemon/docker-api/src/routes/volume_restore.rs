@@ -2,14 +2,14 @@
 
 mod request;
 
-use control::{Control, OperationClient, Restored};
+use control::{OperationClient, Restored};
 use engine_json::VolumeRevert;
 use model::{CutoverStep, VolumeAction, VolumeRestore};
 
 pub(super) use self::request::{Request, describe_restore, to_entry, to_restore};
 use super::backup_target::{configured, current_view};
 use super::route_table::Routes;
-use super::volume_move::{api_error, to_progress};
+use super::volume_move::{api_error, client_state, to_progress};
 use crate::api_http::operation::{self, OnDisconnect, Reporter};
 use crate::permission::Permission;
 use crate::request::{App, Json, Name, Query, RouteResult};
@@ -42,13 +42,13 @@ async fn restore(app: App, Name(name): Name, query: Query) -> RouteResult {
         reporter.report(to_progress(CutoverStep::new(&request.name, &format!("reading {source}"))));
         let restore = request.to_restore(&control.view(), manifest)?;
         let names = VolumeAction::Restore(restore.clone()).volume_names().join(", ");
-        run(&control, restore, &reporter, &names, |node| format!("restored {names} on node {node}: {source}"))
+        run(&app, restore, &reporter, &names, |node| format!("restored {names} on node {node}: {source}"))
             .await
     }))
 }
 
 async fn revert(app: App, Json(VolumeRevert { node, copies }): Json<VolumeRevert>) -> RouteResult {
-    let control = app.control()?;
+    let _is_manager = app.control()?;
     if copies.is_empty() {
         return Err(ApiError::bad_request("name the former copies that a restore has printed"));
     }
@@ -56,13 +56,13 @@ async fn revert(app: App, Json(VolumeRevert { node, copies }): Json<VolumeRevert
         let restore =
             control::revert_request(&current_view(&app).await?, &node, &copies).map_err(api_error)?;
         let names = copies.join(", ");
-        run(&control, restore, &reporter, &names, |node| format!("returned to {names} on node {node}")).await
+        run(&app, restore, &reporter, &names, |node| format!("returned to {names} on node {node}")).await
     }))
 }
 
 /// Executes a restore, and returns the lines for the user once its replicas run. `summary` gets the name of the node.
 async fn run(
-    control: &Control,
+    app: &App,
     restore: VolumeRestore,
     reporter: &Reporter,
     subject: &str,
@@ -70,7 +70,8 @@ async fn run(
 ) -> Result<Vec<String>, ApiError> {
     let progress = |step: CutoverStep| reporter.report(to_progress(step));
     // A user who has chosen the wrong backup can interrupt the command.
-    let client = OperationClient { progress: &progress, has_cancelled: &|| reporter.is_disconnected() };
+    let state = || client_state(app, reporter, OnDisconnect::Cancel);
+    let (control, client) = (app.control()?, OperationClient { progress: &progress, state: &state });
     let Restored { node, notes, mut replicas } =
         control.restore_volumes(restore, client).await.map_err(api_error)?;
     let mut lines = [vec![summary(&node)], notes].concat();

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use control::{BackupSource, CutoverProgress, Error, NewCopy, OperationClient};
+use control::{BackupSource, ClientState, CutoverProgress, Error, NewCopy, OperationClient};
 use model::{RestoredVolume, TaskId, VolumeId, VolumeRestore};
 use rand::Rng;
 use rand::seq::IteratorRandom;
@@ -154,7 +154,8 @@ fn start_restore(cluster: &mut Cluster, request: VolumeRestore, fault: Fault, pa
     cluster.on_manager(|control| async move {
         let start = tokio::time::Instant::now();
         let has_cancelled = || fault == Fault::Cancellation && start.elapsed() > pause;
-        let client = OperationClient { has_cancelled: &has_cancelled, ..CLIENT };
+        let state = || if has_cancelled() { ClientState::Cancelled } else { ClientState::Waiting };
+        let client = OperationClient { state: &state, ..CLIENT };
         let limit = if fault == Fault::Crash { SUBMISSION_TIME } else { LIMIT };
         let result = tokio::time::timeout(limit, control.restore_volumes(request, client)).await;
         tracing::info!(?fault, ?result, "simulation: volume restore");

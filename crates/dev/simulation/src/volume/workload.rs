@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use control::{BindRequest, Control, MoveRequest, OperationClient};
+use control::{BindRequest, ClientState, Control, MoveRequest, OperationClient};
 use model::{ImportOptions, Labels, MountKind, NodeId, ServiceSpec, VolumeOptions};
 use node_client::NodeClient;
 use rand::Rng;
@@ -28,7 +28,7 @@ pub const STOP_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The client of a command that nobody interrupts.
 pub(super) const CLIENT: OperationClient<'_> =
-    OperationClient { progress: &|_| {}, has_cancelled: &|| false };
+    OperationClient { progress: &|_| {}, state: &|| ClientState::Waiting };
 
 /// The services, in the notation of `testkit`, each with its maximum number of replicas.
 const SERVICES: [(&str, u64); 6] = [

@@ -7,8 +7,8 @@ use store::{Change, Key, View};
 
 use super::in_use_error;
 use super::move_plan::Users;
-use crate::Error;
 use crate::volume_binding::{node_name, refusal, task_name};
+use crate::{Error, ErrorKind};
 
 /// The records of one attempt.
 #[derive(Debug, Clone, Copy)]
@@ -72,7 +72,8 @@ impl<'a> Records<'a> {
     /// Returns a binding and its record, if the cutover can go on.
     pub(super) fn get(self, view: &View, name: &str) -> Result<(VolumeBinding, Cutover), Error> {
         if is_gone(view, self.0.destination) {
-            return Err(refusal(format!("node {} is down", node_name(view, self.0.destination))));
+            let message = format!("node {} is down", node_name(view, self.0.destination));
+            return Err(Error::new(ErrorKind::Unavailable, message));
         }
         let found = self.find(view, name).filter(|(_, it)| !matches!(it.phase, CutoverPhase::Reverting(_)));
         found.ok_or_else(|| changed_error(name))

@@ -106,14 +106,17 @@ impl Execution {
         }
     }
 
-    /// Waits until the nodes of an operation answer. Returns `false` if one is down, or does not in time.
+    /// Waits until the nodes of an operation answer, and returns `false` if one does not in time. A node that was down
+    /// before the first attempt is not waited for, unlike one that restarts.
     async fn wait_for_nodes(&self, operation: &VolumeOperation) -> bool {
         let start = Instant::now();
+        self.report(CutoverStep::new("", "interrupted; waiting for the nodes"));
         for node in nodes_of(operation) {
             loop {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 let view = self.control.view();
-                if is_gone(&view, node) || start.elapsed() > RECONNECT_TIMEOUT {
+                let was_down = operation.attempt.is_none() && is_gone(&view, node);
+                if was_down || view.node(node).is_none() || start.elapsed() > RECONNECT_TIMEOUT {
                     return false;
                 }
                 let is_ready = view.node(node).is_some_and(|node| node.status.state == NodeState::Ready);

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use control::{Error, MoveRequest, OperationClient};
+use control::{ClientState, Error, MoveRequest, OperationClient};
 use model::{CutoverStep, FormatVersion};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::support::Cluster;
 use crate::volume_nodes::{NAME, Nodes, id};
 
-const CLIENT: OperationClient<'_> = OperationClient { progress: &|_| {}, has_cancelled: &|| false };
+const CLIENT: OperationClient<'_> = OperationClient { progress: &|_| {}, state: &|| ClientState::Waiting };
 
 /// Nodes with a running controller.
 async fn start(words: &str) -> (Arc<Nodes>, JoinHandle<()>) {
@@ -189,9 +189,14 @@ async fn cancelled_operation_is_undone_unless_it_is_committed() {
         let (nodes, _) = bound().await;
         let call = number_of(call).await;
         *nodes.pause_at.lock().unwrap() = Some(call);
-        let has_cancelled = || nodes.calls.lock().unwrap().len() > call;
-        let (request, client) =
-            (request("", "b"), OperationClient { has_cancelled: &has_cancelled, ..CLIENT });
+        let state = || {
+            if nodes.calls.lock().unwrap().len() > call {
+                ClientState::Cancelled
+            } else {
+                ClientState::Waiting
+            }
+        };
+        let (request, client) = (request("", "b"), OperationClient { state: &state, ..CLIENT });
         let resume = async {
             let mut views = nodes.cluster.control.proposer().views();
             let is_committed = |it: &Arc<model::VolumeOperation>| it.is_cancelled && !it.is_reversible();
