@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     NodeId, ReplacedCopy, RestoreKind, RestoredVolume, VolumeId, VolumeRestore, describe_binding,
-    is_host_directory, parse_standby_name,
+    is_host_directory, parse_standby_name, standby_name,
 };
 use problem::command_line;
 use store::View;
@@ -41,32 +41,39 @@ pub fn revert_request(view: &View, node: &str, copies: &[String]) -> Result<Volu
 
 /// Returns the id of the former copy that has this name on a node.
 pub(super) fn find_id(view: &View, node: NodeId, copy: &str) -> Result<VolumeId, Error> {
+    let absent = || refusal(format!("node {} has no former copy {copy} of a restore", node_name(view, node)));
+    let parsed = parse_standby_name(copy);
+    let name = parsed.map_or(copy, |(name, _)| name);
+    let bound = view.volume_binding(name).and_then(|binding| binding.copies.get(&node));
     // Nodes report no host directories.
-    let id = if is_host_directory(copy) {
-        Some(parse_standby_name(copy).map_or_else(random_id, |(_, id)| id))
-    } else {
-        view.node(node).and_then(|node| node.volume(copy)?.id)
-    };
-    let is_in_use = view.volume_binding(copy).is_some_and(|binding| binding.copies.contains_key(&node));
-    id.filter(|_| !is_in_use).ok_or_else(|| {
-        refusal(format!("node {} has no former copy {copy} of a restore", node_name(view, node)))
-    })
+    if is_host_directory(copy) {
+        return parsed.map(|(_, id)| id).or_else(|| bound.is_none().then(random_id)).ok_or_else(absent);
+    }
+    let id_of = |name: &str| view.node(node)?.volume(name)?.id;
+    // A node that was down during the restore has not renamed its copy.
+    let id = id_of(copy).or_else(|| id_of(name).filter(|id| standby_name(name, *id) == copy));
+    id.filter(|id| bound.is_none_or(|bound| bound.state.id() != Some(*id))).ok_or_else(absent)
 }
 
 /// Returns a line for each copy with its present name, and then one with the commands that undo the restore.
 pub(super) fn describe(view: &View, copies: &[(&ReplacedCopy, String)]) -> Vec<String> {
     let (mut lines, mut commands) = (Vec::new(), Vec::new());
-    let mut by_node: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for (ReplacedCopy { name, node, was_bound, .. }, present_name) in copies {
+    let mut by_node: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (ReplacedCopy { name, node, id, was_bound, .. }, present_name) in copies {
         let (subject, node) = (describe_binding(name), node_name(view, *node));
         lines.push(format!("the former copy of {subject} stays on node {node} as {present_name}"));
         if *was_bound {
-            by_node.entry(node).or_default().push(present_name);
+            // On a node that is down, another copy may have the name of the volume. The standby name has the id.
+            let copy = if is_host_directory(name) { present_name.clone() } else { standby_name(name, *id) };
+            by_node.entry(node).or_default().push(copy);
         }
     }
     for (node, copies) in by_node {
-        commands
-            .push(command_line(["drover", "volume", "revert", "--node", &node].into_iter().chain(copies)));
+        commands.push(command_line(
+            ["drover", "volume", "revert", "--node", &node]
+                .into_iter()
+                .chain(copies.iter().map(String::as_str)),
+        ));
     }
     if copies.iter().any(|(copy, present_name)| is_host_directory(&copy.name) && *present_name != copy.name) {
         lines.push(
@@ -78,4 +85,25 @@ pub(super) fn describe(view: &View, copies: &[(&ReplacedCopy, String)]) -> Vec<S
         lines.push(format!("to undo this, run: {}", commands.join(" && ")));
     }
     lines
+}
+
+#[cfg(test)]
+mod tests {
+    use testkit::notation::{id_bits, parse};
+
+    use super::*;
+
+    #[test]
+    fn printed_command_finds_the_former_copy_whichever_name_it_has() {
+        let (node, id) = (NodeId::from_bits(id_bits("a")), VolumeId::from_bits(id_bits("x")));
+        let (standby, name) = (standby_name("data", id), "data".to_owned());
+        let copy = ReplacedCopy { name: name.clone(), node, id, generation: String::new(), was_bound: true };
+        for volumes in ["volume=data:x".to_owned(), format!("volume=data:incomplete volume={standby}:x")] {
+            let view = parse(&format!("node a {volumes} | node b volume=data:y | bound data b:y=db.1"));
+
+            let lines = describe(&view, &[(&copy, name.clone())]);
+
+            assert_eq!(find_id(&view, node, lines[1].rsplit(' ').next().unwrap()), Ok(id), "{volumes}");
+        }
+    }
 }

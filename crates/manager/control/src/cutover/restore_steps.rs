@@ -92,7 +92,14 @@ impl RestoreSteps<'_> {
         wait_until_stopped(self.execution, Records(self.attempt)).await?;
         let start = Instant::now();
         for (RestoredVolume { name, source, .. }, id) in new_copies(self.request, self.attempt) {
-            if self.request.kind == RestoreKind::Revert && source == name {
+            let reported = self
+                .execution
+                .control
+                .view()
+                .node(self.attempt.destination)
+                .and_then(|it| it.volume(name)?.id);
+            let has_final_name = if is_host_directory(name) { source == name } else { reported == Some(id) };
+            if self.request.kind == RestoreKind::Revert && has_final_name {
                 continue;
             }
             while let Err(error) = self.change_standby(name, id, StandbyAction::Check).await {
@@ -188,8 +195,10 @@ impl RestoreSteps<'_> {
             let is_missing = is_host_directory(name) && found.is_err_and(|it| it.kind == ErrorKind::NotFound);
             return (!is_missing).then_some(standby);
         }
-        if is_host_directory(name) || is_gone(&self.execution.control.view(), *node) {
-            return Some(name.clone());
+        let view = self.execution.control.view();
+        if is_host_directory(name) || is_gone(&view, *node) {
+            let is_renamed = view.node(*node).is_some_and(|node| node.volume(&standby).is_some());
+            return Some(if is_renamed { standby } else { name.clone() });
         }
         let is_renamed = nodes.change_standby(*node, name, *id, StandbyAction::Deactivate).await.is_ok()
             || nodes.status(*node, &standby).await.is_ok_and(|status| status.is_some());
