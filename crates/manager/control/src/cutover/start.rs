@@ -86,7 +86,10 @@ impl Control {
         progress: CutoverProgress<'_>,
     ) -> Result<(), Error> {
         if replicas.check_running(&self.view()).is_err() {
-            progress(CutoverStep::new(subject, "starting the replicas"));
+            progress(CutoverStep::new(
+                subject,
+                "starting the replicas; `drover why` says what they wait for",
+            ));
         }
         replicas.wait(self.proposer.views(), START_TIMEOUT).await
     }
@@ -107,9 +110,22 @@ fn is_missing(view: &View, service: &str, slot: u32) -> bool {
     service.spec.replicas().is_some_and(|count| count > slots.len() as u64) && !slots.contains(&slot)
 }
 
-/// Returns `true` if a replica waits for the end of a rehearsal, or for data that is lost or on another node.
+/// Returns `true` if a replica waits for the end of a rehearsal, for a failed migration, or for data that is lost or on
+/// another node.
 fn is_blocked(view: &View, name: &str, slot: u32) -> bool {
     let Some((service, spec)) = find_service(view, name) else { return false };
+    let has_failed = |dependency: &str| {
+        let Some(job) = view.service_by_name(dependency).filter(|it| it.spec.mode.is_job()) else {
+            return false;
+        };
+        let tasks = || view.tasks_of_service(job.id).filter(|task| task.spec_version == job.spec_version);
+        tasks().any(|task| task.status.state == TaskState::Failed) && !tasks().any(|task| task.is_live())
+    };
+    if service.is_blocked()
+        && service.spec.labels.extensions().dependencies.iter().any(|it| has_failed(&it.service))
+    {
+        return true;
+    }
     let mut nodes = BTreeSet::new();
     for volume in scheduler::binding_names(view, &service.spec, spec, slot) {
         let Some(binding) = view.volume_binding(&volume) else { continue };

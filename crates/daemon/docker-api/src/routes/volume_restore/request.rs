@@ -205,6 +205,9 @@ pub async fn describe_restore(
             format!("creates volume {}", volume.name)
         } else if services.is_empty() {
             String::new()
+        } else if restore.kind == RestoreKind::ReplaceUnavailable {
+            // The node depends on where the earlier volumes go.
+            format!("restarts {services}")
         } else {
             format!("restarts {services} on node {node}")
         };
