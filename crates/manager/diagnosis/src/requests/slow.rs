@@ -213,8 +213,8 @@ mod tests {
         for (cluster, slow, command, text) in [
             ("node a | web x1 : 1→a running", SPIKE, Some("web=3"), "needs 3 replicas"),
             ("node a | node b | web x1 : 1→a running", SPIKE, Some("web=3"), "needs 3 replicas"),
-            ("node a cpus=2 | web x1 cpus=1 : 1→a running", SPIKE, Some("web=2"), "has room for 2"),
-            ("node a cpus=1 | web x1 cpus=1 : 1→a running", SPIKE, None, "has room for 1"),
+            ("node a cpu=2 | web x1 cpu=1 : 1→a running", SPIKE, Some("web=2"), "has room for 2"),
+            ("node a cpu=1 | web x1 cpu=1 : 1→a running", SPIKE, None, "has room for 1"),
             ("node a | web x3 : 1→a running, 2→a running, 3→a running", SPIKE, None, "more do not help"),
             ("node a | web x1 : 1→a running", steady, None, "the load has not risen"),
             ("node a | web x1 drover.autoscale=1..2 : 1→a running", SPIKE, None, "autoscaler"),
