@@ -11,8 +11,9 @@ const STATUSES_MAX: usize = 6;
 
 /// Returns the lines on the requests of a service. It has none without an HTTP port, or if the daemon refuses the request.
 pub(super) async fn fetch(engine: &EngineClient, service: &str) -> String {
-    let report = engine.get(Route::new("/drover/usage").with("service", service)).await;
-    report.ok().and_then(|report| describe(&report)).unwrap_or_default()
+    // The decoder of `get` accepts no numbers as keys.
+    let body = engine.get_raw(Route::new("/drover/usage").with("service", service)).await.unwrap_or_default();
+    serde_json::from_slice(&body).ok().and_then(|report| describe(&report)).unwrap_or_default()
 }
 
 fn describe(report: &UsageReport) -> Option<String> {
