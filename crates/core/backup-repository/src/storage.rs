@@ -17,7 +17,7 @@ pub const CLUSTER_CONFIG: &str = "cluster/config";
 
 pub fn missing_marker(location: impl Display) -> Error {
     let message = format!(
-        "{location} is not a backup target: it lacks {MARKER}; check the path, and that a directory is mounted on this host"
+        "{location} is not a backup target: it lacks {MARKER}; check the path, and that a directory is mounted on this host. If it was emptied, repeat `drover backup target set`"
     );
     Error::new(ErrorKind::MissingMarker, message)
 }

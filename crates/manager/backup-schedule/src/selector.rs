@@ -6,6 +6,8 @@ use engine_json::Time;
 
 use crate::Manifest;
 
+const DAY_NANOSECONDS: i64 = 24 * 60 * 60 * 1_000_000_000;
+
 /// The backup that a user asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BackupSelector {
@@ -28,12 +30,16 @@ impl BackupSelector {
         if text.is_empty() {
             return Some(Self::Newest);
         }
+        let before = |age: i64| Time::from_nanoseconds(now.nanoseconds().saturating_sub(age));
+        if let Some(days) = ["today", "yesterday"].iter().position(|word| text.eq_ignore_ascii_case(word)) {
+            let day = before(days as i64 * DAY_NANOSECONDS).to_fixed_width();
+            return end_of_period(day.split('T').next()?).map(Self::Time);
+        }
         if text.starts_with(char::is_alphabetic) {
             return text.bytes().all(|byte| byte.is_ascii_hexdigit()).then(|| Self::Id(text.to_owned()));
         }
-        let age = format::duration::parse_with_days(text).ok().filter(|age| *age >= 0);
-        let time = age.map(|age| Time::from_nanoseconds(now.nanoseconds().saturating_sub(age)));
-        time.or_else(|| end_of_period(text)).map(Self::Time)
+        let age = format::duration::parse_with_days(&abbreviate_age(text)).ok().filter(|age| *age >= 0);
+        age.map(before).or_else(|| end_of_period(text)).map(Self::Time)
     }
 
     /// Replaces an id by the run that it belongs to. Returns `None` unless there is exactly one.
@@ -44,6 +50,20 @@ impl BackupSelector {
         let end = manifests.iter().filter(|it| it.run == id).map(|it| it.instant).max()?;
         Some(Self::Run { id, end })
     }
+}
+
+/// Turns an age such as `2 hours ago`, which the lists print, into `2h`.
+fn abbreviate_age(text: &str) -> String {
+    let words = text.split_whitespace().filter(|word| *word != "ago");
+    let abbreviations = words.map(|word| match word.trim_end_matches('s') {
+        "second" | "sec" => "s",
+        "minute" | "min" => "m",
+        "hour" => "h",
+        "day" => "d",
+        "week" => "w",
+        _ => word,
+    });
+    abbreviations.collect()
 }
 
 /// Returns the last instant of a day, a minute or a second, such as `2027-01-02 16:10`. Without an offset, it is in UTC.
@@ -133,6 +153,10 @@ mod tests {
         for (text, expected) in [
             ("", Some("b3")),
             ("2h", Some("a2")),
+            ("2 hours ago", Some("a2")),
+            ("1 min", Some("b3")),
+            ("today", Some("b3")),
+            ("Yesterday", Some("a1")),
             ("1d", Some("a1")),
             ("9d", None),
             ("2026-03-03T00:00:00Z", Some("a2")),
@@ -167,7 +191,7 @@ mod tests {
             assert_eq!(parse(text), Some(BackupSelector::Time(expected)), "{text}");
         }
         for text in
-            ["yesterday", "-2h", "12", "01/02/2026", "2026-02-30", "2026-03-01 16", "2026-03-01 4:10 PM"]
+            ["tomorrow", "-2h", "12", "01/02/2026", "2026-02-30", "2026-03-01 16", "2026-03-01 4:10 PM"]
         {
             assert_eq!(parse(text), None, "{text}");
         }
