@@ -99,9 +99,7 @@ fn removed_stack_returns_with_its_services_secrets_and_files() {
     shop.sh("drover backup restore other").fails_with(&["stack other has no backup"]);
 }
 
-#[test]
-fn removed_stack_loads_its_dump_before_its_migration_runs() {
-    const WITH_DUMP: &str = "
+const WITH_DUMP: &str = "
 services:
   db: {image: busybox, command: sleep 9999, stop_signal: SIGKILL, volumes: ['data:/data']}
   migrate:
@@ -113,16 +111,56 @@ services:
 volumes:
   data: {x-drover-backup: {service: db, command: cat /data/file, restore_command: cat >/data/file}}
 ";
-    let shop = Shop::deploy("backup-removed-dump");
-    fs::write(shop.0.host_dir("m1").join("compose.yaml"), WITH_DUMP).unwrap();
+
+/// Deploys the stack `notes`, saves it, and removes it.
+fn removed_notes(test: &str, compose_file: &str) -> Shop {
+    let shop = Shop::deploy(test);
+    fs::write(shop.0.host_dir("m1").join("compose.yaml"), compose_file).unwrap();
     shop.sh(&format!("{DEPLOY} notes && drover exec notes_db.1 sh -c 'echo saved >/data/file'")).success();
     shop.sh("drover backup run notes && drover stack rm --detach=false notes").success();
+    shop
+}
+
+#[test]
+fn removed_stack_loads_its_dump_before_its_migration_runs() {
+    let shop = removed_notes("backup-removed-dump", WITH_DUMP);
     assert_eq!(shop.sh("drover backup cat notes_data").success(), "saved");
     shop.sh("drover volume restore notes_data --as copy --dry-run").fails_with(&["is a dump", "backup cat"]);
 
     shop.sh("drover backup restore notes").prints(&["The restore is complete."]);
 
     assert_eq!(shop.sh("drover exec notes_db.1 cat /data/file").success(), "saved\nmigrated");
+}
+
+#[test]
+fn stack_stays_removed_if_its_dump_cannot_be_loaded() {
+    let shop = removed_notes("backup-failed-load", &WITH_DUMP.replace("cat >", "catt >"));
+    eventually("the volume is unused", || shop.sh("drover volume rm --force notes_data").into_result());
+
+    let failure = shop.sh("drover backup restore notes 2>&1 || echo failed").success();
+
+    assert_eq!(shop.sh("drover service ls -q --filter name=notes").success(), "", "{failure}");
+    shop.sh("drover backup run").success();
+    assert_eq!(shop.sh("drover backup cat notes_data").success(), "saved");
+    let advice = failure.split('`').find(|part| part.starts_with("drover backup restore notes --at"));
+    fs::write(shop.0.host_dir("m1").join("compose.yaml"), WITH_DUMP).unwrap();
+    shop.sh(&format!("{DEPLOY} notes && drover backup run notes")).success();
+    shop.sh(advice.expect(&failure)).prints(&["The restore is complete."]);
+    assert_eq!(shop.sh("drover exec notes_db.1 cat /data/file").success(), "saved");
+}
+
+#[test]
+fn dump_of_a_retired_service_does_not_block_its_stack() {
+    let shop = removed_notes("backup-retired-dump", WITH_DUMP);
+    let without = "services: {web: {image: busybox, command: sleep 9999, stop_signal: SIGKILL}}";
+    fs::write(shop.0.host_dir("m1").join("compose.yaml"), without).unwrap();
+    eventually("the volume is unused", || shop.sh("drover volume rm --force notes_data").into_result());
+    shop.sh(&format!("{DEPLOY} notes && drover backup run && drover stack rm --detach=false notes"))
+        .success();
+
+    let output = shop.sh("drover backup restore notes 2>&1");
+
+    output.prints(&["notes_data is not restored", "restored the services notes_web"]);
 }
 
 #[test]

@@ -3,11 +3,8 @@
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::thread;
-
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 
 use super::backup_runs::undo_command;
 use crate::support::{BackgroundProcess, Client, Lab, eventually};
@@ -37,7 +34,7 @@ fn restore_survives_the_shutdown_of_a_single_node() {
     shop.wait_for_content("m1", "saved");
 
     let daemon = shop.lab.daemon_pid("m1").unwrap();
-    kill(Pid::from_raw(daemon), Signal::SIGTERM).unwrap();
+    Command::new("kill").args(["-TERM", &daemon.to_string()]).status().unwrap();
     command.wait();
     eventually("the daemon has exited", || {
         shop.lab.daemon_pid("m1").map_or(Ok(()), |pid| Err(pid.to_string()))
@@ -58,6 +55,29 @@ fn restore_survives_its_managers_and_ends_with_its_user() {
     shop.restore_ends_without_its_command("1", "later", "the restore of shop_data has failed: load the dump");
     shop.repeated_command_cancels_the_restore();
     shop.wait_for_entry("m1", "No problems.");
+}
+
+#[test]
+fn repeated_command_follows_the_return_of_a_removed_stack() {
+    let shop = Shop::deploy("stack-return", 1, 0);
+    shop.lab.drover("m1", "stack rm --detach=false shop").success();
+    let restore = ["drover", "backup", "restore", "shop"];
+    let lost = BackgroundProcess::start(shop.lab.command_on("m1", &restore));
+    shop.wait_for_entry("m1", "the restore of shop_data is under way");
+    shop.lab.run_lab("kill", &["--daemon", "m1"]).success();
+    lost.wait();
+    shop.lab.run_lab("start", &["m1"]).success();
+    shop.wait_for_entry("m1", "the restore of shop_data is under way");
+
+    let mut client = shop.lab.client(&shop.lab.socket("m1"));
+    let mut repeated = client.args(&restore[1..]).stderr(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(repeated.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let decision = lines.find(|line| line.contains("under way already") || line.contains("an earlier move"));
+    fs::write(&shop.status_file, "0").unwrap();
+
+    assert!(decision.is_some_and(|line| line.contains("under way already")));
+    assert!(repeated.wait().unwrap().success(), "{:?}", Vec::from_iter(lines));
+    shop.wait_for_content("m1", "saved");
 }
 
 struct Shop {

@@ -177,6 +177,14 @@ impl View {
         self.volume_operations.rows()
     }
 
+    /// Returns `true` while a removed stack returns, so that it may lack services and data.
+    pub fn is_stack_being_restored(&self, stack: &str) -> bool {
+        self.volume_operations().any(|operation| {
+            operation.outcome.is_none()
+                && matches!(&operation.action, model::VolumeAction::RestoreStack { name, .. } if name == stack)
+        })
+    }
+
     /// Returns the ACME settings, unless they are invalid.
     pub fn acme_settings(&self) -> Option<&model::AcmeSettings> {
         self.cluster()?.spec.labels.extensions().acme.as_ref()

@@ -166,7 +166,9 @@ impl Planner<'_> {
     fn is_idle(&self, group: &BackupGroup) -> bool {
         group.copies.iter().all(|copy| {
             let binding = self.view.volume_binding(&copy.name);
-            !self.running.contains_key(&copy.subject()) && binding.is_none_or(|it| it.cutover.is_none())
+            !self.running.contains_key(&copy.subject())
+                && binding.is_none_or(|it| it.cutover.is_none())
+                && !copy.stack.as_ref().is_some_and(|stack| self.view.is_stack_being_restored(stack))
         })
     }
 

@@ -1,33 +1,65 @@
 //! The return of a removed stack from a saved cluster state.
+//!
+//! It returns whole, or stays removed. The services that load its dumps come first, and are removed again if the others
+//! cannot follow. Otherwise the next backup would save their empty databases.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Labels, ReleaseId, ReleaseState, ReleaseStep, STACK_LABEL, Service, TaskTemplateId, VolumeOperationId,
+    Labels, ReleaseId, ReleaseState, ReleaseStep, STACK_LABEL, Service, TaskTemplateId, VolumeAction,
+    VolumeOperation,
 };
-use store::View;
+use store::{Change, Key, View};
 
 use crate::volume_binding::refusal;
 use crate::{Control, Error, ReleaseRequest};
 
 /// The time for which a restore waits for the services, as it does for the replicas of a volume.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(300);
-/// The messages of the releases. The first one tells a repeated restore that the other services are still missing.
-const PARTIAL_MESSAGE: &str = "restored from a backup, to load its dumps";
-const COMPLETE_MESSAGE: &str = "restored from a backup";
+const RELEASE_MESSAGE: &str = "restored from a backup";
 
-/// Returns `true` if a stack has no services, or only those that an unfinished restore has created.
+/// Returns `true` if a stack has no services, or its return has not ended.
 pub fn is_stack_removed(view: &View, stack: &str) -> bool {
-    view.services_of_stack(stack).next().is_none()
-        || view.releases_of_stack(stack).next_back().is_some_and(|latest| latest.message == PARTIAL_MESSAGE)
+    view.services_of_stack(stack).next().is_none() || view.is_stack_being_restored(stack)
 }
 
 /// Returns the reason why the services of a stack are not created after a part of its restore has failed.
-pub fn missing_data_error(stack: &str) -> Error {
+pub fn missing_data_error(stack: &str, backup: &str) -> Error {
     refusal(format!(
-        "repeat the command, which creates the services of stack {stack} once its data is restored"
+        "stack {stack} stays removed: repeat the command. To use another restore_command, deploy the stack with it, \
+         and run `drover backup restore {stack} --at {backup}`"
     ))
+}
+
+/// Returns the id of the release of an operation, by which a new leader finds it. Users see its first digits.
+pub(crate) fn release_id(operation: &VolumeOperation) -> ReleaseId {
+    ReleaseId::from_bits(operation.id.bits().reverse_bits())
+}
+
+/// Returns the changes that remove the services that a batch has created to load dumps, and that unbind their empty volumes.
+///
+/// There are none once another release has followed, be it that of all services or one of a user.
+pub(crate) fn undo_changes(view: &View, stack: &str, batch: &[Arc<VolumeOperation>]) -> Vec<Change> {
+    let Some(release) = view.releases_of_stack(stack).next_back() else { return Vec::new() };
+    let has_dump_services = |operation: &VolumeOperation| matches!(&operation.action, VolumeAction::RestoreStack { dump_services, .. } if !dump_services.is_empty());
+    if !batch.iter().any(|operation| release_id(operation) == release.id && has_dump_services(operation)) {
+        return Vec::new();
+    }
+    let mut changes = Vec::new();
+    for service in release.services.iter().filter_map(|result| view.service_by_name(&result.name)) {
+        changes.push(Change::Delete(Key::Service(service.id), service.meta.version));
+    }
+    let failed = batch.iter().filter(|operation| operation.failure().is_some());
+    for name in failed.flat_map(|operation| operation.action.volume_names()) {
+        if let Some(binding) = view.volume_binding(name)
+            && binding.meta.created_at >= release.meta.created_at
+        {
+            changes.push(Change::Delete(Key::VolumeBinding(binding.id), binding.meta.version));
+        }
+    }
+    changes
 }
 
 impl Control {
@@ -40,27 +72,37 @@ impl Control {
         saved: &View,
         stack: &str,
         dump_services: &[String],
-        operation: VolumeOperationId,
+        id: ReleaseId,
     ) -> Result<(), Error> {
         self.restore_stack_objects(saved, stack).await?;
-        let (mut services, mut message) = (Vec::from_iter(saved.services_of_stack(stack)), COMPLETE_MESSAGE);
-        if !dump_services.is_empty() {
-            let needed = with_dependencies(saved, dump_services);
-            services.retain(|service| needed.contains(service.spec.name.as_str()));
-            message = PARTIAL_MESSAGE;
-        }
         let view = self.linearizable_view().await?;
-        let steps = services.into_iter().map(|service| step(&view, saved, service)).collect();
-        // A new leader finds the release that the former one has committed. Users see the first digits of its id.
-        let id = ReleaseId::from_bits(operation.bits().reverse_bits());
-        let request = ReleaseRequest { message: message.to_owned(), ..ReleaseRequest::new(id, stack, steps) };
-        let submitted = self.create_release(request).await?;
+        let mut services = Vec::from_iter(saved.services_of_stack(stack));
+        if !dump_services.is_empty() && view.release(id).is_none() {
+            let needed = with_dependencies(saved, dump_services);
+            // An undo must not remove a service that has been deployed since the command made its plan.
+            let is_missing = |name: &str| needed.contains(name) && view.service_by_name(name).is_none();
+            services.retain(|service| is_missing(&service.spec.name));
+            if services.is_empty() {
+                return Ok(());
+            }
+        }
+        let submitted = match view.release(id) {
+            Some(release) => Arc::clone(release),
+            None => {
+                let steps = services.into_iter().map(|service| step(&view, saved, service)).collect();
+                let message = RELEASE_MESSAGE.to_owned();
+                self.create_release(ReleaseRequest { message, ..ReleaseRequest::new(id, stack, steps) })
+                    .await?
+            }
+        };
         let state = |view: &View| view.release(id).unwrap_or(&submitted).state;
         let mut views = self.proposer.views();
         let _is_late =
             tokio::time::timeout(RELEASE_TIMEOUT, views.wait_for(|it| state(it).has_ended())).await.is_err();
         if state(&self.view()) != ReleaseState::Succeeded {
-            return Err(refusal(format!("the services of stack {stack} do not run yet: see `drover why`")));
+            return Err(refusal(format!(
+                "the services of stack {stack} do not run: see `drover stack history {stack}`"
+            )));
         }
         Ok(())
     }

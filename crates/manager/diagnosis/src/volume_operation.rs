@@ -29,9 +29,8 @@ pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
 
 fn under_way(operation: &VolumeOperation) -> Detected {
     let cause = format!("{} is under way", subject(operation));
-    let remedy = Remedy::advice(
-        "to follow it, repeat its command. Ctrl-C then cancels the restore of a volume or a stack",
-    );
+    let remedy =
+        Remedy::advice("to follow it, repeat its command. Ctrl-C then cancels what can still be undone");
     let step = Some(operation.progress.action.as_str()).filter(|action| !action.is_empty());
     detect(Kind::VolumeOperation, operation, cause, remedy).evidence(step).delay(RUNNING_TIME)
 }

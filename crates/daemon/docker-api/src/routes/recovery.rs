@@ -104,13 +104,14 @@ pub(super) fn parse_at(text: &str) -> Result<BackupSelector, ApiError> {
 /// Executes the steps, also after one has failed, so that one damaged backup does not delay the others.
 async fn execute(
     control: &Control,
-    Steps { steps, refused }: Steps,
+    Steps { steps, refused, skipped }: Steps,
     client: OperationClient<'_>,
     report: &mut RestoreReport,
 ) -> Result<AwaitedReplicas, ApiError> {
     let actions = steps.iter().map(|step| step.action.clone()).collect();
     let mut replicas = AwaitedReplicas::default();
     report.remaining.extend(refused);
+    report.notes.extend(skipped);
     let Outcomes { operations, earlier_notes } = control.run_operations(actions, client).await?;
     for (step, operation) in steps.into_iter().zip(operations) {
         if let Some(failure) = operation.failure() {

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, cancelled_error};
 use crate::cutover::{self, Records, is_gone};
-use crate::{BackupSource, Control, Error, ErrorKind, NodeVolumes};
+use crate::{BackupSource, Control, Error, ErrorKind, NodeVolumes, stack_restore};
 
 /// The interruptions after which one leader gives an operation up.
 const INTERRUPTIONS_MAX: u32 = 3;
@@ -69,9 +69,11 @@ impl Execution {
     /// Executes the remaining steps, unless the user cancels them in time.
     async fn advance(&self) -> Result<(), Error> {
         let operation = self.read().await?;
+        // A release cannot be withdrawn, and the last one of a cancelled restore undoes the first.
+        let is_release = matches!(operation.action, VolumeAction::RestoreStack { .. });
         tokio::select! {
             biased;
-            () = self.wait_for_cancellation() => Err(cancelled_error()),
+            () = self.wait_for_cancellation(), if !is_release => Err(cancelled_error()),
             result = self.execute_action(&operation) => result,
         }
     }
@@ -83,18 +85,42 @@ impl Execution {
                 self.backups.restore_images(backup, &|step| self.report(step)).await
             }
             VolumeAction::RestoreStack { backup, name, dump_services } => {
-                let all = self.control.operations(&self.control.view());
-                let follows_failure =
-                    all.iter().any(|it| it.batch == operation.batch && it.failure().is_some());
-                if follows_failure {
-                    return Err(crate::stack_restore::missing_data_error(name));
+                let result = self.release_stack(operation, backup, name, dump_services).await;
+                if result.is_err() && dump_services.is_empty() {
+                    self.update(|view, _| {
+                        Ok(stack_restore::undo_changes(view, name, &self.batch(view, operation)))
+                    })
+                    .await?;
                 }
-                self.report(CutoverStep::new(name, "creating the services"));
-                let saved = self.backups.read_state(backup).await?;
-                self.control.restore_stack(&saved, name, dump_services, operation.id).await
+                result
             }
             VolumeAction::RemoveReplacedNodes => self.control.remove_replaced_nodes().await,
         }
+    }
+
+    async fn release_stack(
+        &self,
+        operation: &VolumeOperation,
+        backup: &str,
+        stack: &str,
+        dump_services: &[String],
+    ) -> Result<(), Error> {
+        let (view, id) = (self.control.view(), stack_restore::release_id(operation));
+        if operation.is_cancelled && view.release(id).is_none() {
+            return Err(cancelled_error());
+        }
+        if self.batch(&view, operation).iter().any(|it| it.failure().is_some()) {
+            return Err(stack_restore::missing_data_error(stack, backup));
+        }
+        self.report(CutoverStep::new(stack, "creating the services"));
+        let saved = self.backups.read_state(backup).await?;
+        self.control.restore_stack(&saved, stack, dump_services, id).await
+    }
+
+    fn batch(&self, view: &View, operation: &VolumeOperation) -> Vec<Arc<VolumeOperation>> {
+        let mut all = self.control.operations(view);
+        all.retain(|other| other.batch == operation.batch);
+        all
     }
 
     async fn wait_for_cancellation(&self) {

@@ -94,6 +94,19 @@ pub fn groups(
     groups
 }
 
+/// Returns the service that has saved the dump of a group, if the stack has gone on without it and its volumes.
+pub fn retired_dump_service<'a>(view: &View, scope: &Scope, group: &'a Group) -> Option<&'a str> {
+    let Scope::Stack(stack) = scope else { return None };
+    view.services_of_stack(stack).next()?;
+    if group.copies.iter().any(|copy| !copy.services(view).is_empty()) {
+        return None;
+    }
+    group.manifest.volumes().iter().find_map(|saved| match &saved.mode {
+        SavedMode::Command { service } if view.service_by_name(service).is_none() => Some(service.as_str()),
+        _ => None,
+    })
+}
+
 /// Describes a stack that has no volumes to restore.
 pub fn describe_unsaved_stack(view: &View, manifests: &[Manifest], scope: &Scope) -> Option<String> {
     let Scope::Stack(stack) = scope else { return None };

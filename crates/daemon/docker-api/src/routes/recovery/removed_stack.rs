@@ -13,7 +13,7 @@ use crate::routes::backup_target::configured;
 pub struct RemovedStack {
     pub name: String,
     pub manifest: Manifest,
-    state: View,
+    pub state: View,
 }
 
 /// Finds the newest state that `at` allows and that has the stack. That of another cluster is never used: its

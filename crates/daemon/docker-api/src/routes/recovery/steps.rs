@@ -15,6 +15,8 @@ use crate::routes::volume_restore::{describe_restore, to_entry, to_restore};
 pub struct Steps {
     pub steps: Vec<Step>,
     pub refused: Vec<String>,
+    /// The notes on backups that the stack no longer needs.
+    pub skipped: Vec<String>,
 }
 
 /// An operation, with the backup that it reads.
@@ -41,6 +43,14 @@ impl Steps {
         let kind =
             if *scope == Scope::Unavailable { RestoreKind::ReplaceUnavailable } else { RestoreKind::Replace };
         for group in plan::groups(view, manifests, scope, at, &mut RestoreReport::default()) {
+            let services = removed.map_or(view, |stack| &stack.state);
+            if let Some(service) = plan::retired_dump_service(services, scope, &group) {
+                let names = group.names();
+                plan.skipped.push(format!(
+                    "{names} is not restored: the stack no longer has {service}, which loads its dump"
+                ));
+                continue;
+            }
             let checked = backup_schedule::check_choice(&group.manifest, at, unreadable).map_err(Into::into);
             match checked.and_then(|()| to_restore(view, &group.manifest)) {
                 Ok(restore) => {
@@ -62,7 +72,7 @@ impl Steps {
     /// Creates the services of a removed stack last, except those that load dumps.
     fn add_services(&mut self, stack: &RemovedStack) {
         if !self.refused.is_empty() {
-            return self.refused.push(control::missing_data_error(&stack.name).message);
+            return self.refused.push(control::missing_data_error(&stack.name, &stack.manifest.id).message);
         }
         let release = |dump_services| {
             let (backup, name) = (stack.manifest.id.clone(), stack.name.clone());
@@ -83,6 +93,7 @@ impl Steps {
             self.steps.iter().any(|it| matches!(it.action, VolumeAction::RestoreStack { .. }));
         let mut entries = Vec::new();
         report.remaining.extend(self.refused.iter().cloned());
+        report.notes.extend(self.skipped.iter().cloned());
         for step in &self.steps {
             let (VolumeAction::Restore(restore), Some(manifest)) = (&step.action, &step.manifest) else {
                 continue;
