@@ -60,22 +60,37 @@ fn restore_survives_its_managers_and_ends_with_its_user() {
 #[test]
 fn repeated_command_follows_the_return_of_a_removed_stack() {
     let shop = Shop::deploy("stack-return", 1, 0);
-    shop.lab.drover("m1", "stack rm --detach=false shop").success();
+    // The last release waits until this service is healthy.
+    let ready_file = shop.status_file.with_file_name("ready");
+    let create = format!(
+        "service create --quiet --name shop_web --label com.docker.stack.namespace=shop --no-resolve-image \
+         --stop-signal SIGKILL --mount type=bind,source={},target=/control,readonly \
+         --health-cmd 'test -e /control/ready' --health-interval 1s --health-start-period 5m busybox sleep 9999",
+        ready_file.parent().unwrap().display()
+    );
+    fs::write(&ready_file, "").unwrap();
+    fs::write(&shop.status_file, "0").unwrap();
+    for command in [&create, "backup run", "stack rm --detach=false shop"] {
+        shop.lab.drover("m1", command).success();
+    }
+    fs::remove_file(&ready_file).unwrap();
     let restore = ["drover", "backup", "restore", "shop"];
     let lost = BackgroundProcess::start(shop.lab.command_on("m1", &restore));
-    shop.wait_for_entry("m1", "the restore of shop_data is under way");
+    eventually("the last release has begun", || {
+        shop.lab.drover("m1", "service inspect shop_web").into_result()
+    });
     shop.lab.run_lab("kill", &["--daemon", "m1"]).success();
     lost.wait();
     shop.lab.run_lab("start", &["m1"]).success();
-    shop.wait_for_entry("m1", "the restore of shop_data is under way");
+    shop.wait_for_entry("m1", "the restore of stack shop is under way");
 
     let mut client = shop.lab.client(&shop.lab.socket("m1"));
     let mut repeated = client.args(&restore[1..]).stderr(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(repeated.stderr.take().unwrap()).lines().map(Result::unwrap);
-    let decision = lines.find(|line| line.contains("under way already") || line.contains("an earlier move"));
-    fs::write(&shop.status_file, "0").unwrap();
+    let is_following = lines.any(|line| line.contains("under way already"));
+    fs::write(&ready_file, "").unwrap();
 
-    assert!(decision.is_some_and(|line| line.contains("under way already")));
+    assert!(is_following);
     assert!(repeated.wait().unwrap().success(), "{:?}", Vec::from_iter(lines));
     shop.wait_for_content("m1", "saved");
 }

@@ -218,7 +218,7 @@ mod tests {
             ("node a | web x3 : 1→a running, 2→a running, 3→a running", SPIKE, None, "more do not help"),
             ("node a | web x1 : 1→a running", steady, None, "the load has not risen"),
             ("node a | web x1 drover.autoscale=1..2 : 1→a running", SPIKE, None, "autoscaler"),
-            ("node a | web x1 image=postgres volume=data : 1→a running", SPIKE, None, "but with them"),
+            ("node a | web x1 volume=data : 1→a running exclusive=/data", SPIKE, None, "but with them"),
         ] {
             let found = problems(cluster, slow, None);
 
