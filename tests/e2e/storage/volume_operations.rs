@@ -95,6 +95,30 @@ fn repeated_command_follows_the_return_of_a_removed_stack() {
     shop.wait_for_content("m1", "saved");
 }
 
+#[test]
+fn removed_stack_stays_removed_after_each_cancelled_restore() {
+    let shop = Shop::deploy("stack-cancelled", 1, 0);
+    shop.lab.drover("m1", "stack rm --detach=false shop").success();
+
+    for _ in 0..2 {
+        let mut client = shop.lab.client(&shop.lab.socket("m1"));
+        let mut command = client.args(["backup", "restore", "shop"]).stderr(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(command.stderr.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("loading the dump")));
+        command.kill().unwrap();
+        command.wait().unwrap();
+
+        eventually("the stack has no services", || {
+            let services = shop.lab.drover("m1", "service ls -q").into_result()?;
+            if services.is_empty() { Ok(()) } else { Err(services) }
+        });
+    }
+
+    fs::write(&shop.status_file, "0").unwrap();
+    shop.lab.drover("m1", "backup restore shop").success();
+    shop.wait_for_content("m1", "saved");
+}
+
 struct Shop {
     lab: Lab,
     status_file: PathBuf,
