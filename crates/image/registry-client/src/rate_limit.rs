@@ -18,10 +18,10 @@ pub(crate) type Account = (String, bool);
 
 /// The servers that have refused the last request for a manifest. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct RateLimits(Arc<Mutex<BTreeMap<Account, Pause>>>);
+pub struct RateLimits(Arc<Mutex<BTreeMap<Account, Backoff>>>);
 
 #[derive(Debug)]
-struct Pause {
+struct Backoff {
     length: Duration,
     ends_at: Instant,
     registry: String,
@@ -41,11 +41,13 @@ impl RateLimits {
     /// Repeats the last error during a pause. After it, returns `true`, which means that only one attempt is worthwhile.
     pub(crate) fn check(&self, account: &Account, now: Instant) -> Result<bool, Error> {
         match self.lock().get(account) {
-            Some(Pause { ends_at, registry, reason, .. }) if *ends_at > now => Err(Error::TooManyRequests {
-                registry: registry.clone(),
-                reason: reason.clone(),
-                retry_after: Some(*ends_at - now + Duration::from_secs(1)),
-            }),
+            Some(Backoff { ends_at, registry, reason, .. }) if *ends_at > now => {
+                Err(Error::TooManyRequests {
+                    registry: registry.clone(),
+                    reason: reason.clone(),
+                    retry_after: Some(*ends_at - now + Duration::from_secs(1)),
+                })
+            }
             pause => Ok(pause.is_some()),
         }
     }
@@ -62,11 +64,11 @@ impl RateLimits {
             let doubled = last.map_or(PAUSE_MIN, |last| last.length * 2);
             let length = doubled.max(retry_after.unwrap_or_default()).min(PAUSE_MAX);
             let (registry, reason) = (registry.clone(), reason.clone());
-            pauses.insert(account.clone(), Pause { length, ends_at: now + length, registry, reason });
+            pauses.insert(account.clone(), Backoff { length, ends_at: now + length, registry, reason });
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Account, Pause>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Account, Backoff>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
