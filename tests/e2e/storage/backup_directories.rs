@@ -61,9 +61,12 @@ fn directories_of_a_checkout_are_saved_and_restored() {
 
     assert_eq!(sh("cat data/file db.sqlite data.copy-*/file").success(), "later\nlater\nsaved");
 
-    sh("drover run -d --name writer -v $PWD/data:/data busybox sleep 999").success();
-    drover.run("backup restore shop --dry-run").prints(&["is in use on node m1 by writer"]);
-    sh("drover rm --force writer && chattr +i db.sqlite").success();
+    for mode in ["rw", "ro"] {
+        sh(&format!("drover run -d --name user -v $PWD/data:/data:{mode} busybox sleep 999")).success();
+        drover.run("backup restore shop --dry-run").prints(&["is in use on node m1 by user"]);
+        sh("drover rm --force user").success();
+    }
+    sh("chattr +i db.sqlite").success();
 
     let failed = drover.run("backup restore shop");
 

@@ -44,8 +44,11 @@ impl VolumeClient {
     async fn summaries(&self, node: NodeId, name: &str) -> Result<Vec<Summary>, Error> {
         if model::is_host_directory(name) {
             let mut running: Vec<Summary> = self.read(node, "/containers/json").await?;
-            running.retain(|it| {
-                it.mounts.iter().any(|mount| mount.rw && Path::new(&mount.source).starts_with(name))
+            running.retain(|container| {
+                // A standalone reader would keep the former directory, since nothing restarts it.
+                let is_standalone = !container.labels.contains_key(TASK_LABEL);
+                let mut mounts = container.mounts.iter().filter(|mount| mount.rw || is_standalone);
+                mounts.any(|mount| Path::new(&mount.source).starts_with(name))
             });
             return Ok(running);
         }
