@@ -8,6 +8,8 @@ use engine_json::Time;
 use model::{BackupRecord, BackupSchedule, BackupSubject, BackupTarget, NodeId, Timestamp};
 use store::{BackupGroup, Change, CoveredCopy, View};
 
+use crate::records::inherit;
+
 /// The shortest pause between two files, also after a backup that took longer than the interval.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// The longest time between two plans, or listings of the directory. The wall clock may jump, and files may be removed.
@@ -124,7 +126,7 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn record(&self, copy: &CoveredCopy) -> BackupRecord {
-        self.view.backup_record_or_new(&copy.subject())
+        inherit(self.view, self.view.backup_record_or_new(&copy.subject()))
     }
 
     fn add_groups(&self, plan: &mut Plan) {

@@ -47,33 +47,40 @@ pub(crate) fn is_cleared(view: &View, record: &BackupRecord) -> bool {
         && !BackupGroup::all(view).iter().flat_map(|it| &it.copies).any(|it| it.subject() == record.subject)
 }
 
-/// Returns the next changes of the records. The newest backup follows a move, a restore and its rollback.
+/// Returns the next changes of the records.
 pub(crate) fn record_changes(view: &View) -> Vec<Change> {
     let mut changes = reconcile_backup_records(view);
     for change in &mut changes {
-        if let Change::Put(Object::BackupRecord(record)) = change
-            && view.backup_record(&record.subject).is_none()
-            && let BackupSubject::Volume { name, .. } = &record.subject
-            && let Some(newest) = former_backup(view, name)
-        {
-            let mut record = BackupRecord::clone(record);
-            record.newest = Some(newest);
-            *change = Change::Put(record.into());
+        if let Change::Put(Object::BackupRecord(record)) = change {
+            *change = Change::Put(inherit(view, BackupRecord::clone(record)).into());
         }
     }
     changes
 }
 
-/// Returns the newest backup of the only copy that has left a binding, if only one has entered it.
-fn former_backup(view: &View, volume: &str) -> Option<SavedBackup> {
+/// Completes a new record. The newest backup and the schedule follow a move, a restore and its rollback.
+pub(crate) fn inherit(view: &View, mut record: BackupRecord) -> BackupRecord {
+    if view.backup_record(&record.subject).is_none()
+        && let BackupSubject::Volume { name, .. } = &record.subject
+        && let Some(former) = former_record(view, name)
+    {
+        record.newest.clone_from(&former.newest);
+        // A backup right after a move would find no task for its dump. One that has failed is repeated at once.
+        record.attempted_at = former.attempted_at.filter(|_| former.failures == 0);
+    }
+    record
+}
+
+/// Returns the record of the only copy that has left a binding, if it has a backup, and only one copy has entered.
+fn former_record<'a>(view: &'a View, volume: &str) -> Option<&'a BackupRecord> {
     let copies = &view.volume_binding(volume)?.copies;
     let subjects = copies.keys().map(|&node| BackupSubject::Volume { name: volume.to_owned(), node });
     let new_count = subjects.filter(|subject| view.backup_record(subject).is_none()).count();
     let mut former = view.backup_records().filter(|record| {
         matches!(&record.subject, BackupSubject::Volume { name, node } if name == volume && !copies.contains_key(node))
     });
-    let newest = former.next()?.newest.clone();
-    newest.filter(|_| new_count == 1 && former.next().is_none())
+    let record = former.next()?;
+    (record.newest.is_some() && new_count == 1 && former.next().is_none()).then_some(record)
 }
 
 #[cfg(test)]
@@ -112,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_backup_follows_the_binding() {
+    fn newest_backup_and_its_time_follow_the_binding() {
         let [from, to] = ["a", "b"].map(|name| NodeId::from_bits(id_bits(name)));
         for (copies, expected) in
             [("b:y=db.1", true), ("a:x=db.1 b:y=db.2", false), ("c:z=db.1 b:y=db.2", false)]
@@ -124,6 +131,7 @@ mod tests {
             let mut record = BackupRecord::new(BackupSubject::Volume { name: "data".into(), node: from });
             record.newest =
                 Some(SavedBackup { id: "a1".into(), instant: Timestamp::default(), size_bytes: 1 });
+            record.attempted_at = Some(Timestamp::default());
             view.apply_unchecked(&Change::Put(cluster.into()));
             view.apply_unchecked(&Change::Put(record.into()));
 
@@ -132,6 +140,8 @@ mod tests {
             }
 
             assert_eq!(view.newest_backup("data", to).is_some(), expected, "{copies}");
+            let moved = view.backup_record_or_new(&BackupSubject::Volume { name: "data".into(), node: to });
+            assert_eq!(moved.attempted_at.is_some(), expected, "{copies}");
             assert!(record_changes(&view).is_empty(), "{copies}");
         }
     }
