@@ -32,6 +32,28 @@ fn stack_is_restored_from_one_run() {
 }
 
 #[test]
+fn volume_needs_a_pause_only_while_it_is_written_to() {
+    let shop = Shop::deploy("backup-in-place");
+    // No freeze starts within a millisecond.
+    shop.sh("drover service update --detach --label-add drover.backup.max_pause=1ms shop_db").success();
+    let restored = || shop.sh("drover backup cat shop_data file").success();
+
+    for text in ["first", "later"] {
+        shop.in_tasks(&format!("echo {text} >/data/file; touch -d @1000 /data/file"));
+
+        eventually("the volume has settled", || shop.sh("drover backup run shop").into_result());
+        assert_eq!(restored(), text);
+    }
+
+    shop.sh("drover exec --detach shop_db.1 sh -c 'while sleep 0.1; do echo busy >/data/file; done'")
+        .success();
+    eventually("the writer runs", || shop.sh("drover exec shop_db.1 grep busy /data/file").into_result());
+
+    shop.sh("drover backup run shop").fails_with(&["no consistent copy of volume shop_data"]);
+    assert_eq!(restored(), "later");
+}
+
+#[test]
 fn restore_is_listed_limited_to_one_volume_and_undone() {
     let shop = Shop::deploy("backup-undo");
     shop.sh("drover service update --detach=false --mount-add source=shop_data,target=/db,readonly shop_web")

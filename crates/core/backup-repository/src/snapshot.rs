@@ -32,6 +32,8 @@ pub struct SaveOptions {
     pub tags: BTreeSet<String>,
     /// The time of the snapshot; by default the current one.
     pub time: Option<SystemTime>,
+    /// An earlier snapshot of the directory. Files whose inode, size and times equal those in it are not read again.
+    pub parent: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

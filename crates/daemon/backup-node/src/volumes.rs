@@ -1,4 +1,7 @@
 //! Saves the copies of a group, and restores a snapshot as a new volume.
+//!
+//! A volume without recent writes is uploaded in place, which reads only its changed files. If it is still unchanged at
+//! the instant of its group, that snapshot is its backup. Otherwise it gets a staging copy, as a busy volume does at once.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,15 +19,34 @@ use crate::dump::DUMP_FILE;
 use crate::host_paths::{self, FILE_LABEL};
 use crate::{Error, NodeBackups, Tracker};
 
+/// A snapshot, and the size by which it has enlarged the repository.
+struct Uploaded {
+    snapshot: VolumeSnapshot,
+    added_bytes: u64,
+}
+
+impl Uploaded {
+    fn new(Snapshot { id, size_bytes, added_bytes, .. }: Snapshot, fingerprint: Option<String>) -> Self {
+        Self { snapshot: VolumeSnapshot { id, size_bytes, fingerprint }, added_bytes }
+    }
+}
+
 impl NodeBackups {
     pub(crate) async fn save_group(&self, group: SaveGroup, tracker: &Tracker) -> Result<SavedGroup, Error> {
-        let mut sources = Vec::new();
+        let during_save = |name: &str, error: Error| error.during(format!("save volume {name}"));
+        let (mut sources, mut candidates) = (Vec::new(), BTreeMap::new());
         for volume in &group.volumes {
             tracker.begin("checking", &volume.name, 0);
             let (id, labels) = self.describe(volume).await?;
             if volume.method == SaveMethod::StagingCopy || labels.contains_key(FILE_LABEL) {
-                let unchanged_since = self.saved_fingerprint(volume).await?;
+                let previous = self.existing_previous(volume).await?;
+                let options = SaveOptions { tags: group.tags.clone(), ..SaveOptions::default() };
+                let uploaded = self.upload_if_settled(volume, id, previous.as_ref(), options, tracker).await;
+                let uploaded = uploaded.map_err(|error| during_save(&volume.name, error))?;
+                let candidate = uploaded.or(previous.map(|snapshot| Uploaded { snapshot, added_bytes: 0 }));
+                let unchanged_since = candidate.as_ref().and_then(|it| it.snapshot.fingerprint.clone());
                 sources.push(StagingSource { name: volume.name.clone(), id, unchanged_since });
+                candidates.extend(candidate.map(|candidate| (&volume.name, candidate)));
             }
         }
         let staged = self.stage(sources, group.max_pause, tracker).await?;
@@ -34,10 +56,20 @@ impl NodeBackups {
         };
         let mut volumes = Vec::new();
         for volume in &group.volumes {
-            let options = SaveOptions { tags: group.tags.clone(), time: Some(instant) };
-            let copy = copies.iter().find(|copy| copy.name == volume.name);
-            let saved = self.save_volume(volume, copy, options, tracker).await;
-            volumes.push(saved.map_err(|error| error.during(format!("save volume {}", volume.name)))?);
+            let (name, (id, labels)) = (volume.name.clone(), self.describe(volume).await?);
+            let options = SaveOptions { tags: group.tags.clone(), time: Some(instant), parent: None };
+            let saved = match (copies.iter().find(|copy| copy.name == name), candidates.remove(&name)) {
+                (Some(StagedVolume { path: Some(path), fingerprint, .. }), _) => {
+                    let snapshot = self.upload(volume, path, options, tracker).await;
+                    snapshot.map(|snapshot| Uploaded::new(snapshot, fingerprint.clone()))
+                }
+                (_, Some(unchanged)) => Ok(unchanged),
+                (_, None) => {
+                    self.save_unstaged(volume, id, options, tracker).await.map(|it| Uploaded::new(it, None))
+                }
+            };
+            let Uploaded { snapshot, added_bytes } = saved.map_err(|error| during_save(&name, error))?;
+            volumes.push(SavedCopy { name, labels, snapshot, added_bytes });
         }
         Ok(SavedGroup { instant: instant.into(), pause, volumes })
     }
@@ -53,12 +85,30 @@ impl NodeBackups {
         self.bound_copy(&volume.name, &volume.id).await.map(|Volume { id, labels, .. }| (id, labels))
     }
 
-    /// Returns the fingerprint of the previous snapshot if that exists. An unreachable target fails here, before a pause.
-    async fn saved_fingerprint(&self, volume: &SaveVolume) -> Result<Option<String>, Error> {
+    /// Returns the previous snapshot if the target has it. An unreachable target fails here, before a pause.
+    async fn existing_previous(&self, volume: &SaveVolume) -> Result<Option<VolumeSnapshot>, Error> {
         let snapshots = self.client.snapshots(&volume.repository).await?;
-        let previous =
-            volume.previous.as_ref().filter(|previous| snapshots.iter().any(|it| it.id == previous.id));
-        Ok(previous.and_then(|previous| previous.fingerprint.clone()))
+        Ok(volume.previous.clone().filter(|previous| snapshots.iter().any(|it| it.id == previous.id)))
+    }
+
+    /// Uploads a volume in place if it differs from its previous snapshot, and has had no recent writes.
+    async fn upload_if_settled(
+        &self,
+        volume: &SaveVolume,
+        id: Option<VolumeId>,
+        previous: Option<&VolumeSnapshot>,
+        options: SaveOptions,
+        tracker: &Tracker,
+    ) -> Result<Option<Uploaded>, Error> {
+        let fingerprint = self.engine.settled_fingerprint(&volume.name, id).await?;
+        if fingerprint.is_none() || previous.is_some_and(|it| it.fingerprint == fingerprint) {
+            return Ok(None);
+        }
+        match self.upload_in_place(volume, id, options, tracker).await {
+            // A writer has removed or replaced a file.
+            Err(Error::Repository(error)) if error.kind == backup_repository::ErrorKind::Source => Ok(None),
+            uploaded => Ok(Some(Uploaded::new(uploaded?, fingerprint))),
+        }
     }
 
     async fn stage(
@@ -76,41 +126,37 @@ impl NodeBackups {
         self.engine.stage_volumes(request).await.map(Some).map_err(with_alternatives)
     }
 
-    async fn save_volume(
+    async fn save_unstaged(
         &self,
         volume: &SaveVolume,
-        copy: Option<&StagedVolume>,
+        id: Option<VolumeId>,
         options: SaveOptions,
         tracker: &Tracker,
-    ) -> Result<SavedCopy, Error> {
-        let (name, (id, labels)) = (volume.name.clone(), self.describe(volume).await?);
-        let fingerprint = copy.and_then(|copy| copy.fingerprint.clone());
-        let snapshot = match (&volume.method, copy.and_then(|copy| copy.path.as_deref())) {
-            (_, Some(path)) => self.upload(volume, path, options, tracker).await?,
-            (SaveMethod::StagingCopy, None) => {
-                let snapshot =
-                    volume.previous.clone().ok_or_else(|| std::io::Error::other("it has no staging copy"))?;
-                return Ok(SavedCopy { name, labels, snapshot, added_bytes: 0 });
+    ) -> Result<Snapshot, Error> {
+        match &volume.method {
+            SaveMethod::StagingCopy => Err(std::io::Error::other("it has no staging copy").into()),
+            SaveMethod::Live => self.upload_in_place(volume, id, options, tracker).await,
+            SaveMethod::Dump(command) => {
+                tracker.begin("dumping", &volume.name, 0);
+                let (dump, progress) = (self.dump(&volume.name, command).await?, |it| tracker.update(it));
+                Ok(self.client.save_stream(&volume.repository, DUMP_FILE, dump, options, &progress).await?)
             }
-            (SaveMethod::Live, None) if is_host_directory(&name) => {
-                self.upload(volume, Path::new(&name), options, tracker).await?
-            }
-            (SaveMethod::Live, None) => {
-                let reading = self.in_store(&name, move |store, name| store.read(name, id)).await?;
-                let path = reading.path().to_owned();
-                let _reading = BlockingDrop(Some(reading));
-                self.upload(volume, &path, options, tracker).await?
-            }
-            (SaveMethod::Dump(command), None) => {
-                tracker.begin("dumping", &name, 0);
-                let dump = self.dump(&name, command).await?;
-                self.client
-                    .save_stream(&volume.repository, DUMP_FILE, dump, options, &|it| tracker.update(it))
-                    .await?
-            }
-        };
-        let Snapshot { id, size_bytes, added_bytes, .. } = snapshot;
-        Ok(SavedCopy { name, labels, snapshot: VolumeSnapshot { id, size_bytes, fingerprint }, added_bytes })
+        }
+    }
+
+    async fn upload_in_place(
+        &self,
+        volume: &SaveVolume,
+        id: Option<VolumeId>,
+        options: SaveOptions,
+        tracker: &Tracker,
+    ) -> Result<Snapshot, Error> {
+        let reading = self.engine.read_volume(volume.name.clone(), id).await?;
+        let path = reading.path().to_owned();
+        let _reading = BlockingDrop(Some(reading));
+        // Only the snapshot of a backup is a parent. A discarded one may lack writes that have not changed a ctime.
+        let parent = volume.previous.as_ref().map(|previous| previous.id.clone());
+        self.upload(volume, &path, SaveOptions { parent, ..options }, tracker).await
     }
 
     async fn upload(

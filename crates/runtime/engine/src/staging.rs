@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use archive::mirror::{Pass, Writers};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
-use volume::{StagingCopy, VolumeId};
+use volume::{Reading, StagingCopy, VolumeId};
 
 use crate::engine::run_blocking;
 use crate::slot_volumes::may_have_moved_to;
@@ -111,15 +111,7 @@ impl Engine {
             SharedCopies { list: Mutex::default(), copied_bytes, is_cancelled: AtomicBool::new(false) };
         let copies = Copies(Arc::new(shared));
         for StagingSource { name, id, unchanged_since } in sources {
-            let volumes = self.volumes().clone();
-            let reading = run_blocking(move || {
-                if model::is_host_directory(&name) {
-                    volumes.read_host_path(&name)
-                } else {
-                    volumes.read(&name, id)
-                }
-            })
-            .await?;
+            let reading = self.read_volume(name, id).await?;
             copies.0.lock().push(StagingCopy::new(reading, unchanged_since));
         }
         let (start, settle_time) = (SystemTime::now(), self.settle_time(&names).await);
@@ -145,6 +137,30 @@ impl Engine {
             attempt += 1;
             sleep(SETTLE_TIME).await;
         }
+    }
+
+    /// Begins to read a volume or a host path. With `id`, it must be that copy.
+    pub async fn read_volume(&self, name: String, id: Option<VolumeId>) -> Result<Reading, Error> {
+        let volumes = self.volumes().clone();
+        let read = move || {
+            if model::is_host_directory(&name) {
+                volumes.read_host_path(&name)
+            } else {
+                volumes.read(&name, id)
+            }
+        };
+        Ok(run_blocking(read).await?)
+    }
+
+    /// Returns the fingerprint of a volume without recent writes, which [`StagingSource::unchanged_since`] takes.
+    pub async fn settled_fingerprint(
+        &self,
+        name: &str,
+        id: Option<VolumeId>,
+    ) -> Result<Option<String>, Error> {
+        let settle_time = self.settle_time(&[name.to_owned()]).await;
+        let reading = self.read_volume(name.to_owned(), id).await?;
+        Ok(run_blocking(move || reading.settled_fingerprint(settle_time)).await?)
     }
 
     /// Completes the copies during a freeze. Returns their instant, and the length of the pause.

@@ -1,10 +1,12 @@
 //! Read access to the directory of a volume.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use archive::Root;
 use model::VolumeId;
 
+use crate::staging_copy::fingerprint_text;
 use crate::usage::Access;
 use crate::{Error, Volumes, name};
 
@@ -56,6 +58,16 @@ impl Reading {
     pub fn fingerprint(&self) -> Result<Option<u64>, Error> {
         let summary = archive::mirror::survey(&self.root()?, &|_| Ok(()));
         Ok(summary.map_err(Error::content("read", &self.name))?.fingerprint)
+    }
+
+    /// Returns the fingerprint of a directory without recent writes. A [`crate::StagingCopy`] can later tell whether it
+    /// has stayed unchanged.
+    pub fn settled_fingerprint(&self, settle_time: Duration) -> Result<Option<String>, Error> {
+        if self.path.is_file() {
+            return Ok(None);
+        }
+        let fingerprint = archive::mirror::settled_fingerprint(&self.root()?, settle_time);
+        Ok(fingerprint.map_err(Error::content("read", &self.name))?.map(fingerprint_text))
     }
 
     /// Returns a value that changes when the daemon writes to the volume, or a container acquires it.

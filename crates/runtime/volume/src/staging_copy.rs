@@ -94,8 +94,12 @@ impl StagingCopy {
 
     /// Returns the value by which a later copy recognizes that the volume still equals this one.
     pub fn fingerprint(&self) -> Option<String> {
-        self.summary.fingerprint.map(|hash| format!("{hash:016x}"))
+        self.summary.fingerprint.map(fingerprint_text)
     }
+}
+
+pub(crate) fn fingerprint_text(hash: u64) -> String {
+    format!("{hash:016x}")
 }
 
 /// Returns `true` if files can share their blocks.

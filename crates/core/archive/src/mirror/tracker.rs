@@ -10,6 +10,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use nix::sys::stat::FileStat;
 use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
+use nix::unistd::syncfs;
 
 use super::Progress;
 use crate::walk::{VisitedFile, walk};
@@ -100,6 +101,32 @@ pub fn survey(root: &Root, progress: Progress<'_>) -> Result<Summary, Error> {
         Err(error) if is_replaced(&error) => Ok(Summary { fingerprint: None, ..summary }),
         walked => walked.map(|()| summary),
     }
+}
+
+/// Returns the fingerprint of a tree without recent writes, after making sure that each further write changes it.
+///
+/// Whatever is read from the tree is therefore of one instant if [`survey`] returns that fingerprint afterwards.
+pub fn settled_fingerprint(root: &Root, settle_time: Duration) -> Result<Option<u64>, Error> {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    let (mut summary, top) = (Summary::new(), Path::new("/"));
+    // A directory of each file system. A file that is a mount point has none.
+    let mut file_systems: BTreeMap<u64, Option<File>> = BTreeMap::new();
+    let walked = walk(&root.locate(top)?, top, true, &mut |visited| {
+        let Some(stamp) = Stamp::of(visited) else { return Ok(()) };
+        summary.add(visited, stamp);
+        if now.saturating_sub(stamp.ctime) <= settle_time {
+            summary.fingerprint = None;
+        }
+        file_systems.entry(stamp.file.0).or_insert_with(|| visited.directory?.try_clone().ok());
+        Ok(())
+    });
+    match walked {
+        Err(error) if is_replaced(&error) => return Ok(None),
+        walked => walked?,
+    }
+    // One call for all files does what `protect_mappings` does for one.
+    let protect = |directory: &File| has_clean_pages(directory) && syncfs(directory).is_ok();
+    Ok(summary.fingerprint.filter(|_| file_systems.values().all(|it| it.as_ref().is_some_and(protect))))
 }
 
 /// The metadata that changes with a file. Unlike the mtime, the ctime cannot be set.
@@ -231,10 +258,13 @@ impl Tracker {
     }
 }
 
-/// Returns `true` if the next write through `mmap` changes the ctime. Only a write to a clean page does, and tmpfs has
-/// no clean pages.
+/// Returns `true` if the next write through `mmap` changes the ctime. Only a write to a clean page does.
 fn protect_mappings(file: &File) -> bool {
-    fstatfs(file).is_ok_and(|status| status.filesystem_type() != TMPFS_MAGIC) && file.sync_data().is_ok()
+    has_clean_pages(file) && file.sync_data().is_ok()
+}
+
+fn has_clean_pages(file: &File) -> bool {
+    fstatfs(file).is_ok_and(|status| status.filesystem_type() != TMPFS_MAGIC)
 }
 
 /// Returns `true` if a walk has failed because a directory was removed or replaced.

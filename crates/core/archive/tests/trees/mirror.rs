@@ -7,7 +7,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, PermissionsExt, symlink};
 use std::path::Path;
 use std::time::Duration;
 
-use archive::mirror::{LocalCopy, Pass, Receiver, Sender, Tracker, Writers, survey};
+use archive::mirror::{LocalCopy, Pass, Receiver, Sender, Tracker, Writers, settled_fingerprint, survey};
 use archive::{Entry, Error, Root};
 
 fn proceed(_bytes: u64) -> io::Result<()> {
@@ -132,4 +132,20 @@ fn fingerprint_needs_settled_files_and_changes_with_them() {
     assert_eq!(survey(&root, &proceed).unwrap(), settled);
     fs::set_permissions(source.path().join("a"), Permissions::from_mode(0o701)).unwrap();
     assert_ne!(survey(&root, &proceed).unwrap().fingerprint, settled.fingerprint);
+}
+
+#[test]
+fn only_a_settled_tree_on_a_disk_can_be_read_in_place() {
+    for (parent, is_on_disk) in [(env!("CARGO_TARGET_TMPDIR"), true), ("/dev/shm", false)] {
+        let source = tempfile::tempdir_in(parent).unwrap();
+        fs::write(source.path().join("a"), "first").unwrap();
+        std::thread::sleep(SETTLE_TIME * 2);
+        let root = open(&source);
+
+        let young = settled_fingerprint(&root, Duration::MAX).unwrap();
+        let settled = settled_fingerprint(&root, SETTLE_TIME).unwrap();
+
+        assert_eq!(young, None);
+        assert_eq!(settled, survey(&root, &proceed).unwrap().fingerprint.filter(|_| is_on_disk), "{parent}");
+    }
 }

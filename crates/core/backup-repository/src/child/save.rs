@@ -124,13 +124,12 @@ fn save(repository: &OpenRepository, source: &Source, options: SaveOptions) -> R
         file.tags.add(tag);
     }
     // `rustic_core` assumes that the trees of the parent exist, which a repair may have removed.
-    let ignores_parent = source.directory.is_none() || is_repaired(repository)?;
-    let mut saved =
-        archive(repository, source, file.clone(), ParentOptions::default().force(ignores_parent))?;
+    let parent = if options.parent.is_none() || is_repaired(repository)? { None } else { options.parent };
+    let mut saved = archive(repository, source, file.clone(), parent)?;
     // Of a new tree and a new chunk with equal content, `rustic_core` may store only one. A second pass adds the other.
     // Each tree of a stream depends on the hashes of all its chunks, and so equals none.
     if source.directory.is_some() && lacks_blobs(repository, &saved) {
-        saved = archive(repository, source, file, ParentOptions::default().force(true))?;
+        saved = archive(repository, source, file, None)?;
         if lacks_blobs(repository, &saved) {
             return Err(Error::other("the new snapshot is incomplete"));
         }
@@ -149,8 +148,9 @@ fn archive(
     repository: &OpenRepository,
     source: &Source,
     file: SnapshotFile,
-    parent: ParentOptions,
+    parent: Option<String>,
 ) -> Result<SnapshotFile, Error> {
+    let parent = ParentOptions::default().force(parent.is_none()).parents(Vec::from_iter(parent));
     // In version 0.13, `ignore_inode` is inverted: inodes are compared only if it is set.
     let options = BackupOptions::default().parent_opts(parent.ignore_inode(true));
     let rustic = repository.reopen()?.to_indexed_ids()?;

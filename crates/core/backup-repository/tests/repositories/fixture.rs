@@ -88,8 +88,14 @@ impl Fixture {
         self.ok(self.client.open(target, "cluster", &passphrase()))
     }
 
+    /// Saves the source, with the snapshot that it has saved before as the parent.
     pub async fn save(&self, repository: &Repository) -> Result<Snapshot, Error> {
-        self.client.save_directory(repository, &self.path("source"), SaveOptions::default(), &|_| {}).await
+        let last_id = self.path("last-snapshot");
+        let options =
+            SaveOptions { parent: std::fs::read_to_string(&last_id).ok(), ..SaveOptions::default() };
+        let saved = self.client.save_directory(repository, &self.path("source"), options, &|_| {}).await?;
+        std::fs::write(last_id, &saved.id).expect("the directory of the test is writable");
+        Ok(saved)
     }
 
     pub async fn restore(
