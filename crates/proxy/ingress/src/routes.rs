@@ -126,7 +126,6 @@ impl Routes {
                 if let Some(port) = port {
                     for host in previous.hosts.iter().filter(|host| !sources.hosts.contains_key(*host)) {
                         self.removed_hosts.insert(host, &port.upstream);
-                        port.upstream.record_route_change();
                     }
                 }
             }

@@ -17,11 +17,8 @@ pub(crate) struct Outcomes {
     has_arrivals: AtomicBool,
     has_ignored: AtomicBool,
     has_served: AtomicBool,
-    has_abandoned: AtomicBool,
-    has_route_changed: AtomicBool,
     refusals: Mutex<BTreeMap<RequestFault, u64>>,
     without_replica: AtomicU64,
-    long_requests: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
     failed_versions: Mutex<BTreeSet<u32>>,
     repeated: RepeatedErrors,
@@ -82,25 +79,10 @@ impl Upstream {
         self.pool().service.outcomes.record_error(fault.filter(|_| self.has_backends()));
     }
 
-    /// Records a request that an option of its route answers.
+    /// Records a request that its route refuses.
     pub fn record_route_reply(&self, status: u16) {
         let pool = self.pool();
         *lock(&pool.service.outcomes.refusals).entry(RequestFault::RouteReply(status)).or_default() += 1;
-    }
-
-    /// Records the first request of a new or changed route, or the removal of a host.
-    pub fn record_route_change(&self) {
-        self.pool().service.outcomes.has_route_changed.store(true, Relaxed);
-    }
-
-    /// Records that a client has left before its response.
-    pub fn record_abandoned_request(&self) {
-        self.pool().service.outcomes.has_abandoned.store(true, Relaxed);
-    }
-
-    /// Records the end of a successful request that has taken long.
-    pub fn record_long_request(&self) {
-        self.pool().service.outcomes.long_requests.fetch_add(1, Relaxed);
     }
 }
 
@@ -111,11 +93,8 @@ impl Service {
             has_arrivals,
             has_ignored,
             has_served,
-            has_abandoned,
-            has_route_changed,
             refusals,
             without_replica,
-            long_requests,
             faults,
             failed_versions,
             repeated,
@@ -125,12 +104,9 @@ impl Service {
             has_arrivals: has_arrivals.swap(false, Relaxed),
             has_ignored: has_ignored.swap(false, Relaxed),
             has_served: has_served.swap(false, Relaxed),
-            has_abandoned: has_abandoned.swap(false, Relaxed),
-            has_route_changed: has_route_changed.swap(false, Relaxed),
             refusals: std::mem::take(&mut *lock(refusals)).into_iter().collect(),
             without_replica: without_replica.swap(0, Relaxed),
             successes: self.responses.take_successes(),
-            long_requests: long_requests.swap(0, Relaxed),
             faults: std::mem::take(&mut *lock(faults)).into_iter().collect(),
             failed_versions: std::mem::take(&mut *lock(failed_versions)),
             ..RequestOutcomes::default()

@@ -1,8 +1,6 @@
 //! A route of one service, with the state of its policy.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 
 use route::{Budget, Host, Middleware, Redirect, Route, Scheme};
 
@@ -15,7 +13,6 @@ pub struct Target<U> {
     pub route: Route,
     pub upstream: Arc<U>,
     chain: Chain,
-    is_used: AtomicBool,
     /// The targets with the bound sets of each host, the most specific first. Empty if no set is bound.
     by_host: Vec<(Host, Arc<Target<U>>)>,
 }
@@ -29,18 +26,7 @@ impl<U> Target<U> {
             (host.clone(), Arc::new(target))
         };
         let by_host = hosts.into_iter().map(with_sets).collect();
-        Target {
-            chain: Chain::new(&route.policy, previous.map(|it| &it.chain)),
-            route,
-            upstream,
-            by_host,
-            is_used: AtomicBool::new(false),
-        }
-    }
-
-    /// Returns `true` at the first call since the route or its sets have changed.
-    pub fn mark_used(&self) -> bool {
-        !self.is_used.load(Relaxed) && !self.is_used.swap(true, Relaxed)
+        Target { chain: Chain::new(&route.policy, previous.map(|it| &it.chain)), route, upstream, by_host }
     }
 
     /// Returns the target that admits a request: this one, with the sets that are bound to the host of the request.

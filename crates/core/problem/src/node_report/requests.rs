@@ -1,5 +1,6 @@
 //! Observations of the HTTP requests that the proxy of a node forwards.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -19,9 +20,10 @@ pub enum RequestFault {
     QueueTimeout,
     /// The application has answered with this 4xx status.
     ClientError(u16),
-    /// The application answers with 404 instead of serving its clients, without any change.
+    /// The same as `ClientError(404)`, from nodes of format 5.
     NotFound,
-    /// An option of the route has answered with this status, or the proxy with 404 for a removed host.
+    /// An option of the route has refused the request with this status. 404 also stands for a removed host, and 308
+    /// for a redirect to HTTPS that the client has followed already.
     RouteReply(u16),
     /// The authentication server of the route has failed, or has not answered.
     Authentication,
@@ -36,6 +38,18 @@ impl RequestFault {
     }
 }
 
+/// Adds up the counts of each fault. The most frequent comes first.
+pub fn sum_faults<'a>(faults: impl Iterator<Item = &'a (RequestFault, u64)>) -> Vec<(RequestFault, u64)> {
+    let mut sums = BTreeMap::<RequestFault, u64>::new();
+    for (fault, count) in faults {
+        let sum = sums.entry(*fault).or_default();
+        *sum = sum.saturating_add(*count);
+    }
+    let mut sums = Vec::from_iter(sums);
+    sums.sort_by_key(|(_, count)| Reverse(*count));
+    sums
+}
+
 /// What has become of the requests to a service between two readings of the proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -46,17 +60,11 @@ pub struct RequestOutcomes {
     pub has_ignored: bool,
     /// Set if a response had a status below 400.
     pub has_served: bool,
-    /// Set if a client has left before its response.
-    pub has_abandoned: bool,
-    /// Set if a new or changed route has had its first request.
-    pub has_route_changed: bool,
-    /// The answers that are no errors by themselves: the successes with 4xx, and the replies of route options.
+    /// The answers that are no errors by themselves: the successes with 4xx, and the refusals of route options.
     pub refusals: Vec<(RequestFault, u64)>,
     /// The requests that were refused while the service had no replica.
     pub without_replica: u64,
     pub successes: u64,
-    /// The successful requests that have ended after a long time, as with long polling.
-    pub long_requests: u64,
     pub faults: Vec<(RequestFault, u64)>,
     /// The consecutive failed attempts of the replicas that have any, by the ids of tasks.
     pub consecutive_failures: BTreeMap<String, u32>,
@@ -94,6 +102,11 @@ pub struct FailingRequests {
 }
 
 impl FailingRequests {
+    /// Returns the number of failed requests.
+    pub fn errors(&self) -> u64 {
+        self.faults.iter().map(|(_, count)| *count).fold(0, u64::saturating_add)
+    }
+
     /// Attributes the failures to the failed versions of a reading, if it has any.
     pub fn attribute(&mut self, versions: &BTreeSet<u32>) {
         if !versions.is_empty() {

@@ -2,15 +2,12 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::telemetry::{AccessLogEntry, CLIENT_CLOSED_REQUEST, Outcome, PendingSpan, Tracer};
 
 use super::local_reply::ProxyError;
 use crate::port::Port;
-
-/// The duration from which a successful request shows that its service may hold requests on purpose.
-const LONG_REQUEST: Duration = Duration::from_secs(10);
 
 /// The observation of one request. It is recorded when this is dropped.
 pub(super) struct Observation<P: Deref<Target = Port>> {
@@ -69,11 +66,6 @@ impl<P: Deref<Target = Port>> Drop for Observation<P> {
     fn drop(&mut self) {
         let duration = self.started_at.elapsed();
         self.port.http_metrics().record(self.status, duration);
-        if duration >= LONG_REQUEST && self.status < CLIENT_CLOSED_REQUEST {
-            self.port.upstream.record_long_request();
-        } else if self.status == CLIENT_CLOSED_REQUEST {
-            self.port.upstream.record_abandoned_request();
-        }
         if let Some(Trace { tracer, span, task }) = self.trace.take().map(|trace| *trace) {
             let snapshot = self.port.snapshot();
             let (status, port, service) = (self.status, self.port.number(), &snapshot.service);

@@ -41,9 +41,6 @@ pub(super) async fn admit(
     state: &WorkerState,
 ) -> Result<AdmittedRequest<Port>, Reply> {
     let upstream = &target.upstream.upstream;
-    if target.mark_used() {
-        upstream.record_route_change();
-    }
     let mut admission = Admission {
         upstream,
         state,
@@ -107,7 +104,8 @@ impl Drop for Admission<'_> {
     fn drop(&mut self) {
         if self.has_authentication_failed.load(Relaxed) {
             self.count_error();
-        } else if let Some(status) = self.reply_status {
+        } else if let Some(status @ (400 | 402..=499)) = self.reply_status {
+            // Redirects, password prompts and fixed 5xx of a route are intended.
             self.upstream.record_route_reply(status);
         }
     }

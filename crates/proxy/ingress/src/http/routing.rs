@@ -15,6 +15,8 @@ use crate::port::Port;
 use crate::routes::{Routes, RoutesSnapshot, service_name};
 use crate::worker_state::WorkerState;
 
+const PERMANENT_REDIRECT: u16 = 308;
+
 /// A request that is forwarded to a service.
 pub(super) struct RoutedRequest {
     pub(super) admitted: AdmittedRequest<Port>,
@@ -38,6 +40,19 @@ struct Selection {
 }
 
 impl RefusedRequest {
+    /// Records a redirect loop: TLS has ended at a proxy that is not trusted, and that will send the request again.
+    fn new<F: Fields>(reply: Reply, target: Option<Arc<Target<Port>>>, request: &Request<'_, F>) -> Self {
+        let own_origin = [b"https://", request.authority].concat();
+        if let Some(target) = &target
+            && request.scheme == Scheme::Http
+            && reply.fields.first("location").is_some_and(|location| location.starts_with(&own_origin))
+            && request.fields.first("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case(b"https"))
+        {
+            target.upstream.upstream.record_route_reply(PERMANENT_REDIRECT);
+        }
+        Self { reply, target }
+    }
+
     /// Counts the request for its service, or else for the `port` that has received it.
     pub(super) fn record(&self, port: &Port) {
         let port = self.target.as_ref().map_or(port, |target| &target.upstream);
@@ -64,9 +79,12 @@ pub(super) async fn route(
         peer
     };
     let connection = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
-    let (Selection { target, sticky, .. }, mut attempts) =
-        select_with_retry(&head.request(client), connection, affinity, &state.routes)
-            .map_err(|reply| RefusedRequest { reply, target: None })?;
+    let selected = select_with_retry(&head.request(client), connection, affinity, &state.routes);
+    let (Selection { target, sticky, .. }, mut attempts) = selected.map_err(|reply| {
+        let request = head.request(client);
+        let target = redirect_target(&reply, &request, &state.routes);
+        RefusedRequest::new(reply, target, &request)
+    })?;
     if target.route.policy.is_protected() {
         // Authentication takes time, in which strangers must neither occupy replicas nor add any.
         attempts.cancel_counted_reservation();
@@ -78,11 +96,24 @@ pub(super) async fn route(
     if let (Some(entry), Err(reply)) = (&mut entry, &admitted) {
         entry.status = reply.status;
     }
-    let mut admitted = admitted.map_err(|reply| RefusedRequest { reply, target: Some(target) })?;
+    let mut admitted =
+        admitted.map_err(|reply| RefusedRequest::new(reply, Some(target), &head.request(client)))?;
     if let Some(member) = sticky {
         admitted.set_sticky_task(&member.backend.task);
     }
     Ok(RoutedRequest { admitted, attempts, entry })
+}
+
+/// Returns the route with TLS to which the router has redirected a request.
+fn redirect_target<F: Fields>(
+    reply: &Reply,
+    request: &Request<'_, F>,
+    routes: &Routes,
+) -> Option<Arc<Target<Port>>> {
+    if reply.status != PERMANENT_REDIRECT {
+        return None;
+    }
+    routes.snapshot().router.select_among(Scheme::Https, request).ok()?.iter().next().cloned()
 }
 
 /// Returns the attempts of a request to a port without routes.

@@ -163,6 +163,25 @@ fn response_timeout_counts_no_pauses_in_bodies() {
 }
 
 #[test]
+fn redirect_to_https_counts_for_its_service_and_is_a_refusal_in_a_loop() {
+    let edge = EdgeProxy::start(&[("shop.test", "", &[echo_request(false, "web")])]);
+
+    for (header, refusals) in
+        [("", vec![]), (" -H X-Forwarded-Proto:https", vec![(RequestFault::RouteReply(308), 1)])]
+    {
+        edge.expect(&format!("http://shop.test/{header}"), &[" 308"]);
+
+        assert_eq!(edge.ingress.take_outcomes().remove("0").unwrap_or_default().refusals, refusals);
+    }
+    let mut counters = edge.ingress.counters();
+    counters.retain(|port| !port.service.is_empty());
+    assert_eq!(
+        Vec::from_iter(counters.iter().filter_map(|port| port.http.as_ref()?.statuses.get(&308))),
+        [&2]
+    );
+}
+
+#[test]
 fn replies_of_route_options_and_failures_of_authentication_are_counted() {
     let web = [echo_request(false, "web")];
     let failing =
@@ -181,9 +200,10 @@ fn replies_of_route_options_and_failures_of_authentication_are_counted() {
             edge.expect(&format!("{protocol} https://shop.test/"), &[&format!(" {status}")]);
         }
 
-        let outcomes = edge.ingress.take_outcomes().remove("0").unwrap();
+        let outcomes = edge.ingress.take_outcomes().remove("0").unwrap_or_default();
         let expected = match is_fault {
             true => (vec![(RequestFault::Authentication, 2)], vec![]),
+            false if status == 302 => (vec![], vec![]),
             false => (vec![], vec![(RequestFault::RouteReply(status), 2)]),
         };
         assert_eq!((outcomes.faults, outcomes.refusals), expected, "{option}");
