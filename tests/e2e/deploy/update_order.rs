@@ -44,9 +44,7 @@ fn old_version_serves_until_a_migration_succeeds_even_across_a_restart_of_the_ma
     lab.run_lab("start", &["m1"]).success();
     migrate("2");
     drover.wait_for_output("service inspect --pretty shop_web", "shop_migrate, which has failed");
-    eventually_prints(&["service logs shop_migrate", "service rollback shop_web"], || {
-        drover.run("service why shop_web")
-    });
+    eventually_prints(&["service logs shop_migrate", "deploy again"], || drover.run("service why shop_web"));
     docker.run("service update --env-add A=1 shop_web").fails_with(&["update paused", "shop_migrate"]);
     docker.run("service scale -d shop_web=2").success();
     Service::named(&lab, "m1", "shop_web").wait_until_running(2);

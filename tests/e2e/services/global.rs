@@ -71,9 +71,7 @@ fn global_service_without_an_eligible_node_reports_the_reason_and_ends_the_wait(
     for output in updated.iter().chain([&created]) {
         assert!(output.is_success() && output.stderr.contains(reason), "{output:?}");
     }
-    eventually_prints(&["0 of 0 run", reason, "node update --label-add type=front m1"], || {
-        drover.run("service why front")
-    });
+    eventually_prints(&["0 of 0 run", reason, "label or add a node"], || drover.run("service why front"));
     drover.run(&format!("service create --mode global-job {flags}")).fails_with(&["no node is eligible"]);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("compose.yml");

@@ -29,7 +29,7 @@ fn pending_tasks_report_the_reason_and_are_scheduled_once_possible() {
         "ssd: 0 of 1 run",
         "has no node.labels.disk, and node.labels.disk==ssd is asked for",
         "CPUs free (1000 asked for)",
-        "→ lower --reserve-cpu, or add a node with that much free",
+        "lower --reserve-cpu, or add a node with that much free",
         "is full: port 9000/tcp is taken by port.",
         "already has 1 of the service's tasks, and the limit per node is 1",
     ] {

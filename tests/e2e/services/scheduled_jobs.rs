@@ -42,7 +42,7 @@ fn runs_are_reported_with_result_and_output() {
     assert_eq!(failed.code, Some(3));
     failed.fails_with(&["run 1 failed", "    code 3"]);
     drover.run("service ls").prints(&["0/0 (last run failed)"]);
-    eventually_prints(&["last run failed", "drover service run dump"], || drover.run("service why dump"));
+    eventually_prints(&["run 1 failed", "`service run` repeats"], || drover.run("service why dump"));
     let events =
         drover.wait_for_output("events --since 10m --until 0s --filter label=run.failed", "run.failed=1");
     assert!(events.contains("service run "), "{events}");

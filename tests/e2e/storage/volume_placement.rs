@@ -43,7 +43,7 @@ fn tasks_follow_their_volume() {
 
     set_availability(&lab, &first, "drain");
     service.wait_for_error("missing volume on 1 node");
-    eventually_prints(&[&format!("lacks volume data, which is on {first}")], || {
+    eventually_prints(&[&format!("the data of volume data is on {first}, which is drained")], || {
         lab.drover("m1", "service why db")
     });
     set_availability(&lab, &first, "active");
@@ -192,7 +192,7 @@ fn replica_is_bound_to_the_host_directory_that_it_has_used() {
     lab.drover("m1", "service scale --detach db=1").success();
     service.wait_for_error("missing volume on 1 node");
     eventually_prints(&["lacks the data of directory /run/db, which is on m1"], || {
-        lab.drover("m1", "service why db")
+        lab.drover("m1", "service why --format json db")
     });
 }
 

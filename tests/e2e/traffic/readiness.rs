@@ -39,7 +39,7 @@ fn task_gets_traffic_and_replaces_another_once_it_listens() {
     lab.drover("m1", "service update --detach --force web").success();
 
     web.wait_for_error("waits for port 80");
-    lab.sh("m1", "drover service why web || true").prints(&["no traffic until it listens on port 80"]);
+    lab.drover("m1", "service why --format json web").prints(&["no traffic until it listens on port 80"]);
     let new = newest_container(&lab, "web");
     eventually("peers find the waiting task", || {
         lab.drover("m1", &format!("exec client ping -c1 -W1 {new}")).into_result()

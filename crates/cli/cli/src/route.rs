@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{Context, ExitError, Route, parse_filters};
+use engine_json::extension::TrafficSummary;
 use engine_json::{ClusterLabels, RouteSummary, Swarm};
 use format::Listing;
-use problem::{ProblemList, Severity};
+use problem::{Kind, ProblemList, Severity};
 use serde_json::{Value, json};
 
 use crate::route_certificate;
@@ -24,13 +25,20 @@ const COLUMNS: &[(&str, &str)] = &[
 ];
 const EXTRA: &[(&str, &str)] =
     &[("ServiceID", "SERVICE ID"), ("ExpiresAt", "EXPIRES AT"), ("Problems", "PROBLEMS")];
+const TRAFFIC_COLUMNS: &[(&str, &str)] = &[
+    ("Service", "SERVICE"),
+    ("Rate", "REQUESTS/S"),
+    ("Median", "MEDIAN"),
+    ("P99", "P99"),
+    ("Statuses", "STATUSES"),
+];
 const LENIENT_WARNING: &str = "WARNING: this cluster serves the labels of Traefik without traefik.enable, without Traefik's \
     order, and without HTTPS for routers that have no entry points. To change that, run: drover swarm update --traefik-strict";
 
 /// Commands on the routes of services.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// List routes, with their certificates and problems
+    /// List routes, with their certificates, requests and problems
     #[command(visible_alias = "list")]
     Ls(ListArguments),
     /// Order new keys and certificates for hosts
@@ -88,12 +96,29 @@ impl Command {
         }
         if format.is_none() {
             // Standard output has only the table, which scripts read.
-            service_cli::problems::render(&list.problems, None)
-                .lines()
-                .for_each(|line| context.console.write_error_line(line));
+            let problems = service_cli::problems::render(&list.problems, context.console.screen());
+            for text in [traffic_table(context, &routes).await?, problems].iter().filter(|it| !it.is_empty())
+            {
+                format!("\n{text}").lines().for_each(|line| context.console.write_error_line(line));
+            }
         }
         if arguments.exit_code && !list.is_healthy() { Err(ExitError::silent(1).into()) } else { Ok(()) }
     }
+}
+
+/// Returns the recent requests of the services that have had any. The routes of a service are counted together.
+async fn traffic_table(context: &Context, routes: &[RouteSummary]) -> Result<String> {
+    let mut traffic = service_cli::traffic::fetch(&context.engine).await;
+    traffic.retain(|service, _| routes.iter().any(|route| route.service_name == *service));
+    let row = |(service, TrafficSummary { seconds: _, rate, statuses, median, p99 })| {
+        let (rate, median, p99) = (format!("{rate:.2}"), median.to_string(), p99.to_string());
+        json!({"Service": service, "Rate": rate, "Median": median, "P99": p99, "Statuses": statuses})
+    };
+    let rows: Vec<Value> = traffic.into_iter().map(row).collect();
+    if rows.is_empty() {
+        return Ok(String::new());
+    }
+    Ok(Listing { columns: TRAFFIC_COLUMNS, extra: &[], rows }.render(None)?)
 }
 
 /// Returns the problems of routes, and those of their services that make requests fail.
@@ -105,7 +130,9 @@ async fn problems_of(context: &Context, routes: &[RouteSummary]) -> Result<Probl
     list.retain(|problem| {
         (problem.is_about_routes()
             || problem.blocks_requests()
-            || problem.is(problem::Kind::RequestsFailing)
+            || [Kind::RequestsFailing, Kind::RequestsSlow, Kind::Overloaded]
+                .into_iter()
+                .any(|kind| problem.is(kind))
             || problem.severity == Severity::Critical)
             && problem.objects().any(|object| services.contains(&object.id))
     });

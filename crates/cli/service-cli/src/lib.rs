@@ -11,6 +11,7 @@ mod rollback;
 pub mod service;
 pub mod stack;
 pub mod task;
+pub mod traffic;
 
 pub use service::converge::until_interrupted;
 

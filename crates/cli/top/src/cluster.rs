@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use engine_json::RouteSummary;
-use engine_json::extension::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint, UsageReport, WatchEvent};
+use engine_json::extension::{
+    NodeEntry, ServiceEntry, TaskEntry, TrafficSummary, UsagePoint, UsageReport, WatchEvent,
+};
 use problem::ProblemList;
 
 /// The cluster state and the current resource usage.
@@ -15,6 +17,8 @@ pub(crate) struct Cluster {
     pub tasks: BTreeMap<String, TaskEntry>,
     /// By the ids of nodes and tasks.
     pub usage: BTreeMap<String, UsagePoint>,
+    /// By the names of services.
+    pub traffic: BTreeMap<String, TrafficSummary>,
     /// Absent if the release of the manager reports none.
     pub problems: Option<ProblemList>,
     pub routes: Vec<RouteSummary>,
@@ -38,8 +42,8 @@ impl Cluster {
             problems,
         } = event;
         if is_snapshot {
-            let Self { usage, routes, .. } = std::mem::take(self);
-            *self = Self { usage, routes, ..Self::default() };
+            let Self { usage, traffic, routes, .. } = std::mem::take(self);
+            *self = Self { usage, traffic, routes, ..Self::default() };
         }
         self.time = time;
         self.interruption = None;
@@ -58,6 +62,7 @@ impl Cluster {
     }
 
     pub fn apply_usage(&mut self, report: UsageReport) {
+        self.traffic = report.traffic_summaries();
         self.usage = report.objects.into_iter().map(|object| (object.id, object.usage)).collect();
     }
 

@@ -1,7 +1,7 @@
 //! A cluster for tests, with a healthy service and a crashing one.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
-use engine_json::extension::UsagePoint;
+use engine_json::extension::{Latency, TrafficSummary, UsagePoint};
 use serde_json::json;
 
 use crate::TopState;
@@ -40,6 +40,11 @@ pub(crate) fn state() -> TopState {
         let usage = UsagePoint { cpu: 0.25, memory_bytes: 281 << 19, received: 0, sent: 1500 };
         state.cluster.usage.insert(id.into(), usage);
     }
+    let (statuses, median, p99) = ("200: 90, 502: 10".to_owned(), Latency::UpTo(0.1), Latency::UpTo(10.0));
+    state
+        .cluster
+        .traffic
+        .insert("shop_web".into(), TrafficSummary { seconds: 40, rate: 2.5, statuses, median, p99 });
     state
 }
 

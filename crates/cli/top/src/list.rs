@@ -1,5 +1,7 @@
 //! The lists and their columns.
 
+use Content::{Name, Number, Text, Word};
+
 /// A list.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum List {
@@ -28,6 +30,17 @@ pub(crate) enum Content {
 /// The heading of a column, its content, and its rank. A narrow terminal omits the highest ranks.
 pub(crate) type Column = (&'static str, Content, u8);
 
+const STATE: Column = ("STATE", Word, 1);
+const REPLICAS: Column = ("REPLICAS", Number, 2);
+const RESTARTS: Column = ("RESTARTS", Number, 3);
+const MEMORY: Column = ("MEMORY", Number, 4);
+const CPU: Column = ("CPU", Number, 5);
+const REQUEST_RATE: Column = ("REQ/S", Number, 6);
+const P99: Column = ("P99", Number, 6);
+const STATUSES: Column = ("STATUSES", Text, 6);
+const NET_IN: Column = ("NET IN", Number, 8);
+const NET_OUT: Column = ("NET OUT", Number, 8);
+
 impl List {
     /// All lists. The index of each is its key.
     pub const ALL: [Self; 6] =
@@ -46,14 +59,6 @@ impl List {
 
     /// Returns the columns. The first has the name of the object, and the second its state.
     pub fn columns(self) -> &'static [Column] {
-        use Content::{Name, Number, Text, Word};
-        const STATE: Column = ("STATE", Word, 1);
-        const REPLICAS: Column = ("REPLICAS", Number, 2);
-        const RESTARTS: Column = ("RESTARTS", Number, 3);
-        const MEMORY: Column = ("MEMORY", Number, 4);
-        const CPU: Column = ("CPU", Number, 5);
-        const NET_IN: Column = ("NET IN", Number, 8);
-        const NET_OUT: Column = ("NET OUT", Number, 8);
         match self {
             Self::Problems => {
                 &[("OBJECT", Name, 0), ("SEVERITY", Word, 1), ("AGE", Number, 3), ("CAUSE", Text, 2)]
@@ -77,6 +82,9 @@ impl List {
                 MEMORY,
                 NET_IN,
                 NET_OUT,
+                REQUEST_RATE,
+                P99,
+                STATUSES,
                 ("IMAGE", Name, 7),
             ],
             Self::Tasks => &[
@@ -99,6 +107,9 @@ impl List {
                 ("SERVICE", Name, 2),
                 ("PORT", Number, 3),
                 ("EXPIRES", Word, 4),
+                REQUEST_RATE,
+                P99,
+                STATUSES,
             ],
         }
     }

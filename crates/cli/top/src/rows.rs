@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use engine_json::RouteSummary;
-use engine_json::extension::{NodeEntry, ServiceEntry, TaskEntry, UsagePoint};
+use engine_json::extension::{Latency, NodeEntry, ServiceEntry, TaskEntry, TrafficSummary, UsagePoint};
 use problem::{Problem, Severity};
 
 use crate::cluster::Cluster;
@@ -21,7 +21,7 @@ pub(crate) fn rows(cluster: &Cluster, list: List, parent: Option<&str>) -> Vec<R
         List::Services => services(cluster, parent),
         List::Tasks => tasks(cluster, parent),
         List::Stacks => stacks(cluster),
-        List::Routes => cluster.routes.iter().map(route_row).collect(),
+        List::Routes => cluster.routes.iter().map(|route| route_row(cluster, route)).collect(),
     }
 }
 
@@ -114,6 +114,7 @@ fn services(cluster: &Cluster, stack: Option<&str>) -> Vec<Row> {
         };
         let mut cells = vec![text(&service.name), text(state), replicas, count(service.restarts)];
         cells.extend(usage_cells(usage.as_ref()));
+        cells.extend(traffic_cells(cluster.traffic.get(&service.name)));
         cells.push(text(service.image.split('@').next().unwrap_or_default()));
         Row { id: service.id.clone(), service: Some(service.id.clone()), tone, cells }
     };
@@ -187,7 +188,7 @@ fn task_row(cluster: &Cluster, task: &TaskEntry, last_ended: Option<&TaskEntry>)
     Row { id: task.id.clone(), service: Some(task.service.clone()), tone, cells }
 }
 
-fn route_row(route: &RouteSummary) -> Row {
+fn route_row(cluster: &Cluster, route: &RouteSummary) -> Row {
     let (status, tone) = match route.problems.is_empty() {
         true => ("ready".to_owned(), Tone::Good),
         false => (route.problems.join("; "), Tone::Bad),
@@ -195,13 +196,24 @@ fn route_row(route: &RouteSummary) -> Row {
     let expires = route.certificate_expires_at.map(|time| time.to_string()).unwrap_or_default();
     let date = expires.split('T').next().unwrap_or_default();
     let port = count(route.target_port.into());
+    let mut cells = vec![text(&route.url), text(&status), text(&route.service_name), port, text(date)];
+    cells.extend(traffic_cells(cluster.traffic.get(&route.service_name)));
     Row {
         // Weighted routes share their URL.
         id: format!("{} {}", route.url, route.service_id),
         service: Some(route.service_id.clone()),
         tone,
-        cells: vec![text(&route.url), text(&status), text(&route.service_name), port, text(date)],
+        cells,
     }
+}
+
+/// Returns the cells for the rate, the latency and the statuses of requests.
+fn traffic_cells(traffic: Option<&TrafficSummary>) -> [Cell; 3] {
+    let Some(TrafficSummary { rate, p99, statuses, .. }) = traffic else {
+        return [number(-1.0, "-".to_owned()), number(-1.0, "-".to_owned()), text("")];
+    };
+    let (Latency::UpTo(seconds) | Latency::Over(seconds)) = *p99;
+    [number(*rate, format!("{rate:.1}")), number(seconds, p99.to_string()), text(statuses)]
 }
 
 /// Returns the cells for CPU, memory and network.
@@ -257,6 +269,14 @@ mod tests {
         assert_eq!(column("2", 3), ["64", "0"]);
         assert_eq!(column("2\n", 1), ["failed", "running"]);
         assert_eq!(column("2\n", 8), ["exit 137", "exit 137"]);
+    }
+
+    #[test]
+    fn service_has_its_recent_requests() {
+        assert_eq!(
+            [8, 9, 10].map(|index| column("2", index).pop().unwrap()),
+            ["2.5", "<10s", "200: 90, 502: 10"]
+        );
     }
 
     #[test]

@@ -21,7 +21,8 @@ pub use load::{LOAD_HEARTBEAT, LoadQuery, LoadReport, LoadSources, ProxyLoad, Ta
 pub use responses::{ResponseQuery, ResponseReport, ResponseSample, ServiceResponseQuery, VersionResponses};
 pub use upgrade::{RunningBinary, StagedBinary};
 pub use usage::{
-    DiskSpace, INTERVAL_SECONDS, IngressPoint, IngressSeries, ObjectKind, ObjectUsage, SLOTS_MAX,
-    SeriesSubject, UsagePoint, UsageQuery, UsageReport, UsageSeries,
+    DiskSpace, INTERVAL_SECONDS, IngressPoint, IngressSeries, Latency, ObjectKind, ObjectUsage, RECENT_SLOTS,
+    RecentTraffic, SLOTS_MAX, SeriesSubject, TrafficSummary, UsagePoint, UsageQuery, UsageReport,
+    UsageSeries,
 };
 pub use watch::{NodeEntry, PortEntry, ServiceEntry, TaskEntry, WatchEvent};

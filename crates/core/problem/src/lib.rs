@@ -8,6 +8,7 @@
 //!
 //! It detects nothing.
 
+mod command;
 mod detected;
 mod entry;
 mod kind;
@@ -19,10 +20,12 @@ mod silence;
 mod subject;
 mod trial;
 
+pub use command::Command;
 pub use detected::{Detected, milliseconds, name_some};
 pub use entry::{Object, ObjectKind, Problem, Severity};
 pub use kind::Kind;
 pub use list::{ManagerEntry, ProblemList};
 pub use remedy::{Remedy, command_line};
 pub use silence::{SilenceEntry, SilencedProblem};
+pub use subject::causes_first;
 pub use trial::TrialResult;

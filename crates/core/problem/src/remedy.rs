@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Command;
+
 /// The text of the API for a step without a risk.
 const NO_RISK: &str = "none";
 
@@ -9,10 +11,12 @@ const NO_RISK: &str = "none";
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(from = "RemedyJson", into = "RemedyJson")]
 pub struct Remedy {
+    /// It may name commands that only read, and others without the program and their arguments.
     pub text: String,
-    /// A line for a POSIX shell, without placeholders. It only reads, or is known to restore the application with its
-    /// data and without admitting further clients.
+    /// The line of a [`Command`].
     pub command: Option<String>,
+    /// A command that waits for its dry run. It is not part of the API.
+    pub proposal: Option<Command>,
     /// The name of the node on which the command has to run; empty for any manager.
     pub node: String,
     /// What the step interrupts or loses.
@@ -29,9 +33,13 @@ impl Remedy {
         Self { text: text.into(), ..Self::default() }
     }
 
-    /// Sets the command from its words, which it quotes.
-    pub fn command(self, words: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
-        Self { command: Some(command_line(words)), ..self }
+    /// Sets the command, or proposes it if it needs a dry run.
+    pub fn command(self, command: Command) -> Self {
+        if command.needs_dry_run() {
+            Self { proposal: Some(command), ..self }
+        } else {
+            Self { command: Some(command.line()), ..self }
+        }
     }
 
     /// Sets the node on which the command has to run.
@@ -51,7 +59,7 @@ struct RemedyJson {
 }
 
 impl From<Remedy> for RemedyJson {
-    fn from(Remedy { text, command, node, risk }: Remedy) -> Self {
+    fn from(Remedy { text, command, proposal: _, node, risk }: Remedy) -> Self {
         Self {
             text,
             command: command.unwrap_or_default(),
@@ -64,7 +72,8 @@ impl From<Remedy> for RemedyJson {
 impl From<RemedyJson> for Remedy {
     fn from(RemedyJson { text, command, node, risk }: RemedyJson) -> Self {
         let command = Some(command).filter(|line| !line.is_empty());
-        Self { text, command, node, risk: Some(risk).filter(|risk| !risk.is_empty() && risk != NO_RISK) }
+        let risk = Some(risk).filter(|risk| !risk.is_empty() && risk != NO_RISK);
+        Self { text, command, proposal: None, node, risk }
     }
 }
 

@@ -217,12 +217,24 @@ components:
           type: object
           additionalProperties: {$ref: '#/components/schemas/IngressPoint'}
           description: The traffic in the last complete time slot, by the names of services.
+        RecentTraffic:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/RecentTraffic'}
+          description: The traffic of the last two minutes, by the names of the services that have had HTTP requests.
         Disks:
           type: object
           additionalProperties: {$ref: '#/components/schemas/DiskSpace'}
           description: By the ids of nodes.
         DurationBounds: {type: array, items: {type: number}, description: 'The bounds of `Durations`, in seconds.'}
         MissingNodes: {type: array, items: {type: string}, description: The names of nodes that did not answer.}
+
+    RecentTraffic:
+      type: object
+      description: The sum of the latest time slots of a service.
+      required: [Seconds, Sum]
+      properties:
+        Seconds: {type: integer, description: The length of these time slots.}
+        Sum: {$ref: '#/components/schemas/IngressPoint'}
 
     DiskSpace:
       type: object

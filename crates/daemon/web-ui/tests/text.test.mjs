@@ -1,9 +1,10 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 
-import { niceMaximum, quantile } from "../assets/charts/chart.js";
+import { firstSlot, niceMaximum } from "../assets/charts/chart.js";
 import { drainEffects, serviceEffects } from "../assets/components/forecast.js";
 import { bytes, decimalBytes, duration, image, number } from "../assets/core/format.js";
+import { CurrentUsage, quantile } from "../assets/core/usage.js";
 
 test("numbers are short", () => {
   assert.deepEqual([0, 0.123, 12.34, 123.4, 12345].map(number), ["0.00", "0.12", "12.3", "123", "12,345"]);
@@ -12,6 +13,18 @@ test("numbers are short", () => {
   assert.deepEqual([0, 59e3, 61e3, 90e6].map(duration), ["0 s", "59 s", "1 min", "1 d"]);
   assert.equal(image("nginx:1@sha256:abc"), "nginx:1");
   assert.deepEqual([0, 0.3, 1, 11, 99].map(niceMaximum), [1, 0.5, 1, 20, 100]);
+});
+
+test("the time axis begins with the data, and spans two minutes at least", () => {
+  assert.deepEqual([[], [995], [700, 999]].map((slots) => firstSlot(slots, 1000)), [988, 988, 700]);
+});
+
+test("recent requests have their rate, latency and statuses", () => {
+  const Sum = { Requests: 20, Errors: 5, Durations: [10, 10], Statuses: { 200: 5, 404: 15 } };
+  const usage = new CurrentUsage({ Objects: [], Series: {}, Ingress: {}, DurationBounds: [1, 2], RecentTraffic: { web: { Seconds: 40, Sum } } });
+
+  assert.deepEqual(usage.requests("web"), { rate: 0.5, median: 1, p99: 1.98, statuses: "404: 15, 200: 5" });
+  assert.equal(usage.requests("constructor"), undefined);
 });
 
 test("quantiles are interpolated between the bounds", () => {

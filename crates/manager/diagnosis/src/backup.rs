@@ -5,7 +5,7 @@ use model::{
     BackupMode, BackupSchedule, BackupSubject, BackupTarget, HostDirectories, NodeId, Retention,
     TargetAccess, Timestamp,
 };
-use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, command_line, name_some};
+use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity, name_some};
 use store::{BackupGroup, Coverage, Uncovered, UncoveredReason, View};
 
 pub(crate) fn problems(view: &View, now: Timestamp) -> Vec<Detected> {
@@ -80,11 +80,11 @@ fn failing(
         let Retention { last, hourly, daily, weekly, monthly, yearly } = target.keep;
         [last, hourly, daily, weekly, monthly, yearly].into_iter().all(|count| count <= 1)
     });
-    let lower = if keeps_one { "" } else { ", lower `--keep` of `drover backup target set`," };
+    let lower = if keeps_one { "" } else { ", lower `--keep` of `backup target set`," };
     let remedy = Remedy::advice(format!(
         "check that the managers and the nodes with data reach the target, and that it and their disks have free space; \
-         for a full target, enlarge it{lower} or delete the backups of removed volumes with `drover backup rm VOLUME`; \
-         if the pause is too short, raise `max_pause`; `drover backup run` tries again at once"
+         for a full target, enlarge it{lower} or delete the backups of removed volumes with `backup rm`; \
+         if the pause is too short, raise `max_pause`; `backup run` tries again at once"
     ));
     Some(Detected::new(Kind::BackupFailing, Severity::Warning, object, cause, remedy).evidence([newest]))
 }
@@ -95,14 +95,13 @@ fn verification(view: &View) -> Option<Detected> {
         (
             Severity::Warning,
             format!("its backups could not be verified: {}", record.error.as_ref()?),
-            "check that the managers reach the target, then run `drover backup verify`",
+            "check that the managers reach the target, then run `backup verify`",
         )
     } else {
         (
             Severity::Critical,
             format!("its backups are damaged in {}", name_some(&record.damaged)),
-            "run `drover backup run`, which repairs the repositories and saves the data again, and then `drover backup \
-             verify`. `drover backup ls --all` marks the backups that stay damaged",
+            "run `backup run`, which repairs the repositories and saves the data again, and then `backup verify`. `drover backup ls --all` marks the backups that stay damaged",
         )
     };
     let detected = Detected::new(
@@ -120,13 +119,13 @@ fn suspended(target: &BackupTarget) -> Option<Detected> {
         TargetAccess::ReadWrite => return None,
         TargetAccess::Foreign => (
             "it makes no backups, because its target belongs to another cluster",
-            "choose another target with `drover backup target set`, or take this one over with `drover backup resume`",
+            "choose another target with `backup target set`, or take this one over with `backup resume`",
         ),
         TargetAccess::Restored => (
             "it was restored and not resumed: it makes no backups, and starts no scheduled job, unfinished job \
              or writer of a network volume",
-            "if the hosts of its volumes are lost, run `drover backup restore --all`. Unless this is a rehearsal, then run \
-             `drover backup resume`",
+            "if the hosts of its volumes are lost, run `backup restore --all`. Unless this is a rehearsal, then run \
+             `backup resume`",
         ),
     };
     let risk =
@@ -140,11 +139,10 @@ fn suspended(target: &BackupTarget) -> Option<Detected> {
     ))
 }
 
-/// Returns the command that restores a copy, with the age of its newest backup.
+/// Names the newest backup of a copy, with its age.
 pub(crate) fn restore_advice(view: &View, volume: &str, node: NodeId, now: Timestamp) -> Option<String> {
     let newest = view.newest_backup(volume, node)?;
     // The newest backup of the name may be that of another replica.
-    let command = command_line(["drover", "volume", "restore", volume, "--at", newest.id.as_str()]);
     let age = format::duration::human(now.duration_since(newest.instant)).to_lowercase();
-    Some(format!("`{command}` restores its backup of {age} ago"))
+    Some(format!("`volume restore` can restore its backup {} of {age} ago", newest.id))
 }

@@ -26,9 +26,7 @@ fn certificate(name: &str, user: &User, now: Timestamp) -> Option<Detected> {
     let cause =
         format!("the certificate of user {name} {}", if now < end { "expires soon" } else { "has expired" });
     let remedy = Remedy::new(
-        format!(
-            "renew it with `drover user renew {name}`, with --bundle for a CI variable, or remove the user"
-        ),
+        format!("renew it with `user renew`, with --bundle for a CI variable, or remove the user"),
         "its clients need the new certificate within a day",
     );
     let detected =
@@ -51,7 +49,7 @@ fn advice(&Input { view, reports, now, .. }: &Input<'_>) -> Option<Detected> {
         [only] if is_in_use && reports.get(&only.id).is_none_or(|it| it.host.backups.is_none()) => (
             Kind::NoBackup,
             "its only manager has no scheduled backup of the services and secrets",
-            "run `drover backup target set`, or set backup-dir in its daemon.json (docs/operate/backup-and-recovery.md)",
+            "run `backup target set`, or set backup-dir in its daemon.json (docs/operate/backup-and-recovery.md)",
         ),
         _ => return None,
     };

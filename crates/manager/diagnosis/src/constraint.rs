@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use model::node_attribute::attribute_value;
 use model::{Constraint, Node, NodeId, Operator, Task, TaskSpec};
-use problem::Remedy;
+use problem::{Command, Remedy};
 use scheduler::NodeRefusal;
 
 use crate::replicas::{Replicas, has_writable_mount};
@@ -23,10 +23,7 @@ pub(crate) fn remedy(replicas: &Replicas<'_>) -> Option<Remedy> {
     };
     let remedy = Remedy::advice(format!("it has run on {}: make that node fulfil {text} again", node.name()));
     Some(match lost_label(replicas, &constraint, node) {
-        // Several nodes can have one name.
-        Some(label) => {
-            remedy.command(["drover", "node", "update", "--label-add", &label, &node.id.to_string()])
-        }
+        Some(label) => remedy.command(Command::AddNodeLabel { node: node.id, label }),
         None => remedy,
     })
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use model::Service;
-use problem::{Detected, Kind, Object, Remedy, Severity};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
 use crate::network::route::is_stopped;
@@ -25,13 +25,15 @@ fn problem(view: &View, service: &Service) -> Option<Detected> {
     if is_stopped(service) || service.spec.mode.is_job() {
         return None;
     }
-    let stopped = stopped(view, service)?;
+    let dependencies = service.spec.labels.extensions().dependencies.iter();
+    let stopped =
+        dependencies.filter_map(|it| view.service_by_name(&it.service)).find(|it| is_stopped(it))?;
     let name = &stopped.spec.name;
     let mut remedy = Remedy::advice(format!("scale {name} up, or remove it from the dependencies"));
     // Without an earlier number of replicas, it may never have run.
     let mut earlier = view.revisions_of_service(stopped.id).rev().filter_map(|it| it.spec.replicas());
-    if let Some(count) = earlier.find(|count| *count > 0) {
-        remedy = remedy.command(["drover", "service", "scale", "--detach", &format!("{name}={count}")]);
+    if let Some(replicas) = earlier.find(|count| *count > 0) {
+        remedy = remedy.command(Command::Scale { service: name.clone(), replicas });
     }
     remedy.risk = has_writable_mount(stopped)
         .then(|| format!("{name} writes to its data: finish a move or restore first"));
@@ -40,12 +42,4 @@ fn problem(view: &View, service: &Service) -> Option<Detected> {
         Detected::new(Kind::DependencyStopped, Severity::Warning, Object::service(service), cause, remedy)
             .delay(DELAY),
     )
-}
-
-/// Returns the first dependency that is scaled to 0.
-pub(crate) fn stopped<'a>(view: &'a View, service: &Service) -> Option<&'a Service> {
-    let dependencies = service.spec.labels.extensions().dependencies.iter();
-    let stopped: &Service =
-        dependencies.filter_map(|it| view.service_by_name(&it.service)).find(|it| is_stopped(it))?;
-    Some(stopped)
 }

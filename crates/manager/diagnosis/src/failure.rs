@@ -82,7 +82,7 @@ impl<'a> Failure<'a> {
                 && kept.is_some_and(|image| !image.holders().any(|holder| view.is_node_up(holder)))
         };
         if self.cause == EndCause::ImageUnavailable && spec.images_with_fallbacks().any(is_lost_archive) {
-            return "run `drover stack deploy` again, which uploads the missing project files".to_owned();
+            return "deploy the stack again, which uploads the missing project files".to_owned();
         }
         if self.cause == EndCause::MissingBindSource
             && let Some(earlier) = self.earlier_node()
@@ -292,39 +292,28 @@ pub(crate) fn detail_advice(detail: &ErrorDetail, node: &str) -> Option<String> 
 
 /// Returns the next step for a task of this service that has ended on this node.
 pub(crate) fn advice(cause: EndCause, service: &str, node: &str) -> String {
-    let update = |flag: &str| format!("`drover service update {flag} {service}`");
     match cause {
         EndCause::Exit => {
             format!("`drover service logs {service}` shows all of its output")
         }
-        EndCause::OutOfMemory => {
-            format!("give it more memory with {}, or make it use less", update("--limit-memory SIZE"))
+        EndCause::OutOfMemory => "give it more memory with --limit-memory, or make it use less".to_owned(),
+        EndCause::Unhealthy => {
+            "a slow start needs a longer --health-start-period; if the check itself is wrong, replace it with --health-cmd"
+                .to_owned()
         }
-        EndCause::Unhealthy => format!(
-            "a slow start needs a longer --health-start-period; if the check itself is wrong, replace it with {}",
-            update("--health-cmd COMMAND")
-        ),
         EndCause::ImageUnavailable => format!(
-            "correct the name with {}, or make that image available to {node}; a private registry needs \
-             `drover registry login` or --with-registry-auth",
-            update("--image IMAGE")
+            "correct the name with --image, or make that image available to {node}; a private registry needs \
+             `registry login` or --with-registry-auth"
         ),
-        EndCause::CredentialsRefused => format!(
-            "renew the credentials with `drover registry login`, or those of the service with {}; if they are valid, \
-             check the name of the image and their access to it",
-            update("--with-registry-auth")
-        ),
-        EndCause::NotExecutable => {
-            format!("name a program of the image with {} or --entrypoint", update("--args COMMAND"))
+        EndCause::CredentialsRefused => {
+            "renew the credentials with `registry login`, or those of the service with --with-registry-auth; if they are \
+             valid, check the name of the image and their access to it"
+                .to_owned()
         }
-        EndCause::UnknownUser => {
-            format!("name a user and group of the image, or numeric ids, with {}", update("--user USER"))
-        }
+        EndCause::NotExecutable => "name a program of the image with --args or --entrypoint".to_owned(),
+        EndCause::UnknownUser => "name a user and group of the image, or numeric ids, with --user".to_owned(),
         EndCause::MissingBindSource => {
-            format!(
-                "provide the file, socket or directory with its data on {node}, or correct the path with {}",
-                update("--mount-add MOUNT")
-            )
+            format!("provide the file, socket or directory with its data on {node}, or correct the path with --mount-add")
         }
         EndCause::HostPortInUse => {
             format!(

@@ -6,10 +6,8 @@ use engine_json::Time;
 use model::{Node, NodeState, Role, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::host::{Backups, LowDisk};
-use problem::{Detected, Kind, Object, Remedy, Severity};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity};
 use store::View;
-
-use crate::node::DAEMON_LOG;
 
 /// The time that a backup may take.
 const BACKUP_DURATION_MAX: Duration = Duration::from_secs(600);
@@ -42,10 +40,10 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
         false => (Kind::DiskLow, Severity::Warning, "its disk is almost full"),
     };
     let remedy = Remedy::new(
-        "free disk space, or enlarge the file system. The command shows what takes it, and `drover system prune` deletes what is unused (docs/repair/full-disk.md)",
+        "free disk space, or enlarge the file system. The command shows what takes it, and `system prune` deletes what is unused (docs/repair/full-disk.md)",
         "pruning deletes stopped containers with their files and logs",
     );
-    let remedy = remedy.command(["drover", "system", "df"]).on_node(node.name());
+    let remedy = remedy.command(Command::DiskUsage).on_node(node.name());
     let usage =
         disk.map(|LowDisk { data_root, total_bytes, used_percent, used_inodes_percent, has_pressure: _ }| {
             let size = format::size::binary(i64::try_from(*total_bytes).unwrap_or(i64::MAX));
@@ -57,13 +55,10 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
 }
 
 fn unpublished_tags(node: &Node, tags: &[String]) -> Option<Detected> {
-    let first = tags.first()?.as_str();
+    tags.first()?;
     let cause = "tags were assigned without a leader, after a restored backup or above the limit, and services do not get their images";
     let remedy = Remedy::new(
-        format!(
-            "assign each tag again, as with `{}`, or remove it with `drover rmi`",
-            problem::command_line(["drover", "tag", first, first])
-        ),
+        "assign each tag to its image again with `tag`, or remove it with `rmi`",
         "the tag then means the image of this node, even if another node has built a later one",
     );
     let remedy = remedy.on_node(node.name());
@@ -98,7 +93,7 @@ fn backups(node: &Node, backups: &Backups, now: Timestamp) -> Option<Detected> {
 
 fn certificate(node: &Node, expiry: Time) -> Detected {
     let text = "check the clock and the disk of the node. Its log says why the renewal fails";
-    let remedy = Remedy::advice(text).command(DAEMON_LOG).on_node(node.name());
+    let remedy = Remedy::advice(text).command(Command::DaemonLog).on_node(node.name());
     Detected::new(
         Kind::NodeCertificateExpiring,
         Severity::Warning,

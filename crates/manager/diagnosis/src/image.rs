@@ -84,7 +84,7 @@ fn examine(view: &View, service: &Service, image: &KeptImage, suffix: &str) -> O
             Kind::ImageLost,
             if failure.is_some() { LOST_DELAY } else { RETRY_DELAY },
             format!("{subject} is lost; it was last on {}", name_some(&image.last_holders)),
-            "start one of these nodes, make the same image available again with `drover load` or in its registry, or \
+            "start one of these nodes, make the same image available again with `load` or in its registry, or \
              deploy another image. An earlier image is reported as long as a revision has it".to_owned(),
         ),
         (None, Some(failure)) if need == ImageNeed::Spec => (
@@ -188,11 +188,8 @@ pub fn last_copy_warning(view: &View, node: &Node) -> Option<String> {
     let (archives, images): (Vec<&str>, Vec<&str>) =
         images.map(|image| image.name.as_str()).partition(|name| ProjectArchive::parse(name).is_some());
     let parts = [
-        (
-            images,
-            "unless a registry has them, `drover save` these images there, and `drover load` them on another node",
-        ),
-        (archives, "run `drover stack deploy` again, which uploads these project files"),
+        (images, "unless a registry has them, `save` these images there, and `load` them on another node"),
+        (archives, "deploy the stack again, which uploads these project files"),
     ];
     let lost = parts.into_iter().filter(|(names, _)| !names.is_empty());
     let texts: Vec<String> =

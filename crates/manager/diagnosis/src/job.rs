@@ -36,12 +36,7 @@ pub(crate) fn examine(replicas: &Replicas<'_>, input: &Input<'_>, found: &mut Co
     let problem = match reason {
         SkipReason::Deadline => {
             let cause = format!("run {} was skipped: {}", run.number, run.reason());
-            Some(replicas.problem(
-                Kind::RunSkipped,
-                Severity::Warning,
-                cause,
-                run_again(replicas, skip_help(reason)),
-            ))
+            Some(replicas.problem(Kind::RunSkipped, Severity::Warning, cause, run_again(skip_help(reason))))
         }
         SkipReason::Overlap | SkipReason::QueueFull => overlong_run(replicas),
         SkipReason::Missed | SkipReason::Superseded | SkipReason::Paused => None,
@@ -97,21 +92,18 @@ fn failed_run(replicas: &Replicas<'_>, reports: &Reports, run: &Run) -> Detected
         problem.since(run.finished_at.unwrap_or(run.due_at))
     };
     if run.state != RunState::Failed {
-        return problem(
-            run.reason(),
-            run_again(replicas, "make the job faster, or raise --schedule-timeout"),
-        );
+        return problem(run.reason(), run_again("make the job faster, or raise --schedule-timeout"));
     }
     let Some(task) = tasks.max_by_key(|task| task.status.at) else {
-        return problem(run.reason(), run_again(replicas, "check that a node can run the job"));
+        return problem(run.reason(), run_again("check that a node can run the job"));
     };
     let failure = Failure::new(replicas, task);
-    let remedy = run_again(replicas, &failure.remedy(reports).text);
+    let remedy = run_again(&failure.remedy(reports).text);
     failure.add_evidence(problem(failure.describe(), remedy), reports)
 }
 
-fn run_again(replicas: &Replicas<'_>, advice: &str) -> Remedy {
-    Remedy::advice(format!("{advice}; `drover service run {}` repeats the run", replicas.name()))
+fn run_again(advice: &str) -> Remedy {
+    Remedy::advice(format!("{advice}; `service run` repeats the run"))
 }
 
 #[cfg(test)]

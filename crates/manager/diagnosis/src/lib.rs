@@ -9,6 +9,7 @@
 
 mod backup;
 mod capacity;
+mod change;
 mod cluster;
 mod command_gate;
 mod conditions;
@@ -52,7 +53,7 @@ pub use image::{last_copy_warning, missing_copies};
 pub use network::ambiguous_name::{AmbiguousNames, ambiguous_name_warnings};
 pub use network::is_under_maintenance;
 pub use network::traefik::ignored_route_warning;
-pub use node::{DAEMON_LOG, REDUNDANCY_PREFIX, redundancy, with_autolock};
+pub use node::{REDUNDANCY_PREFIX, redundancy, with_autolock};
 pub use placement::no_eligible_node_warning;
 pub use requests::{Traffic, tasks_with_failing_requests};
 pub use summary::{ServiceState, Summary};

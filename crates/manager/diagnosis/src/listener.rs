@@ -125,23 +125,6 @@ pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
         && !target_ports(&replicas.service.spec).is_empty()
 }
 
-/// Returns `true` if all replicas have started recently, and have not opened all target ports yet.
-pub(crate) fn is_starting(replicas: &Replicas<'_>, now: Timestamp) -> bool {
-    !has_opened_target_ports(replicas)
-        && !has_replaced_open_port(replicas)
-        && replicas.live().all(|task| now.duration_since(task.meta.updated_at) < SLOW_START_TIME)
-}
-
-/// Returns `true` if a revision has led clients from a port that a replica has opened to one that none has.
-fn has_replaced_open_port(replicas: &Replicas<'_>) -> bool {
-    target_ports(&replicas.service.spec).into_iter().filter(|port| !is_proven(replicas, *port)).any(|port| {
-        replicas
-            .live()
-            .filter_map(|task| task.status.listeners.as_ref())
-            .any(|it| port_change(replicas, port, &it.open).is_some())
-    })
-}
-
 /// Returns `true` if the target ports are open, and were others at an earlier time.
 pub(crate) fn is_port_corrected(replicas: &Replicas<'_>, earlier: Timestamp) -> bool {
     let before = replicas.view.revisions_of_service(replicas.service.id).rfind(|it| it.at <= earlier);

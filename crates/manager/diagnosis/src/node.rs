@@ -1,15 +1,13 @@
 //! Nodes that are down.
 
 use model::{Node, NodeState, Role};
-use problem::{Detected, Kind, Object, Remedy, Severity};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
 use crate::is_under_maintenance;
 
 /// The start of the fact that [`redundancy`] returns.
 pub const REDUNDANCY_PREFIX: &str = "reachable managers: ";
-/// The command that shows the end of the daemon's log.
-pub const DAEMON_LOG: [&str; 5] = ["journalctl", "-u", "drover", "-n", "50"];
 
 /// Returns the nodes that are down, except for drained workers, which are under maintenance.
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
@@ -24,7 +22,7 @@ fn down(view: &View, node: &Node) -> Detected {
     let is_revoked = view.cluster().is_some_and(|cluster| cluster.removed_nodes.contains_key(&node.id));
     if is_revoked && view.backup_target().is_some() {
         let cause = "this node is from before the restore of the cluster, and its certificate is revoked";
-        let remedy = Remedy::advice("let the new hosts join, and then run `drover backup restore --all`");
+        let remedy = Remedy::advice("let the new hosts join, and then run `backup restore --all`");
         return Detected::new(Kind::NodeDown, Severity::Critical, Object::node(node), cause, remedy)
             .since(node.meta.updated_at);
     }
@@ -35,7 +33,7 @@ fn down(view: &View, node: &Node) -> Detected {
     let text = format!(
         "start the host and its daemon. If both run, `drover info` there says why it does not connect. If it stays off, {otherwise}"
     );
-    let remedy = Remedy::advice(text).command(["systemctl", "start", "drover"]).on_node(node.name());
+    let remedy = Remedy::advice(text).command(Command::StartDaemon).on_node(node.name());
     let detected = Detected::new(
         Kind::NodeDown,
         Severity::Critical,
@@ -57,7 +55,7 @@ pub fn with_autolock(view: &View, mut detected: Detected) -> Detected {
     let remedy = &mut detected.problem.remedy;
     remedy.text = format!("a manager that has restarted needs the unlock key; otherwise {}", remedy.text);
     if let Some(command) = &mut remedy.command {
-        "drover swarm unlock".clone_into(command);
+        *command = Command::Unlock.line();
     }
     detected.evidence(["autolock is on, and a locked manager does not answer"])
 }

@@ -8,7 +8,7 @@ use model::{NetworkId, Node, PortSet, Service, ServiceId, Task, TaskState};
 use problem::latency::{CPU_DELAY, REFUSAL_DELAY};
 use problem::node_report::Reports;
 use problem::node_report::container::{CrashLoop, Faults};
-use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
 use crate::Input;
@@ -52,7 +52,7 @@ fn crash_loop(node: &Node, name: &str, CrashLoop { restarts, exit_code, log }: &
     let remedy = Remedy::advice(
         "its restart policy starts it again until it is stopped. The command shows more of its output",
     )
-    .command(["drover", "logs", "--tail", "100", name])
+    .command(Command::ContainerLogs { container: name.to_owned() })
     .on_node(node.name());
     Detected::new(Kind::ContainerCrashLoop, Severity::Warning, Object::node(node), cause, remedy)
         .key(name)

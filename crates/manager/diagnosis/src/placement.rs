@@ -21,7 +21,7 @@ const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(5));
 const ADDRESS_ADVICE: &str = "scale down or remove what uses it, or name another network or port";
 /// A count in a file would wait for the migration or the update that lacks room.
 const ROOM_ADVICE: &str =
-    "if the cluster is full, free reserved resources with `drover service scale`, which applies at once";
+    "if the cluster is full, free reserved resources with `service scale`, which applies at once";
 /// The number of nodes whose reasons are part of a warning.
 const NODES_NAMED_MAX: usize = 3;
 /// The number of different reasons of nodes in the evidence.
@@ -90,7 +90,7 @@ pub(crate) fn examine(
             match PendingReason::of(first, &Deferrals::of(replicas.view, replicas.service)) {
                 PendingReason::Addresses(advice) => (Vec::new(), Remedy::advice(advice)),
                 PendingReason::Node if awaits_resume(replicas.view, first) => {
-                    (Vec::new(), Remedy::advice("unless this is a rehearsal, run `drover backup resume`"))
+                    (Vec::new(), Remedy::advice("unless this is a rehearsal, run `backup resume`"))
                 }
                 PendingReason::Allocation | PendingReason::Node => {
                     explain(replicas, Some(first), budget, now)
@@ -163,7 +163,7 @@ fn explain(
 ) -> (Vec<String>, Remedy) {
     let view = replicas.view;
     let details = Remedy::advice(format!(
-        "`drover service why {}` has the reason and the remedy for each node",
+        "`drover service why --format json {}` has the reason and the remedy for each node",
         replicas.name()
     ));
     if !budget.take() {
@@ -201,9 +201,12 @@ fn explain(
             }
         }))
     });
-    let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for (node, NodeRefusal { reason, .. }) in &refusals {
-        if by_reason.len() < REASONS_MAX || by_reason.contains_key(reason.as_str()) {
+    let mut by_reason: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (node, NodeRefusal { reason, help, .. }) in &refusals {
+        // The remedy is that of the first node. Others would advise giving up the data.
+        let is_alternative = volumes.is_empty() && *help != refusals[0].1.help && !help.is_empty();
+        let reason = if is_alternative { format!("{reason}; {help}") } else { reason.clone() };
+        if by_reason.len() < REASONS_MAX || by_reason.contains_key(&reason) {
             by_reason.entry(reason).or_default().push(node.name());
         }
     }

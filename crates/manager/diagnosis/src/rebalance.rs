@@ -21,12 +21,9 @@ fn moves(service: &Service) -> Option<Finding> {
 fn failure(service: &Service) -> Option<Finding> {
     let rebalance = service.rebalance.as_ref()?;
     let updated_at = service.update_status.as_ref().and_then(|status| status.started_at);
-    let help = format!(
-        "once its tasks can start on the other nodes, try again: drover service rebalance {}",
-        service.spec.name
-    );
+    let help = "once its tasks can start on the other nodes, rebalance it again";
     (rebalance.state == RebalanceState::Failed && updated_at < Some(rebalance.started_at))
-        .then(|| finding("rebalancing failed", rebalance.started_at, &rebalance.message, &help))
+        .then(|| finding("rebalancing failed", rebalance.started_at, &rebalance.message, help))
 }
 
 #[cfg(test)]

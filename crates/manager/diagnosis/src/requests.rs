@@ -1,9 +1,7 @@
 //! Requests that fail or are slow, from the reports of proxies and the verdicts of updates, and load beyond an autoscaler's maximum.
 
 mod failures;
-pub(crate) mod origin;
 mod slow;
-pub(crate) mod stack_change;
 #[cfg(test)]
 mod tests;
 
@@ -18,9 +16,9 @@ use store::View;
 
 use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
-use crate::{Input, listener, rollback};
+use crate::rollback::{self, regression};
+use crate::{Input, change, listener};
 use failures::Failures;
-use stack_change::StackChange;
 
 /// Longer than nodes take to report a full queue, which replaces this problem.
 const SATURATION_DELAY: Duration = Duration::from_secs(20);
@@ -52,7 +50,7 @@ pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
         .request_check
         .of_version(service.spec_version)
         .filter(|it| it.is_failing && !is_stopped(service))?;
-    let verdict = origin::regression(replicas).unwrap_or(verdict);
+    let verdict = regression(replicas).unwrap_or(verdict);
     let (revision, counts) = (verdict.revision, verdict.new.compared_with(verdict.old));
     let (severity, cause, remedy) = match verdict.state == VerdictState::Worse {
         true => (
@@ -81,9 +79,6 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
         let id = failures.replicas.service.id.to_string();
         found.retain(|it| !(it.problem.is(Kind::RouteWithoutBackend) && it.problem.object.id == id));
         match found.iter_mut().find(|it| concerns(&it.problem, &id) && explains(&it.problem, &failures)) {
-            Some(cause)
-                if cause.problem.is(Kind::NotListening)
-                    && listener::is_starting(&failures.replicas, input.now) => {}
             Some(cause) => cause.problem.severity = cause.problem.severity.min(detected.problem.severity),
             None if failures.are_refused_connections()
                 && listener::is_port_corrected(&failures.replicas, failures.since()) => {}
@@ -130,18 +125,19 @@ fn explains(other: &Problem, failures: &Failures<'_>) -> bool {
 
 fn reported(failures: &Failures<'_>, traffic: &Traffic) -> Detected {
     let replicas = &failures.replicas;
-    let revision = origin::revision(failures);
-    let change =
-        StackChange::before(replicas, failures.since(), revision).filter(|_| !is_stopped(replicas.service));
-    let name =
-        change.as_ref().map(StackChange::name).or_else(|| revision.map(|it| origin::name(replicas, it)));
-    let since = name.map(|name| format!(" since {name}")).unwrap_or_default();
-    let remedy =
-        match origin::regression(replicas).filter(|_| revision.is_some() && !failures.are_rejections()) {
-            Some(_) => rollback::remedy(replicas, "deploy a fix"),
-            None => Remedy::advice(failures.advice()),
-        };
-    let remedy = change.map_or(remedy, |it| it.remedy(&failures.advice()));
+    // The check of an update has compared the versions. Rejections depend on the load instead.
+    let (change, remedy) = match regression(replicas).filter(|_| !failures.are_rejections()) {
+        Some(verdict)
+            if verdict.state == VerdictState::Worse || verdict.version != replicas.service.spec_version =>
+        {
+            (
+                Some(change::describe_revision(replicas, verdict.revision)),
+                rollback::remedy(replicas, "deploy a fix"),
+            )
+        }
+        Some(_) | None => (change::before(replicas, failures.since()), Remedy::advice(failures.advice())),
+    };
+    let since = change.map(|change| format!(" since {change}")).unwrap_or_default();
     let cause = format!("requests fail{since}: {}", failures.cause());
     let log = failures.example().and_then(|task| traffic.logs.get(&task.id));
     let mut lines = Vec::from_iter(log.into_iter().flatten());

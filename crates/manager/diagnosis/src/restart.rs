@@ -10,10 +10,10 @@ use orchestrator::DelayedStart;
 use problem::node_report::Reports;
 use problem::{Detected, Kind, Remedy, Severity};
 
-use crate::Input;
 use crate::conditions::Conditions;
 use crate::failure::{Failure, advice, kind_of};
 use crate::replicas::{Replicas, is_refused};
+use crate::{Input, change};
 
 /// The time that a replica has to return after a single exit. The default restart delay is 5 s.
 const SINGLE_EXIT_DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(10));
@@ -224,6 +224,8 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[Slot
             Remedy::advice(advice(EndCause::Exit, replicas.name(), "its node")),
         ),
     };
+    let failed = replicas.tasks.iter().filter(|task| task.spec_version == replicas.service.spec_version);
+    let first_failure = failed.filter(|task| task.has_ended_unexpectedly()).map(|task| task.status.at).min();
     let restarts: u64 = tasks.iter().map(|task| u64::from(task.restarts.total)).sum();
     let is_single_exit = matches!(kind, Kind::CrashLoop | Kind::JobFailed)
         && !is_final
@@ -231,6 +233,11 @@ fn problem(replicas: &Replicas<'_>, reports: &Reports, kind: Kind, slots: &[Slot
     let problem = replicas
         .problem(kind, replicas.severity(&tasks), cause, remedy)
         .evidence([replicas.affected(&tasks), format!("restarts: {restarts}")])
+        .evidence(
+            first_failure
+                .and_then(|at| change::before(replicas, at))
+                .map(|it| format!("it fails since {it}")),
+        )
         .delay(if is_single_exit { SINGLE_EXIT_DELAY } else { Duration::ZERO });
     match failure {
         Some(failure) => failure.add_evidence(problem, reports),
@@ -251,7 +258,7 @@ fn start_again(replicas: &Replicas<'_>, last: &Task) -> Remedy {
         );
         return Remedy::new(text, "a repetition may apply its work twice");
     }
-    let text = format!("`drover service update --force {}` starts it again", replicas.name());
+    let text = "`service update --force` starts it again";
     if orchestrator::may_have_finished(last) {
         return Remedy::new(format!("check its result; {text}"), "a repetition may apply its work twice");
     }

@@ -67,7 +67,7 @@ fn detected(service: &Service, group: &[OpenRisk]) -> Option<Detected> {
     let (risk, name) = (finding.risk, &service.spec.name);
     // It has no command, since acceptance is not safe for everyone.
     let remedy = Remedy::advice(format!(
-        "{}. If it is intended: drover service update --accept-risk {risk} {name}",
+        "{}. If it is intended, update the service with --accept-risk {risk}",
         finding.remedy
     ));
     let cause = format!("risk {risk}: {}", finding.text);

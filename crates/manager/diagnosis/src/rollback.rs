@@ -5,15 +5,14 @@ use std::time::Duration;
 
 use control::RiskFacts;
 use model::{
-    Mount, MountKind, Release, ReleaseKind, RevisionAction, RevisionState, STACK_LABEL, Service, ServiceSpec,
-    Timestamp, VerdictState,
+    Mount, MountKind, Release, ReleaseKind, RevisionAction, RevisionState, Service, ServiceSpec, Timestamp,
+    Verdict, VerdictState,
 };
-use problem::{Detected, Kind, Object, Problem, Remedy, Severity, milliseconds, name_some};
+use problem::{Command, Detected, Kind, Object, Problem, Remedy, Severity, milliseconds, name_some};
 use store::View;
 
+use crate::change;
 use crate::replicas::{Replicas, has_writable_mount};
-use crate::requests::origin::{has_baseline_answered, regression};
-use crate::requests::stack_change::StackChange;
 
 const REPORT_PERIOD_MILLISECONDS: i64 = 24 * 3600 * 1000;
 /// The time in which the rollback of a stack follows that of its service.
@@ -49,7 +48,7 @@ fn of_service(view: &View, service: &Service) -> Option<Detected> {
     }
     cause.extend(exit_status(view, service));
     Some(
-        detected(Object::service(service), cause, &format!("service history {}", service.spec.name))
+        detected(Object::service(service), cause, &format!("`drover service history {}`", service.spec.name))
             .since(rollback.at),
     )
 }
@@ -71,13 +70,11 @@ fn of_stack(view: &View, release: &Release) -> Option<Detected> {
         release.number?, failure.service, failure.reason
     );
     cause.extend(exit_status(view, service).filter(|_| service.spec.name == failure.service));
-    Some(detected(Object::service(service), cause, &format!("stack history {stack}")).since(at))
+    Some(detected(Object::service(service), cause, &format!("`drover stack history {stack}`")).since(at))
 }
 
 fn detected(object: Object, cause: String, history: &str) -> Detected {
-    let text = format!(
-        "the new version is not deployed: deploy a correction. `drover {history}` lists the revisions"
-    );
+    let text = format!("the new version is not deployed: deploy a correction. {history} lists the revisions");
     Detected::new(Kind::RolledBack, Severity::Warning, object, cause, Remedy::advice(text))
 }
 
@@ -89,6 +86,24 @@ fn exit_status(view: &View, service: &Service) -> Option<String> {
     });
     let status = failed.max_by_key(|it| it.meta.created_at)?.status.container?.exit_code;
     (status > 0).then(|| format!("; the program exited with {}", crate::exit_status::describe(status.into())))
+}
+
+/// Returns the verdict of the update that has brought the errors, also if later updates have kept them.
+pub(crate) fn regression<'a>(replicas: &Replicas<'a>) -> Option<&'a Verdict> {
+    let check = &replicas.service.request_check;
+    let current = check
+        .of_version(replicas.service.spec_version)
+        .filter(|it| it.is_failing || it.state == VerdictState::Worse)?;
+    let earlier = std::iter::successors(Some(current), |it| {
+        check.of_version(it.baseline).filter(|_| it.old.errors > 0)
+    });
+    let first = earlier.take(check.verdicts.len()).find(|it| has_baseline_answered(it));
+    let first = first.filter(|it| it.version == current.version || it.state != VerdictState::Passed);
+    first.or(Some(current).filter(|it| it.state == VerdictState::Worse))
+}
+
+fn has_baseline_answered(verdict: &Verdict) -> bool {
+    verdict.old.errors.saturating_mul(20) < verdict.old.requests
 }
 
 /// Returns the last spec that is known to have worked, with its revision unless the cluster stores none.
@@ -113,88 +128,72 @@ fn target(replicas: &Replicas<'_>) -> Option<(ServiceSpec, Option<u32>)> {
     Some((revision.spec.clone(), Some(revision.id.number)))
 }
 
-/// Returns advice, followed by the rollback to the [`target`]. That is a command only without a [`risk`].
+/// Returns advice, followed by the rollback to the [`target`].
 pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
     let (service, name) = (replicas.service, replicas.name());
     let origin = regression(replicas);
     let verdict = service.request_check.of_version(service.spec_version).filter(|it| it.is_failing);
-    if let Some(change) = origin.or(verdict).and_then(|it| StackChange::of_revision(replicas, it.revision)) {
-        return change.remedy(advice);
-    }
     let has_failed_before = origin.is_none() && verdict.is_some_and(|it| it.old.errors > 0);
     let Some((ref spec, number)) = target(replicas).filter(|_| !has_failed_before) else {
         return Remedy::advice(format!(
             "{advice}; `drover service history {name}` lists the revisions for a rollback"
         ));
     };
-    let to = number.map(|number| format!(" --to {number}")).unwrap_or_default();
-    let is_unproven =
-        origin.or(verdict).is_some_and(|it| it.state != VerdictState::Worse || !has_baseline_answered(it));
-    let changes = changed_variables(&service.spec, spec)
-        .into_iter()
-        .chain(changed_files(&service.spec, spec))
-        .reduce(|a, b| format!("{a}; {b}"));
-    match risk(replicas, spec).or_else(|| is_unproven.then(|| "the previous version may fail too".to_owned()))
-    {
-        Some(risk) => {
-            let risk = Vec::from_iter([risk].into_iter().chain(changes)).join("; ");
-            Remedy::new(format!("{advice}; `drover service rollback {name}{to}` undoes the update"), risk)
-        }
-        None => Remedy { risk: changes, ..Remedy::advice(format!("{advice}; a rollback undoes the update")) }
-            .command(
-                ["drover", "service", "rollback", "--detach", name].into_iter().chain(to.split_whitespace()),
-            ),
+    let to = number.map(|number| format!(" to revision {number}")).unwrap_or_default();
+    let text = format!("{advice}; a rollback of the service{to} undoes the update");
+    if let Some(others) = origin.or(verdict).and_then(|it| change::released_with(replicas, it.revision)) {
+        return Remedy::new(
+            text,
+            format!("the cause may be in {others}, which the previous version may not fit"),
+        );
     }
+    if origin.or(verdict).is_some_and(|it| it.state != VerdictState::Worse || !has_baseline_answered(it)) {
+        return Remedy::new(text, "the previous version may fail too");
+    }
+    let changed = changed_settings(&service.spec, spec);
+    let risk = (!changed.is_empty()).then(|| format!("the rollback changes {}", name_some(changed)));
+    Remedy { risk, ..Remedy::advice(text) }
+        .command(Command::Rollback { service: name.to_owned(), revision: number })
 }
 
 /// Returns what a rollback to this spec may do to the data of a service, or to its restrictions.
-fn risk(replicas: &Replicas<'_>, previous: &ServiceSpec) -> Option<String> {
-    if may_have_changed_data(replicas) {
+pub(crate) fn risk(view: &View, service: &Service, previous: &ServiceSpec) -> Option<String> {
+    if may_have_changed_data(view, service) {
         return Some("the previous version runs on the data that the new one has written".to_owned());
     }
     let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };
-    if let Some(open) = control::risks(replicas.view, previous, &facts).first() {
+    if let Some(open) = control::risks(view, previous, &facts).first() {
         return Some(format!("the rollback has the risk {}", open.finding.risk));
     }
-    let mut notes = control::notes(replicas.view, previous, &facts).into_iter();
+    let mut notes = control::notes(view, previous, &facts).into_iter();
     if let Some(note) = notes.find(|note| note.is_new) {
         return Some(note.finding.text);
     }
-    (!has_same_settings(&replicas.service.spec, previous))
+    (!has_same_settings(&service.spec, previous))
         .then(|| "a rollback also restores the previous labels, ports, networks and mounts".to_owned())
 }
 
-/// Names the variables that differ. Their values may be secret.
-fn changed_variables(present: &ServiceSpec, previous: &ServiceSpec) -> Option<String> {
-    let [present, previous] =
-        [present, previous].map(|it| it.task.container.env.iter().collect::<BTreeSet<&String>>());
-    let names: BTreeSet<&str> =
-        present.symmetric_difference(&previous).filter_map(|it| it.split('=').next()).collect();
-    (!names.is_empty()).then(|| format!("the rollback changes these variables: {}", name_some(names)))
-}
-
-/// Names the targets of the configs and image mounts that differ.
-fn changed_files(present: &ServiceSpec, previous: &ServiceSpec) -> Option<String> {
+/// Returns the names of the variables, and the targets of the configs and image mounts, that differ. Values may be secret.
+fn changed_settings<'a>(present: &'a ServiceSpec, previous: &'a ServiceSpec) -> BTreeSet<&'a str> {
     let (present, previous) = (&present.task.container, &previous.task.container);
-    let mut targets = BTreeSet::new();
+    let mut names = BTreeSet::new();
     for (a, b) in [(present, previous), (previous, present)] {
+        names.extend(a.env.iter().filter(|it| !b.env.contains(it)).filter_map(|it| it.split('=').next()));
         let configs = a.secrets.iter().filter(|it| it.kind == model::SecretKind::Config);
-        targets.extend(configs.filter(|it| !b.secrets.contains(it)).map(|it| it.target.as_str()));
+        names.extend(configs.filter(|it| !b.secrets.contains(it)).map(|it| it.target.as_str()));
         let images = a.mounts.iter().filter(|it| matches!(it.kind, MountKind::Image { .. }));
-        targets.extend(images.filter(|it| !b.mounts.contains(it)).map(|it| it.target.as_str()));
+        names.extend(images.filter(|it| !b.mounts.contains(it)).map(|it| it.target.as_str()));
     }
-    (!targets.is_empty()).then(|| format!("the rollback changes these files: {}", name_some(targets)))
+    names
 }
 
 /// Returns `true` if the service writes to a mount, or if a job of its stack or of its dependencies may be a migration.
-fn may_have_changed_data(replicas: &Replicas<'_>) -> bool {
-    let spec = &replicas.service.spec;
-    let stack = spec.labels.get(STACK_LABEL);
-    let mut jobs =
-        replicas.view.services().filter(|it| it.spec.mode.is_job() && it.spec.schedule().is_none());
-    has_writable_mount(replicas.service)
+fn may_have_changed_data(view: &View, service: &Service) -> bool {
+    let spec = &service.spec;
+    let mut of_stack = spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
+    has_writable_mount(service)
         || spec.labels.extensions().dependencies.iter().any(|it| it.condition == model::Condition::Completed)
-        || (stack.is_some() && jobs.any(|job| job.spec.labels.get(STACK_LABEL) == stack))
+        || of_stack.any(|other| other.spec.mode.is_job() && other.spec.schedule().is_none())
 }
 
 /// Returns `true` if both admit the same clients to the same data. Docker's own labels name the image.
@@ -245,7 +244,7 @@ mod tests {
             consistency: String::new(),
         });
 
-        assert_eq!(changed_files(&new, &old).unwrap(), "the rollback changes these files: /a, /b");
-        assert_eq!(changed_files(&new, &new), None);
+        assert_eq!(changed_settings(&new, &old), ["/a", "/b"].into());
+        assert!(changed_settings(&new, &new).is_empty());
     }
 }

@@ -6,7 +6,7 @@ use model::EndCause;
 use model::Task;
 use problem::node_report::Reports;
 use problem::node_report::task::Symptoms;
-use problem::{Detected, Kind, Remedy, Severity};
+use problem::{Command, Detected, Kind, Remedy, Severity};
 
 use crate::failure::Failure;
 use crate::replicas::{Replicas, nodes_of};
@@ -38,7 +38,7 @@ fn paused(replicas: &Replicas<'_>, reported: &[Reported<'_>]) -> Option<Detected
     let cause = format!("its container on {node} is paused, and answers no request");
     let remedy =
         Remedy::new("resume the container", "a copy of its files that is in progress may be inconsistent")
-            .command(["drover", "unpause", &engine_json::container_id(first.id)])
+            .command(Command::Unpause { container: engine_json::container_id(first.id) })
             .on_node(node);
     let problem = replicas.problem(Kind::ContainerPaused, replicas.severity(&tasks), cause, remedy);
     Some(add_tasks(problem, replicas, &tasks).delay(PAUSE_DELAY))

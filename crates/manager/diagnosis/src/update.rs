@@ -48,21 +48,20 @@ fn progress(replicas: &Replicas<'_>, paused: Option<&Detected>) -> Option<Findin
         }
     };
     let help = paused.map(|it| match &it.problem.remedy {
-        Remedy { text, command: Some(command), .. } => format!("{text}. To roll back: `{command}`"),
-        Remedy { text, risk: Some(risk), .. } => format!("{text}, but {risk}"),
+        Remedy { text, risk: Some(risk), proposal: None, .. } => format!("{text}, but {risk}"),
         Remedy { text, .. } => text.clone(),
     });
     Some(finding(state, since, &status.message, &help.unwrap_or_default()))
 }
 
 fn pending(replicas: &Replicas<'_>) -> Option<Finding> {
-    let (name, pending) = (replicas.name(), replicas.service.pending_update()?);
+    let pending = replicas.service.pending_update()?;
     let state = if pending.has_failed() { "update paused" } else { "update pending" };
     // The most distant dependency is the one that the others wait for.
     let blocker = pending.failures().next().or(pending.blockers.last());
     let remedy = blocker.map(|it| dependency_advice(replicas.view, it)).unwrap_or_default();
     let help = format!(
-        "{remedy}. The previous version runs meanwhile; `drover service rollback {name}` cancels the update"
+        "{remedy}. The previous version runs meanwhile; a rollback of the service cancels the update"
     );
     Some(finding(state, pending.since, &pending.status().message, &help))
 }
@@ -99,12 +98,11 @@ fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
     let is_update = status.state == UpdateState::Paused;
     let remedy = match is_update && may_rollback_help(service) {
         true if status.image_error.is_some() && updated().next().is_none() => Remedy::advice(format!(
-            "{advice}; `drover service update {0}` continues, and `drover service rollback {0}` cancels the update",
-            replicas.name()
+            "{advice}; `service update` continues, and a rollback of the service cancels the update"
         )),
         true => crate::rollback::remedy(replicas, &advice),
         false => Remedy::advice(format!(
-            "{advice}; `drover service update {0}` continues, and `drover service history {0}` lists earlier versions",
+            "{advice}; `service update` continues, and `drover service history {}` lists earlier versions",
             replicas.name()
         )),
     };
@@ -168,12 +166,10 @@ fn dependency_advice(view: &View, Blocker { service, reason, revision: _, deadli
     let outcome = job.and_then(|job| view.latest_revision(job.id)).map(|revision| revision.outcome());
     if *reason == BlockReason::NotCompleted
         && let Some(job) = job
-        && let Some(stack) = job.spec.stack()
+        && job.spec.stack().is_some()
         && view.tasks_of_service(job.id).any(|task| task.is_in_service())
     {
-        return format!(
-            "wait for {service}, or if it hangs, stop it with `drover stack cancel --stop-jobs {stack}`"
-        );
+        return format!("wait for {service}, or if it hangs, stop it with `stack cancel --stop-jobs`");
     }
     match reason {
         BlockReason::Failed if outcome == Some(RevisionOutcome::Succeeded) => {
@@ -192,7 +188,7 @@ fn dependency_advice(view: &View, Blocker { service, reason, revision: _, deadli
         BlockReason::Cancelled => "deploy again".to_owned(),
         BlockReason::NotDeployed => "wait until `docker stack deploy` has written all services".to_owned(),
         BlockReason::StillRunning => {
-            format!("wait, or stop that run with `drover service update --force {service}`")
+            format!("wait, or stop that run of {service} with `service update --force`")
         }
     }
 }

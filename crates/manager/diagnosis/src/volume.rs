@@ -7,7 +7,7 @@ use engine_json::Finding;
 use model::{
     Availability, Mode, Node, NodeId, NodeState, Service, Task, Timestamp, VolumeBinding, VolumeContent,
 };
-use problem::{Detected, Kind, Object, ObjectKind, Remedy, Severity};
+use problem::{Command, Detected, Kind, Object, ObjectKind, Remedy, Severity};
 use store::View;
 
 use crate::conditions::finding;
@@ -88,12 +88,12 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task],
     if let Some(advice) = copy.restore_advice(replicas.view, now) {
         remedy.text += &format!(". If that is lost, {advice}");
         remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
-    } else if remedy.command.is_none() {
+    } else if remedy.proposal.is_none() {
         let restore = match model::is_host_directory(volume) {
             true => "restore the directory on another node",
-            false => "restore a backup with `drover volume import`",
+            false => "restore a backup with `volume import`",
         };
-        remedy.text += &format!(". If that is lost, {restore}, and choose it with `drover volume bind`");
+        remedy.text += &format!(". If that is lost, {restore}, and choose it with `volume bind`");
         let risk = "without a backup, removing the node or binding the volume by force would start the replica without its data";
         remedy.risk = Some(risk.to_owned());
     }
@@ -104,7 +104,7 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task],
         .related([Object::new(ObjectKind::Volume, volume, volume), Object::node(node)])
 }
 
-fn unavailability(node: &Node) -> &'static str {
+pub(crate) fn unavailability(node: &Node) -> &'static str {
     match (node.status.state == NodeState::Ready, node.spec.availability == Availability::Drain) {
         (false, _) => node.status.state.as_str(),
         (true, true) => "drained",
@@ -122,13 +122,12 @@ pub(crate) fn restore_node(node: &Node) -> Option<Remedy> {
             "start {name}, or restore its connection to the managers{activation}"
         )));
     }
-    // Several nodes can have one name.
     (node.spec.availability != Availability::Active).then(|| {
         Remedy::new(
             format!("make {name} active"),
             format!("{name} also gets other tasks: finish its maintenance first"),
         )
-        .command(["drover", "node", "update", "--availability", "active", &node.id.to_string()])
+        .command(Command::ActivateNode(node.id))
     })
 }
 
@@ -164,11 +163,7 @@ impl DuplicateVolume {
 
     /// Returns the commands that leave one copy.
     pub fn help(&self) -> String {
-        let name = &self.name;
-        format!(
-            "`drover volume rm {name}` on a node deletes its copy; `drover volume bind {name} NODE` chooses one, and \
-             leaves the data of the others unused"
-        )
+        "`volume rm` on a node deletes its copy; `volume bind` chooses one, and leaves the data of the others unused".to_owned()
     }
 }
 

@@ -123,6 +123,6 @@ fn update_that_has_paused_for_its_image_says_how_to_continue() {
 
         let problem = &found.iter().find(|it| it.problem.kind == "update-paused").unwrap().problem;
         assert!(problem.cause.ends_with(cause), "{}", problem.cause);
-        assert!(problem.remedy.text.contains("`drover service update web` continues"), "{states}");
+        assert!(problem.remedy.text.contains("`service update` continues"), "{states}");
     }
 }

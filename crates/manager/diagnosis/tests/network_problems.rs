@@ -137,21 +137,21 @@ fn unencrypted_cluster_needs_one_ip_version() {
 }
 
 #[test]
-fn command_of_a_node_is_suggested_only_for_that_node() {
-    let mut cluster = Cluster::new("web");
-    for (node, port) in [("a", 80), ("a", 81), ("b", 82)] {
-        let (traffic, command) = (Traffic::PublishedPort(port), format!("open {port}"));
-        cluster.report(node).firewall_drops.push(FirewallDrop {
-            traffic,
-            description: String::new(),
-            command,
-        });
+fn command_of_a_node_is_suggested_only_for_that_node_and_opens_no_published_port() {
+    for (traffic, expected) in
+        [(Traffic::ManagerPort, Some("open 1 && open 2")), (Traffic::PublishedPort(80), None)]
+    {
+        let mut cluster = Cluster::new("web");
+        for (node, number) in [("a", 1), ("a", 2), ("b", 3)] {
+            let (description, command) = (String::new(), format!("open {number}"));
+            cluster.report(node).firewall_drops.push(FirewallDrop { traffic, description, command });
+        }
+
+        let remedy = cluster.expect("the firewall of a, b drops").remedy;
+
+        assert_eq!((&*remedy.node, remedy.command.as_deref()), ("a", expected));
+        assert!(!remedy.text.contains("open 1"), "{remedy:?}");
     }
-
-    let remedy = cluster.expect("the firewall of a, b drops").remedy;
-
-    assert_eq!((&*remedy.node, remedy.command.as_deref()), ("a", None));
-    assert!(remedy.text.ends_with("`open 80 && open 81`"), "{remedy:?}");
 }
 
 #[test]

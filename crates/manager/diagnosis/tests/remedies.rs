@@ -182,13 +182,10 @@ fn slow_start_gets_two_minutes() {
         let requests = [(service(&view, "web").id.to_string(), failing)].into();
         let with_clients = Reports::from([(node("a").id, NodeReport { requests, ..NodeReport::default() })]);
 
-        for reports in [Reports::new(), with_clients] {
-            assert_eq!(
-                find_at(&view, &reports, NOW, Kind::NotListening).map(|it| it.severity),
-                expected,
-                "{tasks}"
-            );
-        }
+        let severity =
+            |reports: &Reports| find_at(&view, reports, NOW, Kind::NotListening).map(|it| it.severity);
+        assert_eq!(severity(&Reports::new()), expected, "{tasks}");
+        assert_eq!(severity(&with_clients), expected.and(Some(Severity::Critical)), "{tasks}");
     }
 }
 
@@ -230,26 +227,44 @@ fn rollback_is_a_command_only_without_a_risk() {
 }
 
 #[test]
-fn errors_are_attributed_to_a_revision_only_if_they_began_with_it() {
-    for (seconds, version, is_named) in [(5_i64, 2, true), (5, 1, false), (-5, 2, false), (61, 2, false)] {
-        let (mut view, mut report) = (parse("node a | web v2 : 1→a running"), NodeReport::default());
-        let mut web = service(&view, "web");
+fn errors_are_attributed_to_the_change_with_which_they_began() {
+    const WEB: &str = "web stack=shop x2 : 1→a running";
+    for (cluster, updated, seconds, expected) in [
+        ("node a | WEB", "web", 5_i64, "since revision 4:"),
+        ("node a | WEB", "web", -5, "fail:"),
+        ("node a | WEB", "web", 61, "fail:"),
+        ("node a | WEB | api stack=shop", "api", 5, "since the update of api:"),
+        ("node a | WEB | api stack=shop", "web api", 5, "since revision 4, which was released with api:"),
+        ("node a | WEB | api", "api", 5, "fail:"),
+        ("node a | node b down | WEB, 2→b running to-shutdown", "", -5, "since node b is down:"),
+        ("node a | WEB, 2→a running", "", 5, "since the scaling to 2 replicas:"),
+        ("node a | WEB, 2→a running", "", 61, "fail:"),
+    ] {
+        let mut view = with_tasks(&cluster.replace("WEB", WEB), |task| task.meta.created_at = NOW);
+        for node in view.clone().nodes() {
+            let meta = model::Meta { updated_at: NOW, ..node.meta };
+            put(&mut view, model::Node { meta, ..model::Node::clone(node) });
+        }
+        for name in updated.split_whitespace() {
+            let mut service = service(&view, name);
+            service.revisions.active = Some(4);
+            put(&mut view, Revision { stack_number: 2, ..revision(&service, 4, RevisionAction::Update) });
+            put(&mut view, service);
+        }
         let failing = FailingRequests {
             since: problem::milliseconds(NOW) + seconds * 1000,
             faults: vec![(RequestFault::Status(500), 9)],
             is_outage: true,
-            first_versions: [version].into(),
-            last_versions: [2].into(),
+            last_versions: [0].into(),
             ..FailingRequests::default()
         };
-        report.requests.insert(web.id.to_string(), failing);
-        web.revisions.active = Some(4);
-        put(&mut view, revision(&web, 4, RevisionAction::Update));
-        put(&mut view, web);
+        let requests = [(service(&view, "web").id.to_string(), failing)].into();
+        let reports = [(node("a").id, NodeReport { requests, ..NodeReport::default() })].into();
 
-        let found = find_at(&view, &[(node("a").id, report)].into(), NOW, Kind::RequestsFailing).unwrap();
+        let found = find_at(&view, &reports, NOW, Kind::RequestsFailing).unwrap();
 
-        assert_eq!(found.cause.contains("since revision 4"), is_named, "{seconds} {version}");
+        assert!(found.cause.contains(expected), "{cluster}, {updated}, {seconds}: {}", found.cause);
+        assert_eq!(found.remedy.command, None);
     }
 }
 
@@ -374,7 +389,7 @@ fn scale_starts_only_the_task_template_that_has_succeeded() {
 
 #[test]
 fn rollback_names_its_variables_and_is_no_command_if_other_services_have_changed() {
-    for (stack_number, risk) in [(1, Some("the rollback changes these variables: AUTH")), (2, None)] {
+    for (stack_number, risk) in [(1, "the rollback changes AUTH"), (2, "the cause may be in api")] {
         let mut view = parse("node a | web v2 stack=shop | api stack=shop");
         let (mut web, api) = (service(&view, "web"), service(&view, "api"));
         put(&mut view, Revision { stack_number, ..revision(&api, 1, RevisionAction::Create) });
@@ -400,34 +415,8 @@ fn rollback_names_its_variables_and_is_no_command_if_other_services_have_changed
 
         let remedy = find(&view, Kind::RequestsFailing).unwrap().remedy;
 
-        assert_eq!((remedy.command.is_some(), remedy.risk.as_deref()), (risk.is_some(), risk));
-        assert_eq!(
-            remedy.text.contains("api, which `drover stack history shop --revision 2`"),
-            risk.is_none()
-        );
-    }
-}
-
-#[test]
-fn errors_are_attributed_to_the_latest_change_of_the_stack() {
-    for (seconds, is_named) in [(5_i64, true), (-5, false), (61, false)] {
-        let mut view = parse("node a | web v2 stack=shop : 1→a running | api stack=shop");
-        let (web, api) = (service(&view, "web"), service(&view, "api"));
-        put(&mut view, Revision { stack_number: 2, ..revision(&web, 1, RevisionAction::Update) });
-        put(&mut view, Revision { stack_number: 3, ..revision(&api, 1, RevisionAction::Update) });
-        let failing = FailingRequests {
-            since: problem::milliseconds(NOW) + seconds * 1000,
-            faults: vec![(RequestFault::Status(500), 9)],
-            is_outage: true,
-            last_versions: [0].into(),
-            ..FailingRequests::default()
-        };
-        let report = NodeReport { requests: [(web.id.to_string(), failing)].into(), ..NodeReport::default() };
-        let reports: Reports = view.nodes().map(|it| (it.id, report.clone())).collect();
-
-        let cause = find_at(&view, &reports, NOW, Kind::RequestsFailing).unwrap().cause;
-
-        assert_eq!(cause.contains("revision 3 of stack shop, which changed api"), is_named, "{cause}");
+        assert_eq!(remedy.command.is_some(), stack_number == 1);
+        assert!(remedy.risk.unwrap().starts_with(risk));
     }
 }
 
@@ -465,39 +454,8 @@ fn rollback_to_a_replaced_secret_is_no_command() {
 }
 
 #[test]
-fn successful_rollbacks_and_labels_without_effect_are_no_cause() {
-    for (action, force_update, is_cause) in [
-        (RevisionAction::Update, 1, true),
-        (RevisionAction::Update, 0, false),
-        (RevisionAction::Rollback, 1, false),
-    ] {
-        let mut view = parse("node a | web stack=shop : 1→a running | api x0 stack=shop");
-        let (web, mut api) = (service(&view, "web"), service(&view, "api"));
-        put(&mut view, Revision { stack_number: 1, ..revision(&api, 1, RevisionAction::Create) });
-        api.spec.labels.insert("owner".to_owned(), "me".to_owned());
-        api.spec.task.force_update += force_update;
-        put(&mut view, Revision { stack_number: 2, ..revision(&api, 2, action) });
-        let failing = FailingRequests {
-            since: problem::milliseconds(NOW) + 5000,
-            faults: vec![(RequestFault::Status(500), 9)],
-            is_outage: true,
-            last_versions: [0].into(),
-            ..FailingRequests::default()
-        };
-        let report = NodeReport { requests: [(web.id.to_string(), failing)].into(), ..NodeReport::default() };
-        let reports: Reports = view.nodes().map(|it| (it.id, report.clone())).collect();
-
-        let text = find_at(&view, &reports, NOW, Kind::RequestsFailing).unwrap().remedy.text;
-
-        assert_eq!(text.contains("stack history shop --revision 2"), is_cause, "{text}");
-        assert!(!text.contains("stack rollback"), "{text}");
-        assert!(text.contains("scaled to 0 in its stack: api"), "{text}");
-    }
-}
-
-#[test]
 fn errors_of_a_replaced_version_outlast_an_update_but_no_rollback() {
-    for (status, expected) in [("updating", Some(true)), ("rollback_started", None)] {
+    for (status, expected) in [("updating", true), ("rollback_started", false)] {
         let mut view = parse(&format!("node a | web v3 status={status} : 1→a running"));
         let web = service(&view, "web");
         put(&mut view, revision(&web, 1, RevisionAction::Create));
@@ -515,6 +473,6 @@ fn errors_of_a_replaced_version_outlast_an_update_but_no_rollback() {
 
         let found = find_at(&view, &reports, NOW.plus(DAY), Kind::RequestsFailing);
 
-        assert_eq!(found.map(|it| it.remedy.text.contains("service rollback web --to 1")), expected);
+        assert_eq!(found.is_some(), expected);
     }
 }

@@ -14,7 +14,7 @@ const OBJECTS_MAX: usize = 100;
 pub(crate) fn shorten(mut detected: Detected) -> Detected {
     let Problem { id: _, kind: _, severity: _, since: _, object, related, cause, evidence, output, remedy } =
         &mut detected.problem;
-    let Remedy { text, command, node, risk } = remedy;
+    let Remedy { text, command, proposal: _, node, risk } = remedy;
     detected.reporters.sort();
     detected.reporters.dedup();
     detected.reporters.truncate(OBJECTS_MAX);
@@ -60,7 +60,7 @@ mod tests {
             Severity::Warning,
             Object::cluster(),
             &long,
-            Remedy::default().command([&long]),
+            Remedy::default().command(problem::Command::ContainerLogs { container: long.clone() }),
         );
 
         let large = shorten(detected.evidence(lines()).output(lines())).problem;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use engine_json::extension::{
-    INTERVAL_SECONDS, IngressPoint, IngressSeries, SLOTS_MAX, UsagePoint, UsageSeries,
+    INTERVAL_SECONDS, IngressPoint, IngressSeries, RECENT_SLOTS, RecentTraffic, SLOTS_MAX, UsagePoint,
+    UsageSeries,
 };
 pub use engine_json::extension::{SeriesSubject, UsageQuery};
 use problem::node_report::requests::SlowRequests;
@@ -117,6 +118,25 @@ impl History {
             Some((service.clone(), IngressPoint { durations: Vec::new(), ..point.clone() }))
         });
         last.collect()
+    }
+
+    /// Returns the sums of the latest slots, for the services that have had HTTP requests in them.
+    pub fn recent_traffic(&self) -> BTreeMap<String, RecentTraffic> {
+        let oldest = (self.last_slot + 1).saturating_sub(RECENT_SLOTS);
+        let mut all = BTreeMap::new();
+        for (service, points) in &self.ingress {
+            let mut recent = RecentTraffic::default();
+            for (slots, traffic) in points.iter().rev().take_while(|(slots, _)| slots.end > oldest) {
+                for _ in slots.start.max(oldest)..slots.end {
+                    recent.seconds += INTERVAL_SECONDS;
+                    recent.sum.add(&traffic.point);
+                }
+            }
+            if !recent.sum.statuses.is_empty() {
+                all.insert(service.clone(), recent);
+            }
+        }
+        all
     }
 
     /// Returns the traffic of a service.

@@ -90,6 +90,7 @@ impl NodeMetrics {
             series: series_of.map(|subject| state.history.series(subject)).unwrap_or_default(),
             ingress: series_of.map(|subject| state.history.ingress(subject)).unwrap_or_default(),
             traffic: state.history.last_traffic(),
+            recent_traffic: state.history.recent_traffic(),
             disks: disk.map(|disk| (node_id.to_owned(), disk)).into_iter().collect(),
             duration_bounds: DURATION_BOUNDS_SECONDS.to_vec(),
             missing_nodes: Vec::new(),

@@ -26,8 +26,8 @@ fn failures_of_the_data_path_are_named_and_remedied() {
         cluster_failure("published port dropped by the node's firewall", "firewall-drop", "")
             .induce_on("w2", &own("tcp dport 8080 drop"))
             .says(&["8080/tcp"])
-            .remedy_on("w2", "tcp dport 8080 accept")
-            .repair("tcp dport 8080 accept", || {
+            .remedy_on("w2", "accept this traffic")
+            .repair("unless the drop is intended", || {
                 lab.sh("w2", "nft insert rule inet own test tcp dport 8080 accept").success();
             }),
         cluster_failure("subnet of a host", "subnet-overlap", "office")
@@ -137,7 +137,7 @@ fn failures_of_routes(lab: &Lab) -> Vec<Failure<'_>> {
             .induce(&nft_table("inet outside", "output", "tcp dport { 80, 443 } reject with tcp reset"))
             .induce(&format!("{CREATE} -d --name shop --route https://shop.test {WEB}"))
             .says(&["check that firewalls allow ports 80 and 443"])
-            .repair("route renew shop.test", || {
+            .repair("route renew", || {
                 lab.sh("m1", "nft delete table inet outside").success();
                 // An order that began before the repair may still fail.
                 eventually("the order succeeds", || lab.drover("m1", "route renew shop.test").into_result());

@@ -40,7 +40,7 @@ fn requests<'a>(lab: &'a Lab, clients: &'a Clients) -> Vec<Failure<'a>> {
             .wait_for(&format!("{shop} 2>&1 | grep 'error: 500'"))
             .says(&["since revision 2", "status 500", "401 Unauthorized"])
             // Whether it advises a rollback depends on the number of requests before the update.
-            .repair("drover service", update(lab, "--env-add PEER=app:right@db shop")),
+            .repair("service", update(lab, "--env-add PEER=app:right@db shop")),
         failing("port does not speak HTTP", "cache", not_http)
             .says(&["not valid HTTP (502)"])
             .repair("serves HTTP", update(lab, &format!("--args '{SERVER}' cache"))),
@@ -130,7 +130,7 @@ fn omissions(lab: &Lab) -> Vec<Failure<'_>> {
         Failure::new("certificate of a user expires tomorrow", "user-certificate-expiring", "")
             .induce("drover user create --role deploy --days 1 -o /run/ci ci")
             .says(&["the certificate of user ci expires"])
-            .repair("drover user renew ci", shell(lab, "drover user renew ci -o /run/new"))
+            .repair("user renew", shell(lab, "drover user renew ci -o /run/new"))
             .answers_at("http://billing.test"),
         Failure::new("labels of Traefik without Traefik", "route-ignored", "old")
             .induce(&format!("{CREATE} -d --name old --network app {traefik} busybox {SERVER}"))

@@ -17,7 +17,19 @@ const INDENT: usize = 12;
 /// Returns a paragraph for each problem, with control characters escaped. Lines are wrapped to the width of a terminal.
 pub fn render(problems: &[Problem], screen: Option<Size>) -> String {
     let now = Time::now();
-    problems.iter().map(|problem| paragraph(problem, now, screen)).collect::<Vec<_>>().join("\n")
+    join(
+        problem::causes_first(problems).into_iter().map(|problem| paragraph(problem, now, screen)).collect(),
+        screen,
+    )
+}
+
+/// The start of a long list scrolls away, so the most important entry then comes last.
+fn join(mut entries: Vec<String>, screen: Option<Size>) -> String {
+    let line_count: usize = entries.iter().map(|entry| entry.lines().count() + 1).sum();
+    if screen.is_some_and(|screen| line_count > screen.rows.into()) {
+        entries.reverse();
+    }
+    entries.join("\n")
 }
 
 /// Returns the output of `why`. `hidden` is the number of warnings that were left out.
@@ -31,13 +43,7 @@ pub(super) fn page(list: &ProblemList, hidden: usize, screen: Option<Size>) -> S
         };
         paragraph(it, now, screen) + id.as_str()
     };
-    let mut entries = Vec::from_iter(list.problems.iter().map(entry));
-    let line_count: usize = entries.iter().map(|entry| entry.lines().count() + 1).sum();
-    // The start of a long list scrolls away, so the most important entry comes last.
-    if screen.is_some_and(|screen| line_count > screen.rows.into()) {
-        entries.reverse();
-    }
-    let mut page = entries.join("\n");
+    let mut page = join(problem::causes_first(&list.problems).into_iter().map(entry).collect(), screen);
     let others = [(list.silenced.len(), "silenced"), (hidden, "of lower severity")];
     let others: Vec<_> =
         others.iter().filter(|it| it.0 > 0).map(|(count, what)| format!("{count} {what}")).collect();
@@ -97,7 +103,7 @@ pub fn incomplete_note(reason: &str) -> String {
 fn paragraph(problem: &Problem, now: Time, screen: Option<Size>) -> String {
     let Problem { id: _, kind, severity, object, related: _, since, cause, evidence, output, remedy } =
         problem;
-    let Remedy { text, command, node, risk } = remedy;
+    let Remedy { text, command, proposal: _, node, risk } = remedy;
     let age = duration::human(now.since(Time::from_nanoseconds(since.saturating_mul(1_000_000))));
     let since = format!("{} ago ({kind})", age.to_lowercase());
     let width = screen.map_or(usize::MAX, |screen| screen.columns.into());
@@ -150,7 +156,8 @@ mod tests {
     use super::*;
 
     fn full_disk() -> Detected {
-        let remedy = Remedy::new("free space", "loses logs").command(["df", "a b"]).on_node("w1");
+        let remedy =
+            Remedy::new("free space", "loses logs").command(problem::Command::DiskUsage).on_node("w1");
         Detected::new(
             problem::Kind::DiskFull,
             Severity::Critical,
@@ -177,7 +184,7 @@ critical  node w1: it is full
             two
   Remedy:   free space
   On node:  w1
-  Run:      df 'a b'
+  Run:      drover system df
   Risk:     loses logs
 "
         );

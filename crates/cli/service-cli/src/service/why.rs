@@ -1,11 +1,9 @@
 //! `service why`
 
-mod repetition;
-mod traffic;
-
 use anyhow::Result;
 use clap::Args;
 use client::{Context, ExitError, Route, for_each_name, percent_encode_path};
+use engine_json::extension::TrafficSummary;
 use engine_json::{Explanation, Finding, NodeFinding, Time};
 use format::duration;
 use serde_json::Value;
@@ -33,12 +31,14 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         let route =
             Route::new(format!("/drover/services/{}/why", percent_encode_path(name))).with("risks", "true");
         let json: Value = client::or_no_such(context.engine.get(route).await, "service", name)?;
-        let mut explanation: Explanation = serde_json::from_value(json.clone())?;
+        let explanation: Explanation = serde_json::from_value(json.clone())?;
         has_problem |= needs_attention(&explanation);
-        repetition::remove(&mut explanation);
         let text = match &arguments.format {
             Some(format) => format::object(&json, format)? + "\n",
-            None => page(&explanation, &traffic::fetch(&context.engine, name).await, &context.console),
+            None => {
+                let traffic = crate::traffic::fetch(&context.engine).await.remove(&explanation.name);
+                page(&explanation, traffic, &context.console)
+            }
         };
         context.console.write(&text)?;
         if !explanation.incomplete.is_empty() {
@@ -60,7 +60,7 @@ fn needs_attention(explanation: &Explanation) -> bool {
             && explanation.findings.iter().any(has_remedy))
 }
 
-fn page(explanation: &Explanation, traffic: &str, console: &client::Console) -> String {
+fn page(explanation: &Explanation, traffic: Option<TrafficSummary>, console: &client::Console) -> String {
     let now = console.now();
     let Explanation {
         id: _,
@@ -81,7 +81,12 @@ fn page(explanation: &Explanation, traffic: &str, console: &client::Console) -> 
         Some(next) => format!("{name}: running, {running} of {wanted} completed; next run: {next}\n"),
         None => format!("{name}: {running} of {wanted} run\n"),
     };
-    page.push_str(traffic);
+    if let Some(TrafficSummary { seconds, rate, statuses, median, p99 }) = traffic {
+        page.push_str(&format!(
+            "Requests: {rate:.2} per second in the last {seconds} s\nStatuses: {statuses}\n"
+        ));
+        page.push_str(&format!("Latency:  median {median}, 99 % {p99}\n"));
+    }
     if !autoscaling.is_empty() {
         page.push_str(&format!("{}\n", format::escape::line(autoscaling)));
     }
@@ -89,7 +94,8 @@ fn page(explanation: &Explanation, traffic: &str, console: &client::Console) -> 
         page.push_str(&format!("\n{}", crate::problems::render(problems, console.screen())));
     }
     page.push_str(&crate::problems::render_silenced(silenced));
-    for finding in findings {
+    // Findings say what replicas wait for, until that is a problem.
+    for finding in findings.iter().filter(|_| !problems.iter().any(problem::Problem::explains_replicas)) {
         page.push('\n');
         page.push_str(&paragraph(finding, now));
     }
@@ -190,26 +196,18 @@ the service: update paused {age}
     }
 
     #[tokio::test]
-    async fn each_cause_is_printed_once() {
-        let explanation = json!({"Problems": [
-            {"Evidence": ["last on w1: task: exit (3)"], "Remedy": {"Text": "read its log"}},
-            {"Cause": "no suitable node (a; b)", "Evidence": ["w1: is drained"]},
-            {"Cause": "w1, w2 cannot listen", "Remedy": {"Text": "free the port"}},
-        ], "Findings": [
-            {"Tasks": ["web.1"], "Reason": "2 times, last on w1: task: exit (3)", "Help": "read its log"},
-            {"Reason": "once, last on w2: task: exit (3); the next try is in 4 s"},
-            {"Reason": "once, last on w2: task: exit (4)"},
-            {"Reason": "no suitable node (a; b)", "Nodes": [{"Name": "w1", "Reason": "is drained", "Help": "activate"}]},
-            {"Nodes": [{"Name": "w1", "Reason": "cannot listen", "Help": "free the port"}]},
-        ]});
+    async fn problem_of_the_replicas_replaces_their_findings() {
+        for (kind, has_finding) in [("crash-loop", false), ("backup-incomplete", true)] {
+            let explanation = json!({
+                "Problems": [{"Kind": kind, "Cause": "the problem"}],
+                "Findings": [{"Tasks": ["web.1"], "Reason": "the finding"}],
+            });
 
-        let page = run("service why web", responses([("GET /drover/services/web/why", explanation)])).await;
+            let page =
+                run("service why web", responses([("GET /drover/services/web/why", explanation)])).await;
 
-        let causes = ["exit (3)", "exit (4)", "no suitable node", "is drained", "cannot listen"];
-        for text in
-            causes.into_iter().chain(["web.1", "next try", "read its log", "activate", "free the port"])
-        {
-            assert_eq!(page.out.matches(text).count(), 1, "{text}: {}", page.out);
+            assert!(page.out.contains("the problem"), "{}", page.out);
+            assert_eq!(page.out.contains("the finding"), has_finding, "{}", page.out);
         }
     }
 

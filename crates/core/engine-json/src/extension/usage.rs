@@ -1,5 +1,6 @@
 //! Resource usage of nodes and tasks, and traffic of services.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -8,6 +9,11 @@ use serde::{Deserialize, Serialize};
 pub const INTERVAL_SECONDS: u64 = 10;
 /// The number of points of a series: an hour.
 pub const SLOTS_MAX: usize = 360;
+
+/// The number of intervals of [`RecentTraffic`]: two minutes.
+pub const RECENT_SLOTS: u64 = 12;
+/// The number of statuses that a summary names.
+const STATUSES_MAX: usize = 5;
 
 /// Selects past usage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,6 +46,9 @@ pub struct UsageReport {
     /// The traffic in the last complete interval, by the names of services.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub traffic: BTreeMap<String, IngressPoint>,
+    /// The traffic in the last [`RECENT_SLOTS`] intervals, by the names of the services that have had HTTP requests.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub recent_traffic: BTreeMap<String, RecentTraffic>,
     /// The file systems of the data roots, by the ids of nodes.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub disks: BTreeMap<String, DiskSpace>,
@@ -115,10 +124,71 @@ pub struct IngressPoint {
     pub statuses: BTreeMap<u16, u64>,
 }
 
+/// The sum of the latest intervals of a service.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct RecentTraffic {
+    pub seconds: u64,
+    pub sum: IngressPoint,
+}
+
+/// The recent requests of a service, as commands show them.
+#[derive(Debug, Clone, PartialEq)]
+pub struct TrafficSummary {
+    pub seconds: u64,
+    /// Requests per second.
+    pub rate: f64,
+    /// The most frequent statuses with their counts, such as `200: 802, 502: 128`.
+    pub statuses: String,
+    pub median: Latency,
+    pub p99: Latency,
+}
+
+/// A percentile of durations, as the bound of its bucket in seconds.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Latency {
+    UpTo(f64),
+    Over(f64),
+}
+
+impl std::fmt::Display for Latency {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match *self {
+            Self::UpTo(seconds) if seconds < 1.0 => write!(f, "<{}ms", seconds * 1000.0),
+            Self::UpTo(seconds) => write!(f, "<{seconds}s"),
+            Self::Over(seconds) => write!(f, ">{seconds}s"),
+        }
+    }
+}
+
 impl UsageReport {
+    /// Returns the recent requests by the names of services.
+    pub fn traffic_summaries(&self) -> BTreeMap<String, TrafficSummary> {
+        let all = self.recent_traffic.iter();
+        all.filter_map(|(name, traffic)| Some((name.clone(), self.summary(traffic)?))).collect()
+    }
+
+    fn summary(&self, RecentTraffic { seconds, sum }: &RecentTraffic) -> Option<TrafficSummary> {
+        let latency = |percent| match self.duration_bounds.get(sum.percentile_bucket(percent)?) {
+            Some(bound) => Some(Latency::UpTo(*bound)),
+            None => self.duration_bounds.last().copied().map(Latency::Over),
+        };
+        let mut statuses = Vec::from_iter(&sum.statuses);
+        statuses.sort_by_key(|(_, count)| Reverse(**count));
+        let statuses = statuses.iter().take(STATUSES_MAX).map(|(status, count)| format!("{status}: {count}"));
+        Some(TrafficSummary {
+            seconds: *seconds,
+            rate: sum.requests as f64 / (*seconds).max(1) as f64,
+            statuses: Vec::from_iter(statuses).join(", "),
+            median: latency(50)?,
+            p99: latency(99)?,
+        })
+    }
+
     /// Adds the report of another node.
     pub fn merge(&mut self, other: Self) {
-        let Self { objects, series, ingress, traffic, disks, duration_bounds, missing_nodes } = other;
+        let Self { objects, series, ingress, traffic, recent_traffic, disks, duration_bounds, missing_nodes } =
+            other;
         self.objects.extend(objects);
         for (slot, point) in series {
             self.series.entry(slot).or_default().add(&point);
@@ -128,6 +198,11 @@ impl UsageReport {
         }
         for (service, point) in traffic {
             self.traffic.entry(service).or_default().add(&point);
+        }
+        for (service, RecentTraffic { seconds, sum }) in recent_traffic {
+            let total = self.recent_traffic.entry(service).or_default();
+            total.seconds = total.seconds.max(seconds);
+            total.sum.add(&sum);
         }
         self.disks.extend(disks);
         // Nodes of an earlier release have fewer bounds.
@@ -173,6 +248,26 @@ impl IngressPoint {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn summary_has_the_requests_of_all_nodes() {
+        let report = |seconds, status, durations: [u64; 3]| {
+            let requests = durations.iter().sum();
+            let statuses = [(status, requests)].into();
+            let sum = IngressPoint { requests, errors: 0, durations: durations.into(), statuses };
+            let recent_traffic = [("web".to_owned(), RecentTraffic { seconds, sum })].into();
+            UsageReport { recent_traffic, duration_bounds: vec![0.025, 10.0], ..UsageReport::default() }
+        };
+        let mut merged = report(20, 502, [0, 0, 10]);
+
+        merged.merge(report(40, 200, [80, 10, 0]));
+
+        let TrafficSummary { seconds, rate, statuses, median, p99 } = &merged.traffic_summaries()["web"];
+        assert_eq!(
+            format!("{seconds} {rate} {statuses} {median} {p99}"),
+            "40 2.5 200: 90, 502: 10 <25ms >10s"
+        );
+    }
 
     #[test]
     fn reports_of_nodes_add_up() {

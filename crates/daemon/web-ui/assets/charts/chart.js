@@ -7,6 +7,8 @@ const WIDTH = 400;
 const HEIGHT = 130;
 const BOTTOM = 18;
 const TOP = 16;
+/** The labels of the time axis are minutes, which should differ. */
+const SLOTS_MIN = 12;
 
 /**
  * A line of a chart. Values are by time slot.
@@ -21,7 +23,7 @@ const TOP = 16;
  */
 
 /**
- * Draws lines over the last hour.
+ * Draws lines over time.
  *
  * @param {string} title
  * @param {Line[]} lines
@@ -63,6 +65,16 @@ export function chart(title, lines, format, slots, scale = {}) {
       element("text", { x: WIDTH, y: HEIGHT - 4, "text-anchor": "end" }, label(slots.last)),
     ),
   );
+}
+
+/**
+ * Returns the first slot of an axis that fits these slots with data.
+ *
+ * @param {number[]} slots
+ * @param {number} last
+ */
+export function firstSlot(slots, last) {
+  return Math.min(last - SLOTS_MIN, ...slots);
 }
 
 /**
@@ -113,26 +125,4 @@ export function niceMaximum(value) {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 5, 10].map((factor) => factor * power).find((candidate) => candidate >= value * 0.999) ?? 10 * power;
-}
-
-/**
- * Returns a duration that a share of requests does not exceed, as Prometheus computes it from a histogram.
- *
- * @param {number[]} counts requests by duration
- * @param {number[]} bounds the upper bounds of all buckets but the last, in seconds
- * @param {number} share
- * @returns {number | undefined} seconds; `undefined` without requests
- */
-export function quantile(counts, bounds, share) {
-  const total = counts.reduce((sum, count) => sum + count, 0);
-  if (total === 0) return undefined;
-  let below = 0;
-  for (const [index, count] of counts.entries()) {
-    if (below + count >= share * total && count > 0) {
-      const [low, high] = [bounds[index - 1] ?? 0, bounds[index] ?? bounds[bounds.length - 1]];
-      return low + (high - low) * ((share * total - below) / count);
-    }
-    below += count;
-  }
-  return bounds[bounds.length - 1];
 }

@@ -1,10 +1,11 @@
 // Charts of the last hour for a node, a service or a task.
 
 import { message, poll, request } from "../core/api.js";
-import { chart, quantile } from "./chart.js";
+import { chart, firstSlot } from "./chart.js";
 import { loaded, notice } from "../components/page.js";
 import { element } from "../core/dom.js";
 import { bytes, number, plural, timeZone } from "../core/format.js";
+import { quantile } from "../core/usage.js";
 
 /**
  * @typedef {import("../core/usage.js").UsageReport} UsageReport
@@ -13,7 +14,6 @@ import { bytes, number, plural, timeZone } from "../core/format.js";
 
 /** The time between two points, as recorded by the nodes. */
 const SLOT_SECONDS = 10;
-const SLOTS = 360;
 
 export class ChartsView {
   /**
@@ -42,7 +42,7 @@ export class ChartsView {
     return loaded(this.report, (report) => [
       !!report.MissingNodes?.length && notice(`${plural(report.MissingNodes.length, "node")} did not answer; values may be missing.`, "progress"),
       this.renderCharts(report, marks),
-      element("p", { class: "marks muted" }, `The last hour, in ${timeZone()}`, kinds.map((kind) => element("span", { class: kind }, kind))),
+      element("p", { class: "marks muted" }, `Up to the last hour, in ${timeZone()}`, kinds.map((kind) => element("span", { class: kind }, kind))),
     ]);
   }
 
@@ -53,8 +53,9 @@ export class ChartsView {
   renderCharts(report, marks) {
     const { cpus, memoryBytes } = this.limits;
     const last = Math.floor(Date.now() / 1000 / SLOT_SECONDS) - 1;
-    const slots = { first: last - SLOTS + 1, last, seconds: SLOT_SECONDS, marks };
     const usage = series(report.Series);
+    const first = firstSlot([...usage.keys(), ...series(report.Ingress).keys()], last);
+    const slots = { first, last, seconds: SLOT_SECONDS, marks };
     const charts = [
       chart("CPU", [{ name: "", values: pick(usage, (point) => point.CPU) }], (value) => `${number(value)} CPUs`, slots, { limit: cpus }),
       chart("Memory", [{ name: "", values: pick(usage, (point) => point.MemoryBytes) }], bytes, slots, { limit: memoryBytes, isBinary: true }),
@@ -91,6 +92,7 @@ export class ChartsView {
     };
     const requests = [
       { name: "requests", values: pick(traffic, (point) => point.Requests / SLOT_SECONDS) },
+      { name: "4xx", values: pick(traffic, (point) => clientErrors(point) / SLOT_SECONDS), style: "second" },
       { name: "errors", values: pick(traffic, (point) => point.Errors / SLOT_SECONDS), style: "bad" },
     ];
     const charts = [chart("Traffic", requests, perSecond, slots)];
@@ -103,6 +105,11 @@ export class ChartsView {
     }
     return charts;
   }
+}
+
+/** @param {import("../core/usage.js").Traffic} point */
+function clientErrors({ Statuses = {} }) {
+  return Object.entries(Statuses).reduce((sum, [status, count]) => (status.startsWith("4") ? sum + count : sum), 0);
 }
 
 /**

@@ -112,3 +112,8 @@ export const compareText = new Intl.Collator("en", { numeric: true }).compare;
 export function base64(content) {
   return btoa(Array.from(content, (byte) => String.fromCharCode(byte)).join(""));
 }
+
+/** @param {number} seconds */
+export function latency(seconds) {
+  return seconds < 1 ? `${number(seconds * 1000)} ms` : `${number(seconds)} s`;
+}

@@ -2,10 +2,10 @@
 
 import { emptyState, link } from "../components/page.js";
 import { table } from "../components/table.js";
-import { count, image } from "../core/format.js";
+import { count, image, latency, number } from "../core/format.js";
 import { addresses } from "./addresses.js";
 import { activeTasks, countReplicas, stateOf, stateTag } from "./service_state.js";
-import { usageColumns } from "./task_table.js";
+import { measuredColumn, usageColumns } from "./task_table.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -32,6 +32,8 @@ export function serviceTable(app, services) {
       { title: "Restarts", class: "number hide-small", value: ({ Restarts = 0 }) => Restarts, cell: ({ Restarts = 0 }) => count(Restarts) },
       { title: "Image", class: "wide hide-small", value: (service) => image(service.Image) },
       { title: "Addresses", class: "wide hide-small", cell: (service) => addresses(app, [service]) },
+      measuredColumn("Requests/s", (/** @type {Service} */ { Name }) => app.usage.requests(Name)?.rate, number),
+      measuredColumn("p99", (/** @type {Service} */ { Name }) => app.usage.requests(Name)?.p99, latency),
       ...usageColumns((/** @type {Service} */ service) => app.usage.sum(activeTasks(service, state))),
     ],
   });

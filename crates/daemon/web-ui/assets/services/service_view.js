@@ -4,7 +4,7 @@ import { ChartsView } from "../charts/charts_view.js";
 import { notice, pageHead, section } from "../components/page.js";
 import { concerns, problemsOf } from "../components/problems.js";
 import { element } from "../core/dom.js";
-import { ago, count, image, plural } from "../core/format.js";
+import { ago, count, image, latency, number, plural } from "../core/format.js";
 import { href } from "../core/router.js";
 import { ROLLOUT_PHASES, groupBy, meaning } from "../core/state.js";
 import { runs } from "../jobs/runs.js";
@@ -67,11 +67,24 @@ function head(app, service) {
       summary: [summary.filter(Boolean).join(" · "), addresses(app, [service])],
       actions: serviceActions(app, service),
     }),
+    recentRequests(app, Name),
     problemsOf(app, "service", service.ID),
     unobservedNote(app, service.ID),
     rollout(app, service),
     element("div", { class: "notices", key: "waiting" }, waitReasons(app, service)),
   ];
+}
+
+/**
+ * @param {App} app
+ * @param {string} name
+ */
+function recentRequests(app, name) {
+  const requests = app.usage.requests(name);
+  if (!requests) return null;
+  const { rate, median, p99, statuses } = requests;
+  const text = `Last two minutes: ${number(rate)} requests/s · median ${latency(median)} · p99 ${latency(p99)} · statuses ${statuses}`;
+  return element("p", { class: "muted", key: "requests" }, text);
 }
 
 /**

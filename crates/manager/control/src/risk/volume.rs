@@ -72,7 +72,7 @@ fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     Some(RiskFinding::new(
         risk,
         text,
-        "allow both nodes, run `drover volume move` or `volume bind`, and then exclude that one",
+        "allow both nodes, use `volume move` or `volume bind`, and then exclude that one",
     ))
 }
 

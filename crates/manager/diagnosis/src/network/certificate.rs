@@ -21,10 +21,7 @@ pub(crate) fn order_remedy(view: &View, name: &str) -> Remedy {
     if failure.is_some_and(|failure| failure.rate_limited_by.is_some()) {
         return Remedy::advice("wait: the order is repeated when the ACME server allows it");
     }
-    let renew = problem::command_line(["drover", "route", "renew", name]);
-    let text = format!(
-        "once the ACME server can validate the name, wait for the next order, or repeat it at once with `{renew}`"
-    );
+    let text = "once the ACME server can validate the name, wait for the next order, or repeat it at once with `route renew`";
     Remedy::new(text, "failed orders count towards the rate limits of the ACME server")
 }
 
@@ -57,6 +54,6 @@ fn refused_contact(view: &View, settings: &AcmeSettings) -> Option<Detected> {
     let account = view.cluster()?.acme_account.as_ref()?.find(settings.directory.as_ref()?)?;
     let reason = account.contact_error.as_ref().filter(|_| account.email == settings.email)?;
     let cause = format!("the ACME server has refused the contact address: {reason}");
-    let remedy = Remedy::advice("set another address with `drover swarm update --acme-email`");
+    let remedy = Remedy::advice("set another address with `swarm update --acme-email`");
     Some(Detected::new(Kind::AcmeContactRefused, Severity::Warning, Object::cluster(), cause, remedy))
 }

@@ -55,7 +55,7 @@ fn vxlan_remedy(port: u16) -> Remedy {
         format!(
             "allow {port}/udp in both directions between these addresses, in security groups and in all firewalls on \
              the way. If NAT changes the addresses, set data-path-sources in daemon.json. Nodes with only outgoing \
-             connections need 'drover swarm update --data-path-encryption'"
+             connections need `swarm update --data-path-encryption`"
         ),
         "overlays are not encrypted: allow the port only between nodes",
     )

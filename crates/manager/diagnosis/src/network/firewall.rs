@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Node, Service};
 use problem::node_report::network::{FirewallDrop, Traffic};
-use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
 use crate::network::topology::{NodeReports, services_on};
@@ -66,17 +66,16 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
     };
     // The command of a node is suggested only for that node, which is not trusted with others.
     let own = drops.iter().filter(|(node, _)| node.id == first_node.id).take(COMMANDS_MAX);
-    let command = own.map(|(_, drop)| drop.command.as_str()).collect::<Vec<_>>().join(" && ");
+    let rules = Vec::from_iter(own.map(|(_, drop)| drop.command.clone()).filter(|rule| !rule.is_empty()));
     let text = "accept this traffic on each node that drops it, and keep the rule in the configuration of its firewall";
     let remedy = match first_drop.traffic {
-        // Drover itself admits only nodes to these ports.
+        _ if rules.is_empty() => Remedy::advice(text),
         Traffic::DataPath | Traffic::ManagerPort | Traffic::ImageContent => {
-            Remedy { command: Some(command).filter(|line| !line.is_empty()), ..Remedy::advice(text) }
+            Remedy::advice(text).command(Command::OpenClusterPorts { rules })
         }
-        Traffic::PublishedPort(_) | Traffic::Forwarded if command.is_empty() => Remedy::advice(text),
-        Traffic::PublishedPort(_) | Traffic::Forwarded => Remedy::advice(format!(
-            "unless the drop is intended, {text}. The rule for all senders is `{command}`"
-        )),
+        Traffic::PublishedPort(_) | Traffic::Forwarded => {
+            Remedy::advice(format!("unless the drop is intended, {text}"))
+        }
     };
     let remedy = Remedy { risk: risk.map(str::to_owned), ..remedy }.on_node(first_node.name());
     let cause =

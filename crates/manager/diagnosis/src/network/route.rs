@@ -104,7 +104,7 @@ fn certificate_problem(view: &View, status: &RouteStatus<'_>) -> Option<Detected
             remedy,
         )
     } else if find(Staging).is_some() {
-        let text = "select the production server with `drover swarm update --acme-directory`";
+        let text = "select the production server with `swarm update --acme-directory`";
         let remedy = Remedy::new(text, "the orders count towards its rate limits");
         (
             Kind::CertificateStaging,

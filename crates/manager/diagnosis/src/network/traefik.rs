@@ -11,7 +11,7 @@ const DELAY: Duration = problem::latency::checked_delay(Duration::from_secs(10))
 const CAUSE: &str =
     "its labels of Traefik have no effect: no service runs Traefik, and the cluster does not read them";
 const ADVICE: &str =
-    "deploy Traefik, or run `drover swarm update --traefik-labels` and update the service with --force";
+    "deploy Traefik, or turn on `swarm update --traefik-labels`, and update the service with --force";
 
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let labelled = Vec::from_iter(view.services().filter(|service| has_unread_labels(service)));

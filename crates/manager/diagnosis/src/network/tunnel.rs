@@ -50,7 +50,7 @@ fn tunnel_remedy(port: u16, vxlan_port: u16) -> Remedy {
 
 fn clear_text_remedy(vxlan_port: u16) -> Remedy {
     let text = format!(
-        "allow {vxlan_port}/udp between nodes, or cancel the switch with 'drover swarm update --data-path-encryption'"
+        "allow {vxlan_port}/udp between nodes, or cancel the switch with `swarm update --data-path-encryption`"
     );
     Remedy::new(text, "once the port is open, traffic between nodes is not encrypted")
 }

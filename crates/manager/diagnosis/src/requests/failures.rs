@@ -1,13 +1,12 @@
 //! The failed requests of a service on all nodes, in words.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{NodeId, ServiceId, Task, TaskId, Timestamp};
 use problem::node_report::Reports;
-use problem::node_report::requests::{FailingRequests, RequestFault};
+use problem::node_report::requests::RequestFault::{self, *};
+use problem::node_report::requests::{FailingRequests, sum_faults};
 use problem::{Severity, name_some};
-use route::AuthServer;
 use store::View;
 
 use super::reached_maximum;
@@ -15,16 +14,12 @@ use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 
 const FAULTS_MAX: usize = 5;
-/// The errors in the streaks of several nodes that are an outage. One node contributes at most half of them.
-const STREAK_ERRORS: u64 = 8;
-/// The nodes with a streak of unanswered requests that are an outage.
-const UNANSWERED_STREAKS: usize = 3;
 
 pub(super) struct Failures<'a> {
     pub replicas: Replicas<'a>,
     /// Not empty.
     pub reports: BTreeMap<NodeId, &'a FailingRequests>,
-    /// The most frequent first.
+    /// The most frequent first. There are none if no replica answers.
     faults: Vec<(RequestFault, u64)>,
     /// Those that fail every request.
     tasks: Vec<&'a Task>,
@@ -46,24 +41,18 @@ impl<'a> Failures<'a> {
             .collect()
     }
 
-    /// Returns `None` if the versions that have failed run no more, or if there are only a few streaks.
+    /// Returns `None` if the versions that have failed run no more.
     fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
         let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
         reports.retain(|_, it| {
-            let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == RequestFault::NoReplica);
+            let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == NoReplica);
             let is_current = replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions);
-            if is_stopped(replicas.service) { lacks_replicas } else { is_current && !lacks_replicas }
+            // Nodes of format 5 also report requests that are too few for a decision.
+            let is_decided = it.is_outage || it.is_unanswered || it.successes > 0;
+            is_decided
+                && if is_stopped(replicas.service) { lacks_replicas } else { is_current && !lacks_replicas }
         });
-        if !are_streaks_an_outage(&reports) {
-            reports.retain(|_, it| !is_streak(it));
-        }
-        let mut sums = BTreeMap::<RequestFault, u64>::new();
-        for (fault, count) in reports.values().flat_map(|it| &it.faults) {
-            let sum = sums.entry(*fault).or_default();
-            *sum = sum.saturating_add(*count);
-        }
-        let mut faults = Vec::from_iter(sums);
-        faults.sort_by_key(|(_, count)| Reverse(*count));
+        let faults = sum_faults(reports.values().flat_map(|it| &it.faults));
         let named: BTreeSet<TaskId> =
             reports.values().flat_map(|it| &it.tasks).filter_map(|id| id.parse().ok()).collect();
         let tasks = replicas.live().filter(|task| named.contains(&task.id)).collect();
@@ -72,7 +61,7 @@ impl<'a> Failures<'a> {
 
     /// Returns the task whose log most probably shows the cause.
     pub fn example(&self) -> Option<&'a Task> {
-        if matches!(self.main_fault(), Some(RequestFault::Authentication | RequestFault::RouteReply(_))) {
+        if matches!(self.main_fault(), Some(Authentication | RouteReply(_))) {
             return None;
         }
         let ready = self.replicas.live().filter(|task| task.is_ready());
@@ -84,15 +73,8 @@ impl<'a> Failures<'a> {
     }
 
     pub fn severity(&self) -> Severity {
-        let may_be_intended = matches!(
-            self.main_fault(),
-            Some(
-                RequestFault::ClientError(_)
-                    | RequestFault::NotFound
-                    | RequestFault::RouteReply(_)
-                    | RequestFault::NoReplica
-            )
-        );
+        let may_be_intended =
+            matches!(self.main_fault(), Some(ClientError(_) | NotFound | RouteReply(400..) | NoReplica));
         if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
 
@@ -100,53 +82,40 @@ impl<'a> Failures<'a> {
     pub fn are_responses(&self) -> bool {
         matches!(
             self.main_fault(),
-            Some(
-                RequestFault::Status(_)
-                    | RequestFault::Grpc
-                    | RequestFault::NotFound
-                    | RequestFault::ClientError(_)
-                    | RequestFault::RouteReply(_)
-                    | RequestFault::Authentication
-            )
+            Some(Status(_) | Grpc | NotFound | ClientError(_) | RouteReply(_) | Authentication)
         )
     }
 
     /// Returns `true` if most have found all replicas busy.
     pub fn are_rejections(&self) -> bool {
-        matches!(self.main_fault(), Some(RequestFault::QueueFull | RequestFault::QueueTimeout))
+        matches!(self.main_fault(), Some(QueueFull | QueueTimeout))
+    }
+
+    /// Returns `true` if all are refused connections.
+    pub fn are_refused_connections(&self) -> bool {
+        matches!(self.faults[..], [(Refused, _)])
     }
 
     pub fn cause(&self) -> String {
-        let fault = self.main_fault().map_or_else(|| "replicas do not answer".to_owned(), describe);
+        let (fault, count) = (describe(self.main_fault()), self.replicas.live().count());
         match reached_maximum(&self.replicas).filter(|_| self.are_rejections()) {
             Some(max) => format!("{fault}, and the autoscaler is at its maximum of {max}"),
-            None if self.main_fault() == Some(RequestFault::Authentication) => {
-                self.with_authentication_servers(fault)
-            }
-            None if self.is_partial() => {
-                format!("{fault}, on {} of {} replicas", self.tasks.len(), self.replicas.live().count())
-            }
+            None if self.is_partial() => format!("{fault}, on {} of {count} replicas", self.tasks.len()),
             None => fault,
         }
     }
 
     pub fn evidence(&self) -> Vec<String> {
-        let errors = self.faults.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
+        let errors = self.reports.values().map(|it| it.errors()).fold(0, u64::saturating_add);
         let all = self.reports.values().map(|it| it.successes).fold(errors, u64::saturating_add);
-        let mut facts =
-            Vec::from_iter((errors > 0).then(|| format!("{errors} of the last {all} requests failed")));
-        let faults = self
-            .faults
-            .iter()
-            .take(FAULTS_MAX)
-            .filter(|_| self.faults.len() > 1 || self.main_fault().is_none());
-        facts.extend(faults.map(|(fault, count)| format!("{count}: {}", describe(*fault))));
-        if self.is_unanswered() {
-            facts.push("requests keep arriving, and no replica has begun a response".to_owned());
-        }
-        if self.is_partial() {
-            facts.push(self.replicas.affected(&self.tasks));
-        }
+        let mut facts = vec![match errors {
+            0 if self.is_outage() => "requests keep arriving, and no replica has begun a response".to_owned(),
+            _ => format!("{errors} of the last {all} requests failed"),
+        }];
+        let faults = self.faults.iter().take(FAULTS_MAX).filter(|_| self.faults.len() > 1);
+        facts.extend(faults.map(|(fault, count)| format!("{count}: {}", describe(Some(*fault)))));
+        facts.extend(self.is_partial().then(|| self.replicas.affected(&self.tasks)));
+        facts.extend(self.stopped_services());
         let nodes = self.reports.keys().filter_map(|id| Some(self.replicas.view.node(*id)?.name()));
         facts.push(format!("observed by the proxy of {}", name_some(nodes)));
         facts
@@ -154,103 +123,60 @@ impl<'a> Failures<'a> {
 
     pub fn advice(&self) -> String {
         let step = match self.main_fault() {
-            Some(RequestFault::QueueFull | RequestFault::QueueTimeout) => {
-                let limit =
-                    reached_maximum(&self.replicas).map_or("--replicas", |_| "the maximum of --autoscale");
-                return format!("raise {limit}, or --max-concurrency if a replica can take more");
+            Some(QueueFull | QueueTimeout) if reached_maximum(&self.replicas).is_some() => {
+                "raise the maximum of --autoscale, or --max-concurrency if a replica can take more"
             }
-            Some(RequestFault::NotHttp | RequestFault::Refused) => {
-                "check that the program serves HTTP without TLS on the target port"
+            Some(QueueFull | QueueTimeout) => {
+                "raise --replicas, or --max-concurrency if a replica can take more"
             }
-            Some(RequestFault::NoReplica) => {
-                return "scale it up; if it is stopped on purpose, silence this problem".to_owned();
+            Some(NotHttp | Refused) => "check that the program serves HTTP without TLS on the target port",
+            Some(NoReplica) => "scale it up; if it is stopped on purpose, silence this problem",
+            Some(Authentication) => "check the log and the replicas of the service that forward_auth names",
+            Some(RouteReply(..400)) => {
+                "name the addresses of that proxy in --trusted-proxies (docs/repair/requests.md)"
             }
-            Some(RequestFault::Authentication) => {
-                return "check the log and the replicas of the authentication service".to_owned();
+            Some(RouteReply(404)) => {
+                "check the hosts and options of its routes; if this is intended, silence this problem"
             }
-            Some(RequestFault::NotFound) => "check whether its files or data are missing",
-            Some(RequestFault::RouteReply(404)) => {
-                return format!(
-                    "check the hosts and options of its routes, or {}; if this is intended, silence this problem",
-                    self.undo_change()
-                );
+            Some(RouteReply(_)) => {
+                "check allow, deny, rate_limit and forward_auth of the route, and behind a load balancer \
+                 --trusted-proxies; if this is intended, silence this problem"
             }
-            Some(RequestFault::RouteReply(_)) => {
-                return "check allow, deny, rate_limit and forward_auth of the route and its sets; if this is intended, \
-                        silence this problem".to_owned();
+            Some(ClientError(400)) => {
+                "check that the program accepts the host name, and expects no TLS on the target port"
             }
-            Some(RequestFault::ClientError(_)) => &format!(
-                "{}, or check its effect on paths, route options, files and credentials",
-                self.undo_change()
-            ),
-            Some(RequestFault::Closed) => {
+            Some(ClientError(_) | NotFound) => {
+                "check the paths of its routes, and its files and their permissions"
+            }
+            Some(Closed) => {
                 "check whether its workers crash or reach --limit-pids, and that the target port serves HTTP without TLS"
             }
-            Some(RequestFault::TimedOut) | None => {
+            Some(TimedOut) | None => {
                 "check whether it waits for another service; a health check replaces a replica that hangs"
             }
-            Some(RequestFault::Status(_) | RequestFault::Grpc) => &format!(
-                "the errors come from the program, or from a service that it calls{}",
-                self.stopped_services().unwrap_or_default()
-            ),
+            Some(Status(_) | Grpc) => "the errors come from the program, or from a service that it calls",
         };
-        format!("{step}; `drover service logs {}` has its whole log", self.replicas.name())
-    }
-
-    /// Advises the revision before the one under which the failures began.
-    fn undo_change(&self) -> String {
-        let revisions = self.replicas.view.revisions_of_service(self.replicas.service.id);
-        let mut earlier = revisions.rev().filter(|it| it.at <= self.since()).skip(1);
-        let name = self.replicas.name();
-        match earlier.find(|it| it.state == model::RevisionState::Succeeded) {
-            Some(it) => {
-                format!("undo the change with `drover service rollback {name} --to {}`", it.id.number)
-            }
-            None => "roll back the change".to_owned(),
+        match self.example() {
+            Some(_) => format!("{step}; `drover service logs {}` has its whole log", self.replicas.name()),
+            None => step.to_owned(),
         }
     }
 
     /// Names the services of its stack that are scaled to 0, which makes no revision.
     fn stopped_services(&self) -> Option<String> {
-        let stack = self.replicas.service.spec.stack()?;
+        let Replicas { view, service, .. } = self.replicas;
         let stopped =
-            self.replicas.view.services().filter(|it| it.spec.stack() == Some(stack) && is_stopped(it));
-        let names: BTreeSet<&str> = stopped.map(|it| it.spec.name.as_str()).collect();
-        (!names.is_empty()).then(|| format!(" (scaled to 0 in its stack: {})", name_some(names)))
+            view.services_of_stack(service.spec.stack()?).filter(|it| it.id != service.id && is_stopped(it));
+        let names = name_some(stopped.map(|it| &it.spec.name));
+        (!names.is_empty()).then(|| format!("scaled to 0 in its stack: {names}"))
     }
 
-    /// Returns `true` if all are refused connections.
-    pub fn are_refused_connections(&self) -> bool {
-        !self.is_unanswered() && matches!(self.faults[..], [(RequestFault::Refused, _)])
-    }
-
-    fn with_authentication_servers(&self, fault: String) -> String {
-        let mut names = BTreeSet::new();
-        for route in route_resolution::routes(self.replicas.view, &self.replicas.service.spec).iter() {
-            let bound = route.distinct_hosts().into_iter().map(|host| route.on_host(host));
-            for route in bound.chain([route.clone()]) {
-                names.extend(route.policy.auth_servers().map(server_name));
-            }
-        }
-        if names.is_empty() {
-            fault
-        } else {
-            format!("{fault} ({})", name_some(names.iter().map(ToString::to_string)))
-        }
-    }
-
-    /// Errors from before a server froze are not the cause.
     fn main_fault(&self) -> Option<RequestFault> {
-        let mut faults = self.faults.iter().map(|(fault, _)| *fault);
-        faults.find(|fault| !(self.is_unanswered() && fault.is_answer()))
-    }
-
-    fn is_unanswered(&self) -> bool {
-        self.reports.values().any(|it| it.is_unanswered || (is_streak(it) && self.faults.is_empty()))
+        self.faults.first().map(|(fault, _)| *fault)
     }
 
     fn is_outage(&self) -> bool {
-        self.reports.values().any(|it| it.is_outage || is_streak(it))
+        self.reports.values().any(|it| it.is_outage)
     }
 
     fn is_partial(&self) -> bool {
@@ -258,51 +184,30 @@ impl<'a> Failures<'a> {
     }
 }
 
-/// Returns `true` if no recent request of a node has succeeded, and they are too few for its own decision.
-fn is_streak(report: &FailingRequests) -> bool {
-    report.successes == 0 && !report.is_outage && !report.is_unanswered && report.tasks.is_empty()
-}
-
-fn are_streaks_an_outage(reports: &BTreeMap<NodeId, &FailingRequests>) -> bool {
-    let (mut errors, mut unanswered) = (0, 0);
-    for streak in reports.values().filter(|it| is_streak(it)) {
-        errors += streak.faults.iter().map(|it| it.1).fold(0, u64::saturating_add).min(STREAK_ERRORS / 2);
-        unanswered += usize::from(streak.faults.is_empty());
-    }
-    errors >= STREAK_ERRORS || unanswered >= UNANSWERED_STREAKS
-}
-
-/// Of a URL, only the host is shown, since the rest may have credentials.
-fn server_name(server: &AuthServer) -> String {
-    match server {
-        AuthServer::Service { name, .. } => name.clone(),
-        AuthServer::External { url } => {
-            let authority = url.split(['/', '?']).nth(2).unwrap_or_default();
-            authority.rsplit('@').next().unwrap_or_default().to_owned()
-        }
-    }
-}
-
-fn describe(fault: RequestFault) -> String {
+fn describe(fault: Option<RequestFault>) -> String {
     let text = match fault {
-        RequestFault::Status(status) => return format!("the application answers with status {status}"),
-        RequestFault::ClientError(status) => {
-            return format!("the application answers only with 4xx ({status}) after a change");
+        Some(Status(status)) => &format!("the application answers with status {status}"),
+        Some(ClientError(status)) => {
+            &format!("none succeeds, and the application answers with status {status}")
         }
-        RequestFault::NotFound => "the application answers only with status 404",
-        RequestFault::RouteReply(404) => "clients ask for a removed host, or the route refuses them (404)",
-        RequestFault::RouteReply(status) => {
-            return format!("the route refuses requests with status {status} after a change");
+        Some(NotFound) => "none succeeds, and the application answers with status 404",
+        Some(RouteReply(..400)) => {
+            "they are redirected to HTTPS in a loop, since TLS ends at a proxy that is not trusted"
         }
-        RequestFault::Authentication => "the authentication service fails or does not answer",
-        RequestFault::NoReplica => "it is scaled to 0 (503)",
-        RequestFault::Grpc => "the application answers with a gRPC error",
-        RequestFault::NotHttp => "the response is not valid HTTP (502)",
-        RequestFault::Closed => "replicas close or reset the connection without a response (502)",
-        RequestFault::Refused => "replicas refuse connections (502)",
-        RequestFault::TimedOut => "replicas do not answer in time (504)",
-        RequestFault::QueueFull => "the queue is full (503)",
-        RequestFault::QueueTimeout => "the wait in the queue times out (503)",
+        Some(RouteReply(404)) => "clients ask for a removed host, or the route refuses them (404)",
+        Some(RouteReply(status)) => {
+            &format!("none succeeds, and the route refuses them with status {status}")
+        }
+        Some(Authentication) => "the authentication service fails or does not answer",
+        Some(NoReplica) => "it is scaled to 0 (503)",
+        Some(Grpc) => "the application answers with a gRPC error",
+        Some(NotHttp) => "the response is not valid HTTP (502)",
+        Some(Closed) => "replicas close or reset the connection without a response (502)",
+        Some(Refused) => "replicas refuse connections (502)",
+        Some(TimedOut) => "replicas do not answer in time (504)",
+        Some(QueueFull) => "the queue is full (503)",
+        Some(QueueTimeout) => "the wait in the queue times out (503)",
+        None => "replicas do not answer",
     };
     text.to_owned()
 }

@@ -1,17 +1,17 @@
 //! Requests that are far slower than before: what has changed, and whether more replicas help.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use control::RiskFacts;
-use model::{Mode, NodeId, RevisionId, Timestamp};
+use engine_json::extension::INTERVAL_SECONDS;
+use model::{NodeId, Timestamp};
 use problem::node_report::requests::SlowRequests;
-use problem::{Detected, Kind, Remedy, Severity};
+use problem::{Command, Detected, Kind, Remedy, Severity};
 
-use super::origin::{self, ATTRIBUTION_TIME};
 use super::{concerns, reached_maximum};
 use crate::capacity::placement_limit;
 use crate::replicas::Replicas;
-use crate::{Input, rollback};
+use crate::{Input, change, rollback};
 
 /// The capacity beyond the measured load, with which the queues shrink.
 const HEADROOM: f64 = 1.25;
@@ -79,19 +79,23 @@ impl<'a> Slowdown<'a> {
         let SlowRequests { seconds, usual_seconds, arrival_rate, usual_rate, replica_capacity, .. } =
             self.total;
         let SlowRequests { usual_replicas, first_replicas, has_load_risen, .. } = self.total;
-        let (kind, change, remedy) = if has_load_risen && first_replicas < usual_replicas {
-            let change = format!(" since {first_replicas} replicas serve instead of {usual_replicas}");
-            (Kind::Overloaded, change, self.scaling(now))
-        } else if has_load_risen {
-            (Kind::Overloaded, " since the load has risen".to_owned(), self.scaling(now))
-        } else if let Some(number) = self.revision() {
-            let change = format!(" since {}", origin::name(&self.replicas, number));
-            (Kind::RequestsSlow, change, rollback::remedy(&self.replicas, "deploy a fix"))
+        // The slowdown is dated to the start of its first interval.
+        let since = self.since().plus(Duration::from_secs(INTERVAL_SECONDS));
+        let mut change = change::before(&self.replicas, since);
+        let (kind, remedy) = if has_load_risen {
+            let fewer = || format!("{first_replicas} replicas serve instead of {usual_replicas}");
+            let has_fewer = first_replicas < usual_replicas;
+            change =
+                Some(if has_fewer { change.unwrap_or_else(fewer) } else { "the load has risen".to_owned() });
+            (Kind::Overloaded, self.scaling(now))
+        } else if change::recent_revision(self.replicas.view, self.replicas.service, since).is_some() {
+            (Kind::RequestsSlow, rollback::remedy(&self.replicas, "deploy a fix"))
         } else {
             let text =
                 "the load has not risen, so check the services that it calls, and its nodes in `drover top`";
-            (Kind::RequestsSlow, String::new(), Remedy::advice(text))
+            (Kind::RequestsSlow, Remedy::advice(text))
         };
+        let change = change.map(|change| format!(" since {change}")).unwrap_or_default();
         let cause = format!(
             "requests are slow{change}: most take over {seconds} s, instead of up to {usual_seconds} s"
         );
@@ -108,19 +112,6 @@ impl<'a> Slowdown<'a> {
 
     fn since(&self) -> Timestamp {
         Timestamp(self.total.since.saturating_mul(1_000_000))
-    }
-
-    /// Returns the revision during or shortly after whose update the slowdown began.
-    fn revision(&self) -> Option<u32> {
-        let Replicas { view, service, .. } = self.replicas;
-        let number = service.revisions.active.filter(|number| *number > 1)?;
-        let start = view.revision(RevisionId { service: service.id, number })?.at;
-        let end =
-            service.update_status.as_ref().and_then(|it| it.completed_at).map_or(start, |at| at.max(start));
-        // The slowdown is dated to the start of its first interval.
-        let has_begun = start
-            <= self.since().plus(std::time::Duration::from_secs(engine_json::extension::INTERVAL_SECONDS));
-        (has_begun && (service.is_updating() || self.since() <= end.plus(ATTRIBUTION_TIME))).then_some(number)
     }
 
     /// Returns the command that adds the replicas for the measured load, or what prevents that.
@@ -152,21 +143,12 @@ impl<'a> Slowdown<'a> {
         }
         let limit = placement_limit(view, service, needed, now);
         let (fitting, reason) = limit.map_or((needed, String::new()), |it| (it.replicas, it.reason));
-        let mut scaled = service.spec.clone();
-        scaled.mode = Mode::Replicated { replicas: fitting };
-        let risks = control::risks(view, &scaled, &RiskFacts::default());
-        if let Some(risk) = risks.iter().find(|risk| risk.is_new) {
-            return Remedy::advice(format!(
-                "the load needs {needed} replicas, but with them {}",
-                risk.finding.text
-            ));
-        }
         let text = if fitting < needed {
             format!("the load needs {needed} replicas, and the cluster has room for {fitting}: {reason}")
         } else {
             format!("the load needs {needed} replicas")
         };
-        let command = ["drover", "service", "scale", &format!("{name}={fitting}")].map(str::to_owned);
+        let command = Command::Scale { service: name.to_owned(), replicas: fitting };
         if fitting > present { Remedy::advice(text).command(command) } else { Remedy::advice(text) }
     }
 }
@@ -218,7 +200,7 @@ mod tests {
             ("node a | web x3 : 1→a running, 2→a running, 3→a running", SPIKE, None, "more do not help"),
             ("node a | web x1 : 1→a running", steady, None, "the load has not risen"),
             ("node a | web x1 drover.autoscale=1..2 : 1→a running", SPIKE, None, "autoscaler"),
-            ("node a | web x1 volume=data : 1→a running exclusive=/data", SPIKE, None, "but with them"),
+            ("node a | web x1 volume=data : 1→a running exclusive=/data", SPIKE, None, "needs 3 replicas"),
         ] {
             let found = problems(cluster, slow, None);
 

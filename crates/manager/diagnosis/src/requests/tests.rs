@@ -31,7 +31,7 @@ fn each_fault_is_one_problem_with_counts_and_the_log() {
     for (fault, cause) in [
         (RequestFault::Status(500), "status 500, on 1 of 2 replicas"),
         (RequestFault::NotHttp, "not valid HTTP"),
-        (RequestFault::NotFound, "only with status 404"),
+        (RequestFault::ClientError(404), "none succeeds"),
         (RequestFault::Closed, "reset"),
         (RequestFault::TimedOut, "do not answer"),
         (RequestFault::QueueFull, "the queue is full (503), and the autoscaler is at its maximum of 2"),
@@ -51,7 +51,7 @@ fn each_fault_is_one_problem_with_counts_and_the_log() {
 #[test]
 fn known_cause_replaces_the_problem() {
     let found = problems(|failing, report, task| {
-        failing.is_unanswered = true;
+        (failing.is_unanswered, failing.is_outage) = (true, true);
         report.tasks.symptoms.insert(task, Symptoms { is_paused: true, ..Symptoms::default() });
     });
 
@@ -92,23 +92,8 @@ fn only_the_most_frequent_faults_are_listed() {
 }
 
 #[test]
-fn streaks_of_several_nodes_are_an_outage() {
-    let view = parse("node a | node b | node c | node d | web : 1→a running");
-    let web = view.services().next().unwrap().id.to_string();
-    for (nodes, errors, expected) in [
-        (1, 50, None),
-        (3, 2, None),
-        (4, 2, Some("the application answers with status 500")),
-        (2, 0, None),
-        (3, 0, Some("replicas do not answer")),
-    ] {
-        let faults = Vec::from_iter((errors > 0).then_some((RequestFault::Status(500), errors)));
-        let streak = FailingRequests { faults, last_versions: [0].into(), ..FailingRequests::default() };
-        let report = NodeReport { requests: [(web.clone(), streak)].into(), ..NodeReport::default() };
-        let reports: Reports = view.nodes().take(nodes).map(|it| (it.id, report.clone())).collect();
+fn undecided_report_of_an_earlier_release_is_no_problem() {
+    let found = problems(|failing, _, _| failing.faults = vec![(RequestFault::Status(500), 2)]);
 
-        let found = Failures::all(&view, &reports).pop().map(|it| (it.severity(), it.cause()));
-
-        assert_eq!(found, expected.map(|cause| (Severity::Critical, cause.to_owned())), "{nodes} {errors}");
-    }
+    assert!(!found.iter().any(|it| it.is(Kind::RequestsFailing)), "{found:?}");
 }

@@ -125,16 +125,16 @@ fn read_only_and_damaged_targets_are_problems() {
             BackupRecord { damaged: ["cluster".to_owned()].into(), ..saved(BackupSubject::Verification, 1) },
         );
 
-        assert!(find(&view, Kind::BackupSuspended).unwrap().remedy.text.contains("drover backup resume"));
+        assert!(find(&view, Kind::BackupSuspended).unwrap().remedy.text.contains("`backup resume`"));
         let damage = find(&view, Kind::BackupVerificationFailed).unwrap();
         assert_eq!(damage.severity, Severity::Critical);
-        assert!(damage.remedy.text.starts_with("run `drover backup run`"));
+        assert!(damage.remedy.text.starts_with("run `backup run`"));
         assert!(find(&view, Kind::BackupFailing).is_none());
     }
 }
 
 #[test]
-fn lost_node_or_copy_gets_the_restore_command_with_the_age() {
+fn lost_node_or_copy_gets_its_backup_with_the_age() {
     for words in ["down volume=data:x", ""] {
         let text =
             format!("node a {words} | node b | bound data a:x=db.1 | db volume=data : 1 pending err=no");
@@ -145,10 +145,7 @@ fn lost_node_or_copy_gets_the_restore_command_with_the_age() {
         let findings = format!("{:?}", diagnosis::explain(&view, &service(&view, "db"), NOW).findings);
 
         for text in [remedy.text, findings] {
-            assert!(
-                text.contains("`drover volume restore data --at abc` restores its backup of 3 hours ago"),
-                "{text}"
-            );
+            assert!(text.contains("`volume restore` can restore its backup abc of 3 hours ago"), "{text}");
         }
     }
 }
@@ -176,7 +173,7 @@ fn shorter_retention_is_advised_only_if_there_is_one() {
 
         let text = find(&view, Kind::BackupFailing).unwrap().remedy.text;
 
-        assert!(text.contains("drover backup rm"), "{text}");
+        assert!(text.contains("`backup rm`"), "{text}");
         assert_eq!(text.contains("--keep"), expected, "{text}");
     }
 }

@@ -8,7 +8,7 @@ use diagnosis::{REDUNDANCY_PREFIX, redundancy};
 use model::{Node, NodeId, NodeState, Role, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::network::Traffic;
-use problem::{Detected, Kind, ManagerEntry, Object, ProblemList, Remedy, Severity, name_some};
+use problem::{Command, Detected, Kind, ManagerEntry, Object, ProblemList, Remedy, Severity, name_some};
 use store::View;
 
 /// The time in which a manager that is off turns out to be down.
@@ -54,11 +54,11 @@ fn lost_quorum(managers: &[ManagerEntry]) -> Detected {
         managers.iter().filter(|manager| !manager.is_reachable).map(|manager| &manager.name).collect();
     let mut remedy = Remedy::new(
         "start the other managers, and check the network between them. Only if they are lost for good, \
-         run `drover swarm init --force-new-cluster` on one manager (docs/repair/lost-quorum.md)",
+         force a new cluster on one manager (docs/repair/lost-quorum.md)",
         "a forced new cluster loses the changes that only they have, and is a second cluster if they still run",
     );
     if let Some(first) = silent.first() {
-        remedy = remedy.command(["systemctl", "start", "drover"]).on_node(*first);
+        remedy = remedy.command(Command::StartDaemon).on_node(*first);
     }
     let cause = "this manager has no quorum: containers keep running, but nothing can be changed, and failed tasks are not replaced";
     Detected::new(Kind::QuorumLost, Severity::Critical, Object::cluster(), cause, remedy)
@@ -82,7 +82,7 @@ pub(crate) fn unreachable(
             None => ("this node is promoted, but has not joined the managers", JOIN_DELAY),
         };
         let text = "let the other managers reach its manager port, 2377/tcp by default. If they do, the node names its error";
-        let remedy = Remedy::advice(text).command(["drover", "info"]).on_node(node.name());
+        let remedy = Remedy::advice(text).command(Command::Info).on_node(node.name());
         let detected =
             Detected::new(Kind::ManagerUnreachable, Severity::Warning, Object::node(node), cause, remedy);
         Some(detected.evidence([redundancy(voters.iter().map(|voter| voter.is_reachable))]).delay(delay))

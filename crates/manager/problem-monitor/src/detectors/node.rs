@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::DAEMON_LOG;
 use model::NodeId;
 use node_client::Error;
-use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity, name_some};
 use store::View;
 
 use crate::reports::{Coverage, validity};
@@ -19,9 +18,9 @@ pub(crate) fn unreported(view: &View, coverage: &Coverage, silent: &BTreeSet<Nod
         // A manager cannot report that it blocks the port through which its report is fetched.
         Some(Error::Connect(_)) => Remedy::advice(
             "let all nodes reach the manager port, 2377/tcp by default. On a manager, the command prints the rule \
-             that its firewall lacks. If the port is open, read the log of the daemon").command(["drover", "network", "doctor"]).on_node(first.name()),
+             that its firewall lacks. If the port is open, read the log of the daemon").command(Command::NetworkDoctor).on_node(first.name()),
         Some(_) | None => Remedy::advice("read the log of the daemon on these nodes")
-            .command(DAEMON_LOG)
+            .command(Command::DaemonLog)
             .on_node(first.name()),
     };
     let facts = nodes.iter().map(|(node, error)| match error {

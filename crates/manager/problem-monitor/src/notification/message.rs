@@ -141,7 +141,7 @@ impl Webhook {
 }
 
 fn shorten(problem: &mut Problem, bytes_max: usize) {
-    let Remedy { text, command, node: _, risk } = &mut problem.remedy;
+    let Remedy { text, command, proposal: _, node: _, risk } = &mut problem.remedy;
     // A command is sent whole and with its whole risk, or not at all.
     command.take_if(|line| line.len().max(risk.as_ref().map_or(0, String::len)) > bytes_max);
     for text in [&mut problem.cause, &mut problem.object.name, &mut problem.object.stack, text]

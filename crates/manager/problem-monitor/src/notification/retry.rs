@@ -41,7 +41,7 @@ impl Retry {
     pub fn problem(&self) -> Option<Detected> {
         let cause = format!("notifications do not reach the webhook: {}", self.error);
         let remedy = Remedy::advice(
-            "repair the receiver, or correct `--webhook-url` or `--webhook-format` with `drover swarm update`",
+            "repair the receiver, or correct `--webhook-url` or `--webhook-format` with `swarm update`",
         );
         (self.failures >= FAILURES_MIN)
             .then(|| Detected::new(Kind::WebhookFailing, Severity::Warning, Object::cluster(), cause, remedy))

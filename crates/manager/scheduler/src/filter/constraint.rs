@@ -58,10 +58,10 @@ fn constraint_reason(constraint: &Constraint, node: &Node) -> Reason {
     let label = key.strip_prefix("node.labels.");
     let help = match (label, operator) {
         (Some(label), Operator::Equal) => {
-            format!("drover node update --label-add {label}={value} {}, or {change}", node.name())
+            format!("give a node the label {label}={value}, or {change}")
         }
         (Some(label), Operator::NotEqual) => {
-            format!("drover node update --label-rm {label} {}, or {change}", node.name())
+            format!("remove the label {label} from a node, or {change}")
         }
         (None, Operator::Equal | Operator::NotEqual) => change,
     };

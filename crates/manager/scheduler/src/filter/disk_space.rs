@@ -27,6 +27,9 @@ impl Filter for DiskSpace {
     }
 
     fn explain(&self, _: &View, _: &SchedulingRequest, _: &Candidate) -> Reason {
-        Reason::new("has almost no disk space left", "run drover system df and drover system prune on it")
+        Reason::new(
+            "has almost no disk space left",
+            "free space on it; `drover system df` there shows what takes it",
+        )
     }
 }

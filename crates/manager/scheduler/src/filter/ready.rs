@@ -30,7 +30,7 @@ impl Filter for Ready {
 
     fn explain(&self, _: &View, request: &SchedulingRequest, node: &Candidate) -> Reason {
         let (node, status) = (&node.node, &node.node.status);
-        let activate = format!("drover node update --availability active {}", node.name());
+        let activate = "make it active".to_owned();
         let (state, help) = match (status.state, node.spec.availability) {
             (NodeState::Ready, Availability::Drain) => ("drained".to_owned(), activate),
             (NodeState::Ready, Availability::Pause | Availability::Active) => ("paused".to_owned(), activate),
@@ -62,6 +62,6 @@ fn help_for_absent(request: &SchedulingRequest, node: &Node) -> String {
     let reported = node.description.as_ref().and_then(|description| description.volumes.volumes.first());
     match reported.is_some() || !volumes_on(request, node).is_empty() {
         true => CHECK.to_owned(),
-        false => format!("{CHECK}, or remove it: drover node rm {}", node.name()),
+        false => format!("{CHECK}, or remove it"),
     }
 }

@@ -61,7 +61,7 @@ pub(crate) fn blocking_reason(view: &View, volumes: &[VolumeRequirement]) -> Opt
 fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
     let (name, here) = (&volume.name, node.name());
     let from = source_flag(view, volume);
-    let bind = format!("`drover volume bind {name} {here}{from} --force`");
+    let bind = format!("`volume bind --force` to {here}{from}");
     let substitute = substitute(view, name, node);
     match &volume.location {
         Location::Copies(nodes) if model::is_host_directory(name) => {
@@ -94,21 +94,20 @@ fn explain(view: &View, volume: &VolumeRequirement, node: &Node) -> Reason {
             let is_ready =
                 |id: &NodeId| view.node(*id).is_some_and(|node| node.status.state == NodeState::Ready);
             let help = match (nodes.iter().any(is_ready), node.has_volume(name)) {
-                (true, false) => format!("`drover volume move {name} {here}{from}` moves it with its data"),
+                (true, false) => format!("`volume move` to {here}{from} moves it with its data"),
                 (true, true) if is_empty_and_unbound(view, name, node) => format!(
-                    "`drover volume rm {name}` on {here} removes its empty copy; `drover volume move {name} \
-                     {here}{from}` then moves the volume with its data"
+                    "`volume rm` on {here} removes its empty copy; `volume move` to {here}{from} then moves the volume with its data"
                 ),
                 (true, true) => {
                     format!("{bind} leaves the data on {owners} behind, and starts here on {substitute}")
                 }
                 (false, _) if nodes.iter().any(|id| view.newest_backup(name, *id).is_some()) => {
                     format!(
-                        "wait for {owners}; if it is lost for good, use `drover volume restore` with --node {here}"
+                        "wait for {owners}; if it is lost for good, use `volume restore` with --node {here}"
                     )
                 }
                 (false, _) => format!(
-                    "wait for {owners}; if it is lost for good, first restore a backup here with `drover volume import`: \
+                    "wait for {owners}; if it is lost for good, first restore a backup here with `volume import`: \
                      {bind} gives up its data, and starts here on {substitute}"
                 ),
             };
@@ -128,12 +127,12 @@ fn explain_directory(view: &View, path: &str, bound: &BTreeSet<NodeId>, node: &N
     if bound.iter().all(|id| view.node(*id).is_none()) {
         return Reason::new(
             format!("lacks the data of directory {path}, whose node was removed"),
-            format!("restore the directory on {here}, and run {bind}"),
+            format!("restore the directory on {here}, and use {bind}"),
         );
     }
     Reason::new(
         format!("lacks the data of directory {path}, which is on {owners}"),
-        format!("keep the replica on {owners}, or stop it, copy the directory to {here}, and run {bind}"),
+        format!("keep the replica on {owners}, or stop it, copy the directory to {here}, and use {bind}"),
     )
 }
 
@@ -150,9 +149,7 @@ fn explain_one_of_several(view: &View, name: &str, node: &Node) -> Reason {
     } else if node.has_volume(name) {
         Reason::new(
             format!("has one of several copies of volume {name}"),
-            format!(
-                "`drover volume bind {name} {here}` chooses it, and leaves the data of the others unused"
-            ),
+            format!("`volume bind` to {here} chooses it, and leaves the data of the others unused"),
         )
     } else {
         Reason::new(
@@ -180,7 +177,7 @@ fn source_flag(view: &View, volume: &VolumeRequirement) -> String {
     let own = own
         .filter(|_| has_several)
         .map(|id| view.node(id).map_or_else(|| id.to_string(), |node| node.name()));
-    own.map(|node| format!(" --from {node}")).unwrap_or_default()
+    own.map(|node| format!(" with --from {node}")).unwrap_or_default()
 }
 
 /// Describes what a replica finds on a node to which it is bound by force.

@@ -21,9 +21,9 @@ fn unavailable_nodes_report_the_reason() {
     says(
         "node a | node b drain | node c pause | node d down | web",
         &[
-            "b is drained: drover node update --availability active b",
-            "c is paused: drover node update --availability active c",
-            "d is down: check its daemon and its connection to the managers, or remove it: drover node rm d",
+            "b is drained: make it active",
+            "c is paused: make it active",
+            "d is down: check its daemon and its connection to the managers, or remove it",
         ],
     );
 }
@@ -59,10 +59,10 @@ fn missing_label_is_reported_with_a_hint_to_add_it() {
     says(
         "node a label.disk=hdd | node b | node c label.disk=ssd | web where=node.labels.disk==ssd",
         &[
-            "a has node.labels.disk hdd, and node.labels.disk==ssd is asked for: drover node update --label-add \
-             disk=ssd a, or remove the constraint: --constraint-rm 'node.labels.disk==ssd'",
-            "b has no node.labels.disk, and node.labels.disk==ssd is asked for: drover node update --label-add \
-             disk=ssd b, or remove the constraint: --constraint-rm 'node.labels.disk==ssd'",
+            "a has node.labels.disk hdd, and node.labels.disk==ssd is asked for: give a node the label \
+             disk=ssd, or remove the constraint: --constraint-rm 'node.labels.disk==ssd'",
+            "b has no node.labels.disk, and node.labels.disk==ssd is asked for: give a node the label \
+             disk=ssd, or remove the constraint: --constraint-rm 'node.labels.disk==ssd'",
         ],
     );
     says(
@@ -86,13 +86,11 @@ fn advice_for_a_down_node_with_data_states_the_data_loss() {
         "node a | node b volume=data down | node c volume=data | bound data b=web.1 | web volume=data",
         &[
             "a lacks volume data, which is on b: wait for b; if it is lost for good, first restore a backup here with \
-             `drover volume import`: `drover volume bind data a \
-             --force` gives up its data, and starts here on an empty volume",
+             `volume import`: `volume bind --force` to a gives up its data, and starts here on an empty volume",
             "b is down, and has the data of volume data: the task returns with this node: check its daemon and \
              its connection to the managers",
             "c has another copy of volume data, which is on b: wait for b; if it is lost for good, first restore a backup here with \
-             `drover volume import`: `drover volume \
-             bind data c --force` gives up its data, and starts here on the files that it has now",
+             `volume import`: `volume bind --force` to c gives up its data, and starts here on the files that it has now",
         ],
     );
     for cluster in ["node a volume=other down | web", "node a format=4 mounted=data down | web volume=data"] {
@@ -107,7 +105,7 @@ fn advice_for_a_node_with_an_empty_copy_keeps_the_data() {
 
     let refusals = scheduler::refusals(&view, view.templates().next().unwrap().id, 1, testkit::notation::NOW);
 
-    assert!(refusals[0].help.ends_with("`drover volume move data a` then moves the volume with its data"));
+    assert!(refusals[0].help.ends_with("`volume move` to a then moves the volume with its data"));
 }
 
 #[test]
@@ -117,7 +115,7 @@ fn advice_names_the_source_among_several_bound_copies() {
 
     let refusals = scheduler::refusals(&view, view.templates().next().unwrap().id, 1, testkit::notation::NOW);
 
-    assert_eq!(refusals[0].help, "`drover volume move data a --from b` moves it with its data");
+    assert_eq!(refusals[0].help, "`volume move` to a with --from b moves it with its data");
 }
 
 #[test]
@@ -125,9 +123,8 @@ fn volume_of_a_reachable_node_can_be_moved() {
     says(
         "node a | node b volume=data drain | web volume=data",
         &[
-            "a lacks volume data, which is on b: `drover volume move data a` moves it with its data",
-            "b is drained, and has the data of volume data: the task returns with this node: drover node update \
-             --availability active b",
+            "a lacks volume data, which is on b: `volume move` to a moves it with its data",
+            "b is drained, and has the data of volume data: the task returns with this node: make it active",
         ],
     );
 }
