@@ -5,6 +5,7 @@
 
 mod checkout;
 mod cluster;
+mod diagnosis;
 mod known_defects;
 mod model;
 mod project;

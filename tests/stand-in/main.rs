@@ -8,6 +8,7 @@ mod http;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
@@ -23,6 +24,10 @@ const JOB_TIME: Duration = Duration::from_secs(3);
 const TIME_TO_CRASH: Duration = Duration::from_secs(7);
 /// The longest wait for another service. It exceeds the gap that the model allows.
 const WAIT_MAX: Duration = Duration::from_secs(22);
+/// The time for which an expensive page delays all other requests of its web server.
+const REPORT_TIME: Duration = Duration::from_millis(200);
+
+static WORKER: Mutex<()> = Mutex::new(());
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> io::Result<()> {
@@ -82,6 +87,11 @@ async fn run_web(stop: impl Future) -> io::Result<()> {
 }
 
 fn web(request: &str) -> io::Result<String> {
+    let worker = WORKER.lock();
+    if request == "GET /report" {
+        thread::sleep(REPORT_TIME);
+    }
+    drop(worker);
     match request.split('/').nth(1).unwrap_or_default() {
         "rows" => forward("DATABASE", request),
         "keys" => forward("CACHE", request),

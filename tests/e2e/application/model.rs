@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::project::{Project, Storage, Version};
-use super::step::{Defect, Edit, Fault, Recovery, Step};
+use super::step::{Defect, Edit, Fault, Incident, Recovery, Step};
 use super::visitors::{Item, ReplicaState, Store, Visit};
 
 /// The longest gap that counts as the stop and start of one replica, on a busy machine.
@@ -29,6 +29,9 @@ pub enum Violation {
     CommandFailed { stderr: String },
     LostRequests { count: usize, first: String },
     LongGap(Duration),
+    Unreported,
+    FalseAlarm(String),
+    NoCommand(String),
 }
 
 #[derive(Debug, Clone)]
@@ -38,6 +41,8 @@ pub struct Model {
     pub replicas: usize,
     /// The number of checkouts before the present one.
     pub checkout: u32,
+    /// Set while the checkout of the last failed release has not been replaced by new code. Not all is well then.
+    pub is_rolled_back: bool,
     /// The version before the latest release, if that has changed the code.
     previous: Option<Version>,
     edit_count: u32,
@@ -61,6 +66,7 @@ impl Model {
             version: project.first_version(),
             replicas: 1,
             checkout: 0,
+            is_rolled_back: false,
             previous: None,
             edit_count: 0,
             acknowledged: BTreeSet::new(),
@@ -96,6 +102,7 @@ impl Model {
                     next.deploy(self);
                 }
                 next.previous = None;
+                next.is_rolled_back |= recovery != Recovery::Hotfix;
             }
             Step::UseAnotherCheckout => {
                 next.checkout += 1;
@@ -120,8 +127,18 @@ impl Model {
                 next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
             }
             Step::LoseAllServers => next.acknowledged.retain(|item| item.store != Store::Keys),
+            Step::Repair(incident) => return self.can_have(incident).then_some(next),
         }
         Some(next)
+    }
+
+    fn can_have(&self, incident: Incident) -> bool {
+        let Project { database, has_route, has_proxy, .. } = self.project;
+        match incident {
+            Incident::StoppedDatabase => database.is_some_and(|storage| storage != Storage::Anonymous),
+            // An orchestrator sees the requests of its routes only, and not those of a proxy to the web service.
+            Incident::Spike => has_route && !has_proxy && self.replicas == 1 && !self.is_rolled_back,
+        }
     }
 
     /// Returns the state that a bad release asks for, or `None` if the project cannot have or show that defect.
@@ -173,6 +190,7 @@ impl Model {
 
     fn deploy(&mut self, before: &Self) {
         self.previous = (self.version.code != before.version.code).then_some(before.version);
+        self.is_rolled_back &= self.previous.is_none();
         self.replicas = self.project.replicas.unwrap_or(self.replicas);
     }
 
@@ -235,10 +253,14 @@ impl Model {
 
     /// Judges the requests during a step: clause 5.
     pub fn judge_visits(&self, before: &Self, step: Step, visits: &[Visit]) -> Vec<Violation> {
-        // No orchestrator serves an application that does not exist, or whose files are being replaced.
+        // No orchestrator serves an application that does not exist, is being restored, or has an incident.
         if matches!(
             step,
-            Step::FirstDeployment | Step::RemoveAndDeploy | Step::Restore | Step::LoseAllServers
+            Step::FirstDeployment
+                | Step::RemoveAndDeploy
+                | Step::Restore
+                | Step::LoseAllServers
+                | Step::Repair(_)
         ) {
             return Vec::new();
         }

@@ -98,6 +98,9 @@ impl Display for Violation {
                 write!(f, "clause 5: {count} requests failed, first {first}")
             }
             Self::LongGap(gap) => write!(f, "clause 5: no request succeeded for {} s", gap.as_secs()),
+            Self::Unreported => write!(f, "clause 7: `why` exits with 0 although something is wrong"),
+            Self::FalseAlarm(output) => write!(f, "clause 7: `why` fails although all is well:\n{output}"),
+            Self::NoCommand(output) => write!(f, "clause 7: `why` prints no command:\n{output}"),
         }
     }
 }

@@ -3,15 +3,15 @@
 use std::thread;
 use std::time::Instant;
 
-use rand::SeedableRng;
 use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
 
 use super::cluster::Cluster;
 use super::known_defects;
 use super::model::{Model, Violation, WITHDRAWAL_MAX};
 use super::project::Project;
 use super::report::Failure;
-use super::step::{Client, Edit, Fault, Step};
+use super::step::{Client, Edit, Fault, Incident, Step};
 use super::team::Team;
 use super::visitors::{INTERVAL, Visitors};
 
@@ -42,6 +42,15 @@ impl Scenario {
                 model = next;
                 steps.push((steps.len(), step));
             }
+        }
+        // Incidents take minutes, so that each seed ends with at most one.
+        let ending = if fault_rng.random_bool(0.5) {
+            vec![Step::Repair(Incident::StoppedDatabase)]
+        } else {
+            vec![Step::Deploy(&[Edit::Code]), Step::Scale(Client::Drover, 1), Step::Repair(Incident::Spike)]
+        };
+        if ending.iter().try_fold(model, |model, step| model.after(*step)).is_some() {
+            steps.extend((STEPS + 1..).zip(ending));
         }
         Self { seed, project, steps }
     }
@@ -103,6 +112,12 @@ fn run_step(
     let (result, mut visits) = visitors.during(|| team.perform(step, before, model));
     let mut violations = result?;
     model.record(step, &visits);
+    if !model.is_rolled_back {
+        let (result, later) = visitors.during(|| team.diagnosis().wait_until_healthy());
+        violations.extend(result.err());
+        model.record(Step::Deploy(&[]), &later);
+        visits.extend(later);
+    }
     for visit in visitors.until_served()? {
         if let (Some(item), None) = (visit.item, &visit.error) {
             model.acknowledge(item);

@@ -28,6 +28,17 @@ pub enum Step {
     Restore,
     /// Backs up, loses all servers with their disks, and restores the cluster on empty ones. It needs a lab of its own.
     LoseAllServers,
+    /// Waits for `drover why` to report an incident, and runs the command that it prints.
+    Repair(Incident),
+}
+
+/// What befalls an application that the team has not changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Incident {
+    /// A colleague scales the database to 0.
+    StoppedDatabase,
+    /// Twice as many requests arrive as one replica can serve.
+    Spike,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -196,6 +207,7 @@ impl Step {
             | Self::UseAnotherCheckout
             | Self::Scale(..)
             | Self::RollBack
+            | Self::Repair(_)
             | Self::RemoveAndDeploy
             | Self::BackUp
             | Self::Restore

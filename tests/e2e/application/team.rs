@@ -7,9 +7,11 @@ use std::time::{Duration, Instant};
 
 use super::checkout;
 use super::cluster::{Cluster, MANAGER};
+use super::diagnosis::Diagnosis;
 use super::model::{Model, Violation};
 use super::project::{Project, Stack};
-use super::step::{Client, Defect, Edit, Fault, Recovery, Step};
+use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, Step};
+use super::visitors::Visitors;
 use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover, is_full_size};
 
 /// The time after which the team interrupts a command that may wait for ever.
@@ -20,6 +22,8 @@ const TIMEOUT_SECONDS_MAX: u64 = 15 * 60;
 const INTERRUPT_SECONDS: u64 = 2;
 /// The interval at which a colleague looks for a new release. A fault thus meets it in any of its early stages.
 const HISTORY_INTERVAL: Duration = Duration::from_secs(1);
+/// The time of ordinary traffic before a spike, with which it is compared.
+const CALM_TIME: Duration = Duration::from_secs(25);
 /// The exit status of `timeout` for a command that it has interrupted.
 const TIMED_OUT: i32 = 124;
 
@@ -66,6 +70,9 @@ impl<'a> Team<'a> {
         model: &Model,
     ) -> Result<Vec<Violation>, Violation> {
         let mut violations = Vec::new();
+        if let Step::Repair(incident) = step {
+            self.repair(incident, model)?;
+        }
         if let Step::BadRelease(defect, recovery, fault) = step {
             let bad = before.with_defect(defect).expect("the model has accepted the step");
             violations.extend(self.release_bad_version(&bad, defect, recovery, fault)?);
@@ -100,6 +107,30 @@ impl<'a> Team<'a> {
             self.check_history(1, "succeeded")?;
         }
         Ok(violations)
+    }
+
+    pub fn diagnosis(&self) -> Diagnosis<'a> {
+        Diagnosis { cluster: self.cluster, stack: &self.stack.name }
+    }
+
+    /// Causes an incident, which the command of `why` has to end: clause 7.
+    fn repair(&mut self, incident: Incident, model: &Model) -> Result<(), Violation> {
+        let diagnosis = self.diagnosis();
+        match incident {
+            Incident::StoppedDatabase => {
+                let service = format!("{}_{}", self.stack.name, model.version.database_name);
+                self.run(User::Administrator, &format!("drover service scale {service}=0"))?;
+                self.run(User::Administrator, &diagnosis.wait_for_command()?)
+            }
+            Incident::Spike => {
+                thread::sleep(CALM_TIME);
+                Visitors::new(&self.cluster.lab, &self.project, self.stack).during_spike(|| {
+                    self.run(User::Administrator, &diagnosis.wait_for_command()?)?;
+                    diagnosis.wait_until_healthy()
+                })?;
+                self.scale(model, Client::Drover, model.replicas)
+            }
+        }
     }
 
     /// Restores the cluster on its empty hosts, as the manual says.
@@ -158,6 +189,7 @@ impl<'a> Team<'a> {
             // A service and the stack may have been rolled back since.
             let scalings = usize::from(matches!(fault, Some(Fault::ScalingMeanwhile(..))));
             self.check_history(3 + scalings, "failed")?;
+            self.diagnosis().wait_for_problem()?;
         }
         if let Some(Fault::ScalingAfterFailure(client, count)) = fault {
             self.scale(bad, client, count)?;
@@ -256,7 +288,9 @@ impl<'a> Team<'a> {
             commands.push((Developer, format!("drover stack rm --detach=false {stack}")));
         }
         commands.push(match step {
-            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _) => return commands,
+            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _) | Step::Repair(_) => {
+                return commands;
+            }
             Step::BadRelease(Defect::MigrationHangs, Recovery::Hotfix, _) => {
                 (Developer, self.deploy_command(" --stop-jobs"))
             }

@@ -12,6 +12,8 @@ use crate::support::Lab;
 
 /// Short enough to notice the restart of a replica. Unoptimized proxies need much CPU time for a higher rate.
 pub const INTERVAL: Duration = Duration::from_millis(300);
+/// Half the time that the stand-in needs for its expensive page.
+const SPIKE_INTERVAL: Duration = Duration::from_millis(100);
 /// A slow response is no lost request: the machine may be busy, and a backup pauses the writers.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// The time after a command within which all hosts and replicas have to answer.
@@ -41,6 +43,7 @@ pub struct Visit {
 /// The files and the data that a replica sees, as lines of `name: value`.
 pub struct ReplicaState(String);
 
+#[derive(Clone)]
 pub struct Visitors {
     addresses: Vec<SocketAddr>,
     domain: String,
@@ -98,6 +101,20 @@ impl Visitors {
                 thread::sleep(INTERVAL);
             }
             (action.join().unwrap(), visits)
+        })
+    }
+
+    /// Requests the expensive page while an action runs, whether or not the earlier requests have ended.
+    pub fn during_spike<T: Send>(mut self, action: impl FnOnce() -> T + Send) -> T {
+        thread::scope(|scope| {
+            let action = scope.spawn(action);
+            while !action.is_finished() {
+                let mut visitor = self.clone();
+                self.request_count += 1;
+                scope.spawn(move || visitor.send("GET /report"));
+                thread::sleep(SPIKE_INTERVAL);
+            }
+            action.join().unwrap()
         })
     }
 

@@ -1,0 +1,48 @@
+//! What `drover why` says about a stack: clause 7.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::cluster::Cluster;
+use super::model::Violation;
+use crate::support::CommandOutput;
+
+/// The time within which `why` has to agree with the visitors. A busy machine needs more than the minute of the manual.
+const AGREEMENT_MAX: Duration = Duration::from_secs(120);
+const INTERVAL: Duration = Duration::from_secs(1);
+
+pub struct Diagnosis<'a> {
+    pub cluster: &'a Cluster,
+    pub stack: &'a str,
+}
+
+impl Diagnosis<'_> {
+    pub fn wait_until_healthy(&self) -> Result<(), Violation> {
+        self.wait_for(|output| output.is_success().then_some(()))
+            .map_err(|output| Violation::FalseAlarm(output.stdout + &output.stderr))
+    }
+
+    pub fn wait_for_problem(&self) -> Result<(), Violation> {
+        self.wait_for(|output| (!output.is_success()).then_some(())).map_err(|_| Violation::Unreported)
+    }
+
+    /// Returns the first command that it prints.
+    pub fn wait_for_command(&self) -> Result<String, Violation> {
+        let command = |output: &CommandOutput| {
+            output.stdout.lines().find_map(|line| Some(line.trim().strip_prefix("Run:")?.trim().to_owned()))
+        };
+        self.wait_for(command).map_err(|output| Violation::NoCommand(output.stdout))
+    }
+
+    fn wait_for<T>(&self, find: impl Fn(&CommandOutput) -> Option<T>) -> Result<T, CommandOutput> {
+        let started = Instant::now();
+        loop {
+            let output = self.cluster.administer(&format!("why {}", self.stack));
+            match find(&output) {
+                Some(found) => return Ok(found),
+                None if started.elapsed() > AGREEMENT_MAX => return Err(output),
+                None => thread::sleep(INTERVAL),
+            }
+        }
+    }
+}
