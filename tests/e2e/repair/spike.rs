@@ -35,7 +35,7 @@ fn overload_is_named_and_its_command_ends_it() {
     pauses.send(SPIKE_PAUSE).unwrap();
 
     let (problem, time) = eventually("the overload is a problem", || {
-        let output = lab.drover("m1", "why --format json web.test").stdout;
+        let output = lab.drover("m1", "why --format json http://web.test/cart").stdout;
         let list: Value = serde_json::from_str(&output).map_err(|error| error.to_string())?;
         let overload =
             list["Problems"].as_array().into_iter().flatten().find(|it| it["Kind"] == "overloaded");

@@ -124,7 +124,7 @@ fn suspended(target: &BackupTarget) -> Option<Detected> {
         TargetAccess::Restored => (
             "it was restored and not resumed: it makes no backups, and starts no scheduled job, unfinished job \
              or writer of a network volume",
-            "if the hosts of its volumes are lost, run `backup restore --all`. Unless this is a rehearsal, then run \
+            "if the hosts of its volumes are lost, restore all volumes (docs/operate/backup-and-recovery.md). Unless this is a rehearsal, then run \
              `backup resume`",
         ),
     };

@@ -40,7 +40,7 @@ fn disk(node: &Node, disk: Option<&LowDisk>) -> Option<Detected> {
         false => (Kind::DiskLow, Severity::Warning, "its disk is almost full"),
     };
     let remedy = Remedy::new(
-        "free disk space, or enlarge the file system. The command shows what takes it, and `system prune` deletes what is unused (docs/repair/full-disk.md)",
+        "free disk space, or enlarge the file system. The command shows what takes it; a prune deletes what is unused (docs/repair/full-disk.md)",
         "pruning deletes stopped containers with their files and logs",
     );
     let remedy = remedy.command(Command::DiskUsage).on_node(node.name());

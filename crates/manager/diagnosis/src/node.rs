@@ -22,7 +22,9 @@ fn down(view: &View, node: &Node) -> Detected {
     let is_revoked = view.cluster().is_some_and(|cluster| cluster.removed_nodes.contains_key(&node.id));
     if is_revoked && view.backup_target().is_some() {
         let cause = "this node is from before the restore of the cluster, and its certificate is revoked";
-        let remedy = Remedy::advice("let the new hosts join, and then run `backup restore --all`");
+        let remedy = Remedy::advice(
+            "let the new hosts join, and then restore all volumes (docs/operate/backup-and-recovery.md)",
+        );
         return Detected::new(Kind::NodeDown, Severity::Critical, Object::node(node), cause, remedy)
             .since(node.meta.updated_at);
     }

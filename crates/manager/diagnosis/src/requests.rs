@@ -46,6 +46,11 @@ pub fn tasks_with_failing_requests(view: &View, reports: &Reports) -> BTreeMap<T
 /// Returns the problem that the verdict of an update shows, which may rest on probes alone.
 pub(crate) fn problem(replicas: &Replicas<'_>) -> Option<Detected> {
     let service = replicas.service;
+    // The paused update is a problem of its own, and the proxies report whether visitors are affected.
+    let is_previous = |task: &Task| task.is_ready() && task.spec_version != service.spec_version;
+    if replicas.is_update_paused() && replicas.live().any(is_previous) {
+        return None;
+    }
     let verdict = service
         .request_check
         .of_version(service.spec_version)

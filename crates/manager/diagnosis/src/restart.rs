@@ -80,7 +80,7 @@ pub(crate) fn examine<'a>(
     (!by_kind.is_empty()).then_some(Replicas { tasks, ..*replicas })
 }
 
-/// Reports a replica that runs for a while between its crashes, as with a leak. Quicker ones are a crash loop.
+/// Reports replicas that run for a while between their crashes, as with a leak. Quicker ones are a crash loop.
 fn recurring_crash(replicas: &Replicas<'_>, input: &Input<'_>) -> Option<Detected> {
     let is_crash = |task: &&Task| {
         task.has_ended_unexpectedly()
@@ -90,13 +90,17 @@ fn recurring_crash(replicas: &Replicas<'_>, input: &Input<'_>) -> Option<Detecte
             && task.final_uptime() >= RECOVERY_UPTIME_MIN
             && input.now.duration_since(task.status.at) <= RECURRENCE_PERIOD
     };
-    let of_slots = replicas.slots().map(|history| Vec::from_iter(history.iter().copied().filter(is_crash)));
-    let crashes =
-        of_slots.max_by_key(Vec::len).filter(|it| it.len() > 1 && !replicas.service.spec.mode.is_job())?;
-    let last = crashes.iter().copied().max_by_key(|task| task.status.at)?;
+    let mut crashes = Vec::from_iter(replicas.tasks.iter().copied().filter(is_crash));
+    crashes.sort_by_key(|task| task.status.at);
+    let [first, .., last] = crashes[..] else { return None };
+    // Replicas that crash together have one cause, such as the restart of their database.
+    if replicas.service.spec.mode.is_job() || last.status.at < first.status.at.plus(RECOVERY_UPTIME_MIN) {
+        return None;
+    }
+    let change = change::before(replicas, first.meta.created_at).map(|it| format!("it crashes since {it}"));
     let failure = Failure::new(replicas, last);
     let cause = format!(
-        "a replica has crashed {} times within a day, and runs again: {}",
+        "its replicas have crashed {} times within a day, and run again: {}",
         crashes.len(),
         failure.describe()
     );
@@ -106,7 +110,7 @@ fn recurring_crash(replicas: &Replicas<'_>, input: &Input<'_>) -> Option<Detecte
             "it had run for {}",
             format::duration::human(last.final_uptime()).to_lowercase()
         )]);
-    Some(failure.add_evidence(problem, input.reports))
+    Some(failure.add_evidence(problem.evidence(change), input.reports))
 }
 
 /// Describes the failures of the current version in a slot.

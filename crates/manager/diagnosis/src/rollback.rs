@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use control::RiskFacts;
 use model::{
-    Mount, MountKind, Release, ReleaseKind, RevisionAction, RevisionState, Service, ServiceSpec, Timestamp,
-    Verdict, VerdictState,
+    ContainerSpec, Labels, Mount, MountKind, Release, ReleaseKind, RevisionAction, RevisionState, Service,
+    ServiceSpec, Timestamp, Verdict, VerdictState,
 };
 use problem::{Command, Detected, Kind, Object, Problem, Remedy, Severity, milliseconds, name_some};
 use store::View;
@@ -170,7 +170,7 @@ pub(crate) fn risk(view: &View, service: &Service, previous: &ServiceSpec) -> Op
         return Some(note.finding.text);
     }
     (!has_same_settings(&service.spec, previous))
-        .then(|| "a rollback also restores the previous labels, ports, networks and mounts".to_owned())
+        .then(|| "a rollback also undoes settings such as labels, ports, mounts or privileges".to_owned())
 }
 
 /// Returns the names of the variables, and the targets of the configs and image mounts, that differ. Values may be secret.
@@ -196,18 +196,24 @@ fn may_have_changed_data(view: &View, service: &Service) -> bool {
         || of_stack.any(|other| other.spec.mode.is_job() && other.spec.schedule().is_none())
 }
 
-/// Returns `true` if both admit the same clients to the same data. Docker's own labels name the image.
+/// Returns `true` if both differ only in the version of the program and in its resources. Whatever else differs may be
+/// a protection.
 fn has_same_settings(a: &ServiceSpec, b: &ServiceSpec) -> bool {
-    let mut keys = a.labels.keys().chain(b.labels.keys()).filter(|key| !key.starts_with("com.docker."));
-    keys.all(|key| key == label::SILENCE.name || a.labels.get(key) == b.labels.get(key))
-        && a.endpoint == b.endpoint
-        && a.task.networks == b.task.networks
-        && a.task.container.mounts.iter().map(without_image).eq(b
-            .task
-            .container
-            .mounts
-            .iter()
-            .map(without_image))
+    let settings = |spec: &ServiceSpec| {
+        let ContainerSpec { image, command, args, env, dir, healthcheck, secrets, .. } =
+            ContainerSpec::default();
+        let mounts = spec.task.container.mounts.iter().map(without_image).collect();
+        let container = spec.task.container.clone();
+        let container =
+            ContainerSpec { image, command, args, env, dir, healthcheck, secrets, mounts, ..container };
+        // Docker's own labels name the image.
+        let mut labels =
+            Labels::from_iter(spec.labels.iter().map(|(key, value)| (key.clone(), value.clone())));
+        labels.retain(|key, _| !key.starts_with("com.docker.") && key != label::SILENCE.name);
+        let placement = spec.task.placement.as_ref().map(|it| it.constraints.clone()).unwrap_or_default();
+        (container, labels, placement, spec.task.networks.clone(), spec.endpoint.clone())
+    };
+    settings(a) == settings(b)
 }
 
 /// The files of an image, such as those of the project, are part of a version and no data.

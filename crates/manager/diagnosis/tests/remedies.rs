@@ -421,6 +421,46 @@ fn rollback_names_its_variables_and_is_no_command_if_other_services_have_changed
 }
 
 #[test]
+fn rollback_that_gives_privileges_back_is_no_command() {
+    type Edit = fn(&mut model::ContainerSpec);
+    let edits: [(Edit, bool); 4] = [
+        (|it| it.env.push("MODE=new".into()), true),
+        (|it| it.user = "1000".into(), false),
+        (|it| it.capability_drop.push("ALL".into()), false),
+        (|it| it.read_only = true, false),
+    ];
+    for (edit, has_command) in edits {
+        let mut view = parse("node a | web v3 previous=v1");
+        let mut web = service(&view, "web");
+        testkit::notation::previous_spec_mut(&mut web);
+        edit(&mut web.spec.task.container);
+        web.request_check.verdicts.push(Verdict {
+            version: web.spec_version,
+            baseline: SpecVersion(1),
+            state: VerdictState::Worse,
+            is_failing: true,
+            old: RequestCounts { requests: 100, errors: 0 },
+            ..Verdict::default()
+        });
+        put(&mut view, web);
+
+        assert_eq!(find(&view, Kind::RequestsFailing).unwrap().remedy.command.is_some(), has_command);
+    }
+}
+
+#[test]
+fn paused_update_whose_previous_version_serves_is_one_problem() {
+    let mut view = parse("node a | web v2 x2 status=paused : 1→a running v1, 2→a running");
+    let mut web = service(&view, "web");
+    let (version, state) = (web.spec_version, VerdictState::Worse);
+    web.request_check.verdicts.push(Verdict { version, state, is_failing: true, ..Verdict::default() });
+    put(&mut view, web);
+
+    assert_eq!(find(&view, Kind::UpdatePaused).unwrap().severity, Severity::Warning);
+    assert_eq!(find(&view, Kind::RequestsFailing), None);
+}
+
+#[test]
 fn rollback_to_a_replaced_secret_is_no_command() {
     let mount = |name: &str| model::SecretMount {
         kind: model::SecretKind::Secret,

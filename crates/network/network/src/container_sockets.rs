@@ -95,11 +95,10 @@ impl ContainerSockets {
 
     /// Returns the ports that accept connections from overlay networks, which use IPv4.
     pub fn listening_ports(&self) -> Result<BTreeSet<u16>, Error> {
-        Ok(self.listening_sockets()?.0)
+        Ok(self.listening_sockets()?.reachable_ports)
     }
 
-    /// Returns these ports, and the addresses of the other listening sockets.
-    pub fn listening_sockets(&self) -> Result<(BTreeSet<u16>, BTreeSet<SocketAddr>), Error> {
+    pub fn listening_sockets(&self) -> Result<Listening, Error> {
         let Some(socket) = &self.socket else { return Ok(Default::default()) };
         let listeners = tcp::listeners(socket).map_err(Error::kernel("list a container's ports"))?;
         let is_reachable = |listener: &&TcpSocket| match listener.local_address {
@@ -109,8 +108,27 @@ impl ContainerSockets {
         let (reachable, others): (Vec<&TcpSocket>, Vec<_>) = listeners.iter().partition(is_reachable);
         let others =
             others.iter().map(|listener| SocketAddr::new(listener.local_address, listener.local_port));
-        Ok((reachable.iter().map(|listener| listener.local_port).collect(), others.collect()))
+        Ok(Listening {
+            reachable_ports: reachable.iter().map(|listener| listener.local_port).collect(),
+            other_addresses: others.collect(),
+            // The receive queue of a listening socket counts connections.
+            accept_queue_length: reachable
+                .iter()
+                .map(|listener| listener.receive_queue_bytes)
+                .max()
+                .unwrap_or(0),
+        })
     }
+}
+
+/// The listening sockets of a container.
+#[derive(Debug, Default)]
+pub struct Listening {
+    /// The ports that accept connections from overlay networks.
+    pub reachable_ports: BTreeSet<u16>,
+    pub other_addresses: BTreeSet<SocketAddr>,
+    /// The most connections that wait at one of these ports until the program accepts them.
+    pub accept_queue_length: u32,
 }
 
 /// Returns the connections to listening ports, except those of the container to itself.

@@ -31,6 +31,8 @@ pub struct Request {
     pub is_idempotent: bool,
     /// It has credentials of NTLM or Negotiate.
     pub authenticates_connection: bool,
+    /// It has `X-Forwarded-Proto: https`, whether or not its sender is trusted.
+    pub claims_https: bool,
 }
 
 /// The minor version of HTTP/1.
@@ -110,6 +112,7 @@ pub fn read_request(
         is_head: method == "HEAD",
         is_idempotent: is_idempotent(method),
         authenticates_connection: headers.iter().any(|it| authenticates_connection(it.name, it.value)),
+        claims_https: info.claims_https,
     }))
 }
 
@@ -139,6 +142,7 @@ struct HeaderInfo<'h> {
     /// An `Upgrade` field can be forwarded.
     has_upgrade: bool,
     accepts_trailers: bool,
+    claims_https: bool,
 }
 
 impl<'h> HeaderInfo<'h> {
@@ -153,6 +157,7 @@ impl<'h> HeaderInfo<'h> {
             host: None,
             has_upgrade: false,
             accepts_trailers: false,
+            claims_https: false,
         };
         for (kind, header) in kinds.with(headers) {
             match kind {
@@ -171,12 +176,12 @@ impl<'h> HeaderInfo<'h> {
                     info.accepts_trailers |=
                         list_elements(header.value).any(|item| item.eq_ignore_ascii_case(b"trailers"));
                 }
+                HeaderKind::ForwardedProto => info.claims_https = header.value.eq_ignore_ascii_case(b"https"),
                 HeaderKind::HopByHop
                 | HeaderKind::Expect
                 | HeaderKind::Forwarded
                 | HeaderKind::ForwardedFor
                 | HeaderKind::ForwardedHost
-                | HeaderKind::ForwardedProto
                 | HeaderKind::EndToEnd => {}
             }
         }

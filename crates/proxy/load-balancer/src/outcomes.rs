@@ -17,6 +17,9 @@ pub(crate) struct Outcomes {
     has_arrivals: AtomicBool,
     has_ignored: AtomicBool,
     has_served: AtomicBool,
+    has_repeated_refusal: AtomicBool,
+    /// The sources of the latest requests with a 4xx, the latest first.
+    refused_sources: Mutex<[u32; 4]>,
     refusals: Mutex<BTreeMap<RequestFault, u64>>,
     without_replica: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
@@ -28,6 +31,17 @@ impl Outcomes {
     pub(crate) fn record_arrival(&self) {
         if !self.has_arrivals.load(Relaxed) {
             self.has_arrivals.store(true, Relaxed);
+        }
+    }
+
+    fn record_client_error(&self, source: u32, status: u16) {
+        *lock(&self.refusals).entry(RequestFault::ClientError(status)).or_default() += 1;
+        let mut sources = lock(&self.refused_sources);
+        if sources.contains(&source) {
+            self.has_repeated_refusal.store(true, Relaxed);
+        } else {
+            sources.rotate_right(1);
+            sources[0] = source;
         }
     }
 
@@ -47,9 +61,9 @@ impl PoolMember {
         match class {
             ResponseClass::Success => {
                 repeated.record_success(source);
-                let Outcomes { has_served, refusals, .. } = &self.service.outcomes;
+                let has_served = &self.service.outcomes.has_served;
                 if status >= 400 {
-                    *lock(refusals).entry(RequestFault::ClientError(status)).or_default() += 1;
+                    self.service.outcomes.record_client_error(source, status);
                 } else if !has_served.load(Relaxed) {
                     has_served.store(true, Relaxed);
                 }
@@ -81,8 +95,17 @@ impl Upstream {
 
     /// Records a request that its route refuses.
     pub fn record_route_reply(&self, status: u16) {
+        self.record_refusal(RequestFault::RouteReply(status));
+    }
+
+    /// Records that a response, which counts as a success, redirects to the URL of its request.
+    pub fn record_redirect_loop(&self, status: u16) {
+        self.record_refusal(RequestFault::ClientError(status));
+    }
+
+    fn record_refusal(&self, fault: RequestFault) {
         let pool = self.pool();
-        *lock(&pool.service.outcomes.refusals).entry(RequestFault::RouteReply(status)).or_default() += 1;
+        *lock(&pool.service.outcomes.refusals).entry(fault).or_default() += 1;
     }
 }
 
@@ -93,6 +116,8 @@ impl Service {
             has_arrivals,
             has_ignored,
             has_served,
+            has_repeated_refusal,
+            refused_sources: _,
             refusals,
             without_replica,
             faults,
@@ -104,6 +129,7 @@ impl Service {
             has_arrivals: has_arrivals.swap(false, Relaxed),
             has_ignored: has_ignored.swap(false, Relaxed),
             has_served: has_served.swap(false, Relaxed),
+            has_repeated_refusal: has_repeated_refusal.swap(false, Relaxed),
             refusals: std::mem::take(&mut *lock(refusals)).into_iter().collect(),
             without_replica: without_replica.swap(0, Relaxed),
             successes: self.responses.take_successes(),
@@ -132,6 +158,17 @@ mod tests {
 
     use super::*;
     use crate::{Attempts, Backend, Unit};
+
+    #[test]
+    fn refusal_is_repeated_only_if_its_source_is_a_recent_one() {
+        for (sources, expected) in [(&[1, 2, 1][..], true), (&[1, 2, 3, 4, 5, 1], false)] {
+            let outcomes = Outcomes::default();
+
+            sources.iter().for_each(|source| outcomes.record_client_error(*source, 404));
+
+            assert_eq!(outcomes.has_repeated_refusal.into_inner(), expected);
+        }
+    }
 
     #[test]
     fn each_outcome_is_read_once() {

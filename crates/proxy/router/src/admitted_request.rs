@@ -12,6 +12,8 @@ use crate::{Fields, Reply, Target};
 /// A request that is forwarded.
 pub struct AdmittedRequest<U> {
     pub target: Arc<Target<U>>,
+    /// The hashes of the authority and the target that the client has sent.
+    pub url_hashes: [u32; 2],
     effects: Effects,
     /// The task of the sticky cookie, if the client has one that is valid.
     sticky_task: Option<String>,
@@ -19,7 +21,7 @@ pub struct AdmittedRequest<U> {
 
 impl<U> AdmittedRequest<U> {
     pub(crate) fn new(target: Arc<Target<U>>, effects: Effects) -> AdmittedRequest<U> {
-        AdmittedRequest { target, effects, sticky_task: None }
+        AdmittedRequest { target, url_hashes: [0; 2], effects, sticky_task: None }
     }
 
     /// Records that the client has the cookie of this task.
@@ -30,6 +32,11 @@ impl<U> AdmittedRequest<U> {
     /// Keeps the response as it is, for a client that cannot receive a body of unknown length.
     pub fn disable_compression(&mut self) {
         self.effects.accepts_gzip = false;
+    }
+
+    /// Returns `true` if the client has used TLS, possibly up to a trusted proxy.
+    pub fn is_https(&self) -> bool {
+        self.effects.is_https
     }
 
     pub fn body_limit_bytes(&self) -> Option<u64> {

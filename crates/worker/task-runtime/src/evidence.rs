@@ -33,6 +33,8 @@ const TICKS_PER_ROUND: u64 = 4;
 const FAILURES_MAX: usize = 40;
 const SOCKET_REPORTS_MAX: usize = 150;
 const UNREACHABLE_MAX: usize = 5;
+/// Fewer connections also wait at a server that keeps up.
+const ACCEPT_QUEUE_MIN: u32 = 4;
 
 /// Collects the evidence about the tasks of this node.
 #[derive(Default)]
@@ -164,13 +166,15 @@ impl TaskEvidence {
             }
             let opened = handle.get_or_try_init(|| engine.network().container_sockets(&id)).await;
             // The task is ending, or the next read succeeds.
-            let Ok((open, others)) = opened.and_then(ContainerSockets::listening_sockets) else {
+            let Ok(listening) = opened.and_then(ContainerSockets::listening_sockets) else {
                 self.state()
                     .running
                     .entry(task)
                     .and_modify(|watched| watched.activity = CpuActivity::default());
                 continue;
             };
+            let network::Listening { reachable_ports: open, other_addresses: others, accept_queue_length } =
+                listening;
             let exposed =
                 if open.is_empty() { engine.exposed_tcp_ports(&id).unwrap_or_default() } else { Vec::new() };
             if let Some(watched) = self.state().running.get_mut(&task) {
@@ -186,6 +190,7 @@ impl TaskEvidence {
                     open: open.into_iter().take(PortSet::LEN_MAX).collect(),
                     unreachable,
                     unreachable_exposed_port,
+                    has_accept_queue: accept_queue_length >= ACCEPT_QUEUE_MIN,
                 });
             }
             tokio::task::yield_now().await;
@@ -249,6 +254,7 @@ impl WatchedTask {
             !self.opened.iter().eq(sockets.open.iter().copied())
                 || lacks_target && !sockets.unreachable.is_empty()
                 || sockets.unreachable_exposed_port.is_some()
+                || sockets.has_accept_queue
         })
     }
 }

@@ -18,7 +18,8 @@ pub enum RequestFault {
     TimedOut,
     QueueFull,
     QueueTimeout,
-    /// The application has answered with this 4xx status.
+    /// The application has answered with this 4xx status, or with a redirect to the same URL. 499 stands for a client that
+    /// had given up.
     ClientError(u16),
     /// The same as `ClientError(404)`, from nodes of format 5.
     NotFound,
@@ -60,6 +61,8 @@ pub struct RequestOutcomes {
     pub has_ignored: bool,
     /// Set if a response had a status below 400.
     pub has_served: bool,
+    /// Set if a client has repeated a request that had got a 4xx. Scanners ask for each path once.
+    pub has_repeated_refusal: bool,
     /// The answers that are no errors by themselves: the successes with 4xx, and the refusals of route options.
     pub refusals: Vec<(RequestFault, u64)>,
     /// The requests that were refused while the service had no replica.
@@ -127,6 +130,7 @@ pub struct SlowRequests {
     pub usual_seconds: f64,
     pub arrival_rate: f64,
     pub usual_rate: f64,
+    pub success_rate: f64,
     /// The highest recent rate of successful responses of one replica.
     pub replica_capacity: f64,
     /// Set if each replica got clearly more requests when the slowdown began.

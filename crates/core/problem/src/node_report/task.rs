@@ -58,4 +58,6 @@ pub struct Sockets {
     pub unreachable: BTreeSet<SocketAddr>,
     /// A port of these sockets that the image exposes, if no port is open.
     pub unreachable_exposed_port: Option<u16>,
+    /// Set if connections wait until the program accepts them, as when all its workers are busy.
+    pub has_accept_queue: bool,
 }

@@ -42,6 +42,8 @@ fn of_stack_node_or_host(view: &View, mut list: ProblemList, name: &str) -> Opti
     } else if let Ok(node) = find::node(view, name) {
         list.retain(|it| it.is(Kind::QuorumLost) || it.concerns(ObjectKind::Node, &node.id.to_string()));
     } else {
+        // Users paste the URL.
+        let name = name.split_once("://").map_or(name, |(_, rest)| rest).split(['/', ':']).next()?;
         let has_host = |service: &&std::sync::Arc<model::Service>| {
             let routes = route_resolution::routes(view, &service.spec);
             routes.iter().any(|route| route.host.as_str().eq_ignore_ascii_case(name))

@@ -73,8 +73,10 @@ impl<'a> Failures<'a> {
     }
 
     pub fn severity(&self) -> Severity {
-        let may_be_intended =
-            matches!(self.main_fault(), Some(ClientError(_) | NotFound | RouteReply(400..) | NoReplica));
+        let may_be_intended = matches!(
+            self.main_fault(),
+            Some(ClientError(400..499) | NotFound | RouteReply(400..) | NoReplica)
+        );
         if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
 
@@ -82,7 +84,7 @@ impl<'a> Failures<'a> {
     pub fn are_responses(&self) -> bool {
         matches!(
             self.main_fault(),
-            Some(Status(_) | Grpc | NotFound | ClientError(_) | RouteReply(_) | Authentication)
+            Some(Status(_) | Grpc | NotFound | ClientError(..499) | RouteReply(_) | Authentication)
         )
     }
 
@@ -109,7 +111,9 @@ impl<'a> Failures<'a> {
         let errors = self.reports.values().map(|it| it.errors()).fold(0, u64::saturating_add);
         let all = self.reports.values().map(|it| it.successes).fold(errors, u64::saturating_add);
         let mut facts = vec![match errors {
-            0 if self.is_outage() => "requests keep arriving, and no replica has begun a response".to_owned(),
+            0 if !self.is_partial() => {
+                "requests keep arriving, and no replica has begun a response".to_owned()
+            }
             _ => format!("{errors} of the last {all} requests failed"),
         }];
         let faults = self.faults.iter().take(FAULTS_MAX).filter(|_| self.faults.len() > 1);
@@ -142,16 +146,17 @@ impl<'a> Failures<'a> {
                 "check allow, deny, rate_limit and forward_auth of the route, and behind a load balancer \
                  --trusted-proxies; if this is intended, silence this problem"
             }
+            Some(ClientError(..400)) => "let the program trust X-Forwarded-Proto (docs/repair/requests.md)",
             Some(ClientError(400)) => {
                 "check that the program accepts the host name, and expects no TLS on the target port"
             }
-            Some(ClientError(_) | NotFound) => {
-                "check the paths of its routes, and its files and their permissions"
+            Some(ClientError(..499) | NotFound) => {
+                "check the paths of its routes, its files, and the origins that it accepts"
             }
             Some(Closed) => {
-                "check whether its workers crash or reach --limit-pids, and that the target port serves HTTP without TLS"
+                "check its log for workers that crash, and that the target port serves HTTP without TLS"
             }
-            Some(TimedOut) | None => {
+            Some(TimedOut | ClientError(_)) | None => {
                 "check whether it waits for another service; a health check replaces a replica that hangs"
             }
             Some(Status(_) | Grpc) => "the errors come from the program, or from a service that it calls",
@@ -187,17 +192,15 @@ impl<'a> Failures<'a> {
 fn describe(fault: Option<RequestFault>) -> String {
     let text = match fault {
         Some(Status(status)) => &format!("the application answers with status {status}"),
-        Some(ClientError(status)) => {
-            &format!("none succeeds, and the application answers with status {status}")
-        }
-        Some(NotFound) => "none succeeds, and the application answers with status 404",
+        Some(ClientError(499)) => "clients give up before the response (499)",
+        Some(ClientError(..400)) => "the application redirects them to the same URL, in a loop",
+        Some(ClientError(status)) => &format!("the application refuses them with status {status}"),
+        Some(NotFound) => "the application refuses them with status 404",
         Some(RouteReply(..400)) => {
             "they are redirected to HTTPS in a loop, since TLS ends at a proxy that is not trusted"
         }
         Some(RouteReply(404)) => "clients ask for a removed host, or the route refuses them (404)",
-        Some(RouteReply(status)) => {
-            &format!("none succeeds, and the route refuses them with status {status}")
-        }
+        Some(RouteReply(status)) => &format!("the route refuses them with status {status}"),
         Some(Authentication) => "the authentication service fails or does not answer",
         Some(NoReplica) => "it is scaled to 0 (503)",
         Some(Grpc) => "the application answers with a gRPC error",

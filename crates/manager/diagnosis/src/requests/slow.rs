@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engine_json::extension::INTERVAL_SECONDS;
-use model::{NodeId, Timestamp};
+use model::{NodeId, Service, Task, Timestamp};
 use problem::node_report::requests::SlowRequests;
-use problem::{Command, Detected, Kind, Remedy, Severity};
+use problem::{Command, Detected, Kind, Object, Remedy, Severity};
 
 use super::{concerns, reached_maximum};
 use crate::capacity::placement_limit;
@@ -23,6 +23,8 @@ struct Slowdown<'a> {
     replicas: Replicas<'a>,
     total: SlowRequests,
     reporters: Vec<NodeId>,
+    /// The service, or one behind it, whose replicas leave connections waiting.
+    bottleneck: Option<&'a Service>,
 }
 
 /// Adds a problem for each slow service. Overload replaces the problems that it causes.
@@ -33,7 +35,7 @@ pub(super) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
             (it.problem.is(Kind::RequestsFailing) || it.problem.is(Kind::Overloaded))
                 && concerns(&it.problem, &id)
         };
-        if slowdown.total.has_load_risen {
+        if slowdown.is_overload() {
             for Detected { problem: symptom, .. } in found.extract_if(.., |it| is_symptom(it)) {
                 detected.problem.severity = detected.problem.severity.min(symptom.severity);
                 detected.problem.evidence.push(symptom.cause);
@@ -43,6 +45,20 @@ pub(super) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
         }
         found.push(detected);
     }
+}
+
+/// Returns the service, or else one on its networks, that has a replica with an accept queue.
+fn bottleneck<'a>(input: &Input<'a>, service: &'a Service) -> Option<&'a Service> {
+    let has_queue = |task: &Task| {
+        let sockets =
+            task.node.and_then(|node| input.reports.get(&node)?.tasks.sockets.get(&task.id.to_string()));
+        task.is_live() && sockets.is_some_and(|it| it.has_accept_queue)
+    };
+    let networks = service.spec.task.networks.iter().filter_map(|it| it.target.parse().ok());
+    let neighbours = networks.flat_map(|id| input.view.services_on_network(id)).map(|it| &**it);
+    let mut candidates =
+        [service].into_iter().chain(neighbours.filter(|it| it.spec.stack() == service.spec.stack()));
+    candidates.find(|it| input.view.tasks_of_service(it.id).any(|task| has_queue(task)))
 }
 
 impl<'a> Slowdown<'a> {
@@ -55,7 +71,8 @@ impl<'a> Slowdown<'a> {
                     Some(known) => known.add(*node, slow),
                     None => {
                         let replicas = Replicas::of(input.view, service);
-                        all.insert(name, Self { replicas, total: *slow, reporters: vec![*node] });
+                        let bottleneck = bottleneck(input, service);
+                        all.insert(name, Self { replicas, total: *slow, reporters: vec![*node], bottleneck });
                     }
                 }
             }
@@ -70,43 +87,53 @@ impl<'a> Slowdown<'a> {
         total.seconds = total.seconds.max(other.seconds);
         total.arrival_rate += other.arrival_rate;
         total.usual_rate += other.usual_rate;
+        total.success_rate += other.success_rate;
         total.replica_capacity += other.replica_capacity;
         total.has_load_risen |= other.has_load_risen;
         self.reporters.push(node);
     }
 
+    /// A fixed number of clients cannot raise the rate beyond the capacity. Their load shows only in a queue.
+    fn is_overload(&self) -> bool {
+        let SlowRequests { has_load_risen, success_rate, usual_rate, .. } = self.total;
+        has_load_risen || (self.bottleneck.is_some() && success_rate >= usual_rate)
+    }
+
     fn problem(&self, now: Timestamp) -> Detected {
         let SlowRequests { seconds, usual_seconds, arrival_rate, usual_rate, replica_capacity, .. } =
             self.total;
-        let SlowRequests { usual_replicas, first_replicas, has_load_risen, .. } = self.total;
+        let SlowRequests { usual_replicas, first_replicas, .. } = self.total;
         // The slowdown is dated to the start of its first interval.
         let since = self.since().plus(Duration::from_secs(INTERVAL_SECONDS));
-        let mut change = change::before(&self.replicas, since);
-        let (kind, remedy) = if has_load_risen {
-            let fewer = || format!("{first_replicas} replicas serve instead of {usual_replicas}");
-            let has_fewer = first_replicas < usual_replicas;
-            change =
-                Some(if has_fewer { change.unwrap_or_else(fewer) } else { "the load has risen".to_owned() });
+        let mut changes = Vec::from_iter(change::before(&self.replicas, since));
+        let (kind, remedy) = if self.is_overload() {
+            changes.push(if first_replicas < usual_replicas {
+                format!("{first_replicas} replicas serve instead of {usual_replicas}")
+            } else {
+                "the load has risen".to_owned()
+            });
             (Kind::Overloaded, self.scaling(now))
         } else if change::recent_revision(self.replicas.view, self.replicas.service, since).is_some() {
             (Kind::RequestsSlow, rollback::remedy(&self.replicas, "deploy a fix"))
         } else {
-            let text =
-                "the load has not risen, so check the services that it calls, and its nodes in `drover top`";
+            let text = "its replicas serve no more requests than before, so check the services that it calls, and its \
+                        nodes in `drover top`";
             (Kind::RequestsSlow, Remedy::advice(text))
         };
-        let change = change.map(|change| format!(" since {change}")).unwrap_or_default();
+        let change =
+            if changes.is_empty() { String::new() } else { format!(" since {}", changes.join(", and ")) };
         let cause = format!(
             "requests are slow{change}: most take over {seconds} s, instead of up to {usual_seconds} s"
         );
         let rates = format!("{arrival_rate:.1} requests arrive per second, and {usual_rate:.1} did before");
-        let capacity =
-            has_load_risen.then(|| format!("a replica has served up to {replica_capacity:.1} per second"));
+        let capacity = format!("a replica has served up to {replica_capacity:.1} per second");
+        let queue = self.bottleneck.map(|it| format!("connections wait until {} accepts them", it.spec.name));
         self.replicas
             .problem(kind, Severity::Warning, cause, remedy)
             .since(self.since())
-            .evidence([rates])
-            .evidence(capacity)
+            .evidence([rates, capacity])
+            .evidence(queue)
+            .related(self.bottleneck.filter(|it| it.id != self.replicas.service.id).map(Object::service))
             .reported_by(self.reporters.iter().copied())
     }
 
@@ -116,37 +143,47 @@ impl<'a> Slowdown<'a> {
 
     /// Returns the command that adds the replicas for the measured load, or what prevents that.
     fn scaling(&self, now: Timestamp) -> Remedy {
-        let (Replicas { view, service, .. }, name) = (&self.replicas, self.replicas.name());
+        let (view, service) = (self.replicas.view, self.bottleneck.unwrap_or(self.replicas.service));
+        let (replicas, name) = (Replicas::of(view, service), &service.spec.name);
         let Some(present) = service.spec.replicas() else {
             return Remedy::advice(
                 "a global service has one replica on each node: add nodes, or more workers to a replica",
             );
         };
-        let measured = (self.total.arrival_rate * HEADROOM / self.total.replica_capacity).ceil() as u64;
+        let mut capacity = self.total.replica_capacity;
+        if service.id != self.replicas.service.id {
+            // The proxies have measured the replicas in front of it.
+            let first_count =
+                replicas.live().filter(|task| task.meta.created_at <= self.since()).count().max(1);
+            capacity *= self.total.first_replicas as f64 / first_count as f64;
+        }
+        let measured = (self.total.arrival_rate * HEADROOM / capacity).ceil() as u64;
         let needed = measured.min(present.saturating_mul(GROWTH_MAX));
         if needed <= present {
             return Remedy::advice(format!(
-                "{present} replicas are enough for this load. Unless they have just started, more do not help: check the \
+                "{present} replicas of {name} are enough for this load. Unless they have just started, more do not help: check the \
                  services that it calls, such as its database, and its nodes in `drover top`"
             ));
         }
         if let Some(bounds) = service.spec.autoscale_bounds() {
-            return Remedy::advice(match reached_maximum(&self.replicas) {
+            return Remedy::advice(match reached_maximum(&replicas) {
                 Some(_) => format!(
-                    "the load needs {needed} replicas: raise the maximum of --autoscale, which is {}",
+                    "the load needs {needed} replicas of {name}: raise the maximum of --autoscale, which is {}",
                     bounds.max
                 ),
                 None => format!(
-                    "the load needs {needed} replicas: unless the autoscaler adds them, lower its target"
+                    "the load needs {needed} replicas of {name}: unless the autoscaler adds them, lower its target"
                 ),
             });
         }
         let limit = placement_limit(view, service, needed, now);
         let (fitting, reason) = limit.map_or((needed, String::new()), |it| (it.replicas, it.reason));
         let text = if fitting < needed {
-            format!("the load needs {needed} replicas, and the cluster has room for {fitting}: {reason}")
+            format!(
+                "the load needs {needed} replicas of {name}, and the cluster has room for {fitting}: {reason}"
+            )
         } else {
-            format!("the load needs {needed} replicas")
+            format!("the load needs {needed} replicas of {name}")
         };
         let command = Command::Scale { service: name.to_owned(), replicas: fitting };
         if fitting > present { Remedy::advice(text).command(command) } else { Remedy::advice(text) }
@@ -157,6 +194,7 @@ impl<'a> Slowdown<'a> {
 mod tests {
     use problem::Problem;
     use problem::node_report::requests::FailingRequests;
+    use problem::node_report::task::Sockets;
     use problem::node_report::{NodeReport, Reports};
     use testkit::notation::{NOW, parse};
 
@@ -168,6 +206,7 @@ mod tests {
         usual_seconds: 1.0,
         arrival_rate: 3.0,
         usual_rate: 1.0,
+        success_rate: 1.5,
         replica_capacity: 1.5,
         has_load_risen: true,
         usual_replicas: 1,
@@ -198,7 +237,7 @@ mod tests {
             ("node a cpu=2 | web x1 cpu=1 : 1→a running", SPIKE, Some("web=2"), "has room for 2"),
             ("node a cpu=1 | web x1 cpu=1 : 1→a running", SPIKE, None, "has room for 1"),
             ("node a | web x3 : 1→a running, 2→a running, 3→a running", SPIKE, None, "more do not help"),
-            ("node a | web x1 : 1→a running", steady, None, "the load has not risen"),
+            ("node a | web x1 : 1→a running", steady, None, "no more requests than before"),
             ("node a | web x1 drover.autoscale=1..2 : 1→a running", SPIKE, None, "autoscaler"),
             ("node a | web x1 volume=data : 1→a running exclusive=/data", SPIKE, None, "needs 3 replicas"),
         ] {
@@ -207,6 +246,33 @@ mod tests {
             let [Problem { remedy, .. }] = &found[..] else { panic!("{cluster}: {found:?}") };
             assert_eq!(remedy.command, command.map(|it| format!("drover service scale {it}")), "{cluster}");
             assert!(remedy.text.contains(text), "{cluster}: {}", remedy.text);
+        }
+    }
+
+    #[test]
+    fn service_whose_connections_wait_is_scaled_also_behind_a_proxy() {
+        let view = parse("node a | net back | web x1 on=back : 1→a running | app x1 on=back : 1→a running");
+        for (queued, has_load_risen, success_rate, expected) in [
+            ("app", true, 1.5, Some("app=3")),
+            ("app web", true, 1.5, Some("web=3")),
+            ("app", false, 1.5, Some("app=3")),
+            ("app", false, 0.5, None),
+        ] {
+            let mut report = NodeReport::default();
+            report
+                .slow_requests
+                .insert("web".to_owned(), SlowRequests { has_load_risen, success_rate, ..SPIKE });
+            for name in queued.split(' ') {
+                let task = view.tasks_of_service(view.service_by_name(name).unwrap().id).next().unwrap();
+                let sockets = Sockets { has_accept_queue: true, ..Sockets::default() };
+                report.tasks.sockets.insert(task.id.to_string(), sockets);
+            }
+            let reports: Reports = view.nodes().map(|node| (node.id, report.clone())).collect();
+
+            let found = crate::problems(&view, &reports, NOW);
+
+            let command = found.into_iter().find_map(|detected| detected.problem.remedy.command);
+            assert_eq!(command, expected.map(|it| format!("drover service scale {it}")), "{queued}");
         }
     }
 

@@ -31,7 +31,7 @@ fn each_fault_is_one_problem_with_counts_and_the_log() {
     for (fault, cause) in [
         (RequestFault::Status(500), "status 500, on 1 of 2 replicas"),
         (RequestFault::NotHttp, "not valid HTTP"),
-        (RequestFault::ClientError(404), "none succeeds"),
+        (RequestFault::ClientError(404), "refuses them with status 404"),
         (RequestFault::Closed, "reset"),
         (RequestFault::TimedOut, "do not answer"),
         (RequestFault::QueueFull, "the queue is full (503), and the autoscaler is at its maximum of 2"),

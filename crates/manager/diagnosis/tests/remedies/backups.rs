@@ -159,7 +159,7 @@ fn node_from_before_a_restore_is_not_to_be_started() {
 
     let remedy = find(&view, Kind::NodeDown).unwrap().remedy;
 
-    assert!(remedy.command.is_none() && remedy.text.contains("backup restore --all"));
+    assert!(remedy.command.is_none() && remedy.text.contains("restore all volumes"));
 }
 
 #[test]

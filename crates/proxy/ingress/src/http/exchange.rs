@@ -6,9 +6,9 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::coarse_timer::Timer;
-use http1::{Head, Request, Response, ResponseContext, Version};
+use http1::{Head, ProxyRole, Request, Response, ResponseContext, Version};
 use load_balancer::{Attempts, Decision, Failure, ResponseClass};
-use router::{AdmittedRequest, Reply};
+use router::{AdmittedRequest, Fields, Reply};
 
 use super::Timeouts;
 use super::backend_selector::{BackendConnection, BackendSelector};
@@ -25,6 +25,7 @@ use super::stall::{Awaited, StallWatch};
 use super::tunnel::tunnel;
 use crate::port::Port;
 use crate::stream::{BufferedData, RelayEnd};
+use crate::telemetry::CLIENT_CLOSED_REQUEST;
 use crate::worker_state::WorkerState;
 
 /// The further use of a client's connection.
@@ -66,6 +67,9 @@ pub(crate) async fn exchange(
             }
             Err(refused) => {
                 refused.record(port);
+                if request.claims_https && role == ProxyRole::EdgeHttp {
+                    refused.record_redirect_loop(Head::new(&mut head, 0).first("host").unwrap_or_default());
+                }
                 let is_reusable = keeps_alive && request.version == Version::Http11 && request.body.is_done();
                 return reply_locally(client, &refused.reply, &request, is_reusable).await;
             }
@@ -213,8 +217,16 @@ impl Exchange<'_> {
         timeouts: Timeouts,
         timer: &mut Timer,
     ) -> Outcome {
-        let Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, .. } =
-            self;
+        let Exchange {
+            client,
+            request,
+            port,
+            route,
+            keeps_alive,
+            request_stream,
+            response_stream,
+            observation,
+        } = self;
         let BackendConnection { counted, server, .. } = connection;
         let (mut is_sending, mut is_all_sent, mut is_reset) = (true, false, false);
         let mut half_close = HalfCloseWatch::default();
@@ -246,7 +258,17 @@ impl Exchange<'_> {
             let had_head = response_stream.response().is_some();
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if let Some(response) = response_stream.response().filter(|_| !had_head) {
-                attempts.record_response(counted, response.status, ResponseClass::of(response.status, None));
+                let class = ResponseClass::of(response.status, None);
+                // A success that comes after its client has given up is of no use.
+                let is_late = half_close.has_left() && class == ResponseClass::Success;
+                if is_late {
+                    observation.set_abandoned();
+                }
+                attempts.record_response(
+                    counted,
+                    if is_late { CLIENT_CLOSED_REQUEST } else { response.status },
+                    class,
+                );
                 request_stream.discard_retry_buffer();
             }
             if sent + received > 0 {

@@ -26,12 +26,18 @@ pub(super) struct HalfCloseWatch {
     /// Runs once the connection is readable. It stays so, and reports no further events.
     timer: Option<Timer>,
     is_forwarded: bool,
+    has_left: bool,
 }
 
 impl HalfCloseWatch {
     /// Returns `true` if the sending side of the backend's connection was closed.
     pub(super) fn is_forwarded(&self) -> bool {
         self.is_forwarded
+    }
+
+    /// Returns `true` if the client has sent its FIN at least a [`DELAY`] ago. It has then probably given up.
+    pub(super) fn has_left(&self) -> bool {
+        self.has_left
     }
 
     /// Ready if the client's connection is broken: it was reset, or TCP keepalive has failed.
@@ -61,6 +67,8 @@ impl HalfCloseWatch {
             if !matches!(client.stream.socket().take_error(), Ok(None)) {
                 return Poll::Ready(());
             }
+            self.has_left |= client.parser.buffered.is_empty()
+                && matches!(client.stream.poll_peek_end(context), Poll::Ready(Ok(true)));
             self.forward_end(client, request, server, context);
         }
     }

@@ -14,6 +14,7 @@ pub(super) struct Observation<P: Deref<Target = Port>> {
     port: P,
     started_at: Instant,
     status: u16,
+    is_abandoned: bool,
     /// Boxed, since it is large and rare, and the state of a request is moved several times.
     trace: Option<Box<Trace>>,
     entry: Option<Box<AccessLogEntry>>,
@@ -34,7 +35,14 @@ impl<P: Deref<Target = Port>> Observation<P> {
         entry: Option<Box<AccessLogEntry>>,
     ) -> Observation<P> {
         let trace = span.map(|span| Box::new(Trace { tracer: tracer.clone(), span, task: String::new() }));
-        Observation { port, started_at: Instant::now(), status: CLIENT_CLOSED_REQUEST, trace, entry }
+        Observation {
+            port,
+            started_at: Instant::now(),
+            status: CLIENT_CLOSED_REQUEST,
+            is_abandoned: false,
+            trace,
+            entry,
+        }
     }
 
     /// Sets the status of the response.
@@ -43,6 +51,12 @@ impl<P: Deref<Target = Port>> Observation<P> {
         if let Some(entry) = &mut self.entry {
             entry.status = status;
         }
+    }
+
+    /// Notes that the client has probably left before the response. The metrics then count it as having left, while
+    /// the access log has the status that it was sent.
+    pub(super) fn set_abandoned(&mut self) {
+        self.is_abandoned = true;
     }
 
     /// Sets the error with which the proxy answers.
@@ -65,7 +79,8 @@ impl<P: Deref<Target = Port>> Observation<P> {
 impl<P: Deref<Target = Port>> Drop for Observation<P> {
     fn drop(&mut self) {
         let duration = self.started_at.elapsed();
-        self.port.http_metrics().record(self.status, duration);
+        let counted_status = if self.is_abandoned { CLIENT_CLOSED_REQUEST } else { self.status };
+        self.port.http_metrics().record(counted_status, duration);
         if let Some(Trace { tracer, span, task }) = self.trace.take().map(|trace| *trace) {
             let snapshot = self.port.snapshot();
             let (status, port, service) = (self.status, self.port.number(), &snapshot.service);

@@ -242,7 +242,10 @@ impl ResponseStream {
     /// Applies the route to the head that begins at `start`.
     fn filter_head(&mut self, start: usize, status: u16, options: &ResponseOptions<'_>) {
         let mut head = Head::new(&mut self.out, start);
-        self.gzip = options.route.and_then(|route| route.filter_response(status, &mut head, options.task));
+        self.gzip = options.route.and_then(|route| {
+            super::route_outcome::record_redirect_loop(route, status, &head);
+            route.filter_response(status, &mut head, options.task)
+        });
         if self.gzip.is_some() {
             head.remove("transfer-encoding");
             head.append("Transfer-Encoding", b"chunked");

@@ -1,4 +1,5 @@
-//! Counts each request that ends in the options of its route. An admitted request is counted when it is forwarded.
+//! Counts each request that ends in the options of its route, and redirect loops. An admitted request is counted when it
+//! is forwarded.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -9,8 +10,9 @@ use std::time::{Duration, Instant};
 use http::{HeaderMap, Method, Response};
 use load_balancer::{AUTHENTICATION_WAIT_MAX, RequestFault, Upstream};
 use route::AuthServer;
-use router::{AdmittedRequest, AuthError, AuthTransport, Client, Reply, RequestHead, Target};
+use router::{AdmittedRequest, AuthError, AuthTransport, Client, Fields, Reply, RequestHead, Target};
 
+use super::versions::hash;
 use crate::port::Port;
 use crate::worker_state::WorkerState;
 
@@ -48,10 +50,34 @@ pub(super) async fn admit(
         is_counted: AtomicBool::new(false),
         reply_status: None,
     };
+    let request = head.request(client);
+    let url_hashes = [request.authority, request.target].map(|part| hash(&[part]));
     let admitted = target.admit(head, client, &admission).await;
     admission.reply_status = admitted.as_ref().err().map(|reply| reply.status);
     drop(admission);
-    admitted
+    let mut admitted = admitted?;
+    admitted.url_hashes = url_hashes;
+    Ok(admitted)
+}
+
+/// Counts a response that redirects to the URL of its request.
+pub(super) fn record_redirect_loop(route: &AdmittedRequest<Port>, status: u16, fields: &impl Fields) {
+    if !(300..400).contains(&status) {
+        return;
+    }
+    let Some(location) = fields.first("location") else { return };
+    let [own_authority, own_target] = route.url_hashes;
+    let scheme: &[u8] = if route.is_https() { b"https://" } else { b"http://" };
+    let is_same_url = match location.strip_prefix(scheme) {
+        Some(rest) => {
+            let (authority, target) = rest.split_at(rest.iter().position(|it| *it == b'/').unwrap_or(0));
+            hash(&[authority]) == own_authority && hash(&[target]) == own_target
+        }
+        None => hash(&[location]) == own_target,
+    };
+    if is_same_url {
+        route.target.upstream.upstream.record_redirect_loop(status);
+    }
 }
 
 /// Waits for an answer, and calls `report` as soon as that has taken longer than `limit`.

@@ -40,17 +40,15 @@ struct Selection {
 }
 
 impl RefusedRequest {
-    /// Records a redirect loop: TLS has ended at a proxy that is not trusted, and that will send the request again.
-    fn new<F: Fields>(reply: Reply, target: Option<Arc<Target<Port>>>, request: &Request<'_, F>) -> Self {
-        let own_origin = [b"https://", request.authority].concat();
-        if let Some(target) = &target
-            && request.scheme == Scheme::Http
-            && reply.fields.first("location").is_some_and(|location| location.starts_with(&own_origin))
-            && request.fields.first("x-forwarded-proto").is_some_and(|it| it.eq_ignore_ascii_case(b"https"))
+    /// Records a redirect to HTTPS as a loop. Call it if TLS has ended at a proxy that is not trusted, and that will
+    /// therefore send the same request again.
+    pub(super) fn record_redirect_loop(&self, host: &[u8]) {
+        let own_origin = [b"https://", host].concat();
+        if let Some(target) = &self.target
+            && self.reply.fields.first("location").is_some_and(|location| location.starts_with(&own_origin))
         {
             target.upstream.upstream.record_route_reply(PERMANENT_REDIRECT);
         }
-        Self { reply, target }
     }
 
     /// Counts the request for its service, or else for the `port` that has received it.
@@ -81,9 +79,8 @@ pub(super) async fn route(
     let connection = if caller.role == ProxyRole::EdgeHttps { Scheme::Https } else { Scheme::Http };
     let selected = select_with_retry(&head.request(client), connection, affinity, &state.routes);
     let (Selection { target, sticky, .. }, mut attempts) = selected.map_err(|reply| {
-        let request = head.request(client);
-        let target = redirect_target(&reply, &request, &state.routes);
-        RefusedRequest::new(reply, target, &request)
+        let target = redirect_target(&reply, &head.request(client), &state.routes);
+        RefusedRequest { reply, target }
     })?;
     if target.route.policy.is_protected() {
         // Authentication takes time, in which strangers must neither occupy replicas nor add any.
@@ -96,8 +93,7 @@ pub(super) async fn route(
     if let (Some(entry), Err(reply)) = (&mut entry, &admitted) {
         entry.status = reply.status;
     }
-    let mut admitted =
-        admitted.map_err(|reply| RefusedRequest::new(reply, Some(target), &head.request(client)))?;
+    let mut admitted = admitted.map_err(|reply| RefusedRequest { reply, target: Some(target) })?;
     if let Some(member) = sticky {
         admitted.set_sticky_task(&member.backend.task);
     }

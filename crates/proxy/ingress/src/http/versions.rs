@@ -18,8 +18,8 @@ const ASSET_EXTENSIONS: [&str; 19] = [
 pub(super) fn prepare(attempts: &mut Attempts, request: &Request<'_, impl Fields>, upstream: &Upstream) {
     let path = request.target.split(|byte| *byte == b'?').next().unwrap_or_default();
     attempts.source = Some(match request.client.to_canonical() {
-        IpAddr::V4(client) => source(&[&client.octets(), request.method, path]),
-        IpAddr::V6(client) => source(&[&client.octets(), request.method, path]),
+        IpAddr::V4(client) => hash(&[&client.octets(), request.method, path]),
+        IpAddr::V6(client) => hash(&[&client.octets(), request.method, path]),
     });
     attempts.repeats_not_found = matches!(request.method, b"GET" | b"HEAD")
         && upstream.has_several_versions()
@@ -27,7 +27,7 @@ pub(super) fn prepare(attempts: &mut Attempts, request: &Request<'_, impl Fields
 }
 
 /// Returns the hash FNV-1a, which is the same on all nodes.
-pub(super) fn source(parts: &[&[u8]]) -> u32 {
+pub(super) fn hash(parts: &[&[u8]]) -> u32 {
     let bytes = parts.iter().copied().flatten();
     bytes.fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }

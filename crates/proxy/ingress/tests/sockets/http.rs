@@ -574,6 +574,22 @@ fn client_that_closes_its_sending_side_gets_its_responses() {
 }
 
 #[test]
+fn response_after_its_client_has_given_up_is_counted_as_499() {
+    let ingress = start();
+    let after_the_fin = backend(|mut stream| {
+        stream.read_to_end(&mut Vec::new()).unwrap();
+        stream.write_all(ok("a").as_bytes()).unwrap();
+    });
+    let port = publish(&ingress, &[after_the_fin]);
+
+    connect(port).write_all(GET.as_bytes()).unwrap();
+
+    let statuses = || counters(&ingress, port).http.unwrap_or_default().statuses;
+    eventually("the request has ended", || !statuses().is_empty());
+    assert_eq!(statuses(), [(499, 1)].into());
+}
+
+#[test]
 fn silent_response_ends_when_its_client_has_left() {
     let ingress = start();
     let silent = backend(|mut stream| {

@@ -182,6 +182,35 @@ fn redirect_to_https_counts_for_its_service_and_is_a_refusal_in_a_loop() {
 }
 
 #[test]
+fn redirect_of_an_application_to_the_same_url_is_a_refusal() {
+    let redirect = |request: hyper::Request<hyper::body::Incoming>| async move {
+        let location = request.headers()["x-location"].clone();
+        Response::builder().status(301).header("location", location).body(Full::from(String::new())).unwrap()
+    };
+    let edge = EdgeProxy::start(&[("shop.test", "", &[serve(false, redirect).0])]);
+
+    for (location, is_loop) in [
+        ("https://shop.test/a?b", true),
+        ("/a?b", true),
+        ("https://www.shop.test/a?b", false),
+        ("http://shop.test/a?b", false),
+        ("/a", false),
+    ] {
+        for protocol in PROTOCOLS {
+            let headers = format!("-H Host:shop.test -H X-Location:{location}");
+            edge.expect(&format!("{protocol} {headers} https://shop.test/a?b"), &[" 301"]);
+        }
+
+        let refusals = edge.ingress.take_outcomes().remove("0").unwrap().refusals;
+        assert_eq!(
+            refusals,
+            Vec::from_iter(is_loop.then_some((RequestFault::ClientError(301), 2))),
+            "{location}"
+        );
+    }
+}
+
+#[test]
 fn replies_of_route_options_and_failures_of_authentication_are_counted() {
     let web = [echo_request(false, "web")];
     let failing =

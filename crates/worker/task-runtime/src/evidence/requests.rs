@@ -4,6 +4,7 @@
 
 mod error_rate;
 mod no_success;
+mod refusal_rate;
 #[cfg(test)]
 mod tests;
 
@@ -18,6 +19,7 @@ use problem::node_report::requests::{FailingRequests, RequestFault, RequestOutco
 use crate::Networks;
 use error_rate::ErrorRate;
 use no_success::NoSuccess;
+use refusal_rate::RefusalRate;
 
 /// The time between two readings of the proxy.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -68,6 +70,7 @@ struct ServiceRequests {
     versions: BTreeSet<u32>,
     error_rate: ErrorRate,
     no_success: NoSuccess,
+    refusal_rate: RefusalRate,
 }
 
 impl ServiceRequests {
@@ -86,10 +89,12 @@ impl ServiceRequests {
         self.used_at = self.time;
         self.error_rate.add(&outcomes, self.time, now);
         self.no_success.add(&outcomes, self.time, now);
+        self.refusal_rate.add(&outcomes, self.time, now);
     }
 
     fn failing(&self) -> Option<FailingRequests> {
-        self.error_rate.report(self.time).or_else(|| self.no_success.report(self.time))
+        let errors = self.error_rate.report(self.time);
+        errors.or_else(|| self.no_success.report(self.time)).or_else(|| self.refusal_rate.report(self.time))
     }
 }
 

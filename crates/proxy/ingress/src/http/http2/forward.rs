@@ -132,7 +132,10 @@ impl Stream<'_> {
                 timer.begin_response();
                 observation.set_status(status);
                 observation.set_task(&backend.backend().task);
-                let gzip = route.and_then(|route| route.filter_response(status, &mut parts.headers, task));
+                let gzip = route.and_then(|route| {
+                    crate::http::route_outcome::record_redirect_loop(route, status, &parts.headers);
+                    route.filter_response(status, &mut parts.headers, task)
+                });
                 let encoding = gzip.map_or(Encoding::Identity, Encoding::Gzip);
                 let stall_limit = backend.has_permit().then_some(client_stall);
                 let ejection_time = state.connect_policy.ejection_time;

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 use super::pending_request::PendingRequest;
 use super::stream_timer::StreamTimer;
 use crate::http::affinity::Affinity;
-use crate::http::versions::source;
+use crate::http::versions::hash;
 use crate::update_probe::{Probe, ProbeTarget};
 use crate::worker_state::WorkerState;
 
@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Sends a probe, and records its result.
 pub(crate) async fn send_probe(probe: Box<Probe>, state: Arc<WorkerState>) {
     let Probe { target: ProbeTarget { port, scheme, host }, member, path, permit: _permit } = *probe;
-    let source = source(&[path.as_str().as_bytes()]);
+    let source = hash(&[path.as_str().as_bytes()]);
     let (mut parts, ()) = Request::new(()).into_parts();
     parts.uri = path.into();
     // Many applications would otherwise only redirect to HTTPS.

@@ -42,17 +42,22 @@ struct Period {
 
 impl NoSuccess {
     pub fn add(&mut self, outcomes: &RequestOutcomes, time: Duration, now: i64) {
-        if outcomes.has_served || outcomes.refusals.iter().any(|(fault, _)| *fault == UNAUTHORIZED) {
+        let is_response = |it: &&(RequestFault, u64)| matches!(it.0, RequestFault::ClientError(_));
+        let refused: u64 = outcomes.refusals.iter().filter(is_response).map(|(_, count)| count).sum();
+        let is_served = outcomes.has_served && outcomes.successes > refused;
+        if is_served || outcomes.refusals.iter().any(|(fault, _)| *fault == UNAUTHORIZED) {
             let pause = time - self.succeeded_at.replace(time).unwrap_or(Duration::ZERO);
             (self.pause, self.period) = (pause.min(TIME_MAX).max(self.pause.mul_f64(PAUSE_DECAY)), None);
             return;
         }
         let mut refusals = outcomes.refusals.clone();
+        refusals
+            .retain(|(fault, _)| *fault != RequestFault::ClientError(404) || outcomes.has_repeated_refusal);
         refusals.extend(
             (outcomes.without_replica > 0).then_some((RequestFault::NoReplica, outcomes.without_replica)),
         );
         let has_answer = outcomes.has_ignored || outcomes.faults.iter().any(|(fault, _)| fault.is_answer());
-        let is_unanswered = refusals.is_empty() && outcomes.has_arrivals && !has_answer;
+        let is_unanswered = refused == 0 && outcomes.has_arrivals && !has_answer;
         if refusals.is_empty() && !is_unanswered {
             return;
         }
@@ -60,13 +65,14 @@ impl NoSuccess {
         self.period.take_if(|period| time - period.last_at > EXPIRY || !is_same_state(period));
         let period = self.period.get_or_insert_with(|| {
             let first_versions = outcomes.versions.clone();
-            let report =
-                FailingRequests { since: now, first_versions, is_outage: true, ..Default::default() };
+            let report = FailingRequests { since: now, first_versions, ..Default::default() };
             Period { report, first_at: time, last_at: time, readings: 0 }
         });
         (period.last_at, period.readings) = (time, period.readings + 1);
         period.report.faults = most_frequent(period.report.faults.iter().chain(&refusals));
         period.report.is_unanswered = period.report.faults.is_empty();
+        // The first requests of a service may be long polls.
+        period.report.is_outage = self.succeeded_at.is_some() || !period.report.is_unanswered;
         period.report.attribute(&outcomes.failed_versions);
     }
 

@@ -24,7 +24,12 @@ fn errors(fault: RequestFault, count: u64, others: u64) -> RequestOutcomes {
 
 fn refused(fault: RequestFault, count: u64) -> RequestOutcomes {
     let successes = if matches!(fault, ClientError(_)) { count } else { 0 };
-    RequestOutcomes { refusals: vec![(fault, count)], has_served: false, ..served(successes) }
+    RequestOutcomes {
+        refusals: vec![(fault, count)],
+        has_served: false,
+        has_repeated_refusal: true,
+        ..served(successes)
+    }
 }
 
 /// Returns the seconds until the state changes, within an hour.
@@ -115,13 +120,35 @@ fn service_that_has_never_succeeded_fails_within_a_minute() {
         (refused(RouteReply(308), 2), Some(48)),
         (refused(RouteReply(403), 2), Some(48)),
         (served(0), Some(48)),
+        (RequestOutcomes { has_served: true, ..refused(ClientError(301), 40) }, Some(48)),
+        (refused(ClientError(404), 2), Some(48)),
+        (RequestOutcomes { has_repeated_refusal: false, ..refused(ClientError(404), 2) }, None),
         (refused(ClientError(401), 2), None),
         (RequestOutcomes { has_ignored: true, ..served(0) }, None),
     ] {
         let mut requests = ServiceRequests::default();
 
         assert_eq!(change(&mut requests, |_| Some(reading.clone())), expected, "{reading:?}");
+        assert!(requests.failing().is_none_or(|report| report.is_outage != report.is_unanswered));
         assert_eq!(change(&mut requests, |_| None), expected.map(|_| 72));
+    }
+}
+
+#[test]
+fn share_of_4xx_is_a_failure_if_an_update_has_raised_it() {
+    let reading = |version: u32, count: u64, has_repeated_refusal: bool| {
+        let (refusals, versions) = (vec![(ClientError(403), count)], [version].into());
+        Some(RequestOutcomes { refusals, versions, has_repeated_refusal, ..served(10) })
+    };
+    for (before, version, is_repeated, expected) in
+        [(0, 2, true, Some(16)), (1, 2, true, None), (0, 1, true, None), (0, 2, false, None)]
+    {
+        let mut requests = ServiceRequests::default();
+        assert_eq!(change(&mut requests, |_| reading(1, before, true)), None);
+
+        assert_eq!(change(&mut requests, |_| reading(version, 2, is_repeated)), expected);
+        assert_eq!(change(&mut requests, |_| reading(version, 2, is_repeated)), None);
+        assert_eq!(change(&mut requests, |_| reading(3, 0, false)), expected.map(|_| 2));
     }
 }
 
