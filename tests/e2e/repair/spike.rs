@@ -31,6 +31,7 @@ fn overload_is_named_and_its_command_ends_it() {
         if count >= Some(30) { Ok(()) } else { Err(page) }
     });
     lab.drover("m1", "why web").success();
+    lab.sh("m1", "drover route ls 2>&1").prints(&["REQUESTS/S", "200: "]);
 
     pauses.send(SPIKE_PAUSE).unwrap();
 
@@ -44,6 +45,7 @@ fn overload_is_named_and_its_command_ends_it() {
     println!("named after {time:.0?}: {problem:#}");
     let command = problem["Remedy"]["Command"].as_str().unwrap();
     assert!(command.starts_with("drover service scale web="), "{problem}");
+    assert!(problem["Evidence"].to_string().contains("connections wait until web accepts them"), "{problem}");
 
     lab.sh("m1", command).success();
 

@@ -16,7 +16,7 @@ pub use text::{incomplete_note, render, render_silenced};
 
 /// Returns all problems, or those of a service, stack or node; `None` if the daemon is too old to know any.
 pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Result<Option<ProblemList>> {
-    let route = || Route::new("/drover/problems").with("risks", "true");
+    let route = || Route::new("/drover/problems").with("risks", "true").with("advisory", "true");
     match (engine.get(route()).await, service) {
         (Err(error), _) if error.is_not_found() => Ok(None),
         // Only now is it certain what a 404 refers to.
@@ -30,7 +30,9 @@ pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Resu
                 if probe.is_err_and(|error| error.is_not_found()) {
                     anyhow::bail!("no such service: {name}; to select a stack or node, upgrade the daemon");
                 }
-                anyhow::bail!("no such service: {name}, nor a stack or node; `drover why` lists all problems")
+                anyhow::bail!(
+                    "no such service: {name}, nor a stack, node or route; `drover why` lists all problems"
+                )
             }
             list => Ok(Some(list?)),
         },

@@ -63,9 +63,12 @@ pub(crate) fn watch(engine: &EngineClient, first: ResponseStream) -> Updates<'_>
 /// Returns the update for a failed connection. Without a quorum, users of TLS can still read the problems.
 async fn refusal(engine: &EngineClient, error: &Error) -> Update {
     let problems = match error {
-        Error::ErrorResponse { .. } => {
-            within(SILENCE_MAX, engine.get(Route::new("/drover/problems").with("risks", "true"))).await.ok()
-        }
+        Error::ErrorResponse { .. } => within(
+            SILENCE_MAX,
+            engine.get(Route::new("/drover/problems").with("risks", "true").with("advisory", "true")),
+        )
+        .await
+        .ok(),
         _ => None,
     };
     Update::Interrupted { reason: error.to_string(), problems }

@@ -42,11 +42,13 @@ pub(crate) fn apply(view: &View, found: &mut [Detected]) {
 /// Returns what the command would do to the data of the service, or to its restrictions.
 fn dry_run(view: &View, service: &Service, command: &Command) -> Option<String> {
     match *command {
-        Command::Rollback { revision: Some(number), .. } => {
-            rollback::risk(view, service, &view.revision(RevisionId { service: service.id, number })?.spec)
-        }
-        Command::Rollback { revision: None, .. } => {
-            rollback::risk(view, service, &service.rollback_target()?.0)
+        Command::Rollback { revision, .. } => {
+            let stored =
+                |number| Some(view.revision(RevisionId { service: service.id, number })?.spec.clone());
+            match revision.map_or_else(|| Some(service.rollback_target()?.0), stored) {
+                Some(spec) => rollback::risk(view, service, &spec),
+                None => Some("the previous version is no longer stored".to_owned()),
+            }
         }
         Command::Scale { .. } if service.spec.replicas() == Some(0) && !has_run(view, service) => {
             Some(format!(
@@ -60,6 +62,7 @@ fn dry_run(view: &View, service: &Service, command: &Command) -> Option<String> 
                 control::risks(view, &scaled, &RiskFacts::default()).into_iter().find(|it| it.is_new)?;
             Some(format!("with {replicas} replicas, {}", risk.finding.text))
         }
+        // The others leave its spec as it is, and only let its tasks start.
         _ => None,
     }
 }

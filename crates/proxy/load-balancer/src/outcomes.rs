@@ -17,7 +17,7 @@ pub(crate) struct Outcomes {
     has_arrivals: AtomicBool,
     has_ignored: AtomicBool,
     has_served: AtomicBool,
-    has_repeated_refusal: AtomicBool,
+    repeated_refusals: AtomicU64,
     /// The sources of the latest requests with a 4xx, the latest first.
     refused_sources: Mutex<[u32; 4]>,
     refusals: Mutex<BTreeMap<RequestFault, u64>>,
@@ -34,11 +34,14 @@ impl Outcomes {
         }
     }
 
-    fn record_client_error(&self, source: u32, status: u16) {
-        *lock(&self.refusals).entry(RequestFault::ClientError(status)).or_default() += 1;
+    fn record_refusal(&self, source: u32, fault: RequestFault) {
+        *lock(&self.refusals).entry(fault).or_default() += 1;
+        if !fault.is_refusal() {
+            return;
+        }
         let mut sources = lock(&self.refused_sources);
         if sources.contains(&source) {
-            self.has_repeated_refusal.store(true, Relaxed);
+            self.repeated_refusals.fetch_add(1, Relaxed);
         } else {
             sources.rotate_right(1);
             sources[0] = source;
@@ -63,7 +66,7 @@ impl PoolMember {
                 repeated.record_success(source);
                 let has_served = &self.service.outcomes.has_served;
                 if status >= 400 {
-                    self.service.outcomes.record_client_error(source, status);
+                    self.service.outcomes.record_refusal(source, RequestFault::ClientError(status));
                 } else if !has_served.load(Relaxed) {
                     has_served.store(true, Relaxed);
                 }
@@ -93,19 +96,10 @@ impl Upstream {
         self.pool().service.outcomes.record_error(fault.filter(|_| self.has_backends()));
     }
 
-    /// Records a request that its route refuses.
-    pub fn record_route_reply(&self, status: u16) {
-        self.record_refusal(RequestFault::RouteReply(status));
-    }
-
-    /// Records that a response, which counts as a success, redirects to the URL of its request.
-    pub fn record_redirect_loop(&self, status: u16) {
-        self.record_refusal(RequestFault::ClientError(status));
-    }
-
-    fn record_refusal(&self, fault: RequestFault) {
-        let pool = self.pool();
-        *lock(&pool.service.outcomes.refusals).entry(fault).or_default() += 1;
+    /// Records a request that its route refuses, or a response that redirects in a loop. `source` is equal for the
+    /// repetitions of a request.
+    pub fn record_refusal(&self, source: u32, fault: RequestFault) {
+        self.pool().service.outcomes.record_refusal(source, fault);
     }
 }
 
@@ -116,7 +110,7 @@ impl Service {
             has_arrivals,
             has_ignored,
             has_served,
-            has_repeated_refusal,
+            repeated_refusals,
             refused_sources: _,
             refusals,
             without_replica,
@@ -129,7 +123,7 @@ impl Service {
             has_arrivals: has_arrivals.swap(false, Relaxed),
             has_ignored: has_ignored.swap(false, Relaxed),
             has_served: has_served.swap(false, Relaxed),
-            has_repeated_refusal: has_repeated_refusal.swap(false, Relaxed),
+            repeated_refusals: repeated_refusals.swap(0, Relaxed),
             refusals: std::mem::take(&mut *lock(refusals)).into_iter().collect(),
             without_replica: without_replica.swap(0, Relaxed),
             successes: self.responses.take_successes(),
@@ -161,12 +155,14 @@ mod tests {
 
     #[test]
     fn refusal_is_repeated_only_if_its_source_is_a_recent_one() {
-        for (sources, expected) in [(&[1, 2, 1][..], true), (&[1, 2, 3, 4, 5, 1], false)] {
+        for (sources, expected) in [(&[1, 2, 1][..], 1), (&[1, 2, 3, 4, 5, 1], 0)] {
             let outcomes = Outcomes::default();
 
-            sources.iter().for_each(|source| outcomes.record_client_error(*source, 404));
+            sources
+                .iter()
+                .for_each(|source| outcomes.record_refusal(*source, RequestFault::ClientError(404)));
 
-            assert_eq!(outcomes.has_repeated_refusal.into_inner(), expected);
+            assert_eq!(outcomes.repeated_refusals.into_inner(), expected);
         }
     }
 
@@ -182,7 +178,7 @@ mod tests {
             attempts.record_response(&mut backend, status, ResponseClass::of(status, None));
         }
         upstream.record_local_reply(Some(RequestFault::QueueFull));
-        upstream.record_route_reply(429);
+        upstream.record_refusal(0, RequestFault::RouteReply(429));
 
         let taken = service.take_outcomes().unwrap();
         assert_eq!(taken.refusals, [(RequestFault::ClientError(404), 1), (RequestFault::RouteReply(429), 1)]);

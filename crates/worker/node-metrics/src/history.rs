@@ -17,6 +17,8 @@ use crate::slowdown;
 const SUBJECTS_MAX: usize = 5000;
 /// Bounds the report of the node.
 const SLOW_SERVICES_MAX: usize = 100;
+/// The slots without requests after which a slowdown is no longer reported.
+const IDLE_SLOTS_MAX: u64 = 6;
 
 /// A stored point. An hour of a task takes 7 KiB.
 #[derive(Debug, Clone, Copy)]
@@ -152,7 +154,10 @@ impl History {
     pub fn slow_requests(&self) -> BTreeMap<String, SlowRequests> {
         let current = self.ingress.iter().filter(|(_, points)| {
             let is_busy = |traffic: &Traffic| traffic.point.requests > 0 || traffic.in_flight > 0;
-            points.back().is_some_and(|(slots, last)| slots.contains(&self.last_slot) && is_busy(last))
+            let mut recent =
+                points.iter().rev().take_while(|(slots, _)| slots.end + IDLE_SLOTS_MAX > self.last_slot);
+            points.back().is_some_and(|(slots, _)| slots.contains(&self.last_slot))
+                && recent.any(|(_, it)| is_busy(it))
         });
         let slow = current.filter_map(|(service, points)| {
             let series = points.iter().flat_map(|(slots, traffic)| slots.clone().map(move |_| traffic));

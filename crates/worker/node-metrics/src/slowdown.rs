@@ -53,7 +53,15 @@ pub(crate) fn find(series: &[&Traffic], last_slot: u64) -> Option<SlowRequests> 
 
     let latest = &series[(series.len() - 1).saturating_sub(RATE_SLOTS).max(start - 1)..];
     let median_bucket = sum(&latest[1..]).percentile_bucket(50).unwrap_or(0).max(first_slow_bucket);
-    let capacity = earlier.iter().chain(present).map(|it| successes(it) as f64 / it.replicas.max(1) as f64);
+    // Replicas that were removed during an interval have served a part of it.
+    let capacity = series[start.saturating_sub(EARLIER_SLOTS)..]
+        .windows(2)
+        .map(|pair| successes(pair[1]) as f64 / pair[0].replicas.max(pair[1].replicas).max(1) as f64);
+    let per_replica = calm.iter().map(|it| it.point.requests as f64 / it.replicas.max(1) as f64);
+    let expected = per_replica.sum::<f64>() / calm.len() as f64 * present[0].replicas as f64;
+    // The standard deviation of the difference between two means of random arrivals.
+    let noise = (expected / calm.len() as f64 + expected / present.len() as f64).sqrt();
+    let clearly_more = |deviations: f64| (expected * RATE_TOLERANCE).max(expected + deviations * noise);
     let first_slot = (last_slot + 1).saturating_sub(present.len() as u64);
     let interval = INTERVAL_SECONDS as f64;
     Some(SlowRequests {
@@ -62,9 +70,9 @@ pub(crate) fn find(series: &[&Traffic], last_slot: u64) -> Option<SlowRequests> 
         usual_seconds: *DURATION_BOUNDS_SECONDS.get(usual_bucket)?,
         arrival_rate: arrivals(latest) / interval,
         usual_rate: mean(&calm, |it| it.point.requests) / interval,
-        success_rate: mean(&latest[1..], successes) / interval,
         replica_capacity: capacity.fold(0.0, f64::max) / interval,
-        has_load_risen: has_load_risen(&calm, &series[start - 1..]),
+        has_load_risen: is_overload(present, expected, arrivals(&series[start - 1..]) > clearly_more(2.0)),
+        has_throughput_risen: mean(present, successes) > clearly_more(1.0),
         // The interval in which replicas were lost may still count as calm.
         usual_replicas: calm.iter().rev().take(RATE_SLOTS).map(|it| it.replicas).max()?,
         first_replicas: present[0].replicas,
@@ -100,16 +108,10 @@ fn first_slow_bucket(usual_bucket: usize) -> Option<usize> {
     Some(DURATION_BOUNDS_SECONDS.iter().position(|bound| *bound >= limit)? + 1)
 }
 
-/// Returns `true` if replicas get more requests than before, and have not become slower at serving them. A slow database
-/// lowers their throughput instead, and the retries of its clients fail. `series` begins one interval before the slowdown.
-fn has_load_risen(calm: &[&Traffic], series: &[&Traffic]) -> bool {
-    let present = &series[1..];
+/// Returns `true` if replicas get more requests than are `expected` in an interval, and have not become slower at serving
+/// them. A slow database lowers their throughput instead, and the retries of its clients fail.
+fn is_overload(present: &[&Traffic], expected: f64, has_more_arrivals: bool) -> bool {
     let (first, last) = (present[0], present[present.len() - 1]);
-    let per_replica = calm.iter().map(|it| it.point.requests as f64 / it.replicas.max(1) as f64);
-    let expected = per_replica.sum::<f64>() / calm.len() as f64 * first.replicas as f64;
-    // Two standard deviations of the difference between two means of random arrivals.
-    let noise = 2.0 * (expected / calm.len() as f64 + expected / present.len() as f64).sqrt();
-    let has_more_arrivals = arrivals(series) > (expected * RATE_TOLERANCE).max(expected + noise);
     let has_kept_throughput = present.iter().any(|it| successes(it) as f64 * RATE_TOLERANCE >= expected);
     // A small excess shows only in the queue.
     let has_queue_grown = last.in_flight >= (2 * first.in_flight).max(REQUESTS_MIN);
@@ -206,6 +208,20 @@ mod tests {
             ("slow service after one quick request", "1x 1@0.001, 9x 20@8", None),
         ] {
             assert_eq!(slowdown(text).map(|it| it.has_load_risen), has_load_risen, "{case}");
+        }
+    }
+
+    #[test]
+    fn removed_replicas_do_not_count_as_the_capacity_of_the_others() {
+        let found = slowdown("9x 50@0.4 r3, 1x 40@0.7 +10, 3x 25@12 +25").unwrap();
+
+        assert_eq!((found.replica_capacity, found.usual_replicas, found.first_replicas), (2.5, 3, 1));
+    }
+
+    #[test]
+    fn throughput_has_to_rise_beyond_its_noise() {
+        for (text, expected) in [("12x 34@0.4, 1x 40@8 +38, 3x 40@10", true), ("12x 9@0.1, 4x 10@3", false)] {
+            assert_eq!(slowdown(text).unwrap().has_throughput_risen, expected, "{text}");
         }
     }
 

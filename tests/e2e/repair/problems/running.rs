@@ -41,6 +41,11 @@ fn requests<'a>(lab: &'a Lab, clients: &'a Clients) -> Vec<Failure<'a>> {
             .says(&["since revision 2", "status 500", "401 Unauthorized"])
             // Whether it advises a rollback depends on the number of requests before the update.
             .repair("service", update(lab, "--env-add PEER=app:right@db shop")),
+        failing("release without its files", "files", &format!("busybox {SERVER}"))
+            .wait_for(&curl(lab, "m1", "http://files.test"))
+            .induce_with(update(lab, "--args 'httpd -f -h /tmp' files"))
+            .says(&["since revision 2", "status 404"])
+            .repair("its files", update(lab, &format!("--args '{SERVER}' files"))),
         failing("port does not speak HTTP", "cache", not_http)
             .says(&["not valid HTTP (502)"])
             .repair("serves HTTP", update(lab, &format!("--args '{SERVER}' cache"))),

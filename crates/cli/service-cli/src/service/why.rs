@@ -28,8 +28,9 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let mut has_problem = false;
     for_each_name(context, &arguments.services, async |context, name| {
-        let route =
-            Route::new(format!("/drover/services/{}/why", percent_encode_path(name))).with("risks", "true");
+        let route = Route::new(format!("/drover/services/{}/why", percent_encode_path(name)))
+            .with("risks", "true")
+            .with("advisory", "true");
         let json: Value = client::or_no_such(context.engine.get(route).await, "service", name)?;
         let explanation: Explanation = serde_json::from_value(json.clone())?;
         has_problem |= needs_attention(&explanation);

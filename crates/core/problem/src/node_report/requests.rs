@@ -33,6 +33,11 @@ pub enum RequestFault {
 }
 
 impl RequestFault {
+    /// Returns `true` for a 4xx, unless it asks for credentials or for a pause, or the client has left.
+    pub fn is_refusal(self) -> bool {
+        matches!(self, Self::ClientError(status @ 400..499) | Self::RouteReply(status @ 400..499) if status != 401 && status != 429)
+    }
+
     /// Returns `true` if a replica has reacted to the request.
     pub fn is_answer(self) -> bool {
         !matches!(self, Self::TimedOut | Self::QueueFull | Self::QueueTimeout | Self::NoReplica)
@@ -61,8 +66,8 @@ pub struct RequestOutcomes {
     pub has_ignored: bool,
     /// Set if a response had a status below 400.
     pub has_served: bool,
-    /// Set if a client has repeated a request that had got a 4xx. Scanners ask for each path once.
-    pub has_repeated_refusal: bool,
+    /// The [refusals](RequestFault::is_refusal) of requests that a client has repeated. Scanners ask for each path once.
+    pub repeated_refusals: u64,
     /// The answers that are no errors by themselves: the successes with 4xx, and the refusals of route options.
     pub refusals: Vec<(RequestFault, u64)>,
     /// The requests that were refused while the service had no replica.
@@ -130,11 +135,12 @@ pub struct SlowRequests {
     pub usual_seconds: f64,
     pub arrival_rate: f64,
     pub usual_rate: f64,
-    pub success_rate: f64,
     /// The highest recent rate of successful responses of one replica.
     pub replica_capacity: f64,
     /// Set if each replica got clearly more requests when the slowdown began.
     pub has_load_risen: bool,
+    /// Set if each replica serves clearly more requests than before.
+    pub has_throughput_risen: bool,
     /// The number of replicas before the slowdown, and at its start.
     pub usual_replicas: u64,
     pub first_replicas: u64,

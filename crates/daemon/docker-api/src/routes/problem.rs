@@ -73,10 +73,14 @@ async fn trial(app: App) -> RouteResult {
     Ok(respond::ok(&TrialResult { manager: webhook.manager, error }))
 }
 
-/// Returns the problems, with risks only on request: a client that does not know them takes them for failures.
+/// Returns the problems, with advisory ones only on request: a client that does not know them takes them for failures.
 pub(super) fn requested_list(app: &App, query: &Query) -> ProblemList {
-    let list = app.backend.problems().list();
-    if query.flag("risks") { ProblemList::clone(&list) } else { list.without_risks() }
+    let mut list = ProblemList::clone(&app.backend.problems().list());
+    if !query.flag("advisory") {
+        // The clients of format 5, which ask for risks, know all other advisory kinds.
+        list.problems.retain(|it| !it.is(Kind::RecurringCrash) && !it.is(Kind::VolumeOperation));
+    }
+    if query.flag("risks") { list } else { list.without_risks() }
 }
 
 async fn report(app: App) -> RouteResult {

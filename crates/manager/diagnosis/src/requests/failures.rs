@@ -44,13 +44,18 @@ impl<'a> Failures<'a> {
     /// Returns `None` if the versions that have failed run no more.
     fn of(replicas: Replicas<'a>, mut reports: BTreeMap<NodeId, &'a FailingRequests>) -> Option<Self> {
         let versions: BTreeSet<u32> = replicas.live().flat_map(|task| [0, task.spec_version.0]).collect();
+        let has_ready_replica = replicas.live().any(Task::is_ready);
         reports.retain(|_, it| {
             let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == NoReplica);
             let is_current = replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions);
             // Nodes of format 5 also report requests that are too few for a decision.
             let is_decided = it.is_outage || it.is_unanswered || it.successes > 0;
             is_decided
-                && if is_stopped(replicas.service) { lacks_replicas } else { is_current && !lacks_replicas }
+                && if lacks_replicas {
+                    !has_ready_replica
+                } else {
+                    is_current && !is_stopped(replicas.service)
+                }
         });
         let faults = sum_faults(reports.values().flat_map(|it| &it.faults));
         let named: BTreeSet<TaskId> =
@@ -73,10 +78,9 @@ impl<'a> Failures<'a> {
     }
 
     pub fn severity(&self) -> Severity {
-        let may_be_intended = matches!(
-            self.main_fault(),
-            Some(ClientError(400..499) | NotFound | RouteReply(400..) | NoReplica)
-        );
+        let may_be_intended =
+            matches!(self.main_fault(), Some(ClientError(400..499) | NotFound | RouteReply(400..)))
+                || is_stopped(self.replicas.service);
         if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
 
@@ -134,7 +138,12 @@ impl<'a> Failures<'a> {
                 "raise --replicas, or --max-concurrency if a replica can take more"
             }
             Some(NotHttp | Refused) => "check that the program serves HTTP without TLS on the target port",
-            Some(NoReplica) => "scale it up; if it is stopped on purpose, silence this problem",
+            Some(NoReplica) if is_stopped(self.replicas.service) => {
+                "scale it up; if it is stopped on purpose, silence this problem"
+            }
+            Some(NoReplica) => {
+                &format!("`drover service why {}` says what its replicas wait for", self.replicas.name())
+            }
             Some(Authentication) => "check the log and the replicas of the service that forward_auth names",
             Some(RouteReply(..400)) => {
                 "name the addresses of that proxy in --trusted-proxies (docs/repair/requests.md)"
@@ -202,7 +211,7 @@ fn describe(fault: Option<RequestFault>) -> String {
         Some(RouteReply(404)) => "clients ask for a removed host, or the route refuses them (404)",
         Some(RouteReply(status)) => &format!("the route refuses them with status {status}"),
         Some(Authentication) => "the authentication service fails or does not answer",
-        Some(NoReplica) => "it is scaled to 0 (503)",
+        Some(NoReplica) => "no replica is ready (503)",
         Some(Grpc) => "the application answers with a gRPC error",
         Some(NotHttp) => "the response is not valid HTTP (502)",
         Some(Closed) => "replicas close or reset the connection without a response (502)",

@@ -47,17 +47,15 @@ pub(super) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
     }
 }
 
-/// Returns the service, or else one on its networks, that has a replica with an accept queue.
+/// Returns the service, or else one of its stack, that has a replica with an accept queue.
 fn bottleneck<'a>(input: &Input<'a>, service: &'a Service) -> Option<&'a Service> {
     let has_queue = |task: &Task| {
         let sockets =
             task.node.and_then(|node| input.reports.get(&node)?.tasks.sockets.get(&task.id.to_string()));
         task.is_live() && sockets.is_some_and(|it| it.has_accept_queue)
     };
-    let networks = service.spec.task.networks.iter().filter_map(|it| it.target.parse().ok());
-    let neighbours = networks.flat_map(|id| input.view.services_on_network(id)).map(|it| &**it);
-    let mut candidates =
-        [service].into_iter().chain(neighbours.filter(|it| it.spec.stack() == service.spec.stack()));
+    let of_stack = service.spec.stack().into_iter().flat_map(|stack| input.view.services_of_stack(stack));
+    let mut candidates = [service].into_iter().chain(of_stack.map(|it| &**it));
     candidates.find(|it| input.view.tasks_of_service(it.id).any(|task| has_queue(task)))
 }
 
@@ -87,7 +85,7 @@ impl<'a> Slowdown<'a> {
         total.seconds = total.seconds.max(other.seconds);
         total.arrival_rate += other.arrival_rate;
         total.usual_rate += other.usual_rate;
-        total.success_rate += other.success_rate;
+        total.has_throughput_risen |= other.has_throughput_risen;
         total.replica_capacity += other.replica_capacity;
         total.has_load_risen |= other.has_load_risen;
         self.reporters.push(node);
@@ -95,8 +93,7 @@ impl<'a> Slowdown<'a> {
 
     /// A fixed number of clients cannot raise the rate beyond the capacity. Their load shows only in a queue.
     fn is_overload(&self) -> bool {
-        let SlowRequests { has_load_risen, success_rate, usual_rate, .. } = self.total;
-        has_load_risen || (self.bottleneck.is_some() && success_rate >= usual_rate)
+        self.total.has_load_risen || (self.total.has_throughput_risen && self.bottleneck.is_some())
     }
 
     fn problem(&self, now: Timestamp) -> Detected {
@@ -152,6 +149,18 @@ impl<'a> Slowdown<'a> {
         };
         let mut capacity = self.total.replica_capacity;
         if service.id != self.replicas.service.id {
+            if !self
+                .replicas
+                .service
+                .spec
+                .labels
+                .extensions()
+                .dependencies
+                .iter()
+                .any(|it| it.service == *name)
+            {
+                return Remedy::advice(format!("if it passes its requests on to {name}, scale that service"));
+            }
             // The proxies have measured the replicas in front of it.
             let first_count =
                 replicas.live().filter(|task| task.meta.created_at <= self.since()).count().max(1);
@@ -206,7 +215,7 @@ mod tests {
         usual_seconds: 1.0,
         arrival_rate: 3.0,
         usual_rate: 1.0,
-        success_rate: 1.5,
+        has_throughput_risen: true,
         replica_capacity: 1.5,
         has_load_risen: true,
         usual_replicas: 1,
@@ -251,17 +260,22 @@ mod tests {
 
     #[test]
     fn service_whose_connections_wait_is_scaled_also_behind_a_proxy() {
-        let view = parse("node a | net back | web x1 on=back : 1→a running | app x1 on=back : 1→a running");
-        for (queued, has_load_risen, success_rate, expected) in [
-            ("app", true, 1.5, Some("app=3")),
-            ("app web", true, 1.5, Some("web=3")),
-            ("app", false, 1.5, Some("app=3")),
-            ("app", false, 0.5, None),
+        let view = parse(
+            "node a | web x1 stack=s after=app : 1→a running | app x1 stack=s : 1→a running \
+             | cache x1 stack=s : 1→a running | other x1 : 1→a running",
+        );
+        for (queued, has_load_risen, has_throughput_risen, expected) in [
+            ("app", true, true, Some("app=3")),
+            ("app web", true, true, Some("web=3")),
+            ("app", false, true, Some("app=3")),
+            ("app", false, false, None),
+            ("cache", true, true, None),
+            ("other", false, true, None),
         ] {
             let mut report = NodeReport::default();
             report
                 .slow_requests
-                .insert("web".to_owned(), SlowRequests { has_load_risen, success_rate, ..SPIKE });
+                .insert("web".to_owned(), SlowRequests { has_load_risen, has_throughput_risen, ..SPIKE });
             for name in queued.split(' ') {
                 let task = view.tasks_of_service(view.service_by_name(name).unwrap().id).next().unwrap();
                 let sockets = Sockets { has_accept_queue: true, ..Sockets::default() };

@@ -92,6 +92,26 @@ fn only_the_most_frequent_faults_are_listed() {
 }
 
 #[test]
+fn requests_without_a_replica_fail_until_one_is_ready() {
+    for (web, expected) in [
+        ("web : 1→a starting", Some(Severity::Critical)),
+        ("web x0", Some(Severity::Warning)),
+        ("web : 1→a running", None),
+    ] {
+        let view = parse(&format!("node a | {web}"));
+        let failing = FailingRequests {
+            faults: vec![(RequestFault::NoReplica, 9)],
+            is_outage: true,
+            ..Default::default()
+        };
+        let requests = [(view.services().next().unwrap().id.to_string(), failing)].into();
+        let reports = Reports::from([(node("a").id, NodeReport { requests, ..NodeReport::default() })]);
+
+        assert_eq!(Failures::all(&view, &reports).pop().map(|it| it.severity()), expected, "{web}");
+    }
+}
+
+#[test]
 fn undecided_report_of_an_earlier_release_is_no_problem() {
     let found = problems(|failing, _, _| failing.faults = vec![(RequestFault::Status(500), 2)]);
 

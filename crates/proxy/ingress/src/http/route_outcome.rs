@@ -27,6 +27,7 @@ struct Admission<'a> {
     /// Set if it has been counted as an error while it waited.
     is_counted: AtomicBool,
     reply_status: Option<u16>,
+    target_hash: u32,
 }
 
 /// A request to an authentication server.
@@ -43,15 +44,16 @@ pub(super) async fn admit(
     state: &WorkerState,
 ) -> Result<AdmittedRequest<Port>, Reply> {
     let upstream = &target.upstream.upstream;
+    let request = head.request(client);
+    let url_hashes = [request.authority, request.target].map(|part| hash(&[part]));
     let mut admission = Admission {
         upstream,
         state,
         has_authentication_failed: AtomicBool::new(false),
         is_counted: AtomicBool::new(false),
         reply_status: None,
+        target_hash: url_hashes[1],
     };
-    let request = head.request(client);
-    let url_hashes = [request.authority, request.target].map(|part| hash(&[part]));
     let admitted = target.admit(head, client, &admission).await;
     admission.reply_status = admitted.as_ref().err().map(|reply| reply.status);
     drop(admission);
@@ -76,7 +78,7 @@ pub(super) fn record_redirect_loop(route: &AdmittedRequest<Port>, status: u16, f
         None => hash(&[location]) == own_target,
     };
     if is_same_url {
-        route.target.upstream.upstream.record_redirect_loop(status);
+        route.target.upstream.upstream.record_refusal(own_target, RequestFault::ClientError(status));
     }
 }
 
@@ -132,7 +134,7 @@ impl Drop for Admission<'_> {
             self.count_error();
         } else if let Some(status @ (400 | 402..=499)) = self.reply_status {
             // Redirects, password prompts and fixed 5xx of a route are intended.
-            self.upstream.record_route_reply(status);
+            self.upstream.record_refusal(self.target_hash, RequestFault::RouteReply(status));
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::telemetry::AccessLogEntry;
 use http1::{ClientInfo, ProxyRole};
-use load_balancer::{Attempts, PickError, PoolMember, Unit};
+use load_balancer::{Attempts, PickError, PoolMember, RequestFault, Unit};
 use route::Scheme;
 use router::{AdmittedRequest, Client, Fields, Reply, Request, RequestHead, Target, Targets};
 
@@ -47,7 +47,7 @@ impl RefusedRequest {
         if let Some(target) = &self.target
             && self.reply.fields.first("location").is_some_and(|location| location.starts_with(&own_origin))
         {
-            target.upstream.upstream.record_route_reply(PERMANENT_REDIRECT);
+            target.upstream.upstream.record_refusal(0, RequestFault::RouteReply(PERMANENT_REDIRECT));
         }
     }
 
@@ -144,7 +144,10 @@ fn select_with_retry<F: Fields>(
             if reply.status == 404
                 && let Some(upstream) = routes.removed_hosts.upstream(request.authority)
             {
-                upstream.record_route_reply(reply.status);
+                upstream.record_refusal(
+                    versions::hash(&[request.target]),
+                    RequestFault::RouteReply(reply.status),
+                );
             }
         })?;
         let member = selection.sticky.as_deref().or(selection.pinned.as_deref());

@@ -27,6 +27,7 @@ const UNAUTHORIZED: RequestFault = RequestFault::ClientError(401);
 #[derive(Default)]
 pub(super) struct NoSuccess {
     succeeded_at: Option<Duration>,
+    requested_at: Duration,
     /// The longest recent time between two successes.
     pause: Duration,
     period: Option<Period>,
@@ -37,11 +38,14 @@ struct Period {
     report: FailingRequests,
     first_at: Duration,
     last_at: Duration,
+    /// The time without any request before the first.
+    idle_time: Duration,
     readings: u32,
 }
 
 impl NoSuccess {
     pub fn add(&mut self, outcomes: &RequestOutcomes, time: Duration, now: i64) {
+        let idle_time = time - std::mem::replace(&mut self.requested_at, time);
         let is_response = |it: &&(RequestFault, u64)| matches!(it.0, RequestFault::ClientError(_));
         let refused: u64 = outcomes.refusals.iter().filter(is_response).map(|(_, count)| count).sum();
         let is_served = outcomes.has_served && outcomes.successes > refused;
@@ -51,11 +55,10 @@ impl NoSuccess {
             return;
         }
         let mut refusals = outcomes.refusals.clone();
-        refusals
-            .retain(|(fault, _)| *fault != RequestFault::ClientError(404) || outcomes.has_repeated_refusal);
-        refusals.extend(
-            (outcomes.without_replica > 0).then_some((RequestFault::NoReplica, outcomes.without_replica)),
-        );
+        refusals.retain(|(fault, _)| !fault.is_refusal() || outcomes.repeated_refusals > 0);
+        if outcomes.without_replica > 0 && outcomes.versions.is_empty() {
+            refusals.push((RequestFault::NoReplica, outcomes.without_replica));
+        }
         let has_answer = outcomes.has_ignored || outcomes.faults.iter().any(|(fault, _)| fault.is_answer());
         let is_unanswered = refused == 0 && outcomes.has_arrivals && !has_answer;
         if refusals.is_empty() && !is_unanswered {
@@ -66,7 +69,7 @@ impl NoSuccess {
         let period = self.period.get_or_insert_with(|| {
             let first_versions = outcomes.versions.clone();
             let report = FailingRequests { since: now, first_versions, ..Default::default() };
-            Period { report, first_at: time, last_at: time, readings: 0 }
+            Period { report, first_at: time, last_at: time, idle_time, readings: 0 }
         });
         (period.last_at, period.readings) = (time, period.readings + 1);
         period.report.faults = most_frequent(period.report.faults.iter().chain(&refusals));
@@ -79,7 +82,7 @@ impl NoSuccess {
     pub fn report(&self, time: Duration) -> Option<FailingRequests> {
         let period = self.period.as_ref().filter(|period| time - period.last_at <= EXPIRY)?;
         let needed = match self.succeeded_at {
-            Some(succeeded_at) => self.pause.max(period.first_at - succeeded_at) * PAUSE_FACTOR,
+            Some(_) => self.pause.max(period.idle_time) * PAUSE_FACTOR,
             None => TIME_WITHOUT_HISTORY,
         };
         let has_lasted = period.last_at - period.first_at >= needed.clamp(TIME_MIN, TIME_MAX);

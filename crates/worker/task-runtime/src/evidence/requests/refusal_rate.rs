@@ -26,6 +26,7 @@ pub(super) struct RefusalRate {
     changed_at: Duration,
     usual_share: Option<f64>,
     responses: f64,
+    /// Only those that clients have repeated.
     refusals: f64,
     readings: u32,
     refused_at: Duration,
@@ -43,16 +44,16 @@ impl RefusalRate {
                 FailingRequests { since: now, last_versions: [version].into(), ..Default::default() };
             *self = Self { version: Some(version), changed_at: time, usual_share, report, ..Self::default() };
         }
-        // 401 asks for credentials, and 429 for a pause.
-        let refusals = outcomes.refusals.iter().filter(|(fault, _)| {
-            matches!(fault, RequestFault::ClientError(status @ 400..499) if !matches!(status, 401 | 429))
-        });
+        let refusals = outcomes.refusals.iter().filter(|(fault, _)| fault.is_refusal());
+        // Those of a route are no responses of this version.
+        let refusals = refusals.filter(|(fault, _)| matches!(fault, RequestFault::ClientError(_)));
         let count: u64 = refusals.clone().map(|(_, count)| count).sum();
+        let repeated = outcomes.repeated_refusals.min(count);
         self.responses = self.responses * DECAY + outcomes.successes as f64;
-        self.refusals = self.refusals * DECAY + count as f64;
+        self.refusals = self.refusals * DECAY + repeated as f64;
         self.report.successes += outcomes.successes.saturating_sub(count);
         self.report.faults = most_frequent(self.report.faults.iter().chain(refusals));
-        if count > 0 && outcomes.has_repeated_refusal {
+        if repeated > 0 {
             (self.readings, self.refused_at) = (self.readings + 1, time);
         }
         let limit = self.usual_share.map(|share| (share * SHARE_FACTOR).max(SHARE_MIN));

@@ -27,7 +27,7 @@ fn refused(fault: RequestFault, count: u64) -> RequestOutcomes {
     RequestOutcomes {
         refusals: vec![(fault, count)],
         has_served: false,
-        has_repeated_refusal: true,
+        repeated_refusals: count,
         ..served(successes)
     }
 }
@@ -122,7 +122,8 @@ fn service_that_has_never_succeeded_fails_within_a_minute() {
         (served(0), Some(48)),
         (RequestOutcomes { has_served: true, ..refused(ClientError(301), 40) }, Some(48)),
         (refused(ClientError(404), 2), Some(48)),
-        (RequestOutcomes { has_repeated_refusal: false, ..refused(ClientError(404), 2) }, None),
+        (RequestOutcomes { repeated_refusals: 0, ..refused(ClientError(404), 2) }, None),
+        (RequestOutcomes { repeated_refusals: 0, has_arrivals: false, ..refused(RouteReply(403), 2) }, None),
         (refused(ClientError(401), 2), None),
         (RequestOutcomes { has_ignored: true, ..served(0) }, None),
     ] {
@@ -136,9 +137,14 @@ fn service_that_has_never_succeeded_fails_within_a_minute() {
 
 #[test]
 fn share_of_4xx_is_a_failure_if_an_update_has_raised_it() {
-    let reading = |version: u32, count: u64, has_repeated_refusal: bool| {
+    let reading = |version: u32, count: u64, is_repeated: bool| {
         let (refusals, versions) = (vec![(ClientError(403), count)], [version].into());
-        Some(RequestOutcomes { refusals, versions, has_repeated_refusal, ..served(10) })
+        Some(RequestOutcomes {
+            refusals,
+            versions,
+            repeated_refusals: if is_repeated { count } else { 0 },
+            ..served(10)
+        })
     };
     for (before, version, is_repeated, expected) in
         [(0, 2, true, Some(16)), (1, 2, true, None), (0, 1, true, None), (0, 2, false, None)]
@@ -150,6 +156,23 @@ fn share_of_4xx_is_a_failure_if_an_update_has_raised_it() {
         assert_eq!(change(&mut requests, |_| reading(version, 2, is_repeated)), None);
         assert_eq!(change(&mut requests, |_| reading(3, 0, false)), expected.map(|_| 2));
     }
+}
+
+#[test]
+fn refusals_after_the_gap_of_an_update_are_reported_as_such() {
+    let mut requests = busy_service();
+    let gap = RequestOutcomes { without_replica: 2, has_ignored: true, ..RequestOutcomes::default() };
+    let new_version = RequestOutcomes { versions: [2].into(), ..refused(ClientError(400), 2) };
+    for _ in 0..5 {
+        requests.advance(Some(gap.clone()), 0);
+    }
+    requests.advance(Some(RequestOutcomes { without_replica: 1, ..new_version.clone() }), 0);
+
+    for _ in 0..8 {
+        requests.advance(Some(new_version.clone()), 0);
+    }
+
+    assert_eq!(requests.no_success.report(requests.time).unwrap().faults, [(ClientError(400), 18)]);
 }
 
 #[test]
