@@ -104,7 +104,7 @@ fn failures_of_disks_and_backups_are_named_and_remedied() {
             .induce_on("w1", &remount("size", "used", percent))
             .says(&[&data])
             .remedy_on("w1", "system df")
-            .repair("system prune", || {
+            .repair("a prune", || {
                 drop(lab.sh("w1", "drover system df && drover system prune --force").success())
             })
     };
