@@ -22,7 +22,7 @@ fn version_that_answers_503_is_rolled_back_unless_the_update_opts_out() {
     eventually("the errors are a problem", || {
         assert!(request().is_err());
         let text = lab.drover("m1", "why").stdout;
-        let is_named = text.contains("revision 4") && text.contains("drover service rollback");
+        let is_named = text.contains("revision 4") && text.contains("a rollback of the service");
         if is_named { Ok(()) } else { Err(text) }
     });
 }

@@ -99,7 +99,9 @@ fn long_run_is_awaited_through_a_restart_and_ends_at_its_time_limit() {
 
         drover.run("service update --schedule-paused=false slow").success();
         drover.wait_for_output("service ps slow", "times, until");
-        drover.run("service why slow").prints(&["run skipped", "the previous run had not ended"]);
+        drover
+            .run("service why --format json slow")
+            .prints(&["run skipped", "the previous run had not ended"]);
         drover.run("service update --schedule-paused --schedule-timeout 1s slow").success();
         waiting.join().unwrap()
     });

@@ -26,7 +26,7 @@ fn certificate(name: &str, user: &User, now: Timestamp) -> Option<Detected> {
     let cause =
         format!("the certificate of user {name} {}", if now < end { "expires soon" } else { "has expired" });
     let remedy = Remedy::new(
-        format!("renew it with `user renew`, with --bundle for a CI variable, or remove the user"),
+        "renew it with `user renew`, with --bundle for a CI variable, or remove the user",
         "its clients need the new certificate within a day",
     );
     let detected =

@@ -63,7 +63,9 @@ fn changing_command(text: &str) -> Option<&str> {
 }
 
 fn source_files(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
+    let paths = fs::read_dir(directory)
+        .expect("the source exists")
+        .map(|entry| entry.expect("it is readable").path());
     paths.flat_map(|path| if path.is_dir() { source_files(&path) } else { vec![path] }).collect()
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::coarse_timer::Timer;
 use http1::{Head, ProxyRole, Request, Response, ResponseContext, Version};
-use load_balancer::{Attempts, Decision, Failure, ResponseClass};
+use load_balancer::{Attempts, Decision, Failure};
 use router::{AdmittedRequest, Fields, Reply};
 
 use super::Timeouts;
@@ -25,7 +25,6 @@ use super::stall::{Awaited, StallWatch};
 use super::tunnel::tunnel;
 use crate::port::Port;
 use crate::stream::{BufferedData, RelayEnd};
-use crate::telemetry::CLIENT_CLOSED_REQUEST;
 use crate::worker_state::WorkerState;
 
 /// The further use of a client's connection.
@@ -66,10 +65,7 @@ pub(crate) async fn exchange(
                 (Some(routed.admitted), routed.attempts, routed.entry)
             }
             Err(refused) => {
-                refused.record(port);
-                if request.claims_https && role == ProxyRole::EdgeHttp {
-                    refused.record_redirect_loop(Head::new(&mut head, 0).first("host").unwrap_or_default());
-                }
+                record_refusal(&refused, &request, &mut head, role, port);
                 let is_reusable = keeps_alive && request.version == Version::Http11 && request.body.is_done();
                 return reply_locally(client, &refused.reply, &request, is_reusable).await;
             }
@@ -119,6 +115,20 @@ pub(crate) async fn exchange(
         }
         exchange.request_stream.rewind();
         exchange.response_stream.rewind();
+    }
+}
+
+/// Counts a request that the proxy answers itself. A load balancer that is not trusted repeats one that it redirects.
+fn record_refusal(
+    refused: &routing::RefusedRequest,
+    request: &Request,
+    head: &mut Vec<u8>,
+    role: ProxyRole,
+    port: &Port,
+) {
+    refused.record(port);
+    if request.claims_https && role == ProxyRole::EdgeHttp {
+        refused.record_redirect_loop(Head::new(head, 0).first("host").unwrap_or_default());
     }
 }
 
@@ -217,16 +227,8 @@ impl Exchange<'_> {
         timeouts: Timeouts,
         timer: &mut Timer,
     ) -> Outcome {
-        let Exchange {
-            client,
-            request,
-            port,
-            route,
-            keeps_alive,
-            request_stream,
-            response_stream,
-            observation,
-        } = self;
+        let Exchange { client, request, port, route, keeps_alive, request_stream, response_stream, .. } =
+            self;
         let BackendConnection { counted, server, .. } = connection;
         let (mut is_sending, mut is_all_sent, mut is_reset) = (true, false, false);
         let mut half_close = HalfCloseWatch::default();
@@ -258,17 +260,8 @@ impl Exchange<'_> {
             let had_head = response_stream.response().is_some();
             let passed = response_stream.poll(server, &mut client.stream, context, &reply, &mut received);
             if let Some(response) = response_stream.response().filter(|_| !had_head) {
-                let class = ResponseClass::of(response.status, None);
-                // A success that comes after its client has given up is of no use.
-                let is_late = half_close.has_left() && class == ResponseClass::Success;
-                if is_late {
-                    observation.set_abandoned();
-                }
-                attempts.record_response(
-                    counted,
-                    if is_late { CLIENT_CLOSED_REQUEST } else { response.status },
-                    class,
-                );
+                let (status, class) = self.observation.classify(response.status, half_close.has_left());
+                attempts.record_response(counted, status, class);
                 request_stream.discard_retry_buffer();
             }
             if sent + received > 0 {

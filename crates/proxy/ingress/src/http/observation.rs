@@ -4,6 +4,8 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
+use load_balancer::ResponseClass;
+
 use crate::telemetry::{AccessLogEntry, CLIENT_CLOSED_REQUEST, Outcome, PendingSpan, Tracer};
 
 use super::local_reply::ProxyError;
@@ -53,10 +55,14 @@ impl<P: Deref<Target = Port>> Observation<P> {
         }
     }
 
-    /// Notes that the client has probably left before the response. The metrics then count it as having left, while
-    /// the access log has the status that it was sent.
-    pub(super) fn set_abandoned(&mut self) {
-        self.is_abandoned = true;
+    /// Returns the status and the class with which a response counts.
+    ///
+    /// A success that comes after its client has given up is of no use, and counts as 499, also in the metrics. The
+    /// access log has the status that was sent.
+    pub(super) fn classify(&mut self, status: u16, has_client_left: bool) -> (u16, ResponseClass) {
+        let class = ResponseClass::of(status, None);
+        self.is_abandoned = has_client_left && class == ResponseClass::Success;
+        (if self.is_abandoned { CLIENT_CLOSED_REQUEST } else { status }, class)
     }
 
     /// Sets the error with which the proxy answers.
