@@ -24,6 +24,8 @@ pub struct Attempts {
     pub(crate) preference: Preference,
     /// The [source](crate::Sample::source) of a request whose attempts count for the versions of their backends.
     pub source: Option<u32>,
+    /// Equal for the requests of all clients for one path.
+    pub path_hash: u32,
     /// Set while a response with status 404 is to be followed by [`Attempts::repeat_on_other_version`].
     pub repeats_not_found: bool,
     /// The backend whose response with status 404 was discarded.
@@ -44,6 +46,7 @@ impl Attempts {
             unit,
             preference: Preference::Any,
             source: None,
+            path_hash: 0,
             repeats_not_found: false,
             not_found_on: None,
             deadline: None,
@@ -82,7 +85,7 @@ impl Attempts {
     /// Records the head of a response, for its backend and for the version of that.
     pub fn record_response(&self, backend: &mut BackendGuard, status: u16, class: ResponseClass) {
         if let Some(source) = self.source {
-            backend.member().record_outcome(source, status, class);
+            backend.member().record_outcome(source, self.path_hash, status, class);
         }
         self.count_for_version(backend.member(), class);
         backend.record_response(class);

@@ -18,8 +18,8 @@ pub(crate) struct Outcomes {
     has_ignored: AtomicBool,
     has_served: AtomicBool,
     repeated_refusals: AtomicU64,
-    /// The sources of the latest requests with a 4xx, the latest first.
-    refused_sources: Mutex<[u32; 4]>,
+    /// The hashes of the latest paths with a 4xx, the latest first.
+    refused_paths: Mutex<[u32; 4]>,
     refusals: Mutex<BTreeMap<RequestFault, u64>>,
     without_replica: AtomicU64,
     faults: Mutex<BTreeMap<RequestFault, u64>>,
@@ -34,17 +34,17 @@ impl Outcomes {
         }
     }
 
-    fn record_refusal(&self, source: u32, fault: RequestFault) {
+    fn record_refusal(&self, path_hash: u32, fault: RequestFault) {
         *lock(&self.refusals).entry(fault).or_default() += 1;
         if !fault.is_refusal() {
             return;
         }
-        let mut sources = lock(&self.refused_sources);
-        if sources.contains(&source) {
+        let mut paths = lock(&self.refused_paths);
+        if paths.contains(&path_hash) {
             self.repeated_refusals.fetch_add(1, Relaxed);
         } else {
-            sources.rotate_right(1);
-            sources[0] = source;
+            paths.rotate_right(1);
+            paths[0] = path_hash;
         }
     }
 
@@ -58,7 +58,7 @@ impl Outcomes {
 
 impl PoolMember {
     /// Records the head of the response to a client.
-    pub(crate) fn record_outcome(&self, source: u32, status: u16, class: ResponseClass) {
+    pub(crate) fn record_outcome(&self, source: u32, path_hash: u32, status: u16, class: ResponseClass) {
         let failures = &self.replica.consecutive_failures;
         let repeated = &self.service.outcomes.repeated;
         match class {
@@ -66,7 +66,7 @@ impl PoolMember {
                 repeated.record_success(source);
                 let has_served = &self.service.outcomes.has_served;
                 if status >= 400 {
-                    self.service.outcomes.record_refusal(source, RequestFault::ClientError(status));
+                    self.service.outcomes.record_refusal(path_hash, RequestFault::ClientError(status));
                 } else if !has_served.load(Relaxed) {
                     has_served.store(true, Relaxed);
                 }
@@ -96,10 +96,9 @@ impl Upstream {
         self.pool().service.outcomes.record_error(fault.filter(|_| self.has_backends()));
     }
 
-    /// Records a request that its route refuses, or a response that redirects in a loop. `source` is equal for the
-    /// repetitions of a request.
-    pub fn record_refusal(&self, source: u32, fault: RequestFault) {
-        self.pool().service.outcomes.record_refusal(source, fault);
+    /// Records a request that its route refuses, or a response that redirects in a loop.
+    pub fn record_refusal(&self, path_hash: u32, fault: RequestFault) {
+        self.pool().service.outcomes.record_refusal(path_hash, fault);
     }
 }
 
@@ -111,7 +110,7 @@ impl Service {
             has_ignored,
             has_served,
             repeated_refusals,
-            refused_sources: _,
+            refused_paths: _,
             refusals,
             without_replica,
             faults,
@@ -154,13 +153,11 @@ mod tests {
     use crate::{Attempts, Backend, Unit};
 
     #[test]
-    fn refusal_is_repeated_only_if_its_source_is_a_recent_one() {
-        for (sources, expected) in [(&[1, 2, 1][..], 1), (&[1, 2, 3, 4, 5, 1], 0)] {
+    fn refusal_is_repeated_only_if_its_path_is_a_recent_one() {
+        for (paths, expected) in [(&[1, 2, 1][..], 1), (&[1, 2, 3, 4, 5, 1], 0)] {
             let outcomes = Outcomes::default();
 
-            sources
-                .iter()
-                .for_each(|source| outcomes.record_refusal(*source, RequestFault::ClientError(404)));
+            paths.iter().for_each(|path| outcomes.record_refusal(*path, RequestFault::ClientError(404)));
 
             assert_eq!(outcomes.repeated_refusals.into_inner(), expected);
         }

@@ -66,7 +66,7 @@ pub struct RequestOutcomes {
     pub has_ignored: bool,
     /// Set if a response had a status below 400.
     pub has_served: bool,
-    /// The [refusals](RequestFault::is_refusal) of requests that a client has repeated. Scanners ask for each path once.
+    /// The [refusals](RequestFault::is_refusal) for a path that was refused just before. Scanners ask for each path once.
     pub repeated_refusals: u64,
     /// The answers that are no errors by themselves: the successes with 4xx, and the refusals of route options.
     pub refusals: Vec<(RequestFault, u64)>,

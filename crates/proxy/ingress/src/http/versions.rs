@@ -21,6 +21,7 @@ pub(super) fn prepare(attempts: &mut Attempts, request: &Request<'_, impl Fields
         IpAddr::V4(client) => hash(&[&client.octets(), request.method, path]),
         IpAddr::V6(client) => hash(&[&client.octets(), request.method, path]),
     });
+    attempts.path_hash = hash(&[path]);
     attempts.repeats_not_found = matches!(request.method, b"GET" | b"HEAD")
         && upstream.has_several_versions()
         && is_asset(path, request.fields.first("sec-fetch-dest").unwrap_or_default());

@@ -12,7 +12,7 @@ const DECAY: f64 = 0.98;
 const RESPONSES_MIN: f64 = 20.0;
 const SHARE_MIN: f64 = 0.08;
 const SHARE_FACTOR: f64 = 4.0;
-/// The number of readings in which clients have to repeat a refused request.
+/// The number of readings in which a path has to be refused again.
 const READINGS_MIN: u32 = 8;
 /// The time after an update within which a failure has to begin.
 const UPDATE_TIME: Duration = Duration::from_secs(10 * 60);
@@ -26,7 +26,7 @@ pub(super) struct RefusalRate {
     changed_at: Duration,
     usual_share: Option<f64>,
     responses: f64,
-    /// Only those that clients have repeated.
+    /// Only those for a path that was refused just before.
     refusals: f64,
     readings: u32,
     refused_at: Duration,
