@@ -125,13 +125,6 @@ pub(crate) fn is_awaited(replicas: &Replicas<'_>) -> bool {
         && !target_ports(&replicas.service.spec).is_empty()
 }
 
-/// Returns `true` if the target ports are open, and were others at an earlier time.
-pub(crate) fn is_port_corrected(replicas: &Replicas<'_>, earlier: Timestamp) -> bool {
-    let before = replicas.view.revisions_of_service(replicas.service.id).rfind(|it| it.at <= earlier);
-    before.is_some_and(|it| target_ports(&it.spec) != target_ports(&replicas.service.spec))
-        && has_opened_target_ports(replicas)
-}
-
 /// Returns `true` if the status of each live task whose sockets are observed lists all target ports.
 pub(crate) fn has_opened_target_ports(replicas: &Replicas<'_>) -> bool {
     target_ports(&replicas.service.spec).into_iter().all(|port| {

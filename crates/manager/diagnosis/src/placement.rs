@@ -77,7 +77,6 @@ pub(crate) fn examine(
     conditions.note(|| unplaced(replicas, now));
     let mut waiting: Vec<&Task> =
         replicas.slots().filter(|slot| is_waiting(replicas, slot)).map(|slot| slot[0]).collect();
-    conditions.note(|| volume::restorable(replicas, &waiting, now));
     let mut found = volume::extract_unavailable(replicas, &mut waiting, now);
     // The tasks of a job take turns.
     let is_queue = replicas.service.spec.mode.is_job() && replicas.live().any(Task::may_be_running);

@@ -17,7 +17,7 @@ use store::View;
 use crate::network::route::is_stopped;
 use crate::replicas::Replicas;
 use crate::rollback::{self, regression};
-use crate::{Input, change, listener};
+use crate::{Input, change};
 use failures::Failures;
 
 /// Longer than nodes take to report a full queue, which replaces this problem.
@@ -85,8 +85,6 @@ pub(crate) fn merge(input: &Input<'_>, found: &mut Vec<Detected>) {
         found.retain(|it| !(it.problem.is(Kind::RouteWithoutBackend) && it.problem.object.id == id));
         match found.iter_mut().find(|it| concerns(&it.problem, &id) && explains(&it.problem, &failures)) {
             Some(cause) => cause.problem.severity = cause.problem.severity.min(detected.problem.severity),
-            None if failures.are_refused_connections()
-                && listener::is_port_corrected(&failures.replicas, failures.since()) => {}
             None => found.push(detected),
         }
     }

@@ -23,25 +23,6 @@ struct UnavailableCopy<'a> {
     is_lost: bool,
 }
 
-impl UnavailableCopy<'_> {
-    /// Returns the way to its backup, unless its node is only drained or paused.
-    fn restore_advice(&self, view: &View, now: Timestamp) -> Option<String> {
-        let may_be_lost = self.is_lost || self.node.status.state != NodeState::Ready;
-        crate::backup::restore_advice(view, &self.volume, self.node.id, now).filter(|_| may_be_lost)
-    }
-}
-
-/// Returns a finding for the first waiting task whose volume can be restored.
-pub(crate) fn restorable(replicas: &Replicas<'_>, waiting: &[&Task], now: Timestamp) -> Option<Finding> {
-    waiting.iter().find_map(|task| {
-        let copy = unavailable_copy(replicas, task)?;
-        let help = format!("if that copy is lost, {}", copy.restore_advice(replicas.view, now)?);
-        let reason =
-            format!("volume {} on {} is unavailable, and has a backup", copy.volume, copy.node.name());
-        Some(finding("volume unavailable", task.status.at, &reason, &help))
-    })
-}
-
 /// Removes the tasks that wait for their volume, and returns a problem for each node with such volumes.
 pub(crate) fn extract_unavailable(
     replicas: &Replicas<'_>,
@@ -85,7 +66,11 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task],
         ),
     };
     remedy.text += "; the replica then returns with its data";
-    if let Some(advice) = copy.restore_advice(replicas.view, now) {
+    // A node that is only drained or paused still has the data.
+    let may_be_lost = *is_lost || node.status.state != NodeState::Ready;
+    if let Some(advice) =
+        crate::backup::restore_advice(replicas.view, volume, node.id, now).filter(|_| may_be_lost)
+    {
         remedy.text += &format!(". If that is lost, {advice}");
         remedy.risk = Some("a restored volume lacks what was written after its backup".to_owned());
     } else if remedy.proposal.is_none() {

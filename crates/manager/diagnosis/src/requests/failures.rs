@@ -97,11 +97,6 @@ impl<'a> Failures<'a> {
         matches!(self.main_fault(), Some(QueueFull | QueueTimeout))
     }
 
-    /// Returns `true` if all are refused connections.
-    pub fn are_refused_connections(&self) -> bool {
-        matches!(self.faults[..], [(Refused, _)])
-    }
-
     pub fn cause(&self) -> String {
         let (fault, count) = (describe(self.main_fault()), self.replicas.live().count());
         match reached_maximum(&self.replicas).filter(|_| self.are_rejections()) {

@@ -149,16 +149,8 @@ impl<'a> Slowdown<'a> {
         };
         let mut capacity = self.total.replica_capacity;
         if service.id != self.replicas.service.id {
-            if !self
-                .replicas
-                .service
-                .spec
-                .labels
-                .extensions()
-                .dependencies
-                .iter()
-                .any(|it| it.service == *name)
-            {
+            let dependencies = &self.replicas.service.spec.labels.extensions().dependencies;
+            if !dependencies.iter().any(|dependency| dependency.service == *name) {
                 return Remedy::advice(format!("if it passes its requests on to {name}, scale that service"));
             }
             // The proxies have measured the replicas in front of it.
@@ -174,25 +166,19 @@ impl<'a> Slowdown<'a> {
                  services that it calls, such as its database, and its nodes in `drover top`"
             ));
         }
-        if let Some(bounds) = service.spec.autoscale_bounds() {
+        let need = format!("the load needs {needed} replicas of {name}");
+        if service.spec.autoscale_bounds().is_some() {
             return Remedy::advice(match reached_maximum(&replicas) {
-                Some(_) => format!(
-                    "the load needs {needed} replicas of {name}: raise the maximum of --autoscale, which is {}",
-                    bounds.max
-                ),
-                None => format!(
-                    "the load needs {needed} replicas of {name}: unless the autoscaler adds them, lower its target"
-                ),
+                Some(max) => format!("{need}: raise the maximum of --autoscale, which is {max}"),
+                None => format!("{need}: unless the autoscaler adds them, lower its target"),
             });
         }
         let limit = placement_limit(view, service, needed, now);
         let (fitting, reason) = limit.map_or((needed, String::new()), |it| (it.replicas, it.reason));
         let text = if fitting < needed {
-            format!(
-                "the load needs {needed} replicas of {name}, and the cluster has room for {fitting}: {reason}"
-            )
+            format!("{need}, and the cluster has room for {fitting}: {reason}")
         } else {
-            format!("the load needs {needed} replicas of {name}")
+            need
         };
         let command = Command::Scale { service: name.to_owned(), replicas: fitting };
         if fitting > present { Remedy::advice(text).command(command) } else { Remedy::advice(text) }

@@ -142,11 +142,11 @@ fn lost_node_or_copy_gets_its_backup_with_the_age() {
         put(&mut view, saved(data(), 3));
 
         let remedy = find(&view, Kind::VolumeUnavailable).unwrap().remedy;
-        let findings = format!("{:?}", diagnosis::explain(&view, &service(&view, "db"), NOW).findings);
 
-        for text in [remedy.text, findings] {
-            assert!(text.contains("`volume restore` can restore its backup abc of 3 hours ago"), "{text}");
-        }
+        assert!(
+            remedy.text.contains("`volume restore` can restore its backup abc of 3 hours ago"),
+            "{remedy:?}"
+        );
     }
 }
 
