@@ -196,6 +196,27 @@ fn outage_with_one_request_a_minute_is_noticed() {
 }
 
 #[test]
+fn repeated_bursts_of_errors_fail_only_from_six_readings() {
+    for (burst_readings, is_failing) in [(5, false), (6, true)] {
+        let reading = |index: usize| {
+            let is_in_burst = index % 100 < burst_readings;
+            Some(if is_in_burst { errors(Status(500), 1000, 10) } else { served(1000) })
+        };
+
+        assert_eq!(change(&mut busy_service(), reading).is_some(), is_failing, "{burst_readings} readings");
+    }
+}
+
+#[test]
+fn repeated_pauses_of_a_busy_service_fail_only_from_16_s() {
+    for (pause_readings, is_failing) in [(7, false), (9, true)] {
+        let reading = |index: usize| Some(served(if index % 300 < pause_readings { 0 } else { 100 }));
+
+        assert_eq!(change(&mut busy_service(), reading).is_some(), is_failing, "{pause_readings} readings");
+    }
+}
+
+#[test]
 fn long_polls_may_hold_all_requests() {
     let reading = |index: usize| Some(served(if index % 15 == 14 { 60 } else { 0 }));
 
