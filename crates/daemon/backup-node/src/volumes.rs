@@ -20,12 +20,12 @@ use crate::host_paths::{self, FILE_LABEL};
 use crate::{Error, NodeBackups, Tracker};
 
 /// A snapshot, and the size by which it has enlarged the repository.
-struct Uploaded {
+struct UploadResult {
     snapshot: VolumeSnapshot,
     added_bytes: u64,
 }
 
-impl Uploaded {
+impl UploadResult {
     fn new(Snapshot { id, size_bytes, added_bytes, .. }: Snapshot, fingerprint: Option<String>) -> Self {
         Self { snapshot: VolumeSnapshot { id, size_bytes, fingerprint }, added_bytes }
     }
@@ -43,7 +43,8 @@ impl NodeBackups {
                 let options = SaveOptions { tags: group.tags.clone(), ..SaveOptions::default() };
                 let uploaded = self.upload_if_settled(volume, id, previous.as_ref(), options, tracker).await;
                 let uploaded = uploaded.map_err(|error| during_save(&volume.name, error))?;
-                let candidate = uploaded.or(previous.map(|snapshot| Uploaded { snapshot, added_bytes: 0 }));
+                let candidate =
+                    uploaded.or(previous.map(|snapshot| UploadResult { snapshot, added_bytes: 0 }));
                 let unchanged_since = candidate.as_ref().and_then(|it| it.snapshot.fingerprint.clone());
                 sources.push(StagingSource { name: volume.name.clone(), id, unchanged_since });
                 candidates.extend(candidate.map(|candidate| (&volume.name, candidate)));
@@ -61,14 +62,15 @@ impl NodeBackups {
             let saved = match (copies.iter().find(|copy| copy.name == name), candidates.remove(&name)) {
                 (Some(StagedVolume { path: Some(path), fingerprint, .. }), _) => {
                     let snapshot = self.upload(volume, path, options, tracker).await;
-                    snapshot.map(|snapshot| Uploaded::new(snapshot, fingerprint.clone()))
+                    snapshot.map(|snapshot| UploadResult::new(snapshot, fingerprint.clone()))
                 }
                 (_, Some(unchanged)) => Ok(unchanged),
-                (_, None) => {
-                    self.save_unstaged(volume, id, options, tracker).await.map(|it| Uploaded::new(it, None))
-                }
+                (_, None) => self
+                    .save_unstaged(volume, id, options, tracker)
+                    .await
+                    .map(|it| UploadResult::new(it, None)),
             };
-            let Uploaded { snapshot, added_bytes } = saved.map_err(|error| during_save(&name, error))?;
+            let UploadResult { snapshot, added_bytes } = saved.map_err(|error| during_save(&name, error))?;
             volumes.push(SavedCopy { name, labels, snapshot, added_bytes });
         }
         Ok(SavedGroup { instant: instant.into(), pause, volumes })
@@ -99,7 +101,7 @@ impl NodeBackups {
         previous: Option<&VolumeSnapshot>,
         options: SaveOptions,
         tracker: &Tracker,
-    ) -> Result<Option<Uploaded>, Error> {
+    ) -> Result<Option<UploadResult>, Error> {
         let fingerprint = self.engine.settled_fingerprint(&volume.name, id).await?;
         if fingerprint.is_none() || previous.is_some_and(|it| it.fingerprint == fingerprint) {
             return Ok(None);
@@ -107,7 +109,7 @@ impl NodeBackups {
         match self.upload_in_place(volume, id, options, tracker).await {
             // A writer has removed or replaced a file.
             Err(Error::Repository(error)) if error.kind == backup_repository::ErrorKind::Source => Ok(None),
-            uploaded => Ok(Some(Uploaded::new(uploaded?, fingerprint))),
+            uploaded => Ok(Some(UploadResult::new(uploaded?, fingerprint))),
         }
     }
 

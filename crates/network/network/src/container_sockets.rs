@@ -98,7 +98,7 @@ impl ContainerSockets {
         Ok(self.listening_sockets()?.reachable_ports)
     }
 
-    pub fn listening_sockets(&self) -> Result<Listening, Error> {
+    pub fn listening_sockets(&self) -> Result<ListeningSockets, Error> {
         let Some(socket) = &self.socket else { return Ok(Default::default()) };
         let listeners = tcp::listeners(socket).map_err(Error::kernel("list a container's ports"))?;
         let is_reachable = |listener: &&TcpSocket| match listener.local_address {
@@ -108,7 +108,7 @@ impl ContainerSockets {
         let (reachable, others): (Vec<&TcpSocket>, Vec<_>) = listeners.iter().partition(is_reachable);
         let others =
             others.iter().map(|listener| SocketAddr::new(listener.local_address, listener.local_port));
-        Ok(Listening {
+        Ok(ListeningSockets {
             reachable_ports: reachable.iter().map(|listener| listener.local_port).collect(),
             other_addresses: others.collect(),
             // The receive queue of a listening socket counts connections.
@@ -123,7 +123,7 @@ impl ContainerSockets {
 
 /// The listening sockets of a container.
 #[derive(Debug, Default)]
-pub struct Listening {
+pub struct ListeningSockets {
     /// The ports that accept connections from overlay networks.
     pub reachable_ports: BTreeSet<u16>,
     pub other_addresses: BTreeSet<SocketAddr>,

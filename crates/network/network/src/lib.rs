@@ -64,7 +64,7 @@ pub use container::{Attachment, AttachmentStatus, BridgeInterface, OverlayAddres
 pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use container_sockets::refusals::RefusalMonitor;
 pub use container_sockets::responses::{ResponseMonitor, Responses};
-pub use container_sockets::{Activity, ContainerSockets, DrainedWhen, Listening};
+pub use container_sockets::{Activity, ContainerSockets, DrainedWhen, ListeningSockets};
 pub use drift::Subject;
 pub use error::Error;
 pub use host_port::HostPort;

@@ -27,7 +27,7 @@ const RATE_TOLERANCE: f64 = 1.1;
 const CLIENT_CLOSED_REQUEST: u16 = 499;
 
 /// The first slow interval of a series, and the buckets of the durations before it and from it on.
-struct Start {
+struct ChangePoint {
     index: usize,
     usual_bucket: usize,
     first_slow_bucket: usize,
@@ -35,7 +35,7 @@ struct Start {
 
 /// Returns the slowdown that lasts until the last interval of a series, which has this slot.
 pub(crate) fn find(series: &[&Traffic], last_slot: u64) -> Option<SlowRequests> {
-    let Start { index: start, usual_bucket, first_slow_bucket } = find_start(series)?;
+    let ChangePoint { index: start, usual_bucket, first_slow_bucket } = find_start(series)?;
     let slow = |traffic: &Traffic| traffic.point.durations.iter().skip(first_slow_bucket).sum::<u64>();
     let fast = |traffic: &Traffic| traffic.point.durations.iter().take(first_slow_bucket).sum::<u64>();
     let (earlier, present) = (&series[start.saturating_sub(EARLIER_SLOTS)..start], &series[start..]);
@@ -81,7 +81,7 @@ pub(crate) fn find(series: &[&Traffic], last_slot: u64) -> Option<SlowRequests> 
 
 /// Finds the earliest interval from which all are slow. Only those before it define the usual duration, so that a
 /// slowdown never becomes its own baseline. An interval in which no request ends neither begins nor ends it.
-fn find_start(series: &[&Traffic]) -> Option<Start> {
+fn find_start(series: &[&Traffic]) -> Option<ChangePoint> {
     let buckets = Vec::from_iter(series.iter().map(|it| it.point.percentile_bucket(PERCENTILE)));
     let (mut before, mut lowest) = (IngressPoint::default(), None);
     for (index, traffic) in series.iter().enumerate() {
@@ -93,7 +93,7 @@ fn find_start(series: &[&Traffic]) -> Option<Start> {
             && buckets[index].is_some()
             && buckets[index..].iter().flatten().all(|bucket| *bucket >= first_slow_bucket)
         {
-            return Some(Start { index, usual_bucket, first_slow_bucket });
+            return Some(ChangePoint { index, usual_bucket, first_slow_bucket });
         }
         // Errors are often fast, and say nothing about the usual duration.
         if 2 * traffic.point.errors < traffic.point.requests {

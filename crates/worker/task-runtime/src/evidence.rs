@@ -173,8 +173,11 @@ impl TaskEvidence {
                     .and_modify(|watched| watched.activity = CpuActivity::default());
                 continue;
             };
-            let network::Listening { reachable_ports: open, other_addresses: others, accept_queue_length } =
-                listening;
+            let network::ListeningSockets {
+                reachable_ports: open,
+                other_addresses: others,
+                accept_queue_length,
+            } = listening;
             let exposed =
                 if open.is_empty() { engine.exposed_tcp_ports(&id).unwrap_or_default() } else { Vec::new() };
             if let Some(watched) = self.state().running.get_mut(&task) {
