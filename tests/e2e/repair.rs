@@ -8,3 +8,4 @@ mod problems;
 mod quorum_loss;
 pub mod runbooks;
 mod spike;
+mod without_managers;

@@ -25,7 +25,7 @@ pub enum CheckFailure {
     Unresponsive,
     /// The node stops the task once its endpoints are withdrawn.
     Unhealthy,
-    /// A user has restarted the container. The task gets no traffic until it is ready again, also without a health check.
+    /// A user, or the node without managers, has restarted the container. The task gets no traffic until it is ready again, also without a health check.
     Restarting,
 }
 
@@ -48,7 +48,7 @@ impl Task {
         self.status.check_failure == Some(CheckFailure::Unhealthy)
     }
 
-    /// Returns `true` from a user's restart of the container until it is ready again.
+    /// Returns `true` from a restart of the container until it is ready again.
     pub fn is_restarting(&self) -> bool {
         self.status.check_failure == Some(CheckFailure::Restarting)
     }

@@ -189,6 +189,15 @@ pub struct AssignedPolicy {
     pub is_autoscaled: bool,
     /// Proxies hold its clients while it has no replica.
     pub scales_from_zero: bool,
+    /// It is global or has several replicas, so that a node may restart one without managers.
+    pub has_several_replicas: bool,
+}
+
+impl AssignedPolicy {
+    /// Returns `true` if proxies treat the service differently from one without a policy.
+    pub fn affects_proxies(&self) -> bool {
+        self.is_autoscaled || self.traffic != TrafficPolicy::default()
+    }
 }
 
 /// An image that a node has to keep.

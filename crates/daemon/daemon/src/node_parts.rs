@@ -116,6 +116,10 @@ impl WorkerEnvironment for WorkerParts {
         self.runtime.clone()
     }
 
+    fn peer_port(&self) -> u16 {
+        self.content_port
+    }
+
     async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork {
         let Self { parts, runtime, manager_port, content_port } = self;
         let content = SocketAddr::new(data_path.local, *content_port);
@@ -133,6 +137,8 @@ impl WorkerEnvironment for WorkerParts {
             .await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
         let peers = parts.content_exchange.clone();
+        let (has_session, peer_routes) = (agent.has_session(), agent.peer_routes());
+        let exchange = exchange.map(|(exchange, images)| (exchange.with_routes(peer_routes), images));
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         let (tls, port) = (tls.clone(), *manager_port);
         let manager_port = move || (tls.identity().role() == Role::Manager).then_some(port);
@@ -145,7 +151,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = host_report => never,
                 never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
                 never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
-                never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port()) => never,
+                never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port(), has_session) => never,
                 never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
                 never = runtime.networks.reset_connections_forever() => never,
                 never = exchange_content(exchange, runtime.clone(), peers) => never,

@@ -43,6 +43,9 @@ pub trait WorkerEnvironment: Send + Sync {
     /// Returns the runtime of tasks.
     fn runtime(&self) -> Arc<dyn agent::Runtime>;
 
+    /// Returns the TCP port on which nodes serve each other.
+    fn peer_port(&self) -> u16;
+
     /// Connects the other components of the host to the cluster. Returns their work, which runs beside the agent.
     async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork;
 

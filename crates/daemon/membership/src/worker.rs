@@ -62,8 +62,8 @@ impl Worker {
         let last_manager = watch::Sender::default();
         let saving_last_manager =
             save_last_manager(state_dir.clone(), managers.first().cloned(), last_manager.subscribe());
-        let connection =
-            Connection { tls: tls.clone(), address: data_path.public.to_string(), managers, last_manager };
+        let (address, peer_port) = (data_path.public.to_string(), host.peer_port());
+        let connection = Connection { tls: tls.clone(), address, peer_port, managers, last_manager };
         let background_work = host.connect(&mut agent, tls, data_path).await;
         let (stop, stopped) = watch::channel(false);
         let (managers, desired_certificate) = (agent.managers(), agent.desired_certificate());

@@ -1,7 +1,8 @@
 //! The containers and published ports of a simulated host. Each operation takes a random time.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::convert::Infallible;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -21,16 +22,19 @@ use crate::endpoints::Programs;
 use crate::host::HostId;
 use crate::images::NodeImages;
 use crate::tunnel::TunnelHandle;
-use crate::{engine_api, history, invariants, schedules, volume};
+use crate::{engine_api, history, invariants, network, schedules, volume};
 
 /// The longest time for which the container of a job runs.
 const JOB_MILLIS_MAX: u64 = 300;
+/// The time between two results of the probes of the data path.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 
 pub struct FakeRuntime {
     host: HostId,
     state: Mutex<State>,
     exited: Notify,
     restart_requested: Notify,
+    unreachable_nodes: watch::Sender<BTreeSet<IpAddr>>,
     pub programs: Programs,
 }
 
@@ -40,6 +44,8 @@ struct State {
     /// The tasks whose containers exit by themselves.
     jobs: BTreeSet<TaskId>,
     restart_requests: BTreeSet<TaskId>,
+    /// The tasks whose programs exit at once after their next restart.
+    failing_starts: BTreeSet<TaskId>,
     /// The identity with which the latest worker was started.
     tls: Option<Tls>,
     rejected_service: Option<&'static str>,
@@ -57,6 +63,7 @@ impl FakeRuntime {
             state: Mutex::default(),
             exited: Notify::new(),
             restart_requested: Notify::new(),
+            unreachable_nodes: watch::Sender::default(),
             programs: Programs::default(),
         }
     }
@@ -96,6 +103,10 @@ impl FakeRuntime {
         self.restart_requested.notify_waiters();
     }
 
+    pub fn fail_next_restart(&self, task: TaskId) {
+        self.state().failing_starts.insert(task);
+    }
+
     /// Stops all containers as the shutdown of a host does. Their programs exit with 0.
     pub fn shut_down(&self) {
         for task in self.running_tasks() {
@@ -123,6 +134,13 @@ impl FakeRuntime {
         self.state().containers.clear();
         volume::with(|volumes| volumes.host(self.host).power_off());
         self.change_backends(BTreeSet::clear);
+    }
+
+    async fn probe_forever(self: Arc<Self>) -> Infallible {
+        loop {
+            self.unreachable_nodes.send_replace(network::with(|network| network.unreachable_from(self.host)));
+            tokio::time::sleep(PROBE_INTERVAL).await;
+        }
     }
 
     fn change_backends(&self, change: impl FnOnce(&mut BTreeSet<TaskId>)) {
@@ -160,6 +178,9 @@ impl Restarter for FakeRuntime {
 
     async fn start_again(&self, assignment: &TaskAssignment) -> Result<u32, RuntimeError> {
         delay(500).await;
+        if self.state().failing_starts.remove(&assignment.task.id) {
+            return Ok(2);
+        }
         self.state().containers.insert(assignment.task.id, ContainerPhase::Running(2));
         Ok(2)
     }
@@ -318,6 +339,10 @@ impl agent::Runtime for FakeRuntime {
         description
     }
 
+    fn unreachable_nodes(&self) -> watch::Receiver<BTreeSet<IpAddr>> {
+        self.unreachable_nodes.subscribe()
+    }
+
     fn tunnel_status(&self) -> watch::Receiver<Option<model::TunnelStatus>> {
         self.state().tunnel.as_ref().expect("the worker is connected").status.subscribe()
     }
@@ -360,7 +385,11 @@ impl WorkerEnvironment for FakeHost {
         self.0.clone()
     }
 
-    async fn connect(&self, agent: &mut Agent, tls: &Tls, _data_path: DataPathAddress) -> BackgroundWork {
+    fn peer_port(&self) -> u16 {
+        model::DaemonPorts::CONTENT
+    }
+
+    async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork {
         let node = tls.identity().node_id().parse().expect("a certificate names a node");
         let mut checker = invariants::AssignmentChecker::new(node);
         let host = self.0.host;
@@ -371,7 +400,17 @@ impl WorkerEnvironment for FakeHost {
         }));
         self.0.state().tls = Some(tls.clone());
         self.0.state().tunnel = Some(TunnelHandle::new(node));
-        Box::pin(self.0.images().track())
+        let address = SocketAddr::new(data_path.local, self.peer_port());
+        let listener = identity::tcp::listen(address).await.expect("the previous worker has ended");
+        let serving = identity::serve(listener, tls.clone(), agent.peer_routes(), std::future::pending());
+        let (tracking, probing) = (self.0.images().track(), self.0.clone().probe_forever());
+        Box::pin(async move {
+            tokio::select! {
+                never = tracking => never,
+                never = probing => never,
+                result = serving => panic!("the node no longer serves its peers: {result:?}"),
+            }
+        })
     }
 
     fn disconnect(&self, _reason: Disconnect) {}

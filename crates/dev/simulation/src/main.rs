@@ -27,6 +27,7 @@ mod mutants;
 mod network;
 mod operator;
 mod probes;
+mod quorum_loss;
 mod releases;
 mod scenario;
 mod schedules;
@@ -121,6 +122,8 @@ enum Workload {
     Maintenance,
     /// Scaling, an update, a failed health check and overload of a service that listens late
     Endpoints,
+    /// Crashes of replicas while the quorum is lost or a node is cut off, and the return of the managers
+    QuorumLoss,
     /// Crashes, updates and reboots while a service is scaled beyond the capacity of the cluster
     Capacity,
     /// Overlapping and failing releases of a stack, a round per six operations, while clients and leaders are killed
@@ -160,6 +163,7 @@ impl Workload {
             Self::Capacity => "capacity",
             Self::Releases => "releases",
             Self::Endpoints => "endpoints",
+            Self::QuorumLoss => "quorum-loss",
             Self::Images => "images",
             Self::ImageLoss => "image-loss",
             Self::ImageLossFormat4 => "image-loss-format4",

@@ -41,7 +41,7 @@ pub struct Network {
     pub latency_max: Duration,
     pub wan: Option<Wan>,
     sockets: Vec<Socket>,
-    listeners: BTreeMap<HostId, Backlog>,
+    listeners: BTreeMap<(HostId, u16), Backlog>,
     /// The sockets whose next segment arrives at a time.
     arrivals: BTreeSet<(Duration, SocketId)>,
     /// The sockets whose next segment cannot pass.
@@ -91,6 +91,8 @@ struct Backlog {
 
 struct Socket {
     host: HostId,
+    /// 0 for the connecting side.
+    port: u16,
     state: State,
     /// The segments on their way to this socket, with their times of arrival.
     in_flight: VecDeque<(Duration, Segment)>,
@@ -145,7 +147,7 @@ impl Network {
     fn receive(&mut self, id: SocketId, segment: Segment) {
         let socket = &mut self.sockets[id];
         match (segment, socket.state) {
-            (Segment::Syn, _) => match self.listeners.get_mut(&socket.host) {
+            (Segment::Syn, _) => match self.listeners.get_mut(&(socket.host, socket.port)) {
                 Some(backlog) => {
                     socket.state = State::Established;
                     backlog.sockets.push_back(id);
@@ -214,6 +216,13 @@ impl Network {
         !self.partitions.contains(&(one, other)) && !self.partitions.contains(&(other, one))
     }
 
+    /// Returns the addresses of the hosts that would not answer a probe of this one.
+    pub fn unreachable_from(&self, host: HostId) -> BTreeSet<IpAddr> {
+        let cut_off = self.partitions.iter().flat_map(|(from, to)| [*from, *to]);
+        let cut_off = cut_off.filter(|other| !self.are_connected(host, *other));
+        cut_off.chain(self.unreachable.iter().copied()).map(|other| address_of(other).ip()).collect()
+    }
+
     /// Ends all partitions.
     pub fn heal(&mut self) {
         self.partitions.clear();
@@ -238,7 +247,7 @@ impl Network {
     /// Closes the sockets of a host without telling their peers.
     pub fn power_off(&mut self, host: HostId) {
         self.unreachable.insert(host);
-        self.listeners.remove(&host);
+        self.listeners.retain(|(owner, _), _| *owner != host);
         self.sockets
             .iter_mut()
             .filter(|socket| socket.host == host)
@@ -259,9 +268,10 @@ impl Network {
         self.trace.finish()
     }
 
-    fn add_socket(&mut self, host: HostId, state: State) -> SocketId {
+    fn add_socket(&mut self, host: HostId, port: u16, state: State) -> SocketId {
         self.sockets.push(Socket {
             host,
+            port,
             state,
             in_flight: VecDeque::new(),
             received: VecDeque::new(),
@@ -276,24 +286,24 @@ pub struct SocketApi;
 
 #[tonic::async_trait]
 impl tcp::simulation::Network for SocketApi {
-    fn listen(&self, _address: SocketAddr) -> io::Result<Box<dyn tcp::Listener>> {
-        let host = host::current();
-        with(|network| match network.listeners.contains_key(&host) {
+    fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn tcp::Listener>> {
+        let key = (host::current(), address.port());
+        with(|network| match network.listeners.contains_key(&key) {
             true => Err(ErrorKind::AddrInUse.into()),
             false => {
-                network.listeners.insert(host, Backlog::default());
-                Ok(Box::new(Listener(host)) as _)
+                network.listeners.insert(key, Backlog::default());
+                Ok(Box::new(Listener(key)) as _)
             }
         })
     }
 
     async fn connect(&self, address: &str) -> io::Result<Box<dyn Stream>> {
-        let Ok(IpAddr::V4(address)) = address.parse::<SocketAddr>().map(|address| address.ip()) else {
+        let Ok(SocketAddr::V4(address)) = address.parse() else {
             return Err(ErrorKind::HostUnreachable.into());
         };
         let connection = with(|network| {
-            let id = network.add_socket(host::current(), State::Connecting);
-            network.add_socket(HostId(address.octets()[3]), State::Closed);
+            let id = network.add_socket(host::current(), 0, State::Connecting);
+            network.add_socket(HostId(address.ip().octets()[3]), address.port(), State::Closed);
             network.send(id, Segment::Syn);
             Connection(id)
         });
@@ -309,7 +319,7 @@ impl tcp::simulation::Network for SocketApi {
     }
 }
 
-struct Listener(HostId);
+struct Listener((HostId, u16));
 
 impl tcp::Listener for Listener {
     fn poll_accept(&self, context: &mut Context<'_>) -> Poll<io::Result<(Box<dyn Stream>, SocketAddr)>> {

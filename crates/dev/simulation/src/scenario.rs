@@ -73,6 +73,7 @@ pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count:
         Workload::Backups => crate::backups::run(&mut cluster),
         Workload::Capacity => capacity::run(&mut cluster, seed),
         Workload::Endpoints => endpoints::run(&mut cluster),
+        Workload::QuorumLoss => crate::quorum_loss::run(&mut cluster),
         Workload::Images => images::run(&mut cluster),
         Workload::ImageLoss | Workload::ImageLossFormat4 => images::loss::run(&mut cluster, seed),
         Workload::Wan => wan::run(&mut cluster, operation_count),

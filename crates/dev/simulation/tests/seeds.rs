@@ -27,6 +27,11 @@ fn endpoints_serve_only_while_they_listen_and_overload_keeps_the_capacity() {
 }
 
 #[test]
+fn nodes_serve_without_a_quorum_and_counts_are_right_after_its_return() {
+    assert_seeds_pass(3, &["--model=cluster", "--workload=quorum-loss"]);
+}
+
+#[test]
 fn listed_backups_are_complete_and_only_the_owner_changes_a_target() {
     assert_seeds_pass(1, &["--model=cluster", "--workload=backups"]);
 }

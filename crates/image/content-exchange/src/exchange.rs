@@ -66,6 +66,7 @@ pub struct Exchange {
     tls: Tls,
     nodes: watch::Receiver<BTreeSet<String>>,
     session: SessionLoop,
+    routes: Routes,
 }
 
 impl ContentExchange {
@@ -114,7 +115,8 @@ impl ContentExchange {
             images_to_keep,
             requests: Requests::default(),
         };
-        Ok((Exchange { handle: self.clone(), listener, tls, nodes, session }, keep_receiver))
+        let routes = Routes::default();
+        Ok((Exchange { handle: self.clone(), listener, tls, nodes, session, routes }, keep_receiver))
     }
 
     fn set_connection(&self, connection: Option<Connection>) {
@@ -127,11 +129,17 @@ impl ContentExchange {
 }
 
 impl Exchange {
+    /// Sets the other gRPC services of its port.
+    pub fn with_routes(self, routes: Routes) -> Self {
+        Self { routes, ..self }
+    }
+
     /// Serves other nodes and keeps a session with the leader. Dropping the future ends both.
     pub async fn run(self) {
-        let Self { handle, listener, tls, nodes, session } = self;
+        let Self { handle, listener, tls, nodes, session, routes } = self;
         let _disconnect = Disconnect(handle);
-        let routes = Routes::new(ContentServer { providers: session.providers.clone(), nodes }.service());
+        let routes =
+            routes.add_service(ContentServer { providers: session.providers.clone(), nodes }.service());
         let serving = identity::serve(listener, tls, routes, std::future::pending());
         let (served, ()) = tokio::join!(serving, session.run());
         if let Err(error) = served {

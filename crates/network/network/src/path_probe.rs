@@ -34,6 +34,12 @@ impl NetworkController {
         let (namespace, own_mtu) = self.namespace_and_mtu(id)?;
         let probe = |peer: &Peer| {
             let mut limit = self.state().path_limits.get(&peer.address).copied().unwrap_or_default();
+            // Comes first, since a node without managers sends traffic to this peer until it has the result.
+            let answer =
+                (0..ATTEMPTS).find_map(|_| measure_inside(&namespace, peer.address, PING_BYTES).transpose());
+            if answer.transpose()?.is_none() {
+                return Ok((limit, Some(PathFault::Unreachable)));
+            }
             // Only the underlay shows fragmentation, and sizes above the MTU of this overlay. It may filter ICMP.
             if let Ok(Some(passed)) = measure(Some(link.address), peer.node, link_mtu, limit.outer) {
                 limit.record_outer(passed, link_mtu);

@@ -342,6 +342,11 @@ impl Ingress {
         self.ports.registry.mark_lost(tasks);
     }
 
+    /// Sets the time from which health checks fail, since nothing updates the table any more.
+    pub fn set_table_expiry(&self, expiry: Option<std::time::Instant>) {
+        *self.shared.routes.health.expiry() = expiry;
+    }
+
     /// Serves the new IPv4 connections to a TCP port of the table that another program holds, until the port can be opened
     /// or leaves the table. Does nothing if the port is served already.
     pub fn take_over(&self, port: u16, redirect: StartRedirect) -> Result<(), TakeoverError> {

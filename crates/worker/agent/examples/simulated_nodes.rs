@@ -65,6 +65,7 @@ async fn main() -> Result<()> {
         // An address of the documentation range (RFC 5737). Only containers would connect to it, and there are none.
         let address = format!("203.0.113.{}", number + 1);
         let connection = Connection {
+            peer_port: 0,
             tls,
             address,
             managers: vec![manager.clone()],

@@ -1,39 +1,39 @@
 //! The main loop of the agent, which processes messages of the manager and reports of the runners.
 
+mod disconnected;
 mod own_node;
+mod runners;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use file_system::unblock;
-use futures_util::FutureExt;
-use model::{NodeId, TaskId, TaskState};
+use model::{NodeId, TaskId};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
-use wire::assignment::{Assignment, AssignmentItem, ItemKey};
+use wire::assignment::Assignment;
 use wire::pb;
 
 use crate::config::{Config, Connection, DesiredCertificate};
 use crate::connections::Connections;
+use crate::endpoint_overrides::EndpointOverrides;
 use crate::journal::{self, AgentState, Journal};
 use crate::keepers::Keepers;
 use crate::known_nodes::{KnownNodes, update_node_ids};
 use crate::lease::Leases;
+use crate::local_statuses::LocalStatuses;
 use crate::logs::LogStreams;
 use crate::network_reconciler::{self, NetworkSnapshot};
 use crate::network_state::JOURNAL_INDEX;
-use crate::recovery::{cause_after_reboot, lose_prepared, recover_status};
-use crate::restarted_tasks::RestartedTasks;
-use crate::runner::{self, Runner, StatusReport};
-use crate::runtime::{self, ContainerPhase, Runtime, TaskAssignment, TaskContainer};
+use crate::peers::PeerStatuses;
+use crate::runner::{PendingExit, StatusReport};
+use crate::runtime::{self, Runtime, TaskAssignment, TaskContainer};
 use crate::session::{SessionEvent, SessionLoop};
 use crate::session_sender::SessionSender;
-use crate::task_assignment::{
-    affected_tasks, assigned_task, assigned_tasks, task_assignment, update_assignment,
-};
+use crate::task_assignment::affected_tasks;
 use crate::volume_gate::VolumeGate;
+use runners::RunnerExit;
 
 /// The minimum interval between writes of the journal. The first change is written immediately, since a restarted
 /// agent uses the journal until a manager has sent the complete assignments.
@@ -77,7 +77,15 @@ pub struct Agent {
     volume_gate: VolumeGate,
     leases: Leases,
     keepers: Keepers,
-    restarted: RestartedTasks,
+    /// Set from the first assignment of a session until its end.
+    has_session: watch::Sender<bool>,
+    local_statuses: watch::Sender<LocalStatuses>,
+    peer_statuses: watch::Sender<PeerStatuses>,
+    /// Those in the latest snapshot of `networks`.
+    overrides: EndpointOverrides,
+    /// The tasks with a [`PendingExit`].
+    exited_tasks: BTreeSet<TaskId>,
+    pending_exits: (mpsc::UnboundedSender<PendingExit>, mpsc::UnboundedReceiver<PendingExit>),
     reports: (mpsc::UnboundedSender<StatusReport>, mpsc::UnboundedReceiver<StatusReport>),
     /// The latest assignments that affect networks.
     networks: watch::Sender<NetworkSnapshot>,
@@ -109,13 +117,6 @@ pub struct Agent {
 #[cfg(feature = "simulation")]
 type AssignmentObserver = Box<dyn FnMut(u64, &wire::assignment::AssignmentItems) + Send + Sync>;
 
-/// The end of a runner.
-struct RunnerExit {
-    task: TaskId,
-    /// Set if the runner panicked. Its container was removed in this case.
-    has_panicked: bool,
-}
-
 impl Agent {
     /// Reads the journal and lists the host's containers, so that running ones are taken over.
     pub async fn open(config: Config, runtime: Arc<dyn Runtime>) -> Result<Self, OpenError> {
@@ -128,7 +129,12 @@ impl Agent {
             volume_gate: VolumeGate::default(),
             leases: Leases::open(config.file_system.clone(), &config.dir, config.clock),
             keepers: Keepers::new(runtime.clone()),
-            restarted: RestartedTasks::default(),
+            has_session: watch::Sender::default(),
+            local_statuses: watch::Sender::default(),
+            peer_statuses: watch::Sender::default(),
+            overrides: EndpointOverrides::default(),
+            exited_tasks: BTreeSet::new(),
+            pending_exits: mpsc::unbounded_channel(),
             connections: Connections::new(config.api_connections.clone()),
             config,
             runtime,
@@ -204,6 +210,8 @@ impl Agent {
         self.latency = connection.tls.latency().clone();
         self.preferred.clone_from(&connection.managers);
         self.update_known_nodes();
+        let mut helpers = JoinSet::new();
+        helpers.spawn(self.poll_peers(&connection));
         let sessions = SessionLoop {
             tls: connection.tls,
             runtime: self.runtime.clone(),
@@ -216,7 +224,6 @@ impl Agent {
             lease_requested: Arc::default(),
         };
         let lease_requested = sessions.lease_requested.clone();
-        let mut helpers = JoinSet::new();
         helpers.spawn(sessions.run());
         let mut applied = self.applied.subscribe();
         let (runtime, snapshots) = (self.runtime.clone(), self.networks.subscribe());
@@ -226,13 +233,18 @@ impl Agent {
             snapshots,
             self.applied.clone(),
         ));
+        let (mut peer_statuses, mut unreachable_nodes) =
+            (self.peer_statuses.subscribe(), self.runtime.unreachable_nodes());
         self.restore();
         loop {
             tokio::select! {
                 Some(event) = events.recv() => self.on_event(event),
                 Some(report) = self.reports.1.recv() => self.on_report(report),
                 Some(ended) = self.runners.join_next() => self.on_runner_exit(ended),
+                Some(exit) = self.pending_exits.1.recv() => self.on_pending_exit(exit),
                 Ok(()) = applied.changed() => {}
+                Ok(()) = peer_statuses.changed() => {}
+                Ok(()) = unreachable_nodes.changed() => {}
                 sequence = self.leases.next_request() => {
                     lease_requested.notify_waiters();
                     self.session.iter().for_each(|manager| manager.request_lease(sequence));
@@ -241,10 +253,7 @@ impl Agent {
                 _ = stop.wait_for(|stop| *stop) => break,
             }
             self.drain_reports();
-            if self.restarted.is_changed() {
-                let log_index = self.networks.borrow().log_index;
-                self.publish_networks(log_index);
-            }
+            self.update_overrides();
             if let Some(manager) = &mut self.session {
                 manager.flush(*self.applied.borrow());
             }
@@ -271,7 +280,8 @@ impl Agent {
     }
 
     fn publish_networks(&mut self, log_index: u64) {
-        let items = self.restarted.restore_endpoints(&self.state.items);
+        self.overrides = self.current_overrides();
+        let items = self.overrides.apply(&self.state.items);
         self.networks.send_replace(NetworkSnapshot { log_index, items });
     }
 
@@ -284,7 +294,10 @@ impl Agent {
                 self.sequence = 0;
                 self.leases.renew_now();
             }
-            SessionEvent::Closed => self.session = None,
+            SessionEvent::Closed => {
+                self.session = None;
+                self.has_session.send_if_modified(std::mem::take);
+            }
             SessionEvent::Message(kind) => self.on_message(kind),
         }
     }
@@ -363,6 +376,7 @@ impl Agent {
         }
         self.reconcile(tasks.unwrap_or_else(|| self.known_tasks()));
         if is_complete {
+            self.has_session.send_replace(true);
             self.remove_orphaned_containers();
         }
         if affects_nodes {
@@ -371,179 +385,6 @@ impl Agent {
         }
         if affects_networks {
             self.publish_networks(self.log_index);
-        }
-    }
-
-    /// Returns the tasks that are assigned, or were so at the last reconciliation.
-    fn known_tasks(&self) -> BTreeSet<TaskId> {
-        let former = self.assignments.keys().chain(self.state.statuses.keys()).copied();
-        assigned_tasks(&self.state.items).chain(former).chain(self.volume_gate.tasks()).collect()
-    }
-
-    /// Starts a runner for each new task, sends the latest assignment to existing runners, and drops the assignments
-    /// of removed tasks.
-    fn reconcile(&mut self, tasks: BTreeSet<TaskId>) {
-        let items = self.state.items.clone();
-        let is_desired =
-            |id: &TaskId| assigned_task(&items, *id).is_some_and(|it| !it.desired_state.is_stop());
-        self.volume_gate.update(&tasks, &items);
-        for id in &tasks {
-            self.restarted.update(*id, &self.state);
-            let Some(task) = assigned_task(&items, *id) else {
-                self.assignments.remove(id);
-                Arc::make_mut(&mut self.state).statuses.remove(id);
-                continue;
-            };
-            match (self.assignments.get(&task.id), task_assignment(task, self.log_index, &items)) {
-                (Some(sender), Some(assignment)) => update_assignment(sender, assignment),
-                // The spec and networks are not needed to stop a task.
-                (Some(sender), None) => {
-                    let previous = sender.borrow().clone();
-                    update_assignment(
-                        sender,
-                        TaskAssignment { task: task.clone(), log_index: self.log_index, ..previous },
-                    );
-                }
-                (None, Some(assignment)) if self.may_have_run_already(&assignment) => {}
-                // A previous container of the same task is removed first.
-                (None, Some(assignment)) if !self.active_tasks.contains(&task.id) => {
-                    self.start_runner(assignment)
-                }
-                (None, Some(_) | None) => {}
-            }
-        }
-        self.leases.retain(is_desired);
-    }
-
-    /// Returns `true` if the task has to wait for the status that the managers have. After a power loss, the journal may
-    /// show the task of a job as new although it has run. A task that is only to be prepared may be such a task.
-    fn may_have_run_already(&self, assignment: &TaskAssignment) -> bool {
-        assignment.log_index == 0
-            && matches!(assignment.task.desired_state, TaskState::Ready | TaskState::Complete)
-            && !self.existing_containers.contains_key(&assignment.task.id)
-    }
-
-    fn start_runner(&mut self, assignment: TaskAssignment) {
-        let task = assignment.task.id;
-        let mut status = assignment.task.status.clone();
-        if let Some(saved) = self.state.statuses.get(&task)
-            && saved.state >= status.state
-        {
-            status.clone_from(saved);
-        }
-        let container = self.existing_containers.remove(&task);
-        let recovered_cause = cause_after_reboot(&assignment.task, container.as_ref())
-            .filter(|_| self.runtime.has_host_restarted());
-        let (phase, now) = (container.as_ref().map(|it| it.phase), (self.config.clock)());
-        let mut is_changed = recover_status(&mut status, container, now);
-        is_changed |= self.runtime.has_host_restarted() && lose_prepared(&mut status, phase, now);
-        let lease = self.leases.add(&assignment);
-        // The lease waits for the next write, also if the journal has the task already.
-        self.is_dirty |= lease.is_some();
-        let (sender, assignments) = watch::channel(assignment);
-        let runner = Runner {
-            runtime: self.runtime.clone(),
-            assignments,
-            status: status.clone(),
-            recovered_cause,
-            unresponsive_since: None,
-            reports: self.reports.0.clone(),
-            permits: self.permits.clone(),
-            volume_gate: self.volume_gate.clone(),
-            lease,
-            applied_by_all: self.applied_by_all.subscribe(),
-            networks: self.networks.subscribe(),
-            clock: self.config.clock,
-        };
-        self.assignments.insert(task, sender);
-        // After a restart, the runtime cannot tell a task that has ended before its start from one that will start.
-        let holds_volumes = status.state.is_terminal() && phase == Some(ContainerPhase::Created);
-        if is_changed {
-            self.on_report(StatusReport { task, status });
-        }
-        self.spawn_runner(task, async move {
-            if holds_volumes {
-                runner.runtime.release(task).await;
-            }
-            runner.run().await;
-        });
-    }
-
-    /// Removes containers whose tasks are not assigned to this node any more.
-    fn remove_orphaned_containers(&mut self) {
-        let items = &self.state.items;
-        let orphaned: Vec<TaskContainer> = self
-            .existing_containers
-            .extract_if(.., |task, _| !items.contains_key(&ItemKey::Task(*task)))
-            .map(|(_, container)| container)
-            .collect();
-        for TaskContainer { task, phase: _ } in orphaned {
-            tracing::info!(%task, "removing a container that no task owns");
-            let runtime = self.runtime.clone();
-            self.spawn_runner(task, async move { runner::remove_container(&*runtime, task).await });
-        }
-    }
-
-    /// Spawns the work on a task. If it panics, the task's container is removed, so that it does not run unmanaged.
-    fn spawn_runner(&mut self, task: TaskId, work: impl Future<Output = ()> + Send + 'static) {
-        let runtime = self.runtime.clone();
-        self.active_tasks.insert(task);
-        self.runners.spawn(async move {
-            let has_panicked = AssertUnwindSafe(work).catch_unwind().await.is_err();
-            if has_panicked {
-                tracing::error!(%task, "the work on a task panicked; removing its container");
-                let _panicked_again =
-                    AssertUnwindSafe(runner::remove_container(&*runtime, task)).catch_unwind().await;
-            }
-            RunnerExit { task, has_panicked }
-        });
-    }
-
-    fn on_report(&mut self, report: StatusReport) {
-        // The runner of a withdrawn assignment reports the stop of its container. If the task has been assigned again
-        // meanwhile, that status would end it.
-        if !self.assignments.contains_key(&report.task) {
-            return;
-        }
-        Arc::make_mut(&mut self.state).statuses.insert(report.task, report.status.clone());
-        self.restarted.update(report.task, &self.state);
-        self.is_dirty = true;
-        if let Some(manager) = &mut self.session {
-            manager.report(report.task, report.status);
-        }
-    }
-
-    fn drain_reports(&mut self) {
-        while let Ok(report) = self.reports.1.try_recv() {
-            self.on_report(report);
-        }
-    }
-
-    fn on_runner_exit(&mut self, result: Result<RunnerExit, tokio::task::JoinError>) {
-        let RunnerExit { task, has_panicked } = match result {
-            Ok(exit) => exit,
-            // Panics are caught inside, and the work is not aborted before the main loop has ended.
-            Err(error) => return tracing::error!(%error, "the work on a task was aborted"),
-        };
-        // Its last reports must not be taken for those of the next runner.
-        self.drain_reports();
-        self.active_tasks.remove(&task);
-        if has_panicked {
-            self.report_panic(task);
-        }
-        if !self.assignments.contains_key(&task) && self.state.items.contains_key(&ItemKey::Task(task)) {
-            self.reconcile([task].into());
-        }
-    }
-
-    fn report_panic(&mut self, task: TaskId) {
-        let Some(AssignmentItem::Task(assigned)) = self.state.items.get(&ItemKey::Task(task)) else { return };
-        let mut status = self.state.statuses.get(&task).unwrap_or(&assigned.status).clone();
-        if !status.state.is_terminal() {
-            status.state = TaskState::Failed;
-            status.at = (self.config.clock)();
-            status.err = "the agent panicked while it ran this task: see the daemon's log".into();
-            self.on_report(StatusReport { task, status });
         }
     }
 

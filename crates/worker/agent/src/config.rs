@@ -30,6 +30,8 @@ pub struct Connection {
     pub tls: Tls,
     /// The address at which other nodes reach this node's containers.
     pub address: String,
+    /// The TCP port on which nodes serve each other.
+    pub peer_port: u16,
     /// The managers to try first, as `host:port`. Managers learned from assignments are tried after them.
     pub managers: Vec<String>,
     /// Receives the address of the manager whenever a session is opened.

@@ -218,6 +218,7 @@ mod tests {
             traffic: TrafficPolicy { balanced_ports: [80].into(), ..TrafficPolicy::default() },
             is_autoscaled: false,
             scales_from_zero: false,
+            has_several_replicas: false,
         });
         for (service, others, expected) in [
             ("web", "", false),
@@ -299,6 +300,7 @@ mod tests {
             traffic: TrafficPolicy { balanced_ports: [80].into(), ..TrafficPolicy::default() },
             is_autoscaled: false,
             scales_from_zero: false,
+            has_several_replicas: false,
         });
 
         for (item, has_http_ingress, balanced_ports) in [

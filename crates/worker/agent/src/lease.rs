@@ -2,7 +2,7 @@
 //!
 //! A manager grants a request only after it has sent every order to stop that was committed before. A lease is counted
 //! from the time of the request. It therefore expires at most one timeout after such an order, even if that order never
-//! arrives, and the scheduler can rely on that time.
+//! arrives, and the scheduler can rely on that time. A grant also shows that the managers had a quorum after the request.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use file_system::atomic::SyncMode;
 use file_system::{FileSystem, unblock};
 use model::{TaskId, Timestamp};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -88,6 +88,8 @@ pub(crate) struct Leases {
     unjournaled: BTreeSet<TaskId>,
     /// Those of them that the current write of the journal has.
     journaling: BTreeSet<TaskId>,
+    /// Those that wait for a quorum, each with the first request whose grant counts.
+    quorum_checks: Vec<(u64, oneshot::Sender<()>)>,
     requests: VecDeque<(u64, RequestTime)>,
     last_sequence: u64,
     next_request_at: Instant,
@@ -112,6 +114,7 @@ impl Leases {
             stored: text.lines().filter_map(parse).collect(),
             unjournaled: BTreeSet::new(),
             journaling: BTreeSet::new(),
+            quorum_checks: Vec::new(),
             requests: VecDeque::new(),
             last_sequence: 0,
             next_request_at: Instant::now(),
@@ -154,6 +157,12 @@ impl Leases {
         }
     }
 
+    /// Completes the sender when a later request is granted.
+    pub fn check_quorum(&mut self, has_quorum: oneshot::Sender<()>) {
+        self.quorum_checks.push((self.last_sequence + 1, has_quorum));
+        self.renew_now();
+    }
+
     /// Makes the next request due at once.
     pub fn renew_now(&mut self) {
         self.next_request_at = Instant::now();
@@ -163,7 +172,8 @@ impl Leases {
     pub async fn next_request(&mut self) -> u64 {
         self.tasks.retain(|_, sender| !sender.is_closed());
         self.desired.retain(|task| self.tasks.contains_key(task));
-        if self.desired.is_empty() {
+        self.quorum_checks.retain(|(_, has_quorum)| !has_quorum.is_closed());
+        if self.desired.is_empty() && self.quorum_checks.is_empty() {
             return std::future::pending().await;
         }
         tokio::time::sleep_until(self.next_request_at).await;
@@ -187,7 +197,16 @@ impl Leases {
         for sender in self.desired.difference(&self.unjournaled).filter_map(|task| self.tasks.get(task)) {
             sender.send_replace(Some(time));
         }
-        self.store();
+        for (_, has_quorum) in self.quorum_checks.extract_if(.., |(first, _)| *first <= sequence) {
+            let _has_given_up = has_quorum.send(());
+        }
+        // A manager drops the requests that arrive while it handles one.
+        if !self.quorum_checks.is_empty() {
+            self.renew_now();
+        }
+        if !self.tasks.is_empty() {
+            self.store();
+        }
     }
 
     /// Starts to write the leases, unless a write is still in progress. Older ones only expire earlier.

@@ -1,7 +1,8 @@
 //! The agent of a node: a session with one of the managers, and a runner for each assigned task.
 //!
 //! * [`Agent`] keeps the session and starts the runners. It stores its assignments in a journal, so that it continues
-//!   after a restart while no manager is reachable.
+//!   after a restart while no manager is reachable. Without a session, it withdraws failed endpoints for its node, and
+//!   without a leader it restarts crashed replicas.
 //! * [`Runtime`] is the interface to the host; the binary implements it with real containers.
 //! * [`Attachments`] lets managers attach standalone containers to networks.
 //! * [`next_step`] decides the next step of a runner.
@@ -14,6 +15,7 @@ mod backoff;
 mod config;
 mod connections;
 mod drain;
+mod endpoint_overrides;
 mod exit;
 #[cfg(test)]
 mod fake;
@@ -21,14 +23,16 @@ mod journal;
 mod keepers;
 mod known_nodes;
 mod lease;
+mod local_restart;
+mod local_statuses;
 mod logs;
 mod network_change;
 mod network_reconciler;
 mod network_state;
+mod peers;
 mod planned_restart;
 mod reconnection;
 mod recovery;
-mod restarted_tasks;
 mod restarter;
 mod runner;
 mod runtime;
@@ -52,6 +56,7 @@ pub use network_change::{EndpointDelta, NetworkChange, OverlayChange};
 pub use network_state::{
     Backend, NamedService, NetworkState, Overlay, Peer, PublishedPort, Routing, ServiceEndpoint,
 };
+pub use peers::WATCHED_PEERS_MAX;
 pub use planned_restart::announce_restart;
 pub use reconnection::Reconnection;
 pub use restarter::{RestartOptions, RestartRequest, Restarter};

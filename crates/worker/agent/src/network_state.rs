@@ -420,6 +420,7 @@ fn policies(items: &AssignmentItems) -> BTreeMap<ServiceId, AssignedPolicy> {
     items
         .values()
         .filter_map(|item| if let AssignmentItem::Policy(policy) = item { Some(policy) } else { None })
+        .filter(|policy| policy.affects_proxies())
         .map(|policy| (policy.service, policy.clone()))
         .collect()
 }

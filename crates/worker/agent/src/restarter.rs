@@ -1,4 +1,4 @@
-//! The interface of the host for restarts that users request for the container of a task.
+//! The interface of the host for restarts of the container of a task: on request of a user, or after a crash without managers.
 
 use async_trait::async_trait;
 use model::TaskId;

@@ -1,5 +1,6 @@
 //! Runs one task by moving its observed state towards the desired state, step by step.
 
+mod crash;
 mod restart;
 
 use std::sync::Arc;
@@ -16,11 +17,14 @@ use crate::drain::{self, DrainScope};
 use crate::exit::{self, Outcome};
 use crate::lease::Lease;
 use crate::network_reconciler::NetworkSnapshot;
+use crate::peers::PeerStatuses;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
 use crate::step::{RunnerStep, next_step};
 use crate::task_assignment::defers_container;
 use crate::volume_gate::{Admission, VolumeGate};
 use crate::{backoff, unresponsive};
+
+pub(crate) use crash::PendingExit;
 
 /// The time that a stopped task waits for the preparation of its container. Creating one is fast; if it takes longer,
 /// an image is being pulled, and the preparation is cancelled.
@@ -63,7 +67,11 @@ pub(crate) struct Runner {
     pub recovered_cause: Option<EndCause>,
     /// The time of the report that the task is unresponsive, while that is its status.
     pub unresponsive_since: Option<Instant>,
+    /// The times at which this node has restarted the container without managers.
+    pub local_restarts: Vec<Timestamp>,
     pub reports: mpsc::UnboundedSender<StatusReport>,
+    pub pending_exits: mpsc::UnboundedSender<PendingExit>,
+    pub peers: watch::Receiver<PeerStatuses>,
     /// Limits the number of containers that are created or started concurrently on this node.
     pub permits: Arc<Semaphore>,
     pub volume_gate: VolumeGate,
@@ -196,7 +204,11 @@ impl Runner {
                     container.pid = pid;
                 }
                 self.status.ports = ports.into();
-                self.wait_until_ready().await;
+                // An update would take `Running` for a success, and stop the next replica.
+                if let Some(exit) = self.wait_until_ready().await {
+                    self.release().await;
+                    self.report_exit(Ok(exit));
+                }
             }
             Err(error) => self.failed_to_start(&error).await,
         }
@@ -241,8 +253,8 @@ impl Runner {
         }
     }
 
-    /// Waits until a started container is healthy, has exited or has to stop.
-    async fn wait_until_ready(&mut self) {
+    /// Waits until a started container is healthy, has exited or has to stop. An exit is returned instead of reported.
+    async fn wait_until_ready(&mut self) -> Option<Exit> {
         let mut assignments = self.assignments.clone();
         let task = assignments.borrow().task.id;
         let runtime = self.runtime.clone();
@@ -251,7 +263,7 @@ impl Runner {
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             ready = self.readiness() => ready.map(|()| None),
             exit = runtime.wait(task) => exit.map(Some),
-            () = wait_for_stop(&mut assignments) => return,
+            () = wait_for_stop(&mut assignments) => return None,
         };
         match early_exit {
             Ok(None) => {
@@ -259,16 +271,13 @@ impl Runner {
                 self.status.listeners = self.listeners().await.map(Arc::new);
                 self.report(TaskState::Running, "started", "");
             }
-            // An update would take `Running` for a success, and stop the next replica.
-            Ok(Some(exit)) => {
-                self.release().await;
-                self.report_exit(Ok(exit));
-            }
+            Ok(Some(exit)) => return Some(exit),
             Err(error) => {
                 let _gone_either_way = self.stop_container().await;
                 self.failed_to_start(&error).await;
             }
         }
+        None
     }
 
     async fn failed_to_start(&mut self, error: &Error) {
@@ -319,10 +328,11 @@ impl Runner {
                 return self.report(TaskState::Running, "started", "");
             }
         };
-        if exit.is_err() {
-            // The container may still run, so it is stopped before the task is reported as failed.
-            let _gone_either_way = self.stop_container().await;
+        if let Ok(exit) = exit {
+            return Box::pin(self.handle_exit(exit)).await;
         }
+        // The container may still run, so it is stopped before the task is reported as failed.
+        let _gone_either_way = self.stop_container().await;
         self.release().await;
         self.report_exit(exit);
     }

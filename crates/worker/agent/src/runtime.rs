@@ -169,6 +169,11 @@ pub trait Runtime: Send + Sync + 'static {
         watch::channel(None).1
     }
 
+    /// Returns the addresses of the nodes that do not answer over the data path, now and after each change.
+    fn unreachable_nodes(&self) -> watch::Receiver<std::collections::BTreeSet<std::net::IpAddr>> {
+        watch::channel(Default::default()).1
+    }
+
     /// Returns the smallest MTU of the paths to other nodes if it is below that of the link, now and after each change.
     fn path_mtu(&self) -> watch::Receiver<Option<u32>> {
         watch::channel(None).1

@@ -363,6 +363,10 @@ impl agent::Runtime for Runtime {
         self.networks.tunnel.status.subscribe()
     }
 
+    fn unreachable_nodes(&self) -> watch::Receiver<std::collections::BTreeSet<std::net::IpAddr>> {
+        self.networks.unreachable_nodes.subscribe()
+    }
+
     fn path_mtu(&self) -> watch::Receiver<Option<u32>> {
         self.networks.path_mtu.subscribe()
     }

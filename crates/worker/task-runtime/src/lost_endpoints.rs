@@ -1,6 +1,6 @@
 //! Decides which endpoints are lost, so that this node resets its connections with them.
 //!
-//! Only assignments and the end of a local container make an endpoint lost. Without managers, nothing is reset.
+//! An endpoint is lost when the agent says that it is gone or that its node is down, or when a local container ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;

@@ -29,7 +29,10 @@ const FIREWALL_DROPS_MAX: usize = 64;
 pub(crate) struct ProbeTargets {
     /// The id of the ingress network.
     overlay: String,
-    peers: Vec<Peer>,
+    /// Enough nodes to find a fault of the data path.
+    sample: Vec<Peer>,
+    /// The further nodes that are probed without a session, when no manager tells which are down.
+    others: Vec<Peer>,
 }
 
 impl ProbeTargets {
@@ -42,9 +45,14 @@ impl ProbeTargets {
             None => ingress.ingress_peers.clone(),
         };
         others.sort_by_key(|(number, _)| number.wrapping_sub(own_number));
-        let peers =
-            ring_distances(others.len() + 1).into_iter().map(|distance| node_peer(&others[distance - 1]));
-        Self { overlay: ingress.id.to_string(), peers: peers.collect() }
+        let distances = ring_distances(others.len() + 1);
+        let further = (1..=others.len().min(agent::WATCHED_PEERS_MAX)).filter(|it| !distances.contains(it));
+        let peer_at = |distance: usize| node_peer(&others[distance - 1]);
+        Self {
+            overlay: ingress.id.to_string(),
+            sample: distances.iter().copied().map(peer_at).collect(),
+            others: further.map(peer_at).collect(),
+        }
     }
 }
 
@@ -81,6 +89,8 @@ pub(crate) struct NetworkMonitor<'a> {
     pub(crate) tunnel: &'a NodeTunnel,
     pub(crate) path_mtu: &'a watch::Sender<Option<u32>>,
     pub(crate) health: &'a watch::Sender<DataPathHealth>,
+    pub(crate) unreachable_nodes: &'a watch::Sender<BTreeSet<IpAddr>>,
+    pub(crate) has_session: watch::Receiver<bool>,
     pub(crate) targets: watch::Receiver<ProbeTargets>,
     pub(crate) data_path_port: watch::Receiver<Option<u16>>,
     pub(crate) manager_port: &'a (dyn Fn() -> Option<u16> + Sync),
@@ -124,7 +134,10 @@ impl NetworkMonitor<'_> {
 
     /// `too_small` are the nodes whose paths were too small the last time. The first time, overlays may still adapt.
     async fn probe_paths(&self, too_small: &mut Vec<IpAddr>) -> Result<(), network::Error> {
-        let ProbeTargets { overlay, peers } = self.targets.borrow().clone();
+        let ProbeTargets { overlay, sample: mut peers, others } = self.targets.borrow().clone();
+        if !*self.has_session.borrow() {
+            peers.extend(others);
+        }
         let faults =
             if peers.is_empty() { Vec::new() } else { self.network.probe_paths(&overlay, &peers).await? };
         let path_mtu = self.network.path_mtu().filter(|_| !peers.is_empty());
@@ -139,6 +152,7 @@ impl NetworkMonitor<'_> {
             }
         }
         self.health.send_modify(|health| health.record(peers.len(), &unreachable));
+        self.unreachable_nodes.send_replace(unreachable.iter().copied().collect());
         let before = std::mem::replace(too_small, mismatches.iter().map(|it| it.node).collect());
         mismatches.retain(|mismatch| before.contains(&mismatch.node));
         self.reporter.update(|report| {

@@ -55,6 +55,7 @@ pub struct Networks {
     /// The smallest MTU of the probed paths, if it is below that of the link.
     pub(crate) path_mtu: watch::Sender<Option<u32>>,
     pub(crate) data_path_health: watch::Sender<DataPathHealth>,
+    pub(crate) unreachable_nodes: watch::Sender<BTreeSet<IpAddr>>,
     pub(crate) dns_server: DnsServer,
     pub(crate) dataplane: Dataplane,
     /// Set if the proxy got a table when the last state was applied.
@@ -87,6 +88,7 @@ impl Networks {
             tunnel: NodeTunnel::new(network.clone()),
             path_mtu: watch::Sender::default(),
             data_path_health: watch::Sender::default(),
+            unreachable_nodes: watch::Sender::default(),
             network,
             dns_server,
             dataplane,
@@ -125,6 +127,7 @@ impl Networks {
         reporter: &Reporter,
         manager_port: &(dyn Fn() -> Option<u16> + Sync),
         content_port: u16,
+        has_session: watch::Receiver<bool>,
     ) -> Infallible {
         let (targets, data_path_port) = (self.probe_targets.subscribe(), self.data_path_port.subscribe());
         let Self { network, dns_server, tunnel, path_mtu, .. } = self;
@@ -134,6 +137,8 @@ impl Networks {
             tunnel,
             path_mtu,
             health: &self.data_path_health,
+            unreachable_nodes: &self.unreachable_nodes,
+            has_session,
             targets,
             data_path_port,
             manager_port,

@@ -10,7 +10,8 @@ use crate::{Error, pb};
 
 impl From<&AssignedPolicy> for pb::AssignedPolicy {
     fn from(policy: &AssignedPolicy) -> Self {
-        let AssignedPolicy { service, traffic, is_autoscaled, scales_from_zero } = policy;
+        let AssignedPolicy { service, traffic, is_autoscaled, scales_from_zero, has_several_replicas } =
+            policy;
         let TrafficPolicy {
             max_concurrency,
             queue_length,
@@ -29,6 +30,7 @@ impl From<&AssignedPolicy> for pb::AssignedPolicy {
             balanced_ports: balanced_ports.iter().copied().map(u32::from).collect(),
             is_autoscaled: *is_autoscaled,
             scales_from_zero: *scales_from_zero,
+            has_several_replicas: *has_several_replicas,
         }
     }
 }
@@ -47,6 +49,7 @@ impl TryFrom<pb::AssignedPolicy> for AssignedPolicy {
             balanced_ports,
             is_autoscaled,
             scales_from_zero,
+            has_several_replicas,
         } = policy;
         let ports = balanced_ports.into_iter().map(|port| convert_number(port, "balanced_ports"));
         let traffic = TrafficPolicy {
@@ -57,6 +60,12 @@ impl TryFrom<pb::AssignedPolicy> for AssignedPolicy {
             outlier_errors: NonZeroU32::new(outlier_errors),
             balanced_ports: ports.collect::<Result<_, _>>()?,
         };
-        Ok(Self { service: convert_required(service, "service")?, traffic, is_autoscaled, scales_from_zero })
+        Ok(Self {
+            service: convert_required(service, "service")?,
+            traffic,
+            is_autoscaled,
+            scales_from_zero,
+            has_several_replicas,
+        })
     }
 }

@@ -152,10 +152,10 @@ fn assigned_port() -> impl Strategy<Value = assignment::AssignedPort> {
 }
 
 fn assigned_policy() -> impl Strategy<Value = assignment::AssignedPolicy> {
-    (service_id(), [0..9u32, 0..9], any::<u16>(), span(), vec(any::<u16>(), 0..3), any::<[bool; 3]>())
+    (service_id(), [0..9u32, 0..9], any::<u16>(), span(), vec(any::<u16>(), 0..3), any::<[bool; 4]>())
         .prop_map(|(service, limits, queue_length, queue_timeout, ports, flags)| {
             let [max_concurrency, outlier_errors] = limits.map(std::num::NonZeroU32::new);
-            let [retries_delivered, is_autoscaled, scales_from_zero] = flags;
+            let [retries_delivered, is_autoscaled, scales_from_zero, has_several_replicas] = flags;
             let balanced_ports = ports.into_iter().collect();
             let traffic = TrafficPolicy {
                 max_concurrency,
@@ -165,6 +165,12 @@ fn assigned_policy() -> impl Strategy<Value = assignment::AssignedPolicy> {
                 outlier_errors,
                 balanced_ports,
             };
-            assignment::AssignedPolicy { service, traffic, is_autoscaled, scales_from_zero }
+            assignment::AssignedPolicy {
+                service,
+                traffic,
+                is_autoscaled,
+                scales_from_zero,
+                has_several_replicas,
+            }
         })
 }

@@ -260,8 +260,13 @@ pub async fn start_agent(
     };
     let agent = Agent::open(config, host.clone()).await.unwrap();
     let (stop, stopped) = watch::channel(false);
-    let connection =
-        Connection { tls, address: "127.0.0.9".into(), managers, last_manager: watch::Sender::default() };
+    let connection = Connection {
+        peer_port: 0,
+        tls,
+        address: "127.0.0.9".into(),
+        managers,
+        last_manager: watch::Sender::default(),
+    };
     let (managers, assigned_managers) = (agent.managers(), agent.assigned_managers());
     let running = tokio::spawn(agent.run(connection, stopped));
     Worker { host, connections, managers, assigned_managers, stop, running, dir }

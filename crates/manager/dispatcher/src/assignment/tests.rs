@@ -180,6 +180,7 @@ fn policy_follows_the_labels() {
         traffic: model::TrafficPolicy::default(),
         is_autoscaled: true,
         scales_from_zero: true,
+        has_several_replicas: false,
     });
 
     assert_eq!(describe(&complete(scaled, node)), ["node a", "policy web"]);

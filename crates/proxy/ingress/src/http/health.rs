@@ -1,8 +1,9 @@
 //! The health checks of load balancers outside of the cluster.
 
 use std::future::poll_fn;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
 
 use route::NodeHealth;
 use router::Reply;
@@ -19,6 +20,8 @@ use crate::worker_state::WorkerState;
 pub(crate) struct Health {
     is_drained: AtomicBool,
     ends_keep_alive: AtomicBool,
+    /// The time from which the table counts as outdated, while nothing updates it.
+    expiry: Mutex<Option<Instant>>,
 }
 
 impl Health {
@@ -27,13 +30,18 @@ impl Health {
         self.ends_keep_alive.store(ends_keep_alive, Ordering::Relaxed);
     }
 
+    pub(crate) fn expiry(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.expiry.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(super) fn ends_keep_alive(&self) -> bool {
         self.ends_keep_alive.load(Ordering::Relaxed)
     }
 
     /// Returns the reply to a check. It has no body, so that it suits every method.
     pub(super) fn reply(&self) -> Reply {
-        let status = if self.is_drained.load(Ordering::Relaxed) { 503 } else { 200 };
+        let has_expired = self.expiry().is_some_and(|expiry| expiry <= Instant::now());
+        let status = if has_expired || self.is_drained.load(Ordering::Relaxed) { 503 } else { 200 };
         Reply::new(status, "").with_field("Cache-Control", "no-store")
     }
 }

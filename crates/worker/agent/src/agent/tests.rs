@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use identity::Tls;
-use model::{NetworkId, TaskStatus, Timestamp};
+use model::{NetworkId, TaskState, TaskStatus, Timestamp};
 use testkit::notation;
-use wire::assignment::AssignedNode;
+use wire::assignment::{AssignedNode, AssignmentItem, ItemKey};
 
 use super::*;
 use crate::fake::{self, FakeRuntime};
@@ -291,6 +291,7 @@ async fn restarted_agent_continues_without_a_manager() {
     let (dir, fake) = (tempfile::tempdir().unwrap(), Arc::new(FakeRuntime::default()));
     let assigned = fake::assignment("1→a assigned");
     let connection = Connection {
+        peer_port: 0,
         tls: worker_tls(),
         address: String::new(),
         managers: Vec::new(),

@@ -56,8 +56,7 @@ impl Runner {
         let Some(restarter) = runtime.restarter() else { return self.report_check(None) };
         let Some(started) = self.stop_and_start(restarter, options).await else { return };
         match started {
-            Ok(pid) => {
-                self.status.container = Some(ContainerStatus { pid, exit_code: 0 });
+            Ok(()) => {
                 let task = self.assignments.borrow().task.clone();
                 let has_replica = drain::has_ready_replica(&task, &self.networks.borrow().items);
                 // The client may restart that replica next.
@@ -81,7 +80,10 @@ impl Runner {
 
     /// Waits until the task gets traffic again.
     async fn return_to_service(&mut self) -> Result<(), Error> {
-        self.wait_until_ready().await;
+        if let Some(exit) = self.wait_until_ready().await {
+            self.release().await;
+            self.report_exit(Ok(exit));
+        }
         if self.is_restarting() || self.status.state.is_terminal() {
             return Err(Error::new("the task has stopped before it was ready again: see `service ps`"));
         }
@@ -91,12 +93,12 @@ impl Runner {
         Ok(())
     }
 
-    /// Returns the new process id, or `None` if the task has to stop.
+    /// Returns `None` if the task has to stop.
     async fn stop_and_start(
         &mut self,
         restarter: &dyn Restarter,
         options: RestartOptions,
-    ) -> Option<Result<u32, Error>> {
+    ) -> Option<Result<(), Error>> {
         let mut assignments = self.assignments.clone();
         let stopped = tokio::select! {
             biased;
@@ -104,15 +106,25 @@ impl Runner {
             error = wait_for_expiry(self.lease.as_ref()) => Err(error),
             stopped = self.drain_and_stop(restarter, options) => stopped,
         };
+        self.start_again(restarter, stopped).await
+    }
+
+    /// Starts the container if it was `stopped`. Returns `None` if the task has to stop.
+    pub(super) async fn start_again(
+        &mut self,
+        restarter: &dyn Restarter,
+        stopped: Result<(), Error>,
+    ) -> Option<Result<(), Error>> {
         let admission = match stopped {
             Ok(()) => self.wait_for_admission(AdmissionStep::Start).await?,
             Err(error) => Err(error),
         };
         let assignment = self.assignments.borrow().clone();
-        Some(match admission {
+        let started = match admission {
             Ok(_permits) => restarter.start_again(&assignment).await,
             Err(error) => Err(error),
-        })
+        };
+        Some(started.map(|pid| self.status.container = Some(ContainerStatus { pid, exit_code: 0 })))
     }
 
     async fn drain_and_stop(&self, restarter: &dyn Restarter, options: RestartOptions) -> Result<(), Error> {

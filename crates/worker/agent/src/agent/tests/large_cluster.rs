@@ -19,6 +19,7 @@ async fn longest_pause(assigned: &TaskAssignment) -> Duration {
     // An address without a port fails before any I/O, and the first attempt with each manager has no backoff.
     let managers = (0..MANAGERS).map(|number| format!("manager-{number}")).collect();
     let connection = Connection {
+        peer_port: 0,
         tls: worker_tls(),
         address: String::new(),
         managers,

@@ -91,6 +91,7 @@ fn item(kind: u16, service: u16, slot: u16, flags: [bool; 3]) -> AssignmentItem 
             traffic: Default::default(),
             is_autoscaled: true,
             scales_from_zero: !flags[0],
+            has_several_replicas: false,
         }),
         7 => routes(service, slot),
         _ => AssignmentItem::Certificate(Arc::new(AssignedCertificate {
