@@ -230,7 +230,9 @@ mod tests {
         let page = definition().render_help().to_string();
 
         assert_eq!(grouped, commands);
-        assert!(commands.iter().all(|name| page.contains(&format!("\n  {name} "))), "{page}");
+        assert!(commands.iter().all(|name| page.split_whitespace().any(|word| word == *name)), "{page}");
+        assert!(page.contains("--host <ADDRESS>") && page.contains("--tlskey"), "{page}");
+        assert!(page.lines().count() <= 45, "{page}");
         assert!(page.lines().all(|line| line.len() <= 100), "{page}");
     }
 
