@@ -8,6 +8,7 @@ mod lost_disk;
 mod lost_manager;
 mod lost_quorum;
 mod patching_hosts;
+mod recipes;
 pub mod runbook;
 
 use crate::support::{Client, Lab, eventually};

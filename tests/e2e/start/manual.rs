@@ -1,4 +1,4 @@
-//! `docs/start/tutorial.md`: runs the `console` blocks of the page in their order, and compares the output.
+//! `docs/start/tutorial.md` and the README: runs the `console` blocks of each page in their order, and compares the output.
 //!
 //! The `sh` blocks install Drover and start two labs with access to public registries. The test starts the same labs without
 //! that access, and gives images of `tests/images` the names of the public ones. Only the client has the files of the example.
@@ -72,6 +72,22 @@ fn tutorial_shows_the_files_of_the_example() {
     }
 }
 
+#[test]
+fn first_screen_of_the_readme_prints_what_it_shows() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("compose.yaml"), code_blocks_of("README.md", "yaml")).unwrap();
+    let lab =
+        Lab::start_with("readme", 1, 1, &["--production", "--private-dir", dir.path().to_str().unwrap()]);
+
+    for step in transcript::steps(&code_blocks_of("README.md", "console").replace("$ ", "m1$ ")) {
+        follow(&lab, dir.path(), &step);
+    }
+
+    assert!(
+        lab.sh("w1", "curl -sS --noproxy '*' http://shop.localhost").success().contains("service: shop_web")
+    );
+}
+
 /// Loads the images of the example on `m1`, and returns a copy of its files.
 pub fn prepare_example(lab: &Lab) -> tempfile::TempDir {
     prepare_cluster(lab);
@@ -100,9 +116,13 @@ pub fn example_dir() -> PathBuf {
     tests_dir().join("../examples/notes")
 }
 
-/// Returns the lines of all code blocks of the page in one language.
 fn code_blocks(language: &str) -> String {
-    let page = fs::read_to_string(tests_dir().join("../docs/start/tutorial.md")).unwrap();
+    code_blocks_of("docs/start/tutorial.md", language)
+}
+
+/// Returns the lines of all code blocks of a page in one language.
+fn code_blocks_of(page: &str, language: &str) -> String {
+    let page = fs::read_to_string(tests_dir().join("..").join(page)).unwrap();
     let blocks = page.split("```").skip(1).step_by(2);
     blocks.filter_map(|block| block.strip_prefix(language)?.strip_prefix('\n')).collect()
 }

@@ -7,7 +7,7 @@ use crate::support::transcript::{self, Step};
 use crate::support::{Lab, eventually, tests_dir};
 
 /// The words of commands that change nothing. These are repeated until they print what the page shows.
-const QUERIES: [&str; 6] = ["info", "ls", "ps", "inspect", "df", "journalctl"];
+const QUERIES: [&str; 7] = ["info", "ls", "ps", "inspect", "df", "journalctl", "curl"];
 
 /// A page, with the sections that were not followed yet. None may be left when it is dropped.
 pub struct Runbook<'a> {
