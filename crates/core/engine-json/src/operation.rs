@@ -28,9 +28,4 @@ impl OperationProgress {
     pub fn new(subject: impl Into<String>, action: impl Into<String>) -> Self {
         Self { subject: subject.into(), action: action.into(), done_bytes: 0, total_bytes: 0 }
     }
-
-    /// Sets the sizes.
-    pub fn with_bytes(self, done_bytes: u64, total_bytes: u64) -> Self {
-        Self { done_bytes, total_bytes, ..self }
-    }
 }

@@ -198,16 +198,6 @@ impl ReservedResources {
 }
 
 impl Resources {
-    /// Returns `true` if the swap limit or the swappiness is set.
-    pub fn configures_swap(&self) -> bool {
-        self.swap.is_some() || self.swappiness.is_some()
-    }
-
-    /// Returns `true` if a generic resource is reserved by its name.
-    pub fn reserves_by_name(&self) -> bool {
-        self.reserved_generic().any(GenericResource::is_named)
-    }
-
     fn reserved_generic(&self) -> impl Iterator<Item = &GenericResource> {
         self.reservations.iter().flat_map(|reservations| &reservations.generic)
     }

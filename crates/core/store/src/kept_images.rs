@@ -210,11 +210,6 @@ impl View {
         differences.filter_map(|it| if let RowDifference::Added(image) = it { Some(image) } else { None })
     }
 
-    /// Returns `true` if no kept image differs between the views.
-    pub fn has_same_kept_images(&self, other: &Self) -> bool {
-        self.kept_images.table == other.kept_images.table
-    }
-
     /// Returns the images of which a node is a keeper, in any state.
     pub fn images_kept_by(&self, node: NodeId) -> impl Iterator<Item = &Arc<KeptImage>> {
         self.kept_images.by_keeper.range(all_of(node)).filter_map(|(_, id)| self.kept_image_by_id(*id))

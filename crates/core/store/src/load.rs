@@ -73,7 +73,7 @@ mod tests {
     }
 
     fn loads(view: &View) -> Vec<(u32, u128)> {
-        view.nodes_by_load().map(|(load, node)| (load, node.bits())).collect()
+        view.nodes_by_load_from((0, NodeId::from_bits(0))).map(|(load, node)| (load, node.bits())).collect()
     }
 
     #[test]

@@ -420,12 +420,7 @@ impl View {
         self.indexes.loads.of(id)
     }
 
-    /// Returns all nodes with the number of their active tasks, ordered by that number and then by id.
-    pub fn nodes_by_load(&self) -> impl Iterator<Item = (u32, NodeId)> {
-        self.nodes_by_load_from((0, NodeId::from_bits(0)))
-    }
-
-    /// Returns the entries of [`Self::nodes_by_load`] from this one on.
+    /// Returns the nodes with the number of their active tasks, ordered by that number and then by id, from this entry on.
     pub fn nodes_by_load_from(&self, first: (u32, NodeId)) -> impl Iterator<Item = (u32, NodeId)> {
         self.indexes.loads.lightest_from(first)
     }

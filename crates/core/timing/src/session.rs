@@ -32,6 +32,7 @@ impl SessionTiming {
     pub const BACKOFF_MIN: Duration = Duration::from_millis(100);
     /// The longest backoff. It is short, since agents should reconnect quickly to a cluster that becomes available.
     pub const BACKOFF_MAX: Duration = Duration::from_secs(4);
+    pub const BACKOFF: crate::Backoff = crate::Backoff { min: Self::BACKOFF_MIN, max: Self::BACKOFF_MAX };
     /// The time for which a session has to be open to reset the backoff.
     pub const STABLE_AFTER: Duration = Duration::from_secs(5);
     /// The shortest [`leaderless_timeout`](Self::leaderless_timeout), which is longer than an election.

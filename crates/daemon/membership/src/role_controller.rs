@@ -7,6 +7,7 @@ use agent::DesiredCertificate;
 use consensus::{Start, StartError, StopReason};
 use identity::{NodeIdentity, Role, Tls};
 use model::NodeId;
+use timing::Backoff;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,9 +22,8 @@ use super::state_dir::{NodeRecord, StateDir};
 /// Timeout for a joining manager to become a voter.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The backoff after the first failed step; it doubles with each further one.
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
-/// The longest backoff. Certificates are renewed long before they expire.
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// Certificates are renewed long before they expire, so that the limit can be long.
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) };
 /// The backoff before a log that was unusable is tried again: only a repair of its directory helps.
 const UNUSABLE_BACKOFF: Duration = Duration::from_secs(10 * 60);
 /// The time for which a log that was unusable is watched after a restart, before it counts as usable.
@@ -490,7 +490,7 @@ fn backoff(failures: u32, is_unusable: bool) -> Duration {
     if is_unusable {
         return UNUSABLE_BACKOFF;
     }
-    BACKOFF_MIN.saturating_mul(1 << failures.min(6)).min(BACKOFF_MAX)
+    BACKOFF.after(failures.saturating_add(1))
 }
 
 /// Returns the time at which the certificate in use is to be renewed.

@@ -3,6 +3,8 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use timing::Backoff;
+
 use super::addresses::{Addresses, Interface, interfaces};
 use super::state_dir::{NodeRecord, Stored};
 use super::status::LocalState;
@@ -11,10 +13,8 @@ use super::{ActiveNode, Member};
 /// Interval between checks of the node's address. Two checks and a restart must take less time than the heartbeat
 /// timeout, after which the node's tasks are replaced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// The backoff after the first failed start; it doubles with each further one.
-const BACKOFF_MIN: Duration = Duration::from_secs(2);
-/// The longest backoff.
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// The pause after a failed start.
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(2), max: Duration::from_secs(60) };
 
 /// The failed attempts to start the node, or to change its address.
 #[derive(Default)]
@@ -31,13 +31,9 @@ struct Attempts {
 
 impl Attempts {
     fn is_due(&self, interfaces: &[Interface]) -> bool {
-        self.interfaces != interfaces || self.last_at.is_none_or(|at| at.elapsed() >= backoff(self.failures))
+        self.interfaces != interfaces
+            || self.last_at.is_none_or(|at| at.elapsed() >= BACKOFF.after(self.failures))
     }
-}
-
-/// Returns the backoff after a number of consecutive failures.
-fn backoff(failures: u32) -> Duration {
-    BACKOFF_MIN.saturating_mul(1 << failures.saturating_sub(1).min(6)).min(BACKOFF_MAX)
 }
 
 impl Member {
@@ -115,7 +111,7 @@ mod tests {
 
     #[test]
     fn backoff_grows_and_ends_when_an_address_appears() {
-        let seconds = [1, 2, 3, 5, 6, 100].map(|failures| backoff(failures).as_secs());
+        let seconds = [1, 2, 3, 5, 6, 100].map(|failures| BACKOFF.after(failures).as_secs());
         assert_eq!(seconds, [2, 4, 8, 32, 60, 60]);
         let eth0: Vec<Interface> = vec![("eth0".into(), "192.0.2.7".parse().unwrap())];
 

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use agent::{Reconnection, backoff_delay};
+use agent::Reconnection;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use http_body_util::{BodyExt, StreamBody};
@@ -68,7 +68,7 @@ pub async fn run(
 
 /// Returns the delay after consecutive failures, with jitter.
 pub fn backoff(failures: u32) -> Duration {
-    backoff_delay(failures, rand::random())
+    timing::SessionTiming::BACKOFF.with_jitter(failures, rand::random())
 }
 
 impl<'a> Session<'a> {

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use timing::Backoff;
+
 use crate::error::Error;
 
-const BACKOFF_BASE: Duration = Duration::from_millis(250);
-const BACKOFF_MAX: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(250), max: Duration::from_secs(30) };
 
 /// The limits for retries of an operation.
 #[derive(Debug, Clone, Copy)]
@@ -27,8 +28,7 @@ impl RetryPolicy {
         if failures >= self.attempts_max || retry_after > self.retry_after_max {
             return None;
         }
-        let backoff = BACKOFF_BASE.saturating_mul(2_u32.saturating_pow(failures)).min(BACKOFF_MAX);
-        Some(retry_after + backoff.mul_f64(0.5 + jitter / 2.0))
+        Some(retry_after + BACKOFF.with_jitter(failures + 1, jitter))
     }
 }
 

@@ -8,15 +8,15 @@ use engine_json::extension::LoadQuery;
 use model::{Node, NodeId, NodeState};
 use node_client::NodeClient;
 use store::View;
+use timing::Backoff;
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::observation::{REPORT_AGE_MAX, ReceivedReport};
 
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Short, since a request may be waiting on the node.
-const BACKOFF_MAX: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(1) };
 
 /// The tasks that read the streams. They end when this is dropped.
 pub(crate) struct Streams {
@@ -66,11 +66,11 @@ impl Streams {
 
 impl Reader {
     async fn follow(self, node: NodeId) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF.min;
         while let Err(error) = self.read(node, &mut backoff).await {
             tracing::debug!(%node, %error, "cannot read the load of a node, retrying");
             tokio::time::sleep(backoff.mul_f64(rand::random_range(0.5..1.0))).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            backoff = BACKOFF.next(backoff);
         }
     }
 
@@ -79,7 +79,7 @@ impl Reader {
         let mut stream = self.client.load(node, &self.query, REPORT_AGE_MAX).await?;
         loop {
             let report = stream.next().await?;
-            *backoff = BACKOFF_MIN;
+            *backoff = BACKOFF.min;
             let received = ReceivedReport { report, query: self.query.clone(), at: self.epoch.elapsed() };
             if self.reports.send((node, received)).await.is_err() {
                 return Ok(());

@@ -7,6 +7,7 @@ use backup::time_until_due;
 use engine_json::Time;
 use model::{BackupRecord, BackupSchedule, BackupSubject, BackupTarget, NodeId, Timestamp};
 use store::{BackupGroup, Change, CoveredCopy, View};
+use timing::Backoff;
 
 use crate::records::inherit;
 
@@ -17,10 +18,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 pub(crate) const HOUR: Duration = Duration::from_secs(3600);
 pub(crate) const WEEK: Duration = HOUR.saturating_mul(7 * 24);
 
-const FILE_BACKOFF: Backoff = Backoff { first: Duration::from_secs(2), max: Duration::from_secs(5 * 60) };
+const FILE_BACKOFF: Backoff = Backoff { min: Duration::from_secs(2), max: Duration::from_secs(5 * 60) };
 /// Each attempt may copy a volume and pause its service.
-const TARGET_BACKOFF: Backoff = Backoff { first: Duration::from_secs(10), max: HOUR };
-const VERIFICATION_BACKOFF: Backoff = Backoff { first: HOUR, max: WEEK };
+const TARGET_BACKOFF: Backoff = Backoff { min: Duration::from_secs(10), max: HOUR };
+const VERIFICATION_BACKOFF: Backoff = Backoff { min: HOUR, max: WEEK };
 
 /// The number of nodes on which recent jobs run, one on each. Each job needs a process on the leader.
 const RECENT_JOBS_MAX: usize = 4;
@@ -28,18 +29,6 @@ const RECENT_JOBS_MAX: usize = 4;
 const RECENT: Duration = Duration::from_secs(30);
 /// The time for which a running job delays the state that ends a scheduled run.
 const STATE_DELAY_MAX: Duration = Duration::from_secs(10 * 60);
-
-/// The pause after the first failure, which doubles with each further one.
-struct Backoff {
-    first: Duration,
-    max: Duration,
-}
-
-impl Backoff {
-    fn after(&self, failures: u32) -> Duration {
-        self.first.saturating_mul(1 << failures.saturating_sub(1).min(16)).min(self.max)
-    }
-}
 
 /// Work on the target.
 #[derive(Debug, Clone, PartialEq, Eq)]

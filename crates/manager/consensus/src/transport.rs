@@ -13,6 +13,7 @@ use file_system::unblock;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 use rand::Rng;
+use timing::Backoff;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
@@ -34,8 +35,7 @@ use crate::snapshot::SnapshotMeta;
 const QUEUE_MAX: usize = 1024;
 /// The number of snapshot bytes in a gRPC message, well below the 4 MiB that a receiver accepts.
 const CHUNK_BYTES: usize = 1 << 20;
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
-const BACKOFF_MAX: Duration = Duration::from_millis(1000);
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(50), max: Duration::from_millis(1000) };
 /// The time limit of the connection that tests whether a member still listens.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 /// The time limit of sending a snapshot. Raft then requests it again.
@@ -258,7 +258,7 @@ struct PeerSender {
 
 impl PeerSender {
     async fn run(mut self) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF.min;
         loop {
             let mut next = None;
             if !needs_preconnect(&self.latency) {
@@ -296,7 +296,7 @@ impl PeerSender {
                 }
             };
             // A stream that sent many messages had a healthy connection, so the backoff starts again.
-            backoff = if sent > 64 { BACKOFF_MIN } else { (backoff * 2).min(BACKOFF_MAX) };
+            backoff = if sent > 64 { BACKOFF.min } else { BACKOFF.next(backoff) };
             let was_connected = !status.as_ref().is_some_and(was_never_sent);
             self.report(status);
             if was_connected {

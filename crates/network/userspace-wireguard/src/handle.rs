@@ -17,13 +17,13 @@ use nix::sys::signal::{Signal, kill};
 use nix::sys::socket::{getsockopt, sockopt};
 use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
+use timing::Backoff;
 
 use crate::message::{self, Key, Peer, Reply, Request, Startup, Status};
 use crate::{SUBCOMMAND, public_key};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-const RESTART_BACKOFF: Duration = Duration::from_millis(50);
-const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(5);
+const RESTART_BACKOFF: Backoff = Backoff { min: Duration::from_millis(50), max: Duration::from_secs(5) };
 
 /// How the process is started and found.
 #[derive(Debug, Clone)]
@@ -227,7 +227,7 @@ impl State {
 
 /// Restarts the process whenever it ends, until the handle is stopped or dropped.
 fn monitor(shared: &Weak<Mutex<State>>, socket: &Path) {
-    let mut pause = RESTART_BACKOFF;
+    let mut pause = RESTART_BACKOFF.min;
     loop {
         let _ended = UnixStream::connect(socket).and_then(wait_for_exit);
         thread::sleep(pause);
@@ -238,10 +238,10 @@ fn monitor(shared: &Weak<Mutex<State>>, socket: &Path) {
             return;
         }
         pause = match state.reconcile() {
-            Ok(()) => RESTART_BACKOFF,
+            Ok(()) => RESTART_BACKOFF.min,
             Err(error) => {
                 tracing::warn!(error = &error as &dyn std::error::Error, "traffic to other nodes is dropped");
-                (2 * pause).min(RESTART_BACKOFF_MAX)
+                RESTART_BACKOFF.next(pause)
             }
         };
     }

@@ -16,6 +16,7 @@ use ingress::{
     ContainerListener, EndpointDelta, Load, PortCounters, RequestOutcomes, Responses, RouteDelta, Routing,
     ServiceChange, ServiceCounters, Span, Table, TakeoverError, Transport, VersionQuery, VirtualIpDelta,
 };
+use timing::Backoff;
 
 use crate::containers::{self, Containers};
 use crate::message::{Hello, ListenFailure, Reply, Request, diff, removal};
@@ -27,8 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval at which a starting process is polled.
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The backoff before a process that has ended is restarted; it doubles after each failure.
-const RESTART_BACKOFF: Duration = Duration::from_millis(100);
-const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(5);
+const RESTART_BACKOFF: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(5) };
 
 /// The configuration of the process.
 #[derive(Debug, Clone)]
@@ -453,10 +453,10 @@ impl Shared {
 
 /// Starts a process that is wanted and not running, until one is there.
 fn restart(shared: &Weak<Shared>) {
-    let mut pause = RESTART_BACKOFF;
+    let mut pause = RESTART_BACKOFF.min;
     loop {
         std::thread::sleep(pause);
-        pause = (2 * pause).min(RESTART_BACKOFF_MAX);
+        pause = RESTART_BACKOFF.next(pause);
         let Some(shared) = shared.upgrade() else { return };
         let mut state = shared.state();
         let is_alive = |(stream, applied_table): &(UnixStream, Table)| {

@@ -4,11 +4,10 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use container::Signal;
+use timing::Backoff;
 
-/// The backoff before the first restart.
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-/// The maximum backoff.
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// The pause before a restart.
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(60) };
 /// A run of this duration or longer resets the backoff.
 const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
 
@@ -109,8 +108,8 @@ pub fn restart_backoff(policy: Policy, run: &FinishedRun) -> Option<Duration> {
         }
     };
     should_restart.then(|| match run.backoff {
-        Some(backoff) if run.duration < BACKOFF_RESET_AFTER => (backoff * 2).min(BACKOFF_MAX),
-        Some(_) | None => BACKOFF_MIN,
+        Some(backoff) if run.duration < BACKOFF_RESET_AFTER => BACKOFF.next(backoff),
+        Some(_) | None => BACKOFF.min,
     })
 }
 
@@ -234,7 +233,7 @@ mod tests {
             restarts: 0,
             backoff: Some(Duration::from_secs(45)),
         };
-        assert_eq!(restart_backoff(Policy::Always, &run), Some(BACKOFF_MAX));
+        assert_eq!(restart_backoff(Policy::Always, &run), Some(BACKOFF.max));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use std::time::{Duration, Instant, SystemTime};
 
 use container_log::LogStream;
+use timing::Backoff;
 
 use crate::buffer::{Buffer, Next};
 use crate::connection::Connection;
@@ -142,7 +143,7 @@ impl Sender {
 /// Returns the pause before a retry: doubled each time, and lengthened by up to a quarter, so that the containers of a
 /// cluster do not reconnect together.
 fn backoff(first: Duration, retries: u32, random: u64) -> Duration {
-    let pause = first.saturating_mul(1 << retries.min(16)).min(RETRY_WAIT_MAX.max(first));
+    let pause = Backoff { min: first, max: RETRY_WAIT_MAX.max(first) }.after(retries.saturating_add(1));
     pause + pause.mul_f64((random % 256) as f64 / 1024.0)
 }
 

@@ -7,13 +7,14 @@ use std::sync::{Mutex, MutexGuard};
 
 use async_trait::async_trait;
 use model::{CheckFailure, EngineDescription, Mount, NodeDescription, Platform, TaskId, TlsInfo};
+use timing::SessionTiming;
 use tokio::sync::watch;
 
 use crate::runtime::{
     ContainerPhase, Error, Exit, LogOptions, LogStream, Runtime, StartedContainer, TaskAssignment,
     TaskContainer, VolumeUser,
 };
-use crate::{NetworkChange, NetworkState, RestartOptions, RestartRequest, Restarter, backoff};
+use crate::{NetworkChange, NetworkState, RestartOptions, RestartRequest, Restarter};
 
 /// The behavior of the next calls.
 #[derive(Debug, Clone, Default)]
@@ -109,7 +110,8 @@ impl FakeRuntime {
     pub async fn wait_until(&self, condition: impl Fn(&Self) -> bool) {
         let mut changes = self.changes.subscribe();
         while !condition(self) {
-            let _changed = tokio::time::timeout(backoff::delay(1, 0.0), changes.changed()).await;
+            let _changed =
+                tokio::time::timeout(SessionTiming::BACKOFF.with_jitter(1, 0.0), changes.changed()).await;
         }
     }
 

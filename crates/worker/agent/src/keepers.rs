@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{EndCause, KeeperState, KeptImageId};
+use timing::Backoff;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
@@ -15,9 +16,8 @@ use crate::runtime::Runtime;
 use crate::session;
 
 const CONCURRENT_FETCHES_MAX: usize = 16;
-/// The pause after a failed attempt, which doubles each time, and its limit.
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
-const BACKOFF_MAX: Duration = Duration::from_secs(300);
+/// The pause after a failed attempt.
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(300) };
 /// The interval at which a report is repeated until managers have stored it.
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -86,7 +86,7 @@ struct ImageFetcher {
 
 impl ImageFetcher {
     async fn run(mut self, runtime: Arc<dyn Runtime>, permits: Arc<Semaphore>) {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF.min;
         loop {
             let permit = permits.acquire().await;
             let image = self.assigned.borrow().clone();
@@ -101,7 +101,7 @@ impl ImageFetcher {
             };
             match result {
                 Ok(held) => {
-                    backoff = BACKOFF_MIN;
+                    backoff = BACKOFF.min;
                     let success = KeeperReport {
                         is_in_registry: held.is_in_registry,
                         is_foreign: held.is_foreign,
@@ -121,9 +121,9 @@ impl ImageFetcher {
                     let cause = error.cause.unwrap_or(EndCause::ImageUnavailable);
                     let failure = report(KeeperState::Failed { message: error.message, cause });
                     let pause = backoff.mul_f64(1.0 - rand::random::<f64>() / 4.0);
-                    backoff = BACKOFF_MAX.min(backoff * 2);
+                    backoff = BACKOFF.next(backoff);
                     tokio::select! {
-                        () = self.report_until_outdated(&image, failure) => backoff = BACKOFF_MIN,
+                        () = self.report_until_outdated(&image, failure) => backoff = BACKOFF.min,
                         _ = timeout(pause, runtime.wait_for_image(&image.name)) => continue,
                     }
                     self.send(&report(KeeperState::Wanted)).await;
@@ -133,7 +133,7 @@ impl ImageFetcher {
             // The pause lets the release of an image arrive that was removed together with its service.
             let _elapsed =
                 timeout(backoff, self.report_until_outdated(&image, report(KeeperState::Wanted))).await;
-            backoff = BACKOFF_MAX.min(backoff * 2);
+            backoff = BACKOFF.next(backoff);
         }
     }
 

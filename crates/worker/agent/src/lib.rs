@@ -11,7 +11,6 @@
 
 mod agent;
 mod attachment;
-mod backoff;
 mod config;
 mod connections;
 mod drain;
@@ -48,7 +47,6 @@ mod volume_gate;
 
 pub use agent::{Agent, OpenError};
 pub use attachment::{AttachError, AttachedContainer, Attachments};
-pub use backoff::delay as backoff_delay;
 pub use config::{Config, Connection, DesiredCertificate};
 pub use drain::DrainScope;
 pub use journal::Error as JournalError;

@@ -8,8 +8,6 @@ use timing::SessionTiming;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::backoff;
-
 /// The attempts of a node to open sessions.
 #[derive(Debug, Default)]
 pub struct Reconnection {
@@ -88,7 +86,7 @@ impl SessionBackoff {
         // All managers are tried once without a delay, before the backoff starts.
         let rounds = self.failures / manager_count.max(1) as u32;
         if self.failures == 0 || rounds > 0 {
-            tokio::time::sleep(backoff::delay(rounds, rand::random())).await;
+            tokio::time::sleep(SessionTiming::BACKOFF.with_jitter(rounds, rand::random())).await;
         }
         spread_reconnection(latency.queueing_delay(), lease_requested).await;
     }

@@ -10,6 +10,7 @@ use model::{
     CheckFailure, ContainerSpec, ContainerStatus, EndCause, EndpointPhase, ErrorDetail, Listeners,
     PredefinedNetwork, StatusText, TaskId, TaskState, TaskStatus, Timestamp,
 };
+use timing::SessionTiming;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
@@ -21,8 +22,8 @@ use crate::peers::PeerStatuses;
 use crate::runtime::{Error, Exit, Runtime, StartedContainer, TaskAssignment};
 use crate::step::{RunnerStep, next_step};
 use crate::task_assignment::defers_container;
+use crate::unresponsive;
 use crate::volume_gate::{Admission, VolumeGate};
-use crate::{backoff, unresponsive};
 
 pub(crate) use crash::PendingExit;
 
@@ -509,7 +510,7 @@ pub(crate) async fn remove_container(runtime: &dyn Runtime, task: TaskId) {
                 tracing::warn!(%task, %error, attempt, "could not remove the container of a removed task")
             }
         }
-        tokio::time::sleep(backoff::delay(attempt, rand::random())).await;
+        tokio::time::sleep(SessionTiming::BACKOFF.with_jitter(attempt, rand::random())).await;
     }
     tracing::error!(%task, "the container of a removed task remains until the daemon is restarted");
 }

@@ -14,7 +14,6 @@ use tonic::Streaming;
 use wire::pb;
 use wire::pb::dispatcher_client::DispatcherClient;
 
-use crate::backoff;
 use crate::reconnection::Reconnection;
 use crate::runtime::Runtime;
 
@@ -68,7 +67,7 @@ impl SessionLoop {
             let Some(address) =
                 reconnection.next_attempt(managers, self.tls.identity().node_id(), is_advertised)
             else {
-                tokio::time::sleep(backoff::delay(1, rand::random())).await;
+                tokio::time::sleep(SessionTiming::BACKOFF.with_jitter(1, rand::random())).await;
                 continue;
             };
             if let Err(error) = self.session(&address, &mut reconnection).await {

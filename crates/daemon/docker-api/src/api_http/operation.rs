@@ -89,7 +89,11 @@ mod tests {
             [(Ok(7), r#"{"Result":7}"#), (Err(ApiError::internal("full")), r#"{"Error":"full"}"#)]
         {
             let response = respond(OnDisconnect::Continue, |reporter| async move {
-                reporter.report(OperationProgress::new("data", "uploading").with_bytes(1, 2));
+                reporter.report(OperationProgress {
+                    done_bytes: 1,
+                    total_bytes: 2,
+                    ..OperationProgress::new("data", "uploading")
+                });
                 result
             });
 

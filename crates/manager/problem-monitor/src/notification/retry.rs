@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use problem::{Detected, Kind, Object, Remedy, Severity};
+use timing::Backoff;
 use tokio::time::Instant;
 
 use crate::notification::DeliveryError;
 
 /// The failures in a row that are a problem.
 const FAILURES_MIN: u32 = 3;
-const BACKOFF_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) };
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
 
 /// The failures of a receiver, or of one notification, since its last success. A cluster has one sender, which needs no jitter.
@@ -28,7 +29,7 @@ impl Retry {
             }
             DeliveryError::Request(_) | DeliveryError::Unreachable(_) => Duration::ZERO,
         };
-        let backoff = Duration::from_secs(2_u64.saturating_pow(earlier)).min(BACKOFF_MAX);
+        let backoff = BACKOFF.after(earlier.saturating_add(1));
         Self { due_at: now + backoff.max(requested), failures: earlier + 1, error }
     }
 
