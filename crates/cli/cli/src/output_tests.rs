@@ -8,7 +8,7 @@ use crate::fake::{responses, run, run_with_input, run_words};
 const DIGEST: &str = "sha256:abababababababababababababababababababababababababababababababab";
 
 fn ago(seconds: i64) -> String {
-    let now = i64::try_from(time::OffsetDateTime::now_utc().unix_timestamp_nanos()).unwrap();
+    let now = i64::try_from(jiff::Timestamp::now().as_nanosecond()).unwrap();
     Time::from_nanoseconds(now - seconds * 1_000_000_000).to_string()
 }
 
@@ -170,7 +170,7 @@ w1bbbbbbbbbbbbbbbbbbbbbbb     w1         Down      Drain                        
 
 #[tokio::test]
 async fn images_are_listed_once_per_name() {
-    let created = time::OffsetDateTime::now_utc().unix_timestamp() - 3 * 86400;
+    let created = jiff::Timestamp::now().as_second() - 3 * 86400;
     let fake_responses = responses([(
         "GET /images/json",
         json!([

@@ -11,16 +11,15 @@ use std::time::{Duration, SystemTime};
 
 use engine_json::Time;
 use file_system::FileSystem;
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use model::ClusterId;
-use time::format_description::BorrowedFormatItem;
-use time::macros::format_description;
-use time::{OffsetDateTime, PrimitiveDateTime};
 
 use crate::{EncryptedBackup, Passphrase, SaveError, destination};
 
 /// The time in the name of a file, in UTC. It has no colons, which some file systems and `scp` do not accept.
-const TIME_FORMAT: &[BorrowedFormatItem<'_>] =
-    format_description!("[year][month][day]T[hour][minute][second]Z");
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
 const EXTENSION: &str = ".backup";
 
 /// The backups of one cluster in a directory, named `drover-CLUSTER-TIME.backup`. Other files are left alone.
@@ -91,15 +90,16 @@ impl Directory {
     }
 
     fn name(&self, time: Time) -> String {
-        let time = OffsetDateTime::from(SystemTime::from(time));
-        let time = time.format(TIME_FORMAT).expect("the format has only parts of a time");
+        let time = Timestamp::try_from(SystemTime::from(time)).unwrap_or_default().strftime(TIME_FORMAT);
         format!("{}{time}{EXTENSION}", self.prefix)
     }
 
     fn time_of(&self, name: &str) -> Option<Time> {
         let text = name.strip_prefix(&self.prefix)?.strip_suffix(EXTENSION)?;
-        let time = PrimitiveDateTime::parse(text, TIME_FORMAT).ok()?.assume_utc();
-        Some(Time::from_nanoseconds(time.unix_timestamp_nanos().try_into().ok()?))
+        let time = Offset::UTC.to_timestamp(DateTime::strptime(TIME_FORMAT, text).ok()?).ok()?;
+        let time = Time::from_nanoseconds(time.as_nanosecond().try_into().ok()?);
+        // The parser also accepts other spellings, which are files of someone else.
+        (self.name(time) == name).then_some(time)
     }
 }
 

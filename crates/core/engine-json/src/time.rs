@@ -6,9 +6,6 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use model::Timestamp;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
-use time::macros::format_description;
 
 const ZERO: &str = "0001-01-01T00:00:00Z";
 
@@ -44,13 +41,11 @@ impl Time {
 
     /// Formats the time with nine digits after the decimal point, as in logs, where times are aligned.
     pub fn to_fixed_width(self) -> String {
-        let format =
-            format_description!("[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:9]Z");
-        self.to_utc().format(&format).expect("the format has only parts of a time")
+        format!("{:.9}", self.to_utc())
     }
 
-    fn to_utc(self) -> OffsetDateTime {
-        OffsetDateTime::from_unix_timestamp_nanos(self.0.0.into())
+    fn to_utc(self) -> jiff::Timestamp {
+        jiff::Timestamp::from_nanosecond(self.0.0.into())
             .expect("64 bits of nanoseconds reach the years 1677 to 2262, which the type holds")
     }
 }
@@ -88,7 +83,7 @@ impl fmt::Display for Time {
             return f.write_str(ZERO);
         }
         // The format drops trailing zeros of the fraction, as Go's RFC3339Nano does.
-        f.write_str(&self.to_utc().format(&Rfc3339).map_err(|_| fmt::Error)?)
+        write!(f, "{}", self.to_utc())
     }
 }
 
@@ -105,8 +100,8 @@ impl FromStr for Time {
             return Ok(Self::default());
         }
         let refuse = || InvalidTime(text.chars().take(64).collect());
-        let time = OffsetDateTime::parse(text, &Rfc3339).map_err(|_| refuse())?;
-        i64::try_from(time.unix_timestamp_nanos()).map(|nanos| Self(Timestamp(nanos))).map_err(|_| refuse())
+        let time: jiff::Timestamp = text.parse().map_err(|_| refuse())?;
+        i64::try_from(time.as_nanosecond()).map(|nanos| Self(Timestamp(nanos))).map_err(|_| refuse())
     }
 }
 

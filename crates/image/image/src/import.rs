@@ -1,9 +1,8 @@
 //! Import of a root file system as an image with one layer (`docker import`).
 
+use jiff::Timestamp;
 use registry_client::image_config::{HistoryEntry, ImageConfig};
 use registry_client::{Digest, Digester, ImageContent, Platform, Reference};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use tokio::io::AsyncRead;
 use tokio_util::io::SyncIoBridge;
 
@@ -50,7 +49,7 @@ impl ImageStore {
             )
             .map_err(|source| Error::Unpack { what: "the imported archive".to_owned(), source })?;
             let (layer, pin) = images.inner.layers.commit(staging, unpacked, None)?;
-            let created = OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default();
+            let created = Timestamp::now().to_string();
             let entry = HistoryEntry {
                 created: created.clone(),
                 comment: import.message.clone(),

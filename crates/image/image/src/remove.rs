@@ -3,9 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use format::short_id;
+use jiff::Timestamp;
 use registry_client::{Digest, Reference};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use crate::error::Error;
 use crate::image::Image;
@@ -41,7 +40,7 @@ pub enum Removed {
 pub struct PruneFilter {
     pub scope: PruneScope,
     /// Matches images that were built before this time.
-    pub created_before: Option<OffsetDateTime>,
+    pub created_before: Option<Timestamp>,
     pub labels: Vec<LabelFilter>,
     /// The images that never match, such as those of services.
     pub except: BTreeSet<Digest>,
@@ -77,9 +76,9 @@ pub struct PruneResult {
 impl PruneFilter {
     fn matches(&self, image: &Image) -> bool {
         let is_in_scope = self.scope == PruneScope::Unused || image.repo_tags.is_empty();
-        let is_old = self.created_before.is_none_or(|limit| {
-            OffsetDateTime::parse(&image.created, &Rfc3339).is_ok_and(|created| created < limit)
-        });
+        let is_old = self
+            .created_before
+            .is_none_or(|limit| image.created.parse::<Timestamp>().is_ok_and(|created| created < limit));
         is_in_scope
             && is_old
             && !self.except.contains(&image.id)

@@ -12,8 +12,6 @@ use model::{Certificate, CertificateId, IssuedCertificate, Timestamp};
 use rustls_pki_types::Der;
 use serde_json::Value;
 use server_certificate::ServerCertificate;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 use tokio::sync::watch;
 
 use crate::error::{Error, backoff};
@@ -185,8 +183,8 @@ async fn fetch_window(
 
 fn parse_window(response: &Value) -> Option<Window> {
     let time = |field| {
-        let time = OffsetDateTime::parse(response["suggestedWindow"][field].as_str()?, &Rfc3339).ok()?;
-        Some(Timestamp::from_seconds(time.unix_timestamp()))
+        let time: jiff::Timestamp = response["suggestedWindow"][field].as_str()?.parse().ok()?;
+        Some(Timestamp::from_seconds(time.as_second()))
     };
     Some(time("start")?..=time("end")?).filter(|window| !window.is_empty())
 }

@@ -13,8 +13,8 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use image::{CachedStep, Digest, PinnedLayer};
+use jiff::Timestamp;
 use serde_json::json;
-use time::OffsetDateTime;
 use tokio::sync::{Mutex, SetOnce};
 
 use crate::build::{Build, run_blocking};
@@ -287,7 +287,7 @@ impl<'a> StageExecution<'a> {
         if let Some(result) = self.cached(key).await? {
             return Ok(result);
         }
-        let step = CachedStep { layer: execute.await?, created: OffsetDateTime::now_utc().unix_timestamp() };
+        let step = CachedStep { layer: execute.await?, created: Timestamp::now().as_second() };
         builder.images.cache_step(key, &step);
         builder.caches.history().record_execution(key);
         self.execution.own_steps.lock().await.insert(key, Some(step.clone()));

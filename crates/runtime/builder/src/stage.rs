@@ -8,9 +8,8 @@ use image::{
     CachedStep, ConfigBuilder, Digest, HistoryEntry, Image, ImageConfig, ImageContent, ImageStore,
     PinnedLayer, Platform, StagedImage,
 };
+use jiff::Timestamp;
 use serde_json::json;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use crate::mount_history::PastStep;
 
@@ -206,10 +205,9 @@ fn with_path(mut config: ImageConfig) -> ConfigBuilder {
 }
 
 fn parse_time(text: &str) -> i64 {
-    OffsetDateTime::parse(text, &Rfc3339).map_or(0, OffsetDateTime::unix_timestamp).max(0)
+    text.parse().map_or(0, Timestamp::as_second).max(0)
 }
 
 fn format_time(seconds: i64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH);
-    time.format(&Rfc3339).unwrap_or_default()
+    Timestamp::from_second(seconds).unwrap_or_default().to_string()
 }

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 /// An output stream of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,13 +50,13 @@ pub(crate) fn encode(
 /// Decodes a log entry; returns `None` if it is damaged.
 pub fn decode(line: &[u8]) -> Option<LogLine> {
     let Entry { log, stream, attrs: _, time } = serde_json::from_slice(line).ok()?;
-    let at = OffsetDateTime::parse(&time, &Rfc3339).ok()?;
-    Some(LogLine { stream, at: at.into(), line: log.into_owned() })
+    let at: Timestamp = time.parse().ok()?;
+    Some(LogLine { stream, at: at.try_into().ok()?, line: log.into_owned() })
 }
 
 /// Formats a time as Go's `RFC3339Nano`: in UTC, without trailing zeros in the fraction.
 pub fn rfc3339_nano(at: SystemTime) -> String {
-    OffsetDateTime::from(at).format(&Rfc3339).unwrap_or_default()
+    Timestamp::try_from(at).unwrap_or_default().to_string()
 }
 
 #[cfg(test)]

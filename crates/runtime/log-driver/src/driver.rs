@@ -105,7 +105,7 @@ impl Protocol {
         &self,
         message: &Message,
         source: &Source,
-        zone: &tz::TimeZone,
+        zone: &jiff::tz::TimeZone,
     ) -> Option<Vec<Vec<u8>>> {
         match self {
             // As in Docker; the collectors of GELF refuse them.

@@ -21,7 +21,7 @@ const EMSGSIZE: i32 = 90;
 pub(crate) struct Sender {
     driver: Driver,
     source: Source,
-    zone: tz::TimeZone,
+    zone: jiff::tz::TimeZone,
     connection: Option<Connection>,
     outage_reported_at: Option<Instant>,
     drops_reported_at: Option<Instant>,
@@ -46,7 +46,7 @@ pub(crate) struct ConnectError {
 
 impl Sender {
     pub(crate) fn new(driver: Driver, source: Source) -> Sender {
-        let zone = tz::TimeZone::local().unwrap_or_else(|_| tz::TimeZone::utc());
+        let zone = jiff::tz::TimeZone::try_system().unwrap_or(jiff::tz::TimeZone::UTC);
         Sender { driver, source, zone, connection: None, outage_reported_at: None, drops_reported_at: None }
     }
 

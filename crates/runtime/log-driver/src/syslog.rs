@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use time::macros::format_description;
-use time::{OffsetDateTime, UtcOffset};
+use jiff::tz::TimeZone;
+use jiff::{Timestamp, ZonedDateTime};
 
 use crate::address::{Address, TlsFiles};
 use crate::driver::{DeliveryOptions, Protocol};
@@ -60,18 +60,14 @@ impl Syslog {
     }
 
     /// Encodes a message. Its time is local, since the older formats have no time zone.
-    pub(crate) fn encode(
-        &self,
-        message: &Message,
-        source: &Source,
-        zone: &tz::TimeZone,
-        pid: u32,
-    ) -> Vec<u8> {
+    pub(crate) fn encode(&self, message: &Message, source: &Source, zone: &TimeZone, pid: u32) -> Vec<u8> {
         let (Source { hostname, tag, .. }, text) = (source, &message.text);
         // A line feed ends a message.
         let tag = format::escape::field(tag);
         let priority = self.facility * 8 + message.severity();
-        let time = self.format.time(local_time(message.at.into(), zone));
+        let time = self
+            .format
+            .time(&Timestamp::try_from(message.at).unwrap_or_default().to_zoned_datetime(zone.clone()));
         let line = match self.format {
             Format::Unix => format!("<{priority}>{time} {tag}[{pid}]: {text}\n"),
             Format::Rfc3164 => format!("<{priority}>{time} {hostname} {tag}[{pid}]: {text}\n"),
@@ -84,26 +80,15 @@ impl Syslog {
 }
 
 impl Format {
-    fn time(self, time: OffsetDateTime) -> String {
-        let format = |description| time.format(description).unwrap_or_default();
+    fn time(self, time: &ZonedDateTime) -> String {
         let fraction = match self {
-            Format::Unix | Format::Rfc3164 => {
-                return format(format_description!(
-                    "[month repr:short] [day padding:space] [hour]:[minute]:[second]"
-                ));
-            }
-            Format::Rfc5424 => String::new(),
-            Format::Rfc5424Micro => format!(".{:06}", time.microsecond()),
+            Format::Unix | Format::Rfc3164 => return time.strftime("%b %e %H:%M:%S").to_string(),
+            Format::Rfc5424 => "",
+            Format::Rfc5424Micro => ".%6f",
         };
-        let seconds = format(format_description!("[year]-[month]-[day]T[hour]:[minute]:[second]"));
-        let offset = format(format_description!("[offset_hour sign:mandatory]:[offset_minute]"));
-        format!("{seconds}{fraction}{}", if time.offset().is_utc() { "Z" } else { &offset })
+        let offset = if time.offset().is_zero() { "Z" } else { "%:z" };
+        time.strftime(&format!("%Y-%m-%dT%H:%M:%S{fraction}{offset}")).to_string()
     }
-}
-
-fn local_time(time: OffsetDateTime, zone: &tz::TimeZone) -> OffsetDateTime {
-    let seconds = zone.find_local_time_type(time.unix_timestamp()).map_or(0, |local| local.ut_offset());
-    time.to_offset(UtcOffset::from_whole_seconds(seconds).unwrap_or(UtcOffset::UTC))
 }
 
 fn facility(text: &str) -> Option<u8> {
@@ -149,7 +134,7 @@ mod tests {
                 panic!()
             };
 
-            let encoded = syslog.encode(&message("hi"), &source, &tz::TimeZone::utc(), 9);
+            let encoded = syslog.encode(&message("hi"), &source, &TimeZone::UTC, 9);
 
             let encoded = String::from_utf8(encoded).unwrap();
             assert!(encoded.lines().count() == 1 && encoded.contains(" a\\n<0>b"), "{encoded}");
@@ -176,8 +161,12 @@ mod tests {
                 panic!()
             };
 
-            let encoded =
-                syslog.encode(&message("hi"), &source(), &tz::TimeZone::fixed(offset_seconds).unwrap(), 9);
+            let encoded = syslog.encode(
+                &message("hi"),
+                &source(),
+                &TimeZone::fixed(jiff::tz::Offset::from_seconds(offset_seconds).unwrap()),
+                9,
+            );
 
             assert_eq!(String::from_utf8(encoded).unwrap(), expected);
         }

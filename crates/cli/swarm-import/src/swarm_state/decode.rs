@@ -2,7 +2,6 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Map, Value};
-use time::OffsetDateTime;
 
 use crate::swarm_state::budget::Budget;
 use crate::swarm_state::protobuf::{Fields, Wire, first_fields};
@@ -177,8 +176,6 @@ fn nanoseconds(wire: Wire) -> Result<i64, Corruption> {
 }
 
 fn timestamp(nanoseconds: i64) -> Result<String, Corruption> {
-    let time =
-        OffsetDateTime::from_unix_timestamp_nanos(nanoseconds.into()).map_err(|_| Corruption::Malformed)?;
-    let (hour, minute, second, nanosecond) = time.to_hms_nano();
-    Ok(format!("{}T{hour:02}:{minute:02}:{second:02}.{nanosecond:09}Z", time.date()))
+    let time = jiff::Timestamp::from_nanosecond(nanoseconds.into()).map_err(|_| Corruption::Malformed)?;
+    Ok(format!("{time:.9}"))
 }

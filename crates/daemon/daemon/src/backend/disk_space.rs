@@ -58,6 +58,6 @@ fn retention(filter: &PruneFilter, now: SystemTime) -> Option<Retention> {
         PruneScope::Dangling => Retention::PRUNE,
         PruneScope::Unused => Retention::PRUNE_ALL,
     };
-    let age = filter.created_before.and_then(|time| now.duration_since(time.into()).ok());
+    let age = filter.created_before.and_then(|time| now.duration_since(time.try_into().ok()?).ok());
     filter.labels.is_empty().then_some(retention.at_least(age.unwrap_or_default()))
 }

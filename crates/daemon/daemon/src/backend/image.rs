@@ -10,8 +10,8 @@ use docker_api::backend::{ByteStream, ImageRemoveRequest, Images, ImportRequest,
 use docker_api::{ApiError, Status};
 use engine::{Action, EventSubject, PrunedObjects};
 use engine_json as json;
+use jiff::Timestamp;
 use model::ProjectArchive;
-use time::OffsetDateTime;
 
 use super::Daemon;
 use task_runtime::image_gc::publish_removed;
@@ -203,7 +203,7 @@ fn prune_options(filters: &json::Filters) -> Result<PruneFilter, ApiError> {
         filters.flag("dangling").map_err(|error| ApiError::bad_request(error.to_string()))? == Some(false);
     let until = engine::parse_until(filters)?;
     let created_before = until
-        .map(|until| OffsetDateTime::from_unix_timestamp_nanos(i128::from(until.nanoseconds())))
+        .map(|until| Timestamp::from_nanosecond(i128::from(until.nanoseconds())))
         .transpose()
         .map_err(|error| ApiError::bad_request(format!("invalid filter 'until': {error}")))?;
     let parse_label = |text: &String| match text.split_once('=') {

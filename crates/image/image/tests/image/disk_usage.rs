@@ -8,8 +8,6 @@ use image::{
     Reference, Watermark,
 };
 use nix::mount::{MsFlags, mount};
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 use crate::support::{
     LayerBuilder, Registry, RegistryMode, TestStore, docker_archive, in_mount_namespace,
@@ -64,7 +62,7 @@ async fn prune_applies_its_filters() {
         prune
     };
     // The test images were built on 2024-05-06, and have the label x=y.
-    let moment = |text: &str| Some(OffsetDateTime::parse(text, &Rfc3339).unwrap());
+    let moment = |text: &str| Some(text.parse().unwrap());
     let (early, late) = (moment("2024-05-06T00:00:00Z"), moment("2024-05-07T00:00:00Z"));
     let mut too_early = prune(|_| {});
     too_early.created_before = early;

@@ -12,8 +12,6 @@ use std::time::{Duration, Instant};
 
 use router::{Fields, Request};
 use serde::Serialize;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
 
 const FILE_BYTES_MAX: u64 = 20_000_000;
 const OLD_FILES_MAX: usize = 4;
@@ -69,7 +67,7 @@ impl AccessLog {
         let text =
             |bytes: &[u8]| String::from_utf8_lossy(&bytes[..bytes.len().min(TEXT_BYTES_MAX)]).into_owned();
         Box::new(AccessLogEntry {
-            time: OffsetDateTime::now_utc().format(&Rfc3339).unwrap_or_default(),
+            time: jiff::Timestamp::now().to_string(),
             service: service.to_owned(),
             client: request.client.to_canonical(),
             method: text(request.method),

@@ -5,8 +5,7 @@ use docker_api::ApiError;
 use engine::{descriptor_json, manifest_descriptor, platform_json};
 use engine_json as json;
 use engine_json::container::Summary;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use jiff::Timestamp;
 
 use super::{credentials, image_error, parse};
 
@@ -60,8 +59,8 @@ fn summary(images: &ImageStore, image: &Image, usage: &Usage) -> json::ImageSumm
 
 /// Returns the time that is shown for the embedded image, in RFC 3339; `None` for other images.
 fn program_time(images: &ImageStore, image: &Image) -> Option<String> {
-    let modified = OffsetDateTime::from_unix_timestamp_nanos(images.embedded_modified_ns(image.id)?);
-    modified.ok()?.format(&Rfc3339).ok()
+    let modified = Timestamp::from_nanosecond(images.embedded_modified_ns(image.id)?);
+    Some(modified.ok()?.to_string())
 }
 
 /// Describes the index or manifest to which the names of an image refer.
@@ -92,7 +91,7 @@ fn manifests(images: &ImageStore, image: &Image, uses: &[ImageUse]) -> Vec<json:
 }
 
 fn created(text: &str) -> i64 {
-    OffsetDateTime::parse(text, &Rfc3339).map_or(0, OffsetDateTime::unix_timestamp)
+    text.parse().map_or(0, Timestamp::as_second)
 }
 
 fn size(bytes: u64) -> i64 {
@@ -117,7 +116,7 @@ pub fn inspect(images: &ImageStore, name: &str, uses: &[ImageUse]) -> Result<jso
         shell: image.config.shell.clone(),
         on_build: image.config.on_build.clone(),
     };
-    let tagged_at = image.tagged_at.and_then(|time| OffsetDateTime::from(time).format(&Rfc3339).ok());
+    let tagged_at = image.tagged_at.and_then(|time| Some(Timestamp::try_from(time).ok()?.to_string()));
     Ok(json::ImageInspect {
         id: image.id.to_string(),
         repo_tags: image.repo_tags.clone(),
