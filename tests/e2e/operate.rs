@@ -7,6 +7,7 @@ mod join_and_leave;
 mod maintenance;
 mod masking;
 pub mod node_drain;
+mod node_retirement;
 mod planned_restart;
 mod provisioning;
 mod restricted_listeners;

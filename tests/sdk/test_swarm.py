@@ -12,7 +12,8 @@ from lab import TestCase, eventually, manager, send, worker
 class Swarm(TestCase):
     def test_worker_leaves_manages_a_cluster_and_joins_again(self) -> None:
         before = worker.info()["Swarm"]
-        worker.swarm.leave()
+        self.assertIn("Moves", send(manager, "GET", f"/drover/nodes/{before['NodeID']}/retirement").json())
+        send(manager, "POST", f"/drover/nodes/{before['NodeID']}/leave")
         manager.nodes.get(before["NodeID"]).remove(force=True)
 
         node = worker.swarm.init(advertise_addr=before["NodeAddr"], autolock_managers=True)

@@ -71,6 +71,7 @@ fn servers_become_a_cluster_that_serves_the_tutorial_over_https() {
     application_is_served_over_https(&setup);
     added_node_serves_the_application(&setup);
     repetition_erases_nothing(&setup);
+    first_manager_is_retired(&setup);
 }
 
 #[test]
@@ -217,4 +218,22 @@ fn repetition_erases_nothing(setup: &Setup) {
 
     assert_eq!(ids(), before);
     setup.sh(&setup.curl_command("m1")).prints(&["1. Buy milk"]);
+}
+
+fn first_manager_is_retired(setup: &Setup) {
+    // To a single address, a context would add the other managers.
+    let address = setup.lab.address("m1");
+    setup.sh(&format!("drover context create first ssh://root@m1 ssh://root@{address}")).success();
+    setup.sh("drover context update prod ssh://root@m1 ssh://root@m1").success();
+
+    let output = setup.sh("drover node retire --yes --balancer-delay 0s m1");
+
+    for warning in ["context first knows only this manager", "the firewall rules stay on m2, m3, m4;"] {
+        assert!(output.stderr.contains(warning), "{output:?}");
+    }
+    output.prints(&["Node m1 is retired."]);
+    assert!(!setup.sh("drover context inspect prod").success().contains("root@m1"));
+    assert_eq!(setup.sh("drover node ls --format {{.Hostname}} | sort").success(), "m2\nm3\nm4");
+    setup.ssh("m1", "drover info").prints(&["Swarm: inactive"]);
+    setup.wait_for_output(&setup.curl_command("m2"), "1. Buy milk");
 }

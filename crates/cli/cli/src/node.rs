@@ -3,8 +3,10 @@
 mod context_addresses;
 mod drain;
 mod inspect;
+mod known_managers;
 mod ls;
 mod ps;
+mod retire;
 mod rm;
 mod role;
 mod update;
@@ -32,6 +34,8 @@ pub enum Command {
     Promote(role::Arguments),
     /// List the tasks on nodes; on this node by default
     Ps(ps::Arguments),
+    /// Move the volumes and tasks off a node, and take its host out of the cluster
+    Retire(retire::Arguments),
     /// Remove nodes from the cluster
     #[command(visible_alias = "remove")]
     Rm(rm::Arguments),
@@ -49,6 +53,7 @@ impl Command {
             Self::Ls(arguments) => ls::run(context, arguments).await,
             Self::Promote(arguments) => role::run(context, arguments, "manager").await,
             Self::Ps(arguments) => ps::run(context, arguments).await,
+            Self::Retire(arguments) => Box::pin(retire::run(context, arguments)).await,
             Self::Rm(arguments) => rm::run(context, arguments).await,
             Self::Update(arguments) => update::run(context, arguments).await,
         }

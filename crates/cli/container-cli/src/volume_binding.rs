@@ -121,13 +121,19 @@ fn print_messages(context: &mut Context, messages: Vec<String>) -> Result<()> {
 
 pub(crate) async fn move_volume(context: &mut Context, arguments: Move) -> Result<()> {
     let Move { volume, node, from } = arguments;
+    run_move(context, &volume, &node, from).await?;
+    Ok(context.console.write_line(&volume)?)
+}
+
+/// Moves a volume to a node, and shows the progress.
+pub async fn run_move(context: &mut Context, volume: &str, node: &str, from: Option<String>) -> Result<()> {
     let mut lines =
-        context.engine.post_lines(route(&volume, "move", &node, from).with_flag("progress", true)).await?;
+        context.engine.post_lines(route(volume, "move", node, from).with_flag("progress", true)).await?;
     // An earlier daemon responds after the move, without a body.
     if !lines.is_at_end().await? {
         operation::follow::<()>(&mut context.console, lines).await?;
     }
-    Ok(context.console.write_line(&volume)?)
+    Ok(())
 }
 
 pub(crate) async fn bind(context: &mut Context, arguments: Bind) -> Result<()> {

@@ -67,7 +67,7 @@ pub enum Origin {
     Backup(Box<StateRestoreRequest>),
 }
 
-fn parse_host(text: &str) -> Result<SshHost, &'static str> {
+pub(crate) fn parse_host(text: &str) -> Result<SshHost, &'static str> {
     let host = SshHost::parse(text.strip_prefix("ssh://").unwrap_or(text));
     host.filter(|host| host.socket.is_empty()).ok_or("expected [USER@]HOST[:PORT]")
 }

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail};
 use client::Console;
 use engine_json::{InitRequest, JoinRequest, StateRestoreRequest};
 use futures_util::future::try_join_all;
@@ -45,11 +45,7 @@ impl Execution {
             return Ok(Outcome::Planned);
         }
         if !options.yes && !plan.steps.is_empty() {
-            let answer = prompt::line(console, "Continue? [y/N] ").await?.to_lowercase();
-            ensure!(
-                matches!(answer.trim(), "y" | "yes"),
-                "The plan needs a confirmation, or --yes. {UNCHANGED}"
-            );
+            prompt::confirm(console).await?;
         }
         let total = plan.steps.len();
         let (firewalls, mut others): (Vec<Step>, Vec<Step>) =

@@ -86,6 +86,11 @@ async fn handle(
         }
         Request::Restore(request) => crate::restore::restore_state(engine, &request).await?,
         Request::Join(request) => drop(engine.post_raw(Route::new("/swarm/join"), &request).await?),
+        Request::ClosePorts(rules) => {
+            for command in rules.commands() {
+                run(&command.iter().map(String::as_str).collect::<Vec<_>>())?;
+            }
+        }
     }
     Ok(Value::Null)
 }

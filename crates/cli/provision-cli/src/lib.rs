@@ -6,6 +6,7 @@
 
 pub mod host;
 pub mod preset;
+pub mod retirement;
 
 mod binaries;
 mod cluster;
@@ -20,4 +21,5 @@ mod restore;
 mod session;
 
 pub use command::{AddArguments, Options, Origin, Outcome, add, create};
+pub use prompt::confirm;
 pub use provision::is_private;

@@ -2,7 +2,10 @@
 
 use std::io;
 
+use anyhow::{Result, ensure};
 use client::{Console, terminal};
+
+use crate::execution::UNCHANGED;
 
 pub async fn line(console: &mut Console, question: &str) -> io::Result<String> {
     console.write(question)?;
@@ -19,4 +22,11 @@ pub async fn password(console: &mut Console, question: &str) -> io::Result<Strin
     drop(hidden);
     console.write_line("")?;
     answer
+}
+
+/// Asks whether to apply a plan, and fails otherwise.
+pub async fn confirm(console: &mut Console) -> Result<()> {
+    let answer = line(console, "Continue? [y/N] ").await?.to_lowercase();
+    ensure!(matches!(answer.trim(), "y" | "yes"), "The plan needs a confirmation, or --yes. {UNCHANGED}");
+    Ok(())
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use engine_json::{InitRequest, JoinRequest, StateRestoreRequest};
-use provision::{Api, FirewallRules, Port, Target};
+use provision::{Api, FirewallRules, ObsoleteRules, Port, Target};
 use serde::{Deserialize, Serialize};
 
 /// Precedes each answer of a host, whose login scripts may print anything.
@@ -43,6 +43,7 @@ pub enum Request {
     /// Returns `JoinParameters`.
     JoinParameters,
     Join(Box<JoinRequest>),
+    ClosePorts(ObsoleteRules),
 }
 
 pub fn unix_seconds() -> i64 {

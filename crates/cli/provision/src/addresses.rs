@@ -44,6 +44,8 @@ impl Planner {
             }
         }
         addresses.sort_by_key(|address| (!is_private(*address), !host.resolved.contains(address)));
+        // A host that joins again keeps its bindings only with its former address.
+        addresses.sort_by_key(|address| self.nodes().iter().all(|node| node.address != Some(*address)));
         addresses
     }
 

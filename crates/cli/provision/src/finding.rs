@@ -25,9 +25,13 @@ pub enum Reason {
     #[error("has the same host name as {0}; change one with `hostnamectl set-hostname`")]
     SameHostname(String),
     #[error(
-        "has the host name of a node that is down; change it, or remove that node with `drover node rm {0}`"
+        "has the host name of a node that is down; change it, or remove that node with `drover node retire {0}`"
     )]
     HostnameOfDownNode(String),
+    #[error(
+        "was a manager, which the others still count; run `drover node demote {0}`, and repeat the command"
+    )]
+    FormerManager(String),
     #[error("is in another cluster, or in one whose other hosts are not named")]
     OtherCluster,
     #[error("has the state of a cluster, which cannot be read: {0}")]

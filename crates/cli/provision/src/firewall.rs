@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::Port;
 
 /// The link of encrypted traffic, whose packets pass the firewall a second time.
-const TUNNEL_LINK: &str = "dwg0";
+pub(crate) const TUNNEL_LINK: &str = "dwg0";
 
 /// An active firewall of a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ impl FirewallRules {
     }
 }
 
-fn words(line: &str) -> Vec<String> {
+pub(crate) fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }
 

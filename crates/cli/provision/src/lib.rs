@@ -2,7 +2,7 @@
 //!
 //! A [`Planner`] checks the [`Facts`] of all hosts against a [`PlanRequest`], names the ports to probe, and derives a [`Plan`]
 //! from the [`ProbeResults`]. A plan depends only on the state of the hosts, so that a repetition continues an
-//! interrupted command. No [`Action`] removes anything.
+//! interrupted command. No [`Action`] removes anything; [`ObsoleteRules`] are those that `node retire` removes.
 //!
 //! The crate does no I/O: `provision-cli` collects the facts and applies the steps.
 
@@ -14,6 +14,7 @@ mod plan;
 mod planner;
 mod probe;
 mod restart;
+mod retirement;
 
 pub use addresses::{address_pool, is_private, proxy_subnet};
 pub use facts::{Api, Cluster, Daemon, Facts, Host, Membership, Node, Role, System};
@@ -22,3 +23,4 @@ pub use firewall::{Firewall, FirewallRules};
 pub use plan::{Action, Phase, Plan, Step};
 pub use planner::{HOSTS_MAX, NamedContext, Operation, PlanRequest, Planner};
 pub use probe::{Port, ProbeResults, Target};
+pub use retirement::ObsoleteRules;

@@ -168,8 +168,11 @@ impl Planner {
         let node = self.node(index);
         let hosts =
             (0..self.hosts.len()).filter(|other| *other != index).flat_map(|other| self.candidates(other));
-        let nodes =
-            self.nodes().iter().filter(|other| Some(*other) != node).filter_map(|other| other.address);
+        let nodes = self
+            .nodes()
+            .iter()
+            .filter(|other| !self.hosts[index].is_host_of(other))
+            .filter_map(|other| other.address);
         // An operator may have closed the ports of routes on an existing node.
         let routes = Port::ROUTES.into_iter().filter(|_| node.is_none());
         let has_api = self.wants_api(index);

@@ -159,13 +159,7 @@ impl Planner {
                 reasons.extend(host.facts.outdated_version.clone().map(Reason::Outdated));
                 let node =
                     self.nodes().iter().find(|node| node.hostname.eq_ignore_ascii_case(&system.hostname));
-                reasons.extend(node.map(|node| {
-                    if node.is_ready {
-                        Reason::SameHostname(format!("the node {}", node.id))
-                    } else {
-                        Reason::HostnameOfDownNode(node.id.clone())
-                    }
-                }));
+                reasons.extend(node.and_then(|node| namesake_refusal(host, node)));
             }
         }
         reasons.extend((self.lacks_api(index) && system.has_custom_api).then_some(Reason::CustomApi));
@@ -174,6 +168,17 @@ impl Planner {
             reasons.push(Reason::Clock { seconds, other: first.name.clone() });
         }
         reasons
+    }
+}
+
+/// Checks a new host that has the name of a node. A host that has left joins again, and its replicas return to their data.
+fn namesake_refusal(host: &Host, node: &Node) -> Option<Reason> {
+    if node.is_ready {
+        Some(Reason::SameHostname(format!("the node {}", node.id)))
+    } else if host.is_host_of(node) {
+        node.manager_address.map(|_| Reason::FormerManager(node.id.clone()))
+    } else {
+        Some(Reason::HostnameOfDownNode(node.id.clone()))
     }
 }
 

@@ -46,6 +46,7 @@ mod network_create;
 mod network_use;
 mod node;
 mod node_drain;
+mod node_retirement;
 mod omitempty;
 mod one_off;
 mod operation;
@@ -130,6 +131,7 @@ pub use node::{
     TlsInfo, read_availability,
 };
 pub use node_drain::{DrainForecast, DrainProgress};
+pub use node_retirement::{RetirementPlan, VolumeMove};
 pub use one_off::{OneOffCreated, OneOffRequest};
 pub use operation::{OperationLine, OperationProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};

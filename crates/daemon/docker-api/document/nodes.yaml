@@ -63,6 +63,22 @@ paths:
       responses:
         '200': {description: The effects., content: {application/json: {schema: {$ref: '#/components/schemas/DrainForecast'}}}}
 
+  /drover/nodes/{id}/retirement:
+    get:
+      operationId: planRetirement
+      summary: Return what has to happen to the data and the services of a node before its removal
+      x-drover-extension: true
+      responses:
+        '200': {description: The plan., content: {application/json: {schema: {$ref: '#/components/schemas/RetirementPlan'}}}}
+
+  /drover/nodes/{id}/leave:
+    post:
+      operationId: leaveOnNode
+      summary: Make a worker leave the cluster
+      x-drover-extension: true
+      responses:
+        '200': {description: 'The node has left. Its entry and its volumes stay.'}
+
 components:
   schemas:
     DrainForecast:
@@ -82,6 +98,27 @@ components:
         State: {type: string, description: As in the status of the node.}
         Waiting: {type: array, items: {type: string}, description: What has to happen before the host can be rebooted.}
         HealthCheck: {type: string, description: 'What load balancers see: `passing`, `failing`, or empty if no port answers them.'}
+
+    RetirementPlan:
+      type: object
+      description: What has to happen to the data and the services of a node before its removal.
+      required: [Waiting, Moves, Changes, Losses, Warnings]
+      properties:
+        Waiting: {type: array, items: {type: string}, description: What has to end before the plan is final.}
+        Moves: {type: array, items: {$ref: '#/components/schemas/VolumeMove'}, description: The moves in their order.}
+        Changes: {type: array, items: {type: string}, description: What happens to the services that keep their replicas.}
+        Losses: {type: array, items: {type: string}, description: The data and the replicas that the cluster would lose.}
+        Warnings: {type: array, items: {type: string}, description: 'Other effects, such as unused volumes that stay on the host.'}
+
+    VolumeMove:
+      type: object
+      description: The volumes that one move takes to another node.
+      required: [Volume, OtherVolumes, Node, NodeID]
+      properties:
+        Volume: {type: string, description: The volume to name in the request.}
+        OtherVolumes: {type: array, items: {type: string}, description: The other volumes of its replicas.}
+        Node: {type: string, description: The name of the destination.}
+        NodeID: {type: string, description: Its id.}
 
     Node:
       type: object

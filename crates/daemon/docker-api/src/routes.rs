@@ -39,6 +39,7 @@ mod network_usage;
 mod node;
 mod node_backup;
 mod node_drain;
+mod node_retirement;
 mod one_off;
 mod openapi;
 mod problem;
@@ -128,6 +129,7 @@ fn all() -> Routes {
         .merge(backup::routes())
         .merge(node::routes())
         .merge(node_drain::routes())
+        .merge(node_retirement::routes())
         .merge(binary::routes())
         .merge(swarm_import::routes())
         .merge(node_backup::routes())

@@ -91,19 +91,22 @@ fn check_removal(view: &View, node: &Node, volumes: &[String]) -> Result<(), Err
     let message = match (node.status.state == NodeState::Ready, namesake_remedy(view, node)) {
         (true, Some(remedy)) => format!("{not_down}: {remedy}"),
         (true, None) if has_volumes => format!(
-            "{not_down}, and its removal would leave data behind: {volumes}. Move each volume with `drover volume \
-             move NAME NODE` and stop the daemon first, or remove the node with --force"
+            "{not_down}, and its removal would leave data behind: {volumes}. Move the volumes and remove the node \
+             with `drover node retire {name}`, or remove it with --force"
         ),
         (true, None) => format!("{not_down}: stop its daemon first, or remove it with --force"),
-        (false, _) if has_volumes && view.backup_target().is_some() => format!(
-            "the removal of node {name} would leave data behind: {volumes}. The replicas return with the node. If it \
-             is lost, restore each volume with `drover volume restore NAME`, or remove the node with --force"
-        ),
-        (false, _) if has_volumes => format!(
-            "the removal of node {name} would leave data behind: {volumes}. The replicas return with the node. If it \
-             is lost, restore each volume with `drover volume import` and `drover volume bind`, or remove the node \
-             with --force"
-        ),
+        (false, _) if has_volumes => {
+            let restore = match view.backup_target() {
+                Some(_) => "`drover volume restore NAME`",
+                None => "`drover volume import` and `drover volume bind`",
+            };
+            format!(
+                "the removal of node {name} would leave data behind: {volumes}. The replicas return with the node. If \
+                 its host has left the cluster, add it again with `drover node add` or `drover swarm join`, and move \
+                 the volumes with `drover node retire`. If it is lost, restore each volume with {restore}, or remove \
+                 the node with --force"
+            )
+        }
         (false, _) => return Ok(()),
     };
     Err(Error::new(ErrorKind::FailedPrecondition, message))
@@ -132,7 +135,7 @@ pub(crate) fn removal(view: &View, node: &Node, now: model::Timestamp) -> Vec<Ch
 }
 
 /// Refuses the demotion of a manager if the remaining ones would have no quorum.
-fn check_demotion(view: &View, members: &[Member], id: NodeId) -> Result<(), Error> {
+pub(crate) fn check_demotion(view: &View, members: &[Member], id: NodeId) -> Result<(), Error> {
     let refuse = |message: String| Err(Error::new(ErrorKind::FailedPrecondition, message));
     let voters = members.iter().filter(|member| member.is_voter());
     let voters = voters.filter_map(|member| Some((view.node(member.node_id.parse().ok()?)?, member)));

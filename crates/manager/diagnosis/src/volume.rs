@@ -66,6 +66,9 @@ fn problem(replicas: &Replicas<'_>, copy: &UnavailableCopy<'_>, tasks: &[&Task],
         ),
     };
     remedy.text += "; the replica then returns with its data";
+    if node.status.state == NodeState::Ready && !is_lost && !model::is_host_directory(volume) {
+        remedy.text += &format!(". If {name} leaves for good, `node retire {name}` moves its volumes");
+    }
     // A node that is only drained or paused still has the data.
     let may_be_lost = *is_lost || node.status.state != NodeState::Ready;
     if let Some(advice) =

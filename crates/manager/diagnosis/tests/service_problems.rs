@@ -158,6 +158,7 @@ fn no_command_gives_up_the_data_of_a_volume() {
         let [problem] = &problems(&view, &Reports::new())[..] else { panic!("{node}") };
 
         assert_eq!(problem.kind, "volume-unavailable", "{node}");
+        assert_eq!(problem.remedy.text.contains("`node retire b`"), node.starts_with("drain"), "{node}");
         assert_eq!(
             problem.remedy.command.as_deref().unwrap_or_default().split(" --availability active").next(),
             Some(command)

@@ -21,6 +21,7 @@ mod network;
 mod problem;
 mod project_delivery;
 mod responses;
+mod swarm;
 mod usage;
 mod volume;
 mod volume_move;

@@ -29,6 +29,20 @@ pub(super) async fn find(context: &Context, node: &str) -> Option<String> {
     None
 }
 
+/// Adds the manager in use to its context, if that lacks it.
+pub(super) fn add_current(context: &Context) -> Result<()> {
+    let Some(name) = context.engine.host().context_name() else { return Ok(()) };
+    let (store, current) = (ContextStore::of_user()?, context.engine.host().current());
+    let mut stored = store.require(name)?;
+    let is_current =
+        |address: &String| address.parse().is_ok_and(|host: DaemonHost| host.name() == current.name());
+    if !stored.addresses.iter().any(is_current) {
+        stored.addresses.push(current.to_string());
+        store.save(&stored)?;
+    }
+    Ok(())
+}
+
 /// Removes the result of [`find`]. A failure is a warning, since the node has been changed.
 pub(super) fn remove(context: &mut Context, address: Option<String>) {
     let (Some(name), Some(address)) = (context.engine.host().context_name(), address) else { return };

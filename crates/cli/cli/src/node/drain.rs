@@ -82,7 +82,7 @@ async fn show_forecast(context: &mut Context, path: &str, arguments: &Arguments)
 }
 
 /// Waits until the host can be rebooted. `waiting` has the current reasons, each of which is printed when it appears.
-async fn wait(
+pub(super) async fn wait(
     context: &mut Context,
     path: &str,
     balancer_delay: Duration,
@@ -138,7 +138,7 @@ fn wait_reasons(
 }
 
 /// Returns `true` for the errors of an election, or of a restart of the daemon.
-fn is_transient(error: &Error) -> bool {
+pub(super) fn is_transient(error: &Error) -> bool {
     match error {
         Error::ErrorResponse { status, .. } => status.is_server_error(),
         Error::Unreachable { .. } | Error::Connection(_) | Error::Stream(_) => true,

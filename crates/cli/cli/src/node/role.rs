@@ -6,7 +6,7 @@ use client::context_store::ContextStore;
 use client::{Context, DaemonHost, EngineClient, Route, for_each_name, percent_encode};
 use engine_json::Node;
 
-use super::{context_addresses, resolve, update};
+use super::{context_addresses, known_managers, resolve, update};
 
 const API_WARNING: &str = "warning: users reach only managers that have the API and are in their bundles; \
     `drover node add --api HOST` adds the API to a manager, and `drover user renew --bundle` issues a new bundle \
@@ -24,6 +24,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
     for_each_name(context, &arguments.nodes, async |context, name| {
         let node = resolve(context, name).await?;
         let address = if role == "worker" { context_addresses::find(context, &node).await } else { None };
+        let warnings =
+            if role == "worker" { lockout_warnings(context, &node, address.as_deref()).await } else { None };
         let mut has_role = false;
         update::change(context, &node, |spec| {
             has_role = spec.role == role;
@@ -33,6 +35,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
         .await?;
         if !has_role && matches!(context.engine.host().current(), DaemonHost::Tls { .. }) {
             context.console.write_error_line(API_WARNING);
+        }
+        for warning in warnings.into_iter().flatten() {
+            context.console.write_error_line(&format!("warning: {warning}"));
         }
         context_addresses::remove(context, address);
         if role == "manager"
@@ -52,6 +57,13 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
         Ok(context.console.write_line(&message)?)
     })
     .await
+}
+
+/// Names the users and contexts that depend on a manager. dockerd and earlier releases have no users.
+async fn lockout_warnings(context: &Context, node: &str, address: Option<&str>) -> Option<Vec<String>> {
+    let node: Node = context.engine.get(Route::new(format!("/nodes/{}", percent_encode(node)))).await.ok()?;
+    node.manager_status.as_ref()?;
+    known_managers::warnings(context, &node, address).await.ok()
 }
 
 /// Adds a manager to the context in use, if that can recognize its cluster.

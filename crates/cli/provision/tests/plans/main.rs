@@ -2,4 +2,5 @@
 
 mod fixture;
 mod interruption;
+mod retirement;
 mod table;

@@ -12,25 +12,45 @@ use super::dry_run::dry_run_result;
 /// The maximum number of reasons in a warning. Each replica may have its own, with the name of its volume.
 const REASONS_MAX: usize = 3;
 
-/// Returns the effects on services of the drain of a node, which is drained in the view but still has its tasks.
+/// The effects of a drain on services.
+#[derive(Default)]
+pub(super) struct DrainEffects {
+    /// The services whose replicas cannot all move.
+    pub lost_replicas: Vec<String>,
+    pub warnings: Vec<String>,
+    pub changes: Vec<String>,
+}
+
+/// Returns the [`effects`] for a reboot, after which the replicas return.
 pub(super) fn of_node(
     view: &View,
     node: NodeId,
     now: Timestamp,
     should_stop: &dyn Fn() -> bool,
 ) -> DrainForecast {
+    let DrainEffects { lost_replicas, warnings, changes } = effects(view, node, now, should_stop);
+    DrainForecast { warnings: [lost_replicas, warnings].concat(), changes }
+}
+
+/// Returns the effects of the drain of a node, which is drained in the view but still has its tasks.
+pub(super) fn effects(
+    view: &View,
+    node: NodeId,
+    now: Timestamp,
+    should_stop: &dyn Fn() -> bool,
+) -> DrainEffects {
     let forecast = match leader::forecast(view.clone(), now, should_stop) {
         Ok(forecast) => forecast,
-        Err(error) => return DrainForecast { warnings: vec![error.to_string()], changes: Vec::new() },
+        Err(error) => return DrainEffects { warnings: vec![error.to_string()], ..DrainEffects::default() },
     };
     let wait_reasons = diagnosis::waiting_services(&forecast.view, now);
     let result_of = |service: &Service| dry_run_result(&forecast.view, service, &wait_reasons);
-    let mut effects = DrainForecast::default();
+    let mut effects = DrainEffects::default();
     for result in results(&forecast.view, &affected_services(view, &[node]), result_of) {
         let available = view.service_by_name(&result.name).filter(|_| result.warnings.is_empty());
         effects.changes.extend(available.and_then(|service| describe_move(view, node, service, &forecast)));
         effects.warnings.extend(available.and_then(|service| anonymous_data_warning(view, node, service)));
-        effects.warnings.extend(result.warnings);
+        effects.lost_replicas.extend(result.warnings);
     }
     for job in job_outcomes(view, &[node], &forecast) {
         let lines = if job.is_interrupted { &mut effects.warnings } else { &mut effects.changes };

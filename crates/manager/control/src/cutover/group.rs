@@ -18,7 +18,7 @@ pub(crate) struct Group {
 
 impl Group {
     /// Returns the group of a copy. Only existing services count, with the mounts that they have now.
-    pub(super) fn of(view: &View, name: &str, node: NodeId) -> Self {
+    pub(crate) fn of(view: &View, name: &str, node: NodeId) -> Self {
         let (mut group, mut queue) = (Self::default(), vec![name.to_owned()]);
         while let Some(name) = queue.pop() {
             if let Some(copy) = view.volume_binding(&name).and_then(|binding| binding.copies.get(&node))
@@ -47,7 +47,7 @@ impl Group {
     }
 
     /// Returns the nodes on which a replica could not run, with the reasons.
-    pub(super) fn refusals(&self, view: &View, now: Timestamp) -> BTreeMap<NodeId, String> {
+    pub(crate) fn refusals(&self, view: &View, now: Timestamp) -> BTreeMap<NodeId, String> {
         let slots: BTreeMap<&str, u32> =
             self.replicas.iter().map(|(name, slot)| (name.as_str(), *slot)).collect();
         let mut reasons = BTreeMap::new();

@@ -204,6 +204,16 @@ pub(super) const EXAMPLES: &[Examples] = &[
         ],
     },
     Examples {
+        commands: &["node retire"],
+        lines: &[
+            ("Show how the volumes and tasks of m2 would move", "drover node retire --dry-run m2"),
+            (
+                "Retire a worker, and close the ports in its firewall too",
+                "drover node retire --ssh ubuntu@d d",
+            ),
+        ],
+    },
+    Examples {
         commands: &["node update"],
         lines: &[
             ("Move the tasks off the node w1, without waiting", "drover node update --availability drain w1"),

@@ -1,0 +1,46 @@
+//! The retirement of a node; an extension to Docker's API.
+
+use serde::{Deserialize, Serialize};
+
+/// What has to happen to the data and the services of a node before its removal.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct RetirementPlan {
+    /// What is in progress, and has to end before the plan is final.
+    pub waiting: Vec<String>,
+    pub moves: Vec<VolumeMove>,
+    /// What the moves and the drain do to services that keep their replicas.
+    pub changes: Vec<String>,
+    /// The data and the replicas that the cluster would lose.
+    pub losses: Vec<String>,
+    pub warnings: Vec<String>,
+}
+
+/// The volumes that one `volume move` takes to another node.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct VolumeMove {
+    /// The volume to name in the request.
+    pub volume: String,
+    /// The other volumes of its replicas.
+    pub other_volumes: Vec<String>,
+    /// The name of the destination.
+    pub node: String,
+    #[serde(rename = "NodeID")]
+    pub node_id: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn empty_fields_are_written() {
+        let plan = RetirementPlan { moves: vec![VolumeMove::default()], ..RetirementPlan::default() };
+
+        assert_eq!(
+            serde_json::to_string(&plan).unwrap(),
+            r#"{"Waiting":[],"Moves":[{"Volume":"","OtherVolumes":[],"Node":"","NodeID":""}],"Changes":[],"Losses":[],"Warnings":[]}"#
+        );
+    }
+}
