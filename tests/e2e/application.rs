@@ -11,8 +11,10 @@ mod model;
 mod project;
 mod report;
 mod scenario;
+mod servers;
 mod step;
 mod team;
+mod violation;
 mod visitors;
 
 use std::str::FromStr;
@@ -25,7 +27,7 @@ pub use scenario::Scenario;
 
 const SEEDS: &str = "0..8";
 /// Each of these needs a lab of its own.
-const LOSS_SEEDS: &str = "0..2";
+const SERVER_SEEDS: &str = "0..2";
 /// The number of scenarios that share a lab at a time. They mostly wait for the monitor periods of updates.
 const PARALLEL: usize = 2;
 /// The time after which no further attempt to shorten a failure starts.
@@ -42,14 +44,14 @@ fn contract_holds_on_three_hosts() {
 }
 
 #[test]
-fn contract_holds_after_the_loss_of_all_servers() {
-    let scenarios = selected_scenarios(LOSS_SEEDS).into_iter().map(Scenario::with_loss_of_all_servers);
+fn contract_holds_while_servers_are_added_lost_and_retired() {
+    let scenarios = selected_scenarios(SERVER_SEEDS, Scenario::with_server_changes);
 
-    map_in_parallel(parallel_count(), scenarios.collect(), |scenario| check(&[scenario], 1));
+    map_in_parallel(parallel_count(), scenarios, |scenario| check(&[scenario], 1));
 }
 
 fn check_selected_seeds(hosts: u8) {
-    let mut scenarios = selected_scenarios(SEEDS);
+    let mut scenarios = selected_scenarios(SEEDS, Scenario::new);
     scenarios.retain(|scenario| scenario.project.hosts == hosts);
     check(&scenarios, parallel_count());
 }
@@ -58,10 +60,10 @@ fn parallel_count() -> usize {
     variable("APPLICATION_PARALLEL").unwrap_or(PARALLEL)
 }
 
-fn selected_scenarios(default_seeds: &str) -> Vec<Scenario> {
+fn selected_scenarios(default_seeds: &str, scenario: fn(u64) -> Scenario) -> Vec<Scenario> {
     let seeds = variable("APPLICATION_SEEDS").unwrap_or_else(|| default_seeds.to_owned());
     let (first, end) = seeds.split_once("..").expect("APPLICATION_SEEDS is a range, such as 100..200");
-    let mut scenarios: Vec<_> = (first.parse().unwrap()..end.parse().unwrap()).map(Scenario::new).collect();
+    let mut scenarios: Vec<_> = (first.parse().unwrap()..end.parse().unwrap()).map(scenario).collect();
     if let Some(steps) = variable::<String>("APPLICATION_STEPS") {
         let numbers: Vec<usize> = steps.split(',').map(|number| number.parse().unwrap()).collect();
         for scenario in &mut scenarios {
@@ -74,7 +76,7 @@ fn selected_scenarios(default_seeds: &str) -> Vec<Scenario> {
 /// Runs scenarios with the same number of hosts in one lab. Panics with a report of each that fails.
 pub fn check(scenarios: &[Scenario], parallel: usize) {
     let Some(first) = scenarios.first() else { return };
-    let cluster = Cluster::start(first.project.hosts);
+    let cluster = Cluster::start(first.project.hosts, first.spare_hosts());
 
     let results = map_in_parallel(parallel, scenarios.iter().collect(), |scenario| {
         let started = Instant::now();
@@ -87,6 +89,8 @@ pub fn check(scenarios: &[Scenario], parallel: usize) {
     let seconds = variable("APPLICATION_SHRINK_SECONDS").unwrap_or(SHRINK_SECONDS);
     let deadline = Instant::now() + Duration::from_secs(seconds);
     let failures = results.into_iter().flatten().collect();
+    // A lab whose servers have changed is no longer the one in which the scenario began.
+    let deadline = if first.changes_servers { Instant::now() } else { deadline };
     let reports =
         map_in_parallel(parallel, failures, |failure| failure.shrink(&cluster, deadline).to_string());
     assert!(

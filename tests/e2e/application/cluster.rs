@@ -1,10 +1,12 @@
 //! The lab that scenarios share: the production preset, stand-in images, and a target for backups.
 
+use std::collections::BTreeSet;
 use std::fs;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Command;
-use std::sync::RwLock;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, RwLock};
 
 use tempfile::TempDir;
 
@@ -25,8 +27,27 @@ const IMAGES: [(&str, &str); 4] = [
 /// Numbers labs and stacks, since tests may share a process.
 static NEXT_NUMBER: AtomicU16 = AtomicU16::new(0);
 
+/// The addresses of the servers that visitors use.
+#[derive(Clone, Default)]
+pub struct DnsRecords(Arc<RwLock<BTreeSet<Ipv4Addr>>>);
+
+impl DnsRecords {
+    pub fn addresses(&self) -> Vec<Ipv4Addr> {
+        self.0.read().unwrap().iter().copied().collect()
+    }
+
+    pub fn insert(&self, address: Ipv4Addr) {
+        self.0.write().unwrap().insert(address);
+    }
+
+    pub fn remove(&self, address: Ipv4Addr) {
+        self.0.write().unwrap().remove(&address);
+    }
+}
+
 pub struct Cluster {
     pub lab: Lab,
+    pub dns_records: DnsRecords,
     /// The directory of the checkouts. Each host has its own at that path.
     pub projects: TempDir,
     /// A directory that all hosts see.
@@ -36,10 +57,19 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn start(hosts: u8) -> Self {
+    /// Starts the hosts of a cluster, and spare ones that are in none.
+    pub fn start(hosts: u8, spare_hosts: u8) -> Self {
         let (projects, shared) = (TempDir::new().unwrap(), TempDir::new().unwrap());
-        let cluster =
-            Self { lab: start_lab(hosts, projects.path()), projects, shared, leader_lock: RwLock::default() };
+        let (lab, dns_records) = (start_lab(hosts + spare_hosts, projects.path()), DnsRecords::default());
+        for (index, host) in lab.hosts().into_iter().enumerate() {
+            if index < hosts.into() {
+                dns_records.insert(lab.address(host));
+            } else {
+                lab.run_program(host, drover().to_str().unwrap(), "swarm leave").success();
+                run_on_manager(&lab, &format!("node rm --force {host}")).success();
+            }
+        }
+        let cluster = Self { lab, dns_records, projects, shared, leader_lock: RwLock::default() };
         cluster.push_images();
         cluster.set_backup_target();
         cluster
@@ -74,18 +104,33 @@ impl Cluster {
         eventually("the cluster has a leader", || self.administer("node ls").into_result());
     }
 
-    /// Replaces each host by an empty one with its name and address.
-    pub fn erase_all_hosts(&self) {
-        // No node is left that would have to detect the failures in time.
-        CommandOutput::run(self.lab.lab_command("kill").args(self.lab.hosts())).success();
-        for host in self.lab.hosts() {
+    /// Returns the workers that are in the cluster.
+    pub fn workers(&self) -> Vec<&str> {
+        let mut hosts = self.lab.hosts_except(&[MANAGER]);
+        hosts.retain(|host| self.dns_records.addresses().contains(&self.lab.address(host)));
+        hosts
+    }
+
+    pub fn spare_host(&self) -> &str {
+        let members = [self.workers(), vec![MANAGER]].concat();
+        self.lab.hosts_except(&members).first().expect("the scenario has a spare host")
+    }
+
+    pub fn power_off(&self, hosts: &[&str]) {
+        // The steps wait as long as this lab needs to detect a failure.
+        CommandOutput::run(self.lab.lab_command("kill").args(hosts)).success();
+    }
+
+    /// Replaces hosts that are off by empty ones with their names and addresses.
+    pub fn start_empty(&self, hosts: &[&str]) {
+        for host in hosts {
             let projects = Path::new("private").join(self.projects.path().strip_prefix("/").unwrap());
             for dir in [Path::new("data"), &projects].map(|dir| self.lab.host_dir(host).join(dir)) {
                 fs::remove_dir_all(&dir).unwrap();
                 fs::create_dir(&dir).unwrap();
             }
         }
-        self.lab.run_lab("start", &self.lab.hosts()).success();
+        self.lab.run_lab("start", hosts).success();
     }
 
     fn push_images(&self) {

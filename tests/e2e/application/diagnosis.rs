@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::cluster::Cluster;
-use super::model::Violation;
+use super::violation::Violation;
 use crate::support::CommandOutput;
 
 /// The time within which `why` has to agree with the visitors. A busy machine needs more than the minute of the manual.

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::project::{Project, Storage, Version};
-use super::step::{Defect, Edit, Fault, Incident, Recovery, Step};
+use super::step::{Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
+use super::violation::Violation;
 use super::visitors::{Item, ReplicaState, Store, Visit};
 
 /// The longest gap that counts as the stop and start of one replica, on a busy machine.
@@ -14,31 +15,13 @@ const GAP_MAX: Duration = Duration::from_secs(20);
 /// The time after a command for which a replaced replica may still answer. No orchestrator informs all hosts at once.
 pub const WITHDRAWAL_MAX: Duration = Duration::from_secs(5);
 
-/// A breach of the contract.
-#[derive(Debug)]
-pub enum Violation {
-    NotServed(String),
-    MissingReplicas { expected: usize, serving: usize },
-    BadReleaseSucceeded,
-    CommandDidNotEnd,
-    WrongHistory { outcomes: String },
-    WrongVersion { file: &'static str, expected: u32, served: Option<u32> },
-    LostData { view: String, ids: Vec<u32> },
-    NotRestored(Store),
-    SecondDatabase,
-    CommandFailed { stderr: String },
-    LostRequests { count: usize, first: String },
-    LongGap(Duration),
-    Unreported,
-    FalseAlarm(String),
-    NoCommand(String),
-}
-
 #[derive(Debug, Clone)]
 pub struct Model {
     pub project: Project,
     pub version: Version,
     pub replicas: usize,
+    /// Set until the next deployment. No orchestrator builds the same image again without the cache.
+    has_lost_build_cache: bool,
     /// The number of checkouts before the present one.
     pub checkout: u32,
     /// Set while the checkout of the last failed release has not been replaced by new code. Not all is well then.
@@ -65,6 +48,7 @@ impl Model {
             project,
             version: project.first_version(),
             replicas: 1,
+            has_lost_build_cache: false,
             checkout: 0,
             is_rolled_back: false,
             previous: None,
@@ -126,7 +110,13 @@ impl Model {
                 next.acknowledged.retain(|item| backup.earlier.contains(item));
                 next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
             }
-            Step::LoseAllServers => next.acknowledged.retain(|item| item.store != Store::Keys),
+            Step::ChangeServer(ServerChange::Add) => {}
+            // A cache starts empty on another server.
+            Step::ChangeServer(_) => next.acknowledged.retain(|item| item.store != Store::Keys),
+            Step::LoseAllServers => {
+                next.acknowledged.retain(|item| item.store != Store::Keys);
+                next.has_lost_build_cache = self.project.is_built;
+            }
             Step::Repair(incident) => return self.can_have(incident).then_some(next),
         }
         Some(next)
@@ -160,9 +150,8 @@ impl Model {
     /// Returns `true` if a bad version may have converted the files of the web service. No orchestrator knows whether the
     /// earlier one can still read them, so that added replicas have to serve only after the recovery.
     pub fn may_have_converted_files(&self) -> bool {
-        let Project { uploads, mounts_code, has_writable_configuration, .. } = self.project;
         let has_started = self.version.defect.is_some_and(|defect| !defect.prevents_start());
-        has_started && (uploads.is_some() || mounts_code || has_writable_configuration)
+        has_started && self.project.web_has_files()
     }
 
     fn edit(&mut self, edit: Edit) -> Option<()> {
@@ -190,6 +179,7 @@ impl Model {
 
     fn deploy(&mut self, before: &Self) {
         self.previous = (self.version.code != before.version.code).then_some(before.version);
+        self.has_lost_build_cache = false;
         self.is_rolled_back &= self.previous.is_none();
         self.replicas = self.project.replicas.unwrap_or(self.replicas);
     }
@@ -209,9 +199,9 @@ impl Model {
 
     /// Records the writes that were acknowledged during a step, unless the step may have deleted them.
     pub fn record(&mut self, step: Step, visits: &[Visit]) {
+        let empties_cache = matches!(step, Step::RemoveAndDeploy | Step::ChangeServer(ServerChange::Retire));
         for item in visits.iter().filter(|visit| visit.error.is_none()).filter_map(|visit| visit.item) {
-            let is_deleted = matches!(step, Step::Restore | Step::LoseAllServers)
-                || (step == Step::RemoveAndDeploy && item.store == Store::Keys);
+            let is_deleted = step.restores() || (empties_cache && item.store == Store::Keys);
             if step == Step::BackUp {
                 self.acknowledged.insert(item);
             } else if !is_deleted {
@@ -254,27 +244,26 @@ impl Model {
     /// Judges the requests during a step: clause 5.
     pub fn judge_visits(&self, before: &Self, step: Step, visits: &[Visit]) -> Vec<Violation> {
         // No orchestrator serves an application that does not exist, is being restored, or has an incident.
-        if matches!(
-            step,
-            Step::FirstDeployment
-                | Step::RemoveAndDeploy
-                | Step::Restore
-                | Step::LoseAllServers
-                | Step::Repair(_)
-        ) {
+        if step.restores() || matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy | Step::Repair(_))
+        {
             return Vec::new();
         }
         if matches!(step, Step::BadRelease(defect, ..) if !defect.prevents_start()) {
             return Vec::new();
         }
-        let is_excused = |visit: &&Visit| visit.item.is_some_and(|item| self.restarts(before, item.store));
+        // No orchestrator moves the files of a running program, so their users stop for the last changes.
+        let moves_files = step == Step::ChangeServer(ServerChange::Retire);
+        let is_away = |store| self.restarts(before, store) || (moves_files && store != Store::Uploads);
+        let is_excused = |visit: &&Visit| visit.item.is_some_and(|item| is_away(item.store));
         let visits = Vec::from_iter(visits.iter().filter(|visit| !is_excused(visit)));
         let mut violations = Vec::new();
         let gaps = visits.split(|visit| visit.error.is_none());
         let longest = gaps.filter_map(|gap| Some(gap.last()?.time - gap.first()?.time)).max();
         violations.extend(longest.filter(|gap| *gap > GAP_MAX).map(Violation::LongGap));
         let errors = Vec::from_iter(visits.iter().filter_map(|visit| visit.error.as_ref()));
-        if !errors.is_empty() && !self.may_stop_only_replica(before, step) {
+        let may_stop =
+            self.may_stop_only_replica(before, step) || (moves_files && self.project.web_has_files());
+        if !errors.is_empty() && !may_stop {
             violations.push(Violation::LostRequests { count: errors.len(), first: errors[0].clone() });
         }
         violations
@@ -285,7 +274,9 @@ impl Model {
         let (old, new) = (before.version, self.version);
         match store {
             Store::Rows => {
-                old.database_setting != new.database_setting || old.database_name != new.database_name
+                old.database_setting != new.database_setting
+                    || old.database_name != new.database_name
+                    || before.has_lost_build_cache
             }
             Store::Keys => old.cache_setting != new.cache_setting,
             Store::Uploads => false,

@@ -86,6 +86,11 @@ impl Project {
         }
     }
 
+    /// Returns `true` if the web service has a writable mount.
+    pub fn web_has_files(&self) -> bool {
+        self.uploads.is_some() || self.mounts_code || self.has_writable_configuration
+    }
+
     pub fn first_version(&self) -> Version {
         Version {
             code: 0,

@@ -5,9 +5,9 @@ use std::mem::discriminant;
 use std::time::Instant;
 
 use super::cluster::Cluster;
-use super::model::Violation;
 use super::scenario::Scenario;
 use super::step::Step;
+use super::violation::Violation;
 
 pub struct Failure {
     /// The steps that have run. The last one has failed.
@@ -61,13 +61,14 @@ impl Failure {
 
 impl Display for Failure {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Scenario { seed, project, steps } = &self.scenario;
+        let Scenario { seed, project, steps, .. } = &self.scenario;
         let numbers = Vec::from_iter(steps.iter().map(|(number, _)| number.to_string())).join(",");
         writeln!(f, "=== seed {seed}: {}\n{project:?}\n", self.summary())?;
         writeln!(f, "compose.yaml at the last step:\n{}", self.compose_file)?;
         writeln!(f, "{}\n\ntasks:\n{}\n", self.transcript, self.tasks)?;
         let variables = format!("APPLICATION_SEEDS={seed}..{} APPLICATION_STEPS={numbers}", seed + 1);
-        writeln!(f, "to repeat it: {variables} cargo xtask test --only contract_holds_on")
+        let test = if self.scenario.changes_servers { "contract_holds_while" } else { "contract_holds_on" };
+        writeln!(f, "to repeat it: {variables} cargo xtask test --only {test}")
     }
 }
 

@@ -4,19 +4,21 @@ use std::thread;
 use std::time::Instant;
 
 use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
 use super::cluster::Cluster;
 use super::known_defects;
-use super::model::{Model, Violation, WITHDRAWAL_MAX};
+use super::model::{Model, WITHDRAWAL_MAX};
 use super::project::Project;
 use super::report::Failure;
-use super::step::{Client, Edit, Fault, Incident, Step};
+use super::step::{Client, Edit, Fault, Incident, ServerChange, Step};
 use super::team::Team;
+use super::violation::Violation;
 use super::visitors::{INTERVAL, Visitors};
 
 const STEPS: usize = 15;
-const STEPS_BEFORE_LOSS: usize = 2;
+const STEPS_BEFORE_SERVER_CHANGES: usize = 2;
 
 #[derive(Clone)]
 pub struct Scenario {
@@ -24,6 +26,8 @@ pub struct Scenario {
     pub project: Project,
     /// The steps with their numbers, which stay when others are left out. Step 0 is the first deployment.
     pub steps: Vec<(usize, Step)>,
+    /// Set if it needs a lab of its own.
+    pub changes_servers: bool,
 }
 
 impl Scenario {
@@ -52,14 +56,29 @@ impl Scenario {
         if ending.iter().try_fold(model, |model, step| model.after(*step)).is_some() {
             steps.extend((STEPS + 1..).zip(ending));
         }
-        Self { seed, project, steps }
+        Self { seed, project, steps, changes_servers: false }
     }
 
-    /// Ends after some steps with the loss of all servers, and a release on the new ones.
-    pub fn with_loss_of_all_servers(mut self) -> Self {
-        self.steps.truncate(STEPS_BEFORE_LOSS + 1);
-        self.steps.extend([(STEPS + 1, Step::LoseAllServers), (STEPS + 2, Step::Deploy(&[Edit::Code]))]);
-        self
+    /// Returns the first steps of a seed, followed by changes of single servers, the loss of all, and a release.
+    pub fn with_server_changes(seed: u64) -> Self {
+        let mut scenario = Self { changes_servers: true, ..Self::new(seed) };
+        let mut rng = StdRng::seed_from_u64(seed);
+        let mut changes = [ServerChange::Lose, ServerChange::Retire].map(Step::ChangeServer);
+        changes.shuffle(&mut rng);
+        let (add, release) = (Step::ChangeServer(ServerChange::Add), Step::Deploy(&[Edit::Code]));
+        let steps = match scenario.project.hosts {
+            // The release brings replicas to the new server.
+            1 => [add, release, changes[0]],
+            _ => [changes[0], add, changes[1]],
+        };
+        scenario.steps.truncate(STEPS_BEFORE_SERVER_CHANGES + 1);
+        scenario.steps.extend((STEPS + 1..).zip(steps.into_iter().chain([Step::LoseAllServers, release])));
+        scenario
+    }
+
+    /// Returns the number of hosts that are in no cluster at first.
+    pub fn spare_hosts(&self) -> u8 {
+        u8::from(self.changes_servers && self.project.hosts == 1)
     }
 
     pub fn needs_git_or_docker(&self) -> bool {
@@ -71,7 +90,7 @@ impl Scenario {
     pub(super) fn run(&self, cluster: &Cluster) -> Option<Failure> {
         let stack = Cluster::new_stack();
         let mut team = cluster.with_leader(|| Team::new(cluster, &stack, self.project));
-        let mut visitors = Visitors::new(&cluster.lab, &self.project, &stack);
+        let mut visitors = Visitors::new(cluster, &self.project, &stack);
         let mut model = Model::new(self.project);
         let mut steps = Vec::new();
         let violation = self.steps.iter().find_map(|&(number, step)| {

@@ -26,10 +26,20 @@ pub enum Step {
     RemoveAndDeploy,
     BackUp,
     Restore,
+    /// Adds, loses or retires a worker. It needs a lab of its own.
+    ChangeServer(ServerChange),
     /// Backs up, loses all servers with their disks, and restores the cluster on empty ones. It needs a lab of its own.
     LoseAllServers,
     /// Waits for `drover why` to report an incident, and runs the command that it prints.
     Repair(Incident),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServerChange {
+    Add,
+    /// Backs up, loses the server with its disk, restores its volumes, and retires its node.
+    Lose,
+    Retire,
 }
 
 /// What befalls an application that the team has not changed.
@@ -174,6 +184,11 @@ impl Step {
         )
     }
 
+    /// Returns `true` if data may return to a backup.
+    pub fn restores(self) -> bool {
+        matches!(self, Self::Restore | Self::LoseAllServers | Self::ChangeServer(ServerChange::Lose))
+    }
+
     pub fn fault(self) -> Option<Fault> {
         if let Self::DisturbedRelease(fault) | Self::BadRelease(_, _, Some(fault)) = self {
             Some(fault)
@@ -211,6 +226,7 @@ impl Step {
             | Self::RemoveAndDeploy
             | Self::BackUp
             | Self::Restore
+            | Self::ChangeServer(_)
             | Self::LoseAllServers => &[],
         }
     }

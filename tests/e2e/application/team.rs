@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 use super::checkout;
 use super::cluster::{Cluster, MANAGER};
 use super::diagnosis::Diagnosis;
-use super::model::{Model, Violation};
+use super::model::Model;
 use super::project::{Project, Stack};
-use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, Step};
+use super::servers;
+use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
+use super::violation::Violation;
 use super::visitors::Visitors;
 use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover, is_full_size};
 
@@ -93,9 +95,14 @@ impl<'a> Team<'a> {
                 self.backup = backup_selector(&output.stdout);
             }
         }
-        if step == Step::LoseAllServers {
-            self.cluster.erase_all_hosts();
-            self.restore_cluster()?;
+        let mut administrator =
+            servers::Administrator { cluster: self.cluster, transcript: &mut self.transcript };
+        if let Step::ChangeServer(change) = step {
+            administrator.change_server(change, Visitors::new(self.cluster, &self.project, self.stack))?;
+        } else if step == Step::LoseAllServers {
+            self.cluster.power_off(&self.cluster.lab.hosts());
+            self.cluster.start_empty(&self.cluster.lab.hosts());
+            administrator.restore_cluster()?;
         }
         if matches!(step, Step::Restore | Step::LoseAllServers) && self.project.is_on_server {
             // No orchestrator tells code from data in a directory of the server, so that a mounted checkout returns with
@@ -124,33 +131,13 @@ impl<'a> Team<'a> {
             }
             Incident::Spike => {
                 thread::sleep(CALM_TIME);
-                Visitors::new(&self.cluster.lab, &self.project, self.stack).during_spike(|| {
+                Visitors::new(self.cluster, &self.project, self.stack).during_spike(|| {
                     self.run(User::Administrator, &diagnosis.wait_for_command()?)?;
                     diagnosis.wait_until_healthy()
                 })?;
                 self.scale(model, Client::Drover, model.replicas)
             }
         }
-    }
-
-    /// Restores the cluster on its empty hosts, as the manual says.
-    fn restore_cluster(&mut self) -> Result<(), Violation> {
-        let (cluster, address) = (self.cluster, self.cluster.lab.address(MANAGER));
-        let mut run = |host: &str, args: &str| {
-            self.transcript.push(format!("  {host}$ drover {args}"));
-            let output = cluster.lab.run_program(host, drover().to_str().unwrap(), args);
-            require_success(&output).map(|()| output.stdout)
-        };
-        run(
-            MANAGER,
-            &format!("swarm init --advertise-addr {address} --restore {}", cluster.target_arguments()),
-        )?;
-        let token = run(MANAGER, "swarm join-token -q worker")?;
-        for host in cluster.lab.hosts_except(&[MANAGER]) {
-            run(host, &format!("swarm join --token {} {address}", token.trim()))?;
-        }
-        run(MANAGER, "backup restore --all")?;
-        run(MANAGER, "backup resume").map(drop)
     }
 
     /// Deploys a version with a defect, and rolls it back unless a hotfix follows: clauses 2 and 6.
@@ -288,7 +275,9 @@ impl<'a> Team<'a> {
             commands.push((Developer, format!("drover stack rm --detach=false {stack}")));
         }
         commands.push(match step {
-            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _) | Step::Repair(_) => {
+            Step::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _)
+            | Step::ChangeServer(ServerChange::Add | ServerChange::Retire)
+            | Step::Repair(_) => {
                 return commands;
             }
             Step::BadRelease(Defect::MigrationHangs, Recovery::Hotfix, _) => {
@@ -304,7 +293,9 @@ impl<'a> Team<'a> {
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
             Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
-            Step::BackUp | Step::LoseAllServers => (Developer, format!("drover backup run {stack}")),
+            Step::BackUp | Step::ChangeServer(ServerChange::Lose) | Step::LoseAllServers => {
+                (Developer, format!("drover backup run {stack}"))
+            }
             Step::Restore => (Administrator, format!("drover backup restore --at {} {stack}", self.backup)),
         });
         commands
@@ -377,7 +368,7 @@ fn backup_selector(output: &str) -> String {
     }
 }
 
-fn require_success(output: &CommandOutput) -> Result<(), Violation> {
+pub fn require_success(output: &CommandOutput) -> Result<(), Violation> {
     if output.is_success() {
         Ok(())
     } else {

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::model::Violation;
+use super::cluster::{Cluster, DnsRecords};
 use super::project::{Project, Stack};
-use crate::support::Lab;
+use super::violation::Violation;
 
 /// Short enough to notice the restart of a replica. Unoptimized proxies need much CPU time for a higher rate.
 pub const INTERVAL: Duration = Duration::from_millis(300);
@@ -45,7 +45,8 @@ pub struct ReplicaState(String);
 
 #[derive(Clone)]
 pub struct Visitors {
-    addresses: Vec<SocketAddr>,
+    dns_records: DnsRecords,
+    port: u16,
     domain: String,
     stores: Vec<Store>,
     request_count: u32,
@@ -81,10 +82,10 @@ impl ReplicaState {
 }
 
 impl Visitors {
-    pub fn new(lab: &Lab, project: &Project, stack: &Stack) -> Self {
-        let port = if project.has_route { 80 } else { stack.port };
+    pub fn new(cluster: &Cluster, project: &Project, stack: &Stack) -> Self {
         Self {
-            addresses: lab.hosts().iter().map(|host| (lab.address(host), port).into()).collect(),
+            dns_records: cluster.dns_records.clone(),
+            port: if project.has_route { 80 } else { stack.port },
             domain: format!("{}.test", stack.name),
             stores: Store::all_of(project),
             request_count: 0,
@@ -121,7 +122,7 @@ impl Visitors {
     /// Sends requests until each kind has succeeded through each host, without an error in between.
     pub fn until_served(&mut self) -> Result<Vec<Visit>, Violation> {
         let started = Instant::now();
-        let round = self.addresses.len() * (self.stores.len() + 1);
+        let round = self.dns_records.addresses().len() * (self.stores.len() + 1);
         let mut visits: Vec<Visit> = Vec::new();
         while visits.iter().rev().take_while(|visit| visit.error.is_none()).count() < round {
             let visit = self.visit();
@@ -136,12 +137,20 @@ impl Visitors {
         Ok(visits)
     }
 
+    /// Waits until a server serves the page, as a team does before it creates the DNS record.
+    pub fn wait_for_page(mut self, address: Ipv4Addr) -> Result<(), Violation> {
+        self.dns_records = DnsRecords::default();
+        self.dns_records.insert(address);
+        self.stores.clear();
+        self.until_served().map(drop)
+    }
+
     /// Asks through all hosts until a number of replicas have answered, and returns the first answer of each.
     pub fn read_replicas(&mut self, count: usize) -> Result<Vec<ReplicaState>, Violation> {
         let started = Instant::now();
         let mut states = BTreeMap::new();
         while started.elapsed() < PROPAGATION_MAX {
-            for _ in 0..self.addresses.len().max(count) {
+            for _ in 0..self.dns_records.addresses().len().max(count) {
                 let state = ReplicaState(self.send("GET /state").map_err(Violation::NotServed)?);
                 states.entry(state.field("replica").to_owned()).or_insert(state);
             }
@@ -155,7 +164,7 @@ impl Visitors {
 
     fn visit(&mut self) -> Visit {
         let id = self.request_count;
-        let kind = id as usize / self.addresses.len() % (self.stores.len() + 1);
+        let kind = id as usize / self.dns_records.addresses().len() % (self.stores.len() + 1);
         let item = self.stores.get(kind).map(|&store| Item { store, id });
         let request = item.map_or("GET /".to_owned(), |item| format!("POST /{}/{id}", item.store.name()));
         Visit { time: Instant::now(), item, error: self.send(&request).err() }
@@ -163,7 +172,8 @@ impl Visitors {
 
     /// Sends a request to the next host, and returns the body of a successful response.
     fn send(&mut self, request: &str) -> Result<String, String> {
-        let address = self.addresses[self.request_count as usize % self.addresses.len()];
+        let addresses = self.dns_records.addresses();
+        let address = SocketAddr::from((addresses[self.request_count as usize % addresses.len()], self.port));
         self.request_count += 1;
         let headers = format!("Host: {}\r\nConnection: close\r\nContent-Length: 0", self.domain);
         let response = TcpStream::connect_timeout(&address, TIMEOUT).and_then(|mut stream| {

@@ -1,0 +1,25 @@
+//! The ways in which a step can fail.
+
+use std::time::Duration;
+
+use super::visitors::Store;
+
+/// A breach of the contract.
+#[derive(Debug)]
+pub enum Violation {
+    NotServed(String),
+    MissingReplicas { expected: usize, serving: usize },
+    BadReleaseSucceeded,
+    CommandDidNotEnd,
+    WrongHistory { outcomes: String },
+    WrongVersion { file: &'static str, expected: u32, served: Option<u32> },
+    LostData { view: String, ids: Vec<u32> },
+    NotRestored(Store),
+    SecondDatabase,
+    CommandFailed { stderr: String },
+    LostRequests { count: usize, first: String },
+    LongGap(Duration),
+    Unreported,
+    FalseAlarm(String),
+    NoCommand(String),
+}
