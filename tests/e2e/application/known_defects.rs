@@ -3,7 +3,7 @@
 //! An entry tolerates one violation. The scenario continues, and all else is judged.
 
 use super::model::Model;
-use super::step::{ServerChange, Step};
+use super::step::Step;
 use super::violation::Violation;
 
 pub struct KnownDefect {
@@ -11,30 +11,18 @@ pub struct KnownDefect {
     matches: fn(&Model, Step, &Violation) -> bool,
 }
 
-const KNOWN_DEFECTS: &[KnownDefect] = &[
-    KnownDefect {
-        description: "an edit in another checkout does not reach a writable mount of the first one on the server",
-        matches: |model, _, violation| {
-            let Violation::WrongVersion { file, expected, served: Some(served) } = *violation else {
-                return false;
-            };
-            // `.:/app` includes the configuration, even if that has a read-only mount too.
-            let is_writable = (file != "secret" && model.project.mounts_code)
-                || (file == "configuration" && model.project.has_writable_configuration);
-            is_writable && mounts_checkout(model) && model.checkout > 0 && served < expected
-        },
+const KNOWN_DEFECTS: &[KnownDefect] = &[KnownDefect {
+    description: "an edit in another checkout does not reach a writable mount of the first one on the server",
+    matches: |model, _, violation| {
+        let Violation::WrongVersion { file, expected, served: Some(served) } = *violation else {
+            return false;
+        };
+        // `.:/app` includes the configuration, even if that has a read-only mount too.
+        let is_writable = (file != "secret" && model.project.mounts_code)
+            || (file == "configuration" && model.project.has_writable_configuration);
+        is_writable && mounts_checkout(model) && model.checkout > 0 && served < expected
     },
-    KnownDefect {
-        description: "a move stops the web service at once, although a worker with the same volume stops slowly",
-        matches: |model, step, violation| {
-            let shares_volume = model.project.uploads.is_some() || model.project.mounts_code;
-            step == Step::ChangeServer(ServerChange::Retire)
-                && matches!(violation, Violation::LongGap(_))
-                && model.version.has_worker
-                && shares_volume
-        },
-    },
-];
+}];
 
 /// Returns the defect that explains a violation. The model is that after the step.
 pub fn find(model: &Model, step: Step, violation: &Violation) -> Option<&'static KnownDefect> {

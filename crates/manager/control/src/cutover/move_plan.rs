@@ -184,13 +184,13 @@ pub(super) struct Users {
     pub stopping: BTreeSet<String>,
     /// The ids of the containers of tasks that have ended.
     pub ended: Vec<String>,
-    /// The longest time that the stopping tasks may need.
-    pub stop_timeout: Duration,
+    /// The different times that tasks may need to stop.
+    stop_timeouts: BTreeSet<Duration>,
 }
 
 impl Users {
     pub(super) fn of(view: &View, name: &str, node: NodeId, containers: &[VolumeContainer]) -> Self {
-        let mut users = Self { stop_timeout: STOP_MARGIN, ..Self::default() };
+        let mut users = Self::default();
         tasks_using(view, name, node).for_each(|task| users.add_task(view, task));
         for container in containers {
             match container.task.map(|task| view.task(task)) {
@@ -210,8 +210,13 @@ impl Users {
             let grace_period = spec.task.container.stop_grace_period.unwrap_or_default();
             let timeout =
                 grace_period.saturating_add(spec.service_labels.extensions().drain_timeout + STOP_MARGIN);
-            self.stop_timeout = self.stop_timeout.max(timeout);
+            self.stop_timeouts.insert(timeout);
         }
+    }
+
+    /// Returns the longest time until all tasks have stopped. Those with different grace periods stop in turn.
+    pub(super) fn stop_timeout(&self) -> Duration {
+        self.stop_timeouts.iter().copied().fold(Duration::ZERO, Duration::saturating_add).max(STOP_MARGIN)
     }
 
     /// Refuses the move if anything may still write to the copy.

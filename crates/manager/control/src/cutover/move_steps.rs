@@ -166,7 +166,7 @@ impl MoveSteps<'_> {
             let containers = nodes.containers(source, name).await?;
             let view = control.linearizable_view().await?;
             let users = Users::of(&view, name, source, &containers);
-            timeout = timeout.max(users.stop_timeout);
+            timeout = timeout.max(users.stop_timeout());
             let is_late = start.elapsed() > timeout;
             if !users.active.is_empty() || is_late {
                 users.check(&view, name, source)?;

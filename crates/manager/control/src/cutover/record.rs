@@ -125,9 +125,8 @@ impl<'a> Records<'a> {
     pub(super) fn stop_timeout(self, view: &View) -> Duration {
         let found = self.names().filter_map(|name| self.find(view, name));
         found
-            .map(|(binding, it)| Users::of(view, &binding.name, it.node, &[]).stop_timeout)
-            .max()
-            .unwrap_or_default()
+            .map(|(binding, it)| Users::of(view, &binding.name, it.node, &[]).stop_timeout())
+            .fold(Duration::ZERO, Duration::saturating_add)
     }
 }
 

@@ -125,6 +125,32 @@ fn replica_starts_on_all_new_copies_or_after_the_deadline_on_all_originals() {
 }
 
 #[test]
+fn replica_with_the_longest_grace_period_stops_before_the_others() {
+    let bound = "bound data a:x=db.1 | bound log a:y=db.1";
+    let mut cluster =
+        TestCluster::parse(&format!("{NODES} | {bound} | {DATABASE} | worker x1 volume=log : 1→a running"));
+    let worker =
+        cluster.view.tasks().find(|task| task.service == cluster.view.service_by_name("worker").unwrap().id);
+    let worker = worker.unwrap().clone();
+    let mut template = model::TaskTemplate::clone(cluster.view.template(worker.template_id()).unwrap());
+    template.task.container.stop_grace_period = Some(Duration::from_secs(60));
+    let mut changes = move_plan::begin(&cluster.view, &mut attempt("b"), NOW).unwrap();
+    changes.push(Change::Put(template.into()));
+    cluster.view.apply(cluster.view.index() + 1, cluster.now, changes).unwrap();
+
+    for _ in 0..2 {
+        let plan = cluster.plan_stages(&[orchestrator::plan], &Touched::Everything);
+        cluster.apply(&plan);
+    }
+    let stopping: Vec<_> =
+        cluster.view.tasks().filter(|task| task.is_stopping()).map(|task| task.id).collect();
+    apply(&mut cluster, Vec::new());
+
+    assert_eq!(stopping, [worker.id]);
+    assert_eq!(placement(&cluster), "pending pending");
+}
+
+#[test]
 fn destination_of_a_restore_accepts_the_replicas() {
     let (present, lost) = (format!("{NODES} | {BOUND}"), format!("node a down | node b | node c | {BOUND}"));
     let (pinned, both) = ("db x1 volume=data where=node.hostname==b", "db x1 volume=data volume=log");
