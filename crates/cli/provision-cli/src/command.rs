@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use client::context_store::{self, ContextStore, StoredContext};
-use client::{Console, Context, DaemonHost, EngineClient, SshHost};
+use client::{Context, DaemonHost, EngineClient, SshHost};
 use engine_json::{ClusterLabels, InitRequest, StateRestoreRequest, SwarmSpec};
-use provision::{Api, Host, Membership, NamedContext, Operation, PlanRequest, Planner, Role, is_private};
+use provision::{Api, Host, Membership, NamedContext, Operation, PlanRequest, Planner, Role};
 
 use crate::binaries::Binaries;
 use crate::execution::{Execution, UNCHANGED, refusal};
 use crate::session::Session;
-use crate::{cluster, login, network_check, preset};
+use crate::{cluster, dns_records, login, network_check, preset};
 
 const TUNNEL_PORT_DEFAULT: u16 = 4790;
 
@@ -134,7 +134,7 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
         store.select(name)?;
         context.console.write_line(&format!("Cluster {name} {state}, and is the current context."))?;
     }
-    print_dns_records(&mut context.console, execution.planner.hosts())?;
+    dns_records::print(&mut context.console, execution.planner.hosts())?;
     Ok(Outcome::Applied)
 }
 
@@ -262,21 +262,6 @@ async fn check_network(context: &mut Context, nodes: &[String]) -> Result<()> {
     // A login that fails is not retried, and one that asks the user has no deadline.
     cluster::read(&context.engine).await.map_err(failure)?;
     network_check::run(&context.engine, nodes).await.map_err(failure)
-}
-
-fn print_dns_records(console: &mut Console, hosts: &[Host]) -> Result<()> {
-    console.write_line("\nCreate these DNS records for each host name of your routes:")?;
-    for host in hosts {
-        let addresses = host.addresses();
-        if let Some(address) =
-            addresses.min_by_key(|it| (is_private(*it), it.is_ipv6(), !host.resolved.contains(it)))
-        {
-            let kind = if address.is_ipv4() { "A" } else { "AAAA" };
-            let note = if is_private(address) { ", a private address" } else { "" };
-            console.write_line(&format!("  {kind} {address}  ({}{note})", host.facts.system.hostname))?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod binaries;
 mod cluster;
 mod command;
 mod control_master;
+mod dns_records;
 mod execution;
 mod login;
 mod network_check;
