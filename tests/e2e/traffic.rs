@@ -4,6 +4,7 @@ pub mod between_services;
 mod certificates;
 mod client_address;
 mod connection_ends;
+mod dns_records;
 mod endpoints;
 mod failing_replicas;
 mod host_addresses;

@@ -111,6 +111,21 @@ class Swarm(TestCase):
             with self.assertRaisesRegex(OSError, "404"):
                 send(manager, method, f"/drover/certificates/unknown.test{suffix}")
 
+    def test_dns_name_is_added_and_keeps_its_secret(self) -> None:
+        settings = base64.b64encode(b"provider=http\nurl=http://127.0.0.1:1").decode()
+        send(manager, "POST", "/secrets/create", json={"Name": "dns", "Data": settings})
+        with self.assertRaisesRegex(OSError, "400"):
+            send(manager, "POST", "/drover/dns-names/shop.test?secret=unknown")
+
+        added = send(manager, "POST", "/drover/dns-names/Shop.Test?secret=dns").json()
+        listed = send(manager, "GET", "/drover/dns-names").json()
+
+        self.assertEqual([(it["Name"], it["Secret"]) for it in listed], [(added["Name"], "dns")])
+        with self.assertRaisesRegex(OSError, "400"):
+            send(manager, "DELETE", "/secrets/dns")
+        send(manager, "DELETE", "/drover/dns-names/shop.test")
+        send(manager, "DELETE", "/secrets/dns")
+
     def test_user_is_created_and_audited(self) -> None:
         created = send(manager, "POST", "/drover/users/create", json={"Name": "ci", "Role": "deploy"}).json()
         send(manager, "POST", "/drover/users/ci/update", json={"AddGrants": ["secret=db"]})

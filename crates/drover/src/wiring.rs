@@ -171,8 +171,10 @@ fn local_registry(config: &Config, engine_id: &str) -> Option<LocalRegistry> {
 }
 
 fn controller_resources(config: &Config) -> ControllerResources {
+    let connector = Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() });
     ControllerResources {
-        acme: Arc::new(acme::HttpsConnector { proxies: config.registries.proxies().clone() }),
+        acme: connector.clone(),
+        dns: connector,
         backups: Backups::new(repository_client(config), config.backups.clone()),
         volume_access: None,
         state_history: Arc::default(),

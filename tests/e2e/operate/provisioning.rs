@@ -79,8 +79,10 @@ fn single_server_becomes_a_cluster_and_keeps_it_at_a_repetition() {
     let setup = Setup::start();
     servers_are_empty_and_isolated(&setup);
     let create = setup.create_command().replace(" root@m2 root@m3", "");
-    setup.sh(&create).prints(&["Cluster prod is ready"]);
+    setup.lab.sh("m1", "ip address add 192.0.2.1/32 dev eth0").success();
+    setup.sh(&create).prints(&["Cluster prod is ready", "drover route dns add", "A 192.0.2.1  (m1)"]);
     let node = setup.sh("drover node ls -q").success();
+    setup.sh("drover node inspect m1").prints(&[r#""drover.public_addresses": "192.0.2.1""#]);
 
     setup.sh(&create).prints(&["Nothing to change on the hosts."]);
 

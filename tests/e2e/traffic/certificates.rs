@@ -3,35 +3,11 @@
 use serde_json::json;
 
 use crate::support::{
-    BackgroundProcess, Lab, Pebble, Service, add_name, create_certificate, eventually, eventually_prints,
+    Knot, Lab, Pebble, Service, add_name, create_certificate, eventually, eventually_prints,
 };
 
 /// The key for both TSIG and external account binding.
-const KEY: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWYwMTIz";
-
-/// Serves the zone `shop.test`, whose hosts have no addresses: only DNS-01 can validate them.
-fn start_knot(lab: &Lab) -> BackgroundProcess {
-    let (dir, address) = (lab.host_dir("m1").display().to_string(), lab.address("m1"));
-    let zone =
-        format!("$TTL 60\n@ SOA ns ops 1 60 60 60 60\n@ NS ns\nns A {address}\n_acme-challenge TXT other\n");
-    let config = format!(
-        "server:\n  listen: {address}@53\n  rundir: /run\ndatabase:\n  storage: {dir}\n\
-         log:\n  - target: {dir}/knot.log\n    any: info\n\
-         key:\n  - id: drover\n    algorithm: hmac-sha256\n    secret: {KEY}\n\
-         acl:\n  - id: acme\n    key: drover\n    action: update\n    update-type: TXT\n\
-         zone:\n  - domain: shop.test\n    file: {dir}/zone\n    acl: acme\n"
-    );
-    std::fs::write(format!("{dir}/zone"), zone).unwrap();
-    std::fs::write(format!("{dir}/knot.conf"), config).unwrap();
-    add_name(lab, "ns.shop.test", address);
-    let knot = BackgroundProcess::start(lab.command_on("m1", &["knotd", "-c", &format!("{dir}/knot.conf")]));
-    eventually("Knot has its zone", || zone_text(lab));
-    knot
-}
-
-fn zone_text(lab: &Lab) -> Result<String, String> {
-    lab.sh("m1", "knotc -s /run/knot.sock zone-read shop.test").into_result()
-}
+const KEY: &str = Knot::KEY;
 
 fn wait_for(lab: &Lab, line: &str, expected: &str) {
     eventually_prints(&[expected], || lab.sh("m1", &format!("{line} || true")));
@@ -54,13 +30,13 @@ fn wait_for_certificate(lab: &Lab, root: &str, host: &str, former: &str) -> Stri
 #[test]
 fn wildcard_is_ordered_by_dns_and_renewed_and_revoked_on_request() {
     let lab = Lab::start("acme-dns", 1, 0);
-    let (_knot, address) = (start_knot(&lab), lab.address("m1"));
+    // The hosts of the zone have no addresses: only DNS-01 can validate them.
+    let (knot, address) = (Knot::start(&lab, "m1", "_acme-challenge TXT other", "TXT"), lab.address("m1"));
     let binding =
         json!({"externalAccountBindingRequired": true, "externalAccountMACKeys": {"customer": KEY}});
     let pebble = Pebble::start_with(&lab, "m1", binding, &["-dnsserver", &format!("{address}:53")]);
-    let provider = |key| format!("provider=rfc2136 server={address} key_name=drover key_secret={key}");
     for (name, lines) in
-        [("eab", format!("customer:{KEY}")), ("wrong", provider("YWJj")), ("dns", provider(KEY))]
+        [("eab", format!("customer:{KEY}")), ("wrong", knot.provider("YWJj")), ("dns", knot.provider(KEY))]
     {
         lab.sh("m1", &format!("printf '%s\\n' {lines} | drover secret create {name} -")).success();
     }
@@ -90,7 +66,7 @@ fn wildcard_is_ordered_by_dns_and_renewed_and_revoked_on_request() {
         let url = format!("https://{address}:15000/cert-status-by-serial/{serial}");
         lab.sh("m1", &format!("curl -sSk --noproxy '*' {url}")).prints(&[&format!("\"{expected}\"")]);
     }
-    let zone = zone_text(&lab).unwrap();
+    let zone = knot.read("").unwrap();
     assert!(zone.matches(" TXT ").count() == 1 && zone.contains("other"), "{zone}");
 }
 

@@ -157,7 +157,7 @@ fn failed_orders_report_the_reason() {
     status("invalid peer certificate");
 
     lab.drover("m1", &format!("swarm update {}", pebble.flags)).success();
-    status(&format!("shop.test resolves to {unused_address}, which is not the address of a node"));
+    status(&format!("shop.test resolves to {unused_address}: if that is the public address of a node"));
 
     let (_server, flags) = start_rate_limited_server(&lab);
     lab.drover("m1", &format!("swarm update {flags}")).success();

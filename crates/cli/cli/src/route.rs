@@ -1,5 +1,6 @@
 //! `route`
 
+mod dns;
 mod options;
 
 use std::collections::BTreeSet;
@@ -48,6 +49,9 @@ pub enum Command {
     /// Manage named sets of options, which routes share
     #[command(subcommand)]
     Options(options::Command),
+    /// Manage the DNS names whose records follow the nodes
+    #[command(subcommand)]
+    Dns(dns::Command),
 }
 
 /// Arguments of `route ls`.
@@ -75,6 +79,7 @@ impl Command {
             Self::Revoke(arguments) => return route_certificate::revoke(context, arguments).await,
             Self::Ls(arguments) => arguments,
             Self::Options(command) => return command.run(context).await,
+            Self::Dns(command) => return command.run(context).await,
         };
         let filters = parse_filters(&arguments.filter)?;
         filters.check(&["service", "url"])?;

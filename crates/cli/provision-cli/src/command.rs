@@ -125,6 +125,7 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     let new = StoredContext { name: name.to_owned(), cluster_id, ..StoredContext::default() };
     store.save(&with_managers(stored.unwrap_or(new), managers))?;
     check_network(context, &nodes).await?;
+    dns_records::store_public_addresses(&context.engine, execution.planner.hosts(), &nodes).await?;
     let state = if execution.restore.is_some() { "has its nodes" } else { "is ready" };
     if keeps_local_daemon {
         context.console.write_line(&format!(
@@ -208,6 +209,7 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
     }
     let (nodes, _) = execution.finish().await?;
     check_network(context, &nodes[..options.hosts.len()]).await?;
+    dns_records::store_public_addresses(&context.engine, execution.planner.hosts(), &nodes).await?;
     Ok(context.console.write_line("The nodes are ready.")?)
 }
 

@@ -23,6 +23,7 @@ pub mod container;
 mod container_spec;
 mod decode;
 mod difference;
+mod dns_name;
 mod driver;
 mod dry_run;
 mod encryption;
@@ -95,6 +96,7 @@ pub use container_spec::{
 };
 pub use decode::{DecodeError, GoDeserializer, decode};
 pub use difference::{Difference, diff_json};
+pub use dns_name::{DnsNameAdded, DnsNameSummary};
 pub use driver::Driver;
 pub use dry_run::{DryRunRequest, DryRunResult};
 pub use encryption::{DataPathEncryption, EncryptionPhase, EncryptionState, NodeTunnel};

@@ -24,6 +24,12 @@ pub struct DrainProgress {
     pub waiting: Vec<String>,
     /// The result of the health checks of load balancers: `passing`, `failing`, or empty if no port answers them.
     pub health_check: String,
+    /// What still leads visitors to the host, and is not waited for.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+    /// The reason why the drain cannot complete until an administrator acts.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub error: String,
 }
 
 #[cfg(test)]

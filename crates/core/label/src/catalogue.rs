@@ -561,4 +561,15 @@ catalogue! {
         example: "true",
         summary: "the node [runs the builds](../deploy/builds.md#builder-nodes) of stacks",
     };
+    PUBLIC_ADDRESSES = Label {
+        name: "drover.public_addresses",
+        object: Object::Node,
+        value: Type::List("IP addresses separated by commas, or `none`"),
+        since: FormatVersion::V6,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "203.0.113.1,2001:db8::1",
+        summary: "the [addresses at which visitors reach the node](../traffic/dns-records.md#public-addresses)",
+    };
 }

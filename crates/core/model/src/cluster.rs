@@ -50,6 +50,8 @@ pub struct Cluster {
     pub backup_target: Option<crate::BackupTarget>,
     /// Written by: `acme`.
     pub acme_account: Option<crate::AcmeAccount>,
+    /// The names whose address records follow the nodes. Written by: `control`, which adds and removes them, and `dns-records`.
+    pub dns_names: BTreeMap<String, crate::DnsName>,
     /// The lock of the upgrade that is in progress. Written by: `control`.
     pub upgrade_lock: Option<UpgradeLock>,
     /// Absent while nodes have no tunnels. Written by: `leader`; by `control` in a new or restored cluster, and to request
@@ -308,6 +310,7 @@ mod tests {
             removed_nodes: BTreeMap::new(),
             registry_logins: Vec::new(),
             acme_account: None,
+            dns_names: Default::default(),
             upgrade_lock: None,
             encryption: None,
             path_mtu: None,

@@ -20,6 +20,7 @@ mod container;
 mod container_id;
 mod cutover;
 mod daemon_ports;
+mod dns_name;
 mod docker_path;
 mod encryption;
 mod endpoint;
@@ -44,6 +45,7 @@ pub mod node_attribute;
 mod one_off;
 mod placement;
 mod project_fallback;
+mod public_address;
 mod readiness;
 mod rebalance;
 mod registry_login;
@@ -105,6 +107,7 @@ pub use cutover::{
     standby_name,
 };
 pub use daemon_ports::DaemonPorts;
+pub use dns_name::{AddressRecord, DnsName, DnsStatus};
 pub use docker_path::DockerPath;
 pub use encryption::{
     Encryption, EncryptionPhase, TunnelImplementation, TunnelKey, TunnelSettings, TunnelStatus,

@@ -50,6 +50,7 @@ kinds! {
     DependencyStopped = "dependency-stopped",
     DiskFull = "disk-full",
     DiskLow = "disk-low",
+    DnsRecordsFailing = "dns-records-failing",
     DuplicateVolume = "duplicate-volume",
     FirewallDrop = "firewall-drop",
     ImageLost = "image-lost",

@@ -209,6 +209,11 @@ impl Host {
     /// The pattern of all hosts.
     pub const ANY: &str = "*";
 
+    /// Parses a name or a pattern, in any case and with or without a final dot.
+    pub fn parse(text: &str) -> Option<Self> {
+        crate::url::host(text).ok()
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }

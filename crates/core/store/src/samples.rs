@@ -31,6 +31,7 @@ pub(crate) fn cluster(id: u128) -> Cluster {
         removed_nodes: Default::default(),
         registry_logins: Vec::new(),
         acme_account: None,
+        dns_names: Default::default(),
         upgrade_lock: None,
         encryption: None,
         path_mtu: None,

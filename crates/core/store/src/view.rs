@@ -190,9 +190,15 @@ impl View {
         self.cluster()?.spec.labels.extensions().acme.as_ref()
     }
 
-    /// Returns `true` if the ACME settings name a secret.
-    pub fn is_acme_secret(&self, secret: &Secret) -> bool {
-        let mut names = self.acme_settings().into_iter().flat_map(model::AcmeSettings::secrets);
+    /// Returns the names whose address records follow the nodes.
+    pub fn dns_names(&self) -> impl Iterator<Item = (&String, &model::DnsName)> {
+        self.cluster().into_iter().flat_map(|cluster| &cluster.dns_names)
+    }
+
+    /// Returns `true` for a secret with credentials of the cluster: one that the ACME settings or a DNS name use.
+    pub fn is_cluster_secret(&self, secret: &Secret) -> bool {
+        let of_acme = self.acme_settings().into_iter().flat_map(model::AcmeSettings::secrets);
+        let mut names = of_acme.chain(self.dns_names().map(|(_, name)| &name.secret));
         secret.kind == SecretKind::Secret && names.any(|name| *name == secret.spec.name)
     }
 

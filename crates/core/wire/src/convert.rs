@@ -28,6 +28,7 @@ mod certificate;
 mod change;
 mod cluster;
 mod container;
+mod dns_name;
 mod encryption;
 mod endpoint;
 mod enums;

@@ -98,6 +98,8 @@ components:
         State: {type: string, description: As in the status of the node.}
         Waiting: {type: array, items: {type: string}, description: What has to happen before the host can be rebooted.}
         HealthCheck: {type: string, description: 'What load balancers see: `passing`, `failing`, or empty if no port answers them.'}
+        Warnings: {type: array, items: {type: string}, description: 'What still leads visitors to the host, and is not waited for.'}
+        Error: {type: string, description: Present if the drain cannot complete until an administrator acts.}
 
     RetirementPlan:
       type: object

@@ -61,6 +61,40 @@ paths:
           description: The name is unknown.
           content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
 
+  /drover/dns-names:
+    get:
+      operationId: listDnsNames
+      summary: List the DNS names whose address records follow the nodes
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The names, in alphabetical order.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/DnsNameSummary'}}}}
+
+  /drover/dns-names/{name}:
+    post:
+      operationId: addDnsName
+      summary: Let the address records of a name follow the nodes
+      x-drover-extension: true
+      parameters:
+        - {name: secret, in: query, required: true, schema: {type: string}, description: The name of the secret with the settings of its provider.}
+      responses:
+        '200':
+          description: The name is stored, with the status `pending`.
+          content: {application/json: {schema: {$ref: '#/components/schemas/DnsNameAdded'}}}
+        '400':
+          description: The name or the secret is invalid.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+    delete:
+      operationId: removeDnsName
+      summary: Leave the records of a name as they are
+      x-drover-extension: true
+      responses:
+        '204': {description: The name is removed.}
+        '404':
+          description: The name is unknown.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Error'}}}
+
 components:
   schemas:
     CertificateRenewal:
@@ -81,6 +115,26 @@ components:
         OrderError: {type: string, description: 'Why the last order has failed, until the next one is due.'}
         RevocationPending: {type: boolean}
         RevocationError: {type: string, description: Why the latest pending revocation has failed.}
+
+    DnsNameAdded:
+      type: object
+      description: The response to a request that adds a DNS name.
+      required: [Name, Warnings]
+      properties:
+        Name: {type: string, description: The name as it is stored.}
+        Warnings: {type: array, items: {type: string}, description: What keeps its records from following the nodes.}
+
+    DnsNameSummary:
+      type: object
+      description: A DNS name with its records.
+      required: [Name, Secret, Status, Error, Addresses, ForeignAddresses]
+      properties:
+        Name: {type: string}
+        Secret: {type: string, description: The name of the secret with the settings of its provider.}
+        Status: {type: string, enum: [pending, current, failing, suspended]}
+        Error: {type: string, description: The reason why it is failing.}
+        Addresses: {type: array, items: {type: string}, description: The addresses of nodes that have a record.}
+        ForeignAddresses: {type: array, items: {type: string}, description: 'The addresses of the other records, which are never changed.'}
 
     EntryPoint:
       type: object

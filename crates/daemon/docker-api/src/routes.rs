@@ -19,6 +19,7 @@ mod container;
 mod container_list;
 mod container_logs;
 mod disk_usage;
+mod dns_name;
 mod docker_volumes;
 mod drain_forecast;
 mod drain_progress;
@@ -146,6 +147,7 @@ fn all() -> Routes {
         .merge(service_logs::routes())
         .merge(service_routes::routes())
         .merge(certificate::routes())
+        .merge(dns_name::routes())
         .merge(service_runs::routes())
         .merge(one_off::routes())
         .merge(task::routes())

@@ -48,6 +48,7 @@ pub const CONTROLLERS: &[Controller] = &[
     Controller { name: "manager-addresses", create: manager_addresses },
     Controller { name: "autolock", create: autolock },
     Controller { name: "certificates", create: certificates },
+    Controller { name: "dns-records", create: dns_records },
     Controller { name: "backups", create: backups },
     Controller { name: "volume-operations", create: volume_operations },
     Controller { name: "state-history", create: state_history },
@@ -70,6 +71,7 @@ pub struct Controller {
 #[derive(Clone)]
 pub struct ControllerResources {
     pub acme: Arc<dyn acme::Connector>,
+    pub dns: Arc<dyn dns_records::Connector>,
     pub backups: Backups,
     /// Replaces the calls of moves and restores to the nodes and to the target, in the simulation.
     pub volume_access: Option<(Arc<dyn NodeVolumes>, Arc<dyn BackupSource>)>,
@@ -121,6 +123,10 @@ fn autolock(context: &mut Context) -> Loop {
 fn certificates(context: &mut Context) -> Loop {
     let applied = context.dispatcher.applied_by_all_nodes();
     CertificateController::new(context.proposer(), applied, context.resources.acme.clone()).run().boxed()
+}
+
+fn dns_records(context: &mut Context) -> Loop {
+    dns_records::run(context.proposer(), context.resources.dns.clone()).boxed()
 }
 
 fn backups(context: &mut Context) -> Loop {

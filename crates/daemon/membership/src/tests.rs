@@ -102,6 +102,7 @@ fn resources() -> ControllerResources {
     let client = backup_repository::Client::new("/bin/false".into(), Default::default());
     ControllerResources {
         acme: Arc::new(acme::HttpsConnector::default()),
+        dns: Arc::new(acme::HttpsConnector::default()),
         backups: backup_schedule::Backups::new(client, None),
         volume_access: None,
         state_history: Arc::default(),

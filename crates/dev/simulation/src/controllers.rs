@@ -7,6 +7,7 @@ mod active_format;
 mod autoscaling;
 mod backups;
 mod data_path;
+mod dns_zone;
 mod procedures;
 mod request_check;
 mod routes;
@@ -40,6 +41,7 @@ const RECOVERY_LIMIT: Duration = Duration::from_secs(60);
 pub fn resources(workload: Workload, disk: Arc<dyn FileSystem>) -> ControllerResources {
     ControllerResources {
         acme: Arc::new(acme_server::Connector),
+        dns: Arc::new(dns_zone::Provider),
         backups: backups::handle(workload, disk),
         volume_access: Some((Arc::new(NodeCalls), Arc::new(Backups))),
         state_history: Arc::default(),
@@ -57,6 +59,7 @@ pub fn run_without_faults(cluster: &mut Cluster) {
     });
     check_progress(cluster, LIMIT);
     webhook::check_notification(cluster);
+    dns_zone::check_records(cluster);
     history::with(|history| history.is_fault_free = false);
 }
 

@@ -162,6 +162,7 @@ fn default_cluster() -> Cluster {
         removed_nodes: Default::default(),
         registry_logins: Vec::new(),
         acme_account: None,
+        dns_names: Default::default(),
         upgrade_lock: None,
         encryption: None,
         path_mtu: None,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use model::Node;
 use store::View;
 
 use crate::connector::Connector;
@@ -13,22 +14,26 @@ pub(crate) async fn explain(error: &Error, host: &str, view: &View, connector: &
     if !matches!(error, Error::Validation(_)) {
         return error.to_string();
     }
-    let resolved = connector.resolve(host).await;
-    let nodes = view.nodes().filter_map(|node| node.status.address).collect();
-    format!("{}; {error}", compare(host, &resolved, &nodes))
+    format!("{}; {error}", compare(host, &connector.resolve(host).await, view))
 }
 
-fn compare(host: &str, resolved: &BTreeSet<IpAddr>, nodes: &BTreeSet<IpAddr>) -> String {
-    let foreign: Vec<String> = resolved.difference(nodes).map(IpAddr::to_string).collect();
+fn compare(host: &str, resolved: &BTreeSet<IpAddr>, view: &View) -> String {
+    const FIREWALLS: &str = "check that firewalls allow ports 80 and 443";
+    let addresses = |node: &Node| node.public_addresses().into_iter().chain(node.status.address);
+    let known = view.nodes().flat_map(|node| addresses(node)).collect();
+    let foreign = Vec::from_iter(resolved.difference(&known).map(IpAddr::to_string)).join(" and ");
     if resolved.is_empty() {
         format!("{host} does not resolve: add a DNS record with the address of a node")
     } else if foreign.is_empty() {
-        format!("{host} resolves to a node: check that firewalls allow ports 80 and 443")
-    } else {
-        // Behind NAT or a load balancer, the address may be right nevertheless.
+        format!("{host} resolves to a node: {FIREWALLS}")
+    } else if view.nodes().any(|node| node.public_addresses().is_empty()) {
         format!(
-            "{host} resolves to {}, which is not the address of a node: change the DNS record, or forward ports 80 and 443 from there",
-            foreign.join(" and ")
+            "{host} resolves to {foreign}: if that is the public address of a node, {FIREWALLS}; otherwise change the DNS record"
+        )
+    } else {
+        // Behind a load balancer, the address may be right nevertheless.
+        format!(
+            "{host} resolves to {foreign}, which is not the address of a node: change the DNS record, or forward ports 80 and 443 from there"
         )
     }
 }
@@ -38,16 +43,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_other_hosts_are_named() {
-        let addresses =
-            |text: &str| text.split_whitespace().map(|address| address.parse().unwrap()).collect();
-
-        for (resolved, expected) in [
-            ("", "a.test does not resolve"),
-            ("192.0.2.1", "a.test resolves to a node"),
-            ("192.0.2.1 2001:db8::1", "a.test resolves to 2001:db8::1, which is not"),
+    fn record_is_blamed_only_if_the_public_addresses_of_all_nodes_are_known() {
+        let labeled = "node a address=10.0.0.1 label.drover.public_addresses=192.0.2.1";
+        for (nodes, resolved, expected) in [
+            (labeled, "", "a.test does not resolve"),
+            (labeled, "192.0.2.1", "a.test resolves to a node: check that firewalls"),
+            (labeled, "10.0.0.1", "a.test resolves to a node"),
+            (labeled, "192.0.2.1 2001:db8::1", "a.test resolves to 2001:db8::1, which is not"),
+            ("node a address=192.0.2.1", "192.0.2.2", "a.test resolves to 192.0.2.2, which is not"),
+            ("node a address=10.0.0.1", "192.0.2.1", "a.test resolves to 192.0.2.1: if that is the public"),
         ] {
-            let text = compare("a.test", &addresses(resolved), &addresses("192.0.2.1 192.0.2.2"));
+            let addresses = resolved.split_whitespace().map(|address| address.parse().unwrap()).collect();
+
+            let text = compare("a.test", &addresses, &testkit::notation::parse(nodes));
 
             assert!(text.starts_with(expected), "{text}");
         }

@@ -36,7 +36,11 @@ pub(crate) fn check_secret(scope: Scope<'_>, secret: &Secret) -> Result<(), Deni
         SecretKind::Config => GrantKind::Config,
     };
     let decision = scope.check_secret(secret);
-    if scope.view.is_acme_secret(secret) { decision } else { apply(scope, kind, &secret.spec.name, decision) }
+    if scope.view.is_cluster_secret(secret) {
+        decision
+    } else {
+        apply(scope, kind, &secret.spec.name, decision)
+    }
 }
 
 /// Refuses a bind mount unless its source is granted.

@@ -44,8 +44,11 @@ impl<'a> Scope<'a> {
 
     /// Refuses a secret that is not the user's, or has credentials of the cluster.
     pub fn check_secret(self, secret: &Secret) -> Result<(), Denied> {
-        if self.view.is_acme_secret(secret) {
-            return refuse(format!("concerns the secret {} of the ACME settings", secret.spec.name));
+        if self.view.is_cluster_secret(secret) {
+            return refuse(format!(
+                "concerns the secret {} of the ACME settings or of a DNS name",
+                secret.spec.name
+            ));
         }
         if self.is_restricted() && stack_of(&secret.spec.labels).is_none() {
             let (kind, name) = (secret.kind, &secret.spec.name);

@@ -1,4 +1,4 @@
-//! The secrets that the ACME settings name. Only managers read them.
+//! The secrets that the ACME settings and DNS names use. Only managers read them.
 
 use std::borrow::Cow;
 
@@ -26,7 +26,7 @@ pub fn external_account(view: &View, secret: &str) -> Result<ExternalAccount, Er
     parse(&text(view, secret)?).ok_or_else(|| invalid(secret, "use KEY_ID:HMAC_KEY, with the key in Base64"))
 }
 
-/// Reads a secret of `--acme-dns`.
+/// Reads the secret of a DNS provider.
 pub fn dns_config(view: &View, secret: &str) -> Result<dns_provider::Config, Error> {
     dns_provider::Config::parse(&text(view, secret)?).map_err(|error| invalid(secret, &error.to_string()))
 }
@@ -39,16 +39,17 @@ pub(crate) fn check_settings(view: &View, labels: &ClusterLabels) -> Result<(), 
     settings.dns_domains.iter().try_for_each(|domain| dns_config(view, &domain.secret).map(drop))
 }
 
-/// Refuses the removal of a secret that orders need.
+/// Refuses the removal of a secret that the cluster needs.
 pub(crate) fn check_unused(view: &View, secret: &Secret) -> Result<(), Error> {
-    if !view.is_acme_secret(secret) {
+    if !view.is_cluster_secret(secret) {
         return Ok(());
     }
     let name = &secret.spec.name;
-    let text = format!(
-        "secret '{name}' is in use by the cluster: change --acme-dns or --acme-eab with `swarm update`"
-    );
-    Err(Error::new(ErrorKind::Invalid, text))
+    let remedy = match view.dns_names().find(|(_, entry)| entry.secret == *name) {
+        Some((dns_name, _)) => format!("give {dns_name} another one with `route dns add`"),
+        None => "change --acme-dns or --acme-eab with `swarm update`".to_owned(),
+    };
+    Err(Error::new(ErrorKind::Invalid, format!("secret '{name}' is in use by the cluster: {remedy}")))
 }
 
 fn text<'v>(view: &'v View, name: &str) -> Result<Cow<'v, str>, Error> {
@@ -58,5 +59,5 @@ fn text<'v>(view: &'v View, name: &str) -> Result<Cow<'v, str>, Error> {
 }
 
 fn invalid(secret: &str, reason: &str) -> Error {
-    Error::new(ErrorKind::Invalid, format!("invalid secret {secret} of the ACME settings: {reason}"))
+    Error::new(ErrorKind::Invalid, format!("invalid secret {secret}: {reason}"))
 }

@@ -78,6 +78,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         removed_nodes: Default::default(),
         registry_logins: Vec::new(),
         acme_account: None,
+        dns_names: Default::default(),
         upgrade_lock: None,
         encryption,
         path_mtu: None,

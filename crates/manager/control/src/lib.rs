@@ -33,6 +33,7 @@ mod cluster;
 mod control;
 mod cutover;
 mod data_path;
+mod dns_name;
 mod dry_run;
 mod ended_version;
 mod entry_points;

@@ -78,6 +78,9 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
             (target.access, target.set_at) = (TargetAccess::Restored, now);
             let jobs = view.services().filter_map(|service| with_ended_runs(service));
             changes.extend(jobs.map(|service| Change::Put(service.into())));
+        } else {
+            // Without a target, no `backup resume` tells a recovery from a rehearsal.
+            cluster.dns_names.values_mut().for_each(|name| name.status = model::DnsStatus::Suspended);
         }
         // Nodes may have changed their phase since the backup.
         if let Some(encryption) = &mut cluster.encryption {
@@ -205,6 +208,19 @@ mod tests {
         assert!(restored.nodes().all(|node| node.status.address.is_none() && node.tunnel().is_none()));
         assert_eq!(restored.cluster().unwrap().removed_nodes.len(), 2);
         assert!(encryption::progress(&restored).unwrap().down.is_empty());
+    }
+
+    #[test]
+    fn dns_names_of_a_state_without_a_target_are_suspended() {
+        let mut backup = parse("node a manager");
+        let mut cluster = (**backup.cluster().unwrap()).clone();
+        cluster.dns_names.insert("shop.test".into(), model::DnsName::default());
+        backup.apply_unchecked(&Change::Put(cluster.into()));
+        let manager = NewManager { id: id("new"), availability: Availability::Active, description: None };
+
+        let restored = restored_view(backup, manager, NOW).unwrap();
+
+        assert_eq!(restored.cluster().unwrap().dns_names["shop.test"].status, model::DnsStatus::Suspended);
     }
 
     #[test]

@@ -58,6 +58,7 @@ const VIEW_RULES: &[ViewRule] = &[
     |view| Vec::from_iter(network::ip_version::problem(view)),
     |view| Vec::from_iter(network::tunnel::problem(view)),
     network::subnet::problems,
+    network::dns_name::problems,
 ];
 
 /// Returns the problems of a single state.

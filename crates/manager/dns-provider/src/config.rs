@@ -72,6 +72,11 @@ impl Config {
         }
     }
 
+    /// Returns the time that a change needs to reach all name servers of the provider.
+    pub fn propagation_delay(&self) -> Duration {
+        self.propagation_delay
+    }
+
     /// Returns how long [`Provider::wait_for`](crate::Provider::wait_for) may wait.
     pub fn propagation_time_max(&self) -> Duration {
         self.propagation_timeout + self.propagation_delay

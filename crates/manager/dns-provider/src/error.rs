@@ -9,13 +9,21 @@ pub enum Error {
     #[error("{server} knows no zone for {name}")]
     NoZone { server: String, name: String },
     #[error(
-        "{server} has refused the update ({code}): check the key, its permission for TXT records, and the clocks"
+        "{server} has refused the update ({code}): check the key, its permission for this type of record, and the clocks"
     )]
     UpdateRefused { server: String, code: String },
+    #[error(
+        "{server} gives no authoritative answer for {name} ({code}): name the primary server of its zone"
+    )]
+    NotAuthoritative { server: String, name: String, code: String },
     #[error("send a request")]
     Request(#[source] Box<dyn std::error::Error + Send + Sync>),
     #[error("the hook has answered {0}")]
     Hook(http::StatusCode),
+    #[error(
+        "the hook does not list address records: it has answered {0} to GET /addresses, without such a list"
+    )]
+    HookWithoutAddresses(http::StatusCode),
     #[error("Cloudflare has answered {status}: {messages}; the token needs Zone:Read and DNS:Edit")]
     Cloudflare { status: http::StatusCode, messages: String },
     #[error("the name server {0} does not have it")]

@@ -1,10 +1,10 @@
-//! Publishes the TXT records of DNS-01 challenges (RFC 8555, section 8.4).
+//! Publishes the TXT records of DNS-01 challenges (RFC 8555, section 8.4), and the A and AAAA records of nodes.
 //!
 //! * [`Config`]: the settings and credentials of a provider, from the text of a secret.
 //! * [`Provider`]: adds and removes a record by RFC 2136, Cloudflare's API or an HTTP hook, and waits until the name
 //!   servers have it.
 //!
-//! It knows nothing of orders, and repeats no failed request.
+//! It knows nothing of orders and nodes, and repeats no failed request.
 
 mod cloudflare;
 mod config;
@@ -14,17 +14,22 @@ mod name_server;
 mod propagation;
 mod rfc2136;
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
+use http_body_util::{BodyExt, Limited};
 use http_client::{Proxies, Tls};
+use serde_json::Value;
 
 use crate::config::Api;
 pub use crate::config::{Config, ConfigError};
 pub use crate::error::Error;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
-/// The lowest that Cloudflare allows for all customers.
-const TTL_SECONDS: u32 = 60;
+const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
+/// The TTL of new records: the lowest that Cloudflare allows for all customers.
+pub const TTL_SECONDS: u32 = 60;
 
 /// A TXT record.
 #[derive(Debug, Clone, Copy)]
@@ -33,6 +38,23 @@ pub struct Record<'a> {
     pub name: &'a str,
     pub value: &'a str,
 }
+
+/// An A or AAAA record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Address {
+    pub ip: IpAddr,
+    pub ttl_seconds: u32,
+}
+
+impl Address {
+    /// Returns the type of the record.
+    pub fn record_type(ip: IpAddr) -> &'static str {
+        if ip.is_ipv4() { "A" } else { "AAAA" }
+    }
+}
+
+/// The A and AAAA records of a name: the TTL in seconds, by address.
+pub type Addresses = BTreeMap<IpAddr, u32>;
 
 /// A change of one value. Other values of the name stay: a domain and its wildcard share the name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +91,24 @@ impl Provider {
         }
     }
 
+    /// Returns the address records of a name itself, and not those of a wildcard that covers it. A CNAME is an error.
+    pub async fn addresses(&self, name: &str) -> Result<Addresses, Error> {
+        match &self.config.api {
+            Api::Rfc2136(server) => server.addresses(name).await,
+            Api::Cloudflare(api) => api.addresses(&self.client, name).await,
+            Api::Hook(hook) => hook.addresses(&self.client, name).await,
+        }
+    }
+
+    /// Adds or removes an address record. Both can be repeated, and adding an existing record sets its TTL.
+    pub async fn apply_address(&self, action: Action, name: &str, address: Address) -> Result<(), Error> {
+        match &self.config.api {
+            Api::Rfc2136(server) => server.apply_address(action, name, address).await,
+            Api::Cloudflare(api) => api.apply_address(&self.client, action, name, address).await,
+            Api::Hook(hook) => hook.apply_address(&self.client, action, name, address).await,
+        }
+    }
+
     /// Waits until all name servers have a record. After the timeout, returns the reason why that is not known.
     pub async fn wait_for(&self, record: Record<'_>) -> Result<(), Error> {
         propagation::wait_for(&self.config, record).await
@@ -78,4 +118,10 @@ impl Provider {
 /// Returns a name and the domains above it, the longest first.
 fn domains(name: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(name), |name| Some(name.split_once('.')?.1))
+}
+
+/// Returns the body of a response, which is `null` unless it is JSON.
+async fn read_json(response: reqwest::Response) -> Result<Value, Error> {
+    let body = Limited::new(http::Response::from(response).into_body(), RESPONSE_BYTES_MAX);
+    Ok(serde_json::from_slice(&body.collect().await.map_err(Error::Request)?.to_bytes()).unwrap_or_default())
 }

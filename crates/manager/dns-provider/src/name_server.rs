@@ -49,11 +49,17 @@ impl NameServer {
 
     /// Returns the records of a name itself, not those to which its CNAME leads.
     pub async fn lookup(&self, name: &str, kind: RecordType) -> Result<Vec<RData>, Error> {
+        Ok(self.query(name, kind).await?.answers.into_iter().map(|it| it.data).collect())
+    }
+
+    /// Returns the response to a query, with only the answers of this name and type.
+    pub async fn query(&self, name: &str, kind: RecordType) -> Result<Message, Error> {
         let (name, mut message) = (absolute(name)?, Message::query());
         message.metadata.recursion_desired = true;
         message.add_query(Query::query(name.clone(), kind));
-        let answers = self.send(&message).await?.answers.into_iter();
-        Ok(answers.filter(|it| it.name == name && it.record_type() == kind).map(|it| it.data).collect())
+        let mut response = self.send(&message).await?;
+        response.answers.retain(|it| it.name == name && it.record_type() == kind);
+        Ok(response)
     }
 
     /// Returns the zone that contains a name.

@@ -1,19 +1,19 @@
 //! Dynamic updates (RFC 2136), signed with TSIG (RFC 8945).
 //!
-//! The signature of the response is not verified: a forged success only lets the validation fail.
+//! The signature of the response is not verified: a forged success only lets the validation fail, or a record stay.
 
 use std::time::SystemTime;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use hickory_proto::op::{Message, ResponseCode, update_message};
+use hickory_proto::op::{Message, OpCode, Query, ResponseCode, UpdateMessage, update_message};
 use hickory_proto::rr::rdata::TXT;
 use hickory_proto::rr::rdata::tsig::{TSIG, TsigAlgorithm, make_tsig_record, message_tbs};
-use hickory_proto::rr::{self, RData};
+use hickory_proto::rr::{self, DNSClass, RData, RecordType};
 use ring::hmac;
 
 use crate::config::{ConfigError, Lines, dns_name};
 use crate::name_server::{NameServer, absolute};
-use crate::{Action, Error, Record, TTL_SECONDS};
+use crate::{Action, Address, Addresses, Error, Record, TTL_SECONDS};
 
 /// The permitted difference of the clocks, as RFC 8945 recommends.
 const FUDGE_SECONDS: u16 = 300;
@@ -38,18 +38,74 @@ impl Rfc2136 {
     }
 
     pub async fn apply(&self, action: Action, Record { name, value }: Record<'_>) -> Result<(), Error> {
-        let zone = absolute(self.server.zone_of(name).await?)?;
-        let text = RData::TXT(TXT::new(vec![value.to_owned()]));
-        let records = rr::Record::from_rdata(absolute(name)?, TTL_SECONDS, text).into();
-        let mut update = match action {
-            Action::Add => update_message::append(records, zone, false, false),
-            Action::Remove => update_message::delete_by_rdata(records, zone, false),
-        };
-        self.sign(&mut update)?;
-        match self.server.send(&update).await?.metadata.response_code {
-            ResponseCode::NoError => Ok(()),
-            code => Err(Error::UpdateRefused { server: self.server.to_string(), code: code.to_string() }),
+        self.update(action, name, RData::TXT(TXT::new(vec![value.to_owned()])), TTL_SECONDS).await
+    }
+
+    pub async fn apply_address(&self, action: Action, name: &str, address: Address) -> Result<(), Error> {
+        self.update(action, name, address.ip.into(), address.ttl_seconds).await
+    }
+
+    pub async fn addresses(&self, name: &str) -> Result<Addresses, Error> {
+        let (exists, mut addresses) = (self.exists(name).await?, Addresses::new());
+        for kind in [RecordType::CNAME, RecordType::A, RecordType::AAAA] {
+            let Message { metadata, answers, .. } = self.server.query(name, kind).await?;
+            // A failure, or a referral to the servers of a delegated zone, has no answers either.
+            if !metadata.authoritative {
+                let (server, code) = (self.server.to_string(), metadata.response_code.to_string());
+                return Err(Error::NotAuthoritative { server, name: name.to_owned(), code });
+            }
+            if !exists {
+                break;
+            }
+            for record in answers {
+                if let RData::CNAME(target) = &record.data {
+                    return Err(Error::Alias {
+                        target: target.0.to_ascii().trim_end_matches('.').to_owned(),
+                    });
+                }
+                addresses.extend(record.data.ip_addr().map(|address| (address, record.ttl)));
+            }
         }
+        Ok(addresses)
+    }
+
+    /// Returns `true` if a name has records of its own. A query cannot tell, since a wildcard may answer it. The prerequisite
+    /// "name is in use" of an empty update can (RFC 2136, section 2.4.4), and also tests the key.
+    async fn exists(&self, name: &str) -> Result<bool, Error> {
+        let mut message = Message::query();
+        message.metadata.op_code = OpCode::Update;
+        message.add_zone(Query::query(absolute(self.server.zone_of(name).await?)?, RecordType::SOA));
+        let mut prerequisite = rr::Record::update0(absolute(name)?, 0, RecordType::ANY);
+        prerequisite.dns_class = DNSClass::ANY;
+        message.add_pre_requisite(prerequisite);
+        match self.send_signed(message).await? {
+            ResponseCode::NoError => Ok(true),
+            ResponseCode::NXDomain => Ok(false),
+            code => Err(self.refusal(code)),
+        }
+    }
+
+    async fn update(&self, action: Action, name: &str, data: RData, ttl_seconds: u32) -> Result<(), Error> {
+        let zone = absolute(self.server.zone_of(name).await?)?;
+        let record = rr::Record::from_rdata(absolute(name)?, ttl_seconds, data);
+        // Knot ignores the TTL of a record that exists. An update is atomic, so that no query misses the record.
+        let mut update = update_message::delete_by_rdata(record.clone().into(), zone, false);
+        if action == Action::Add {
+            update.add_update(record);
+        }
+        match self.send_signed(update).await? {
+            ResponseCode::NoError => Ok(()),
+            code => Err(self.refusal(code)),
+        }
+    }
+
+    async fn send_signed(&self, mut message: Message) -> Result<ResponseCode, Error> {
+        self.sign(&mut message)?;
+        Ok(self.server.send(&message).await?.metadata.response_code)
+    }
+
+    fn refusal(&self, code: ResponseCode) -> Error {
+        Error::UpdateRefused { server: self.server.to_string(), code: code.to_string() }
     }
 
     /// The signer of the library would need all of its DNSSEC code.

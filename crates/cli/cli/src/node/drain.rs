@@ -90,8 +90,10 @@ pub(super) async fn wait(
 ) -> Result<()> {
     let mut failing_since = None;
     loop {
+        let mut warnings = Vec::new();
         let reasons = match context.engine.get::<DrainProgress>(Route::new(path)).await {
             Ok(progress) => {
+                warnings.clone_from(&progress.warnings);
                 if progress.health_check == "failing" {
                     failing_since.get_or_insert_with(Instant::now);
                 }
@@ -101,6 +103,9 @@ pub(super) async fn wait(
             Err(error) => return Err(error.into()),
         };
         if reasons.is_empty() {
+            warnings
+                .iter()
+                .for_each(|warning| context.console.write_error_line(&format!("WARNING: {warning}")));
             return Ok(());
         }
         for reason in reasons.iter().filter(|reason| !waiting.contains(reason)) {
@@ -117,9 +122,12 @@ fn wait_reasons(
     failing_for: Option<Duration>,
     balancer_delay: Duration,
 ) -> Result<Vec<String>> {
-    let DrainProgress { availability, state, mut waiting, health_check } = progress;
+    let DrainProgress { availability, state, mut waiting, health_check, warnings: _, error } = progress;
     if availability != "drain" {
         bail!("the drain was cancelled: the availability is now {availability}");
+    }
+    if !error.is_empty() {
+        bail!("{error}");
     }
     match state.as_str() {
         "ready" => {}
@@ -199,6 +207,11 @@ mod tests {
         for (progress, timeout, expected) in [
             (progress("drain", "down", &[]), "0s", "the node is down"),
             (progress("active", "ready", &[]), "0s", "cancelled"),
+            (
+                json!({"Availability": "drain", "State": "ready", "Waiting": ["a"], "Error": "refused"}),
+                "0s",
+                "refused",
+            ),
             (progress("drain", "unknown", &[]), "200ms", "timed out"),
             (progress("drain", "ready", &["sums"]), "200ms", "timed out"),
         ] {
@@ -221,6 +234,7 @@ mod tests {
                 state: "ready".into(),
                 waiting: Vec::new(),
                 health_check: health_check.into(),
+                ..DrainProgress::default()
             };
 
             let reasons =

@@ -62,7 +62,7 @@ impl LabelError {
         Self::Range { label, text: text.to_owned(), reason }
     }
 
-    pub(super) fn value(label: &'static Label, name: &str, text: &str) -> Self {
+    pub(crate) fn value(label: &'static Label, name: &str, text: &str) -> Self {
         Self::Value { label, name: name.to_owned(), text: text.to_owned() }
     }
 }

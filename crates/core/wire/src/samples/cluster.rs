@@ -14,10 +14,11 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
         pools,
         removed_nodes,
         (btree_map(text(), user(), 0..3), registry_logins(), any::<bool>(), maybe(backup::target())),
-        maybe(routes::account()),
+        (maybe(routes::account()), btree_map(text(), dns_name(), 0..3)),
         (maybe(upgrade_lock()), maybe(encryption::state()), any::<Option<u32>>(), active_format()),
     )
-        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, access, acme_account, state)| {
+        .prop_map(|(id, meta, spec, secrets, pools, removed_nodes, access, traffic, state)| {
+            let (acme_account, dns_names) = traffic;
             let (upgrade_lock, encryption, path_mtu, format) = state;
             let (users, registry_logins, has_image_tags, backup_target) = access;
             let (certificate_pem, key_pem, worker, manager, unlock_key, root_rotation) = secrets;
@@ -41,6 +42,7 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
                 registry_logins,
                 backup_target,
                 acme_account,
+                dns_names,
                 upgrade_lock,
                 encryption,
                 path_mtu,
@@ -53,6 +55,30 @@ pub(crate) fn cluster() -> BoxedStrategy<Cluster> {
 
 pub(super) fn active_format() -> impl Strategy<Value = model::FormatVersion> {
     select(vec![model::FormatVersion::V4, model::FormatVersion::PREVIOUS, model::FormatVersion::CURRENT])
+}
+
+fn dns_name() -> BoxedStrategy<DnsName> {
+    let address =
+        || prop_oneof![any::<[u8; 4]>().prop_map(IpAddr::from), any::<[u8; 16]>().prop_map(IpAddr::from)];
+    let failing = (time(), text()).prop_map(|(since, message)| DnsStatus::Failing { since, message });
+    let status =
+        prop_oneof![Just(DnsStatus::Pending), Just(DnsStatus::Current), Just(DnsStatus::Suspended), failing];
+    let record = (any::<Option<u32>>(), time(), maybe(time()), any::<u32>()).prop_map(
+        |(ttl_seconds, cached_until, serving_since, failures)| AddressRecord {
+            ttl_seconds,
+            cached_until,
+            serving_since,
+            failures,
+        },
+    );
+    (text(), status, btree_map(address(), record, 0..3), vec(address(), 0..3))
+        .prop_map(|(secret, status, records, foreign)| DnsName {
+            secret,
+            status,
+            records,
+            foreign: foreign.into_iter().collect(),
+        })
+        .boxed()
 }
 
 fn upgrade_lock() -> impl Strategy<Value = model::UpgradeLock> {

@@ -38,11 +38,15 @@ async fn progress(app: App, Name(id): Name) -> RouteResult {
             names.join(", ")
         ));
     }
+    let records = dns_records::withdrawal(&view, node, control.proposer().now());
+    waiting.extend(records.waiting);
     Ok(respond::ok(&json::DrainProgress {
         availability: node.spec.availability.as_str().to_owned(),
         state: node.status.state.as_str().to_owned(),
         waiting,
         health_check: health_check(&app, &view, node).to_owned(),
+        warnings: records.warnings,
+        error: records.error.unwrap_or_default(),
     }))
 }
 
@@ -74,6 +78,7 @@ async fn forecast(app: App, Name(id): Name, query: Query) -> RouteResult {
     .await?;
     forecast.warnings.extend(container_warnings(&app, node).await);
     forecast.warnings.extend(quorum_warning(control.quorum_without(&view, node.id)));
+    forecast.warnings.extend(dns_records::withdrawal(&view, node, control.proposer().now()).warnings);
     Ok(respond::ok(&forecast))
 }
 

@@ -187,6 +187,21 @@ pub(super) const EXAMPLES: &[Examples] = &[
         lines: &[("Remove a set", "drover route options rm office")],
     },
     Examples {
+        commands: &["route dns add"],
+        lines: &[(
+            "Let the records of a name follow the nodes",
+            "drover route dns add --secret dns shop.example.com",
+        )],
+    },
+    Examples {
+        commands: &["route dns ls"],
+        lines: &[("Show which addresses have a record", "drover route dns ls")],
+    },
+    Examples {
+        commands: &["route dns rm"],
+        lines: &[("Manage the records yourself again", "drover route dns rm shop.example.com")],
+    },
+    Examples {
         commands: &["route renew"],
         lines: &[("Repeat a failed order at once", "drover route renew shop.example.com")],
     },
