@@ -24,7 +24,7 @@ pub struct Withdrawal {
     pub error: Option<String>,
 }
 
-/// Returns the progress of the removal of a node's records. It is complete for a node that is not drained.
+/// Returns the progress of the removal of a node's records. It is complete for a node that serves.
 pub fn withdrawal(view: &View, node: &Node, now: Timestamp) -> Withdrawal {
     let (targets, mut withdrawal) = (Targets::of(view), Withdrawal::default());
     for (name, entry) in view.dns_names().filter(|(_, entry)| !is_suspended(view, entry)) {
