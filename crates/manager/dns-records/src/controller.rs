@@ -11,7 +11,7 @@ use store::{Change, View};
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
-use crate::plan::{self, Input, Obstacle, Plan, Targets, is_suspended};
+use crate::plan::{self, Input, Plan, PlanError, Targets, is_suspended};
 use crate::zone::Connector;
 
 /// The longest time until a change at the provider, or its failure, is noticed.
@@ -32,7 +32,7 @@ enum Error {
     #[error(transparent)]
     Store(#[from] UpdateError),
     #[error(transparent)]
-    Obstacle(#[from] Obstacle),
+    Plan(#[from] PlanError),
     #[error("the provider accepts changes, but does not list them")]
     NotApplied,
 }
@@ -142,9 +142,9 @@ impl Controller {
                 (entry.records, entry.foreign) = (plan.records.clone(), plan.foreign.clone());
                 plan
             };
-            let Plan { changes, wake_at, obstacle, .. } = self.store(name, decide).await?;
+            let Plan { changes, wake_at, error, .. } = self.store(name, decide).await?;
             if changes.is_empty() {
-                return obstacle.map_or(Ok(wake_at), |obstacle| Err(obstacle.into()));
+                return error.map_or(Ok(wake_at), |error| Err(error.into()));
             }
             for (action, address) in changes {
                 zone.apply(action, &name.name, address).await?;

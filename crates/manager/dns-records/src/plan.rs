@@ -90,11 +90,11 @@ pub(crate) struct Plan {
     /// The end of the next hold-down.
     pub wake_at: Option<Timestamp>,
     /// What no change can repair.
-    pub obstacle: Option<Obstacle>,
+    pub error: Option<PlanError>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Obstacle {
+pub(crate) enum PlanError {
     #[error("no node has a public address: set the label {} of the nodes", label::PUBLIC_ADDRESSES.name)]
     NoAddress,
     #[error(
@@ -111,11 +111,7 @@ pub(crate) enum Obstacle {
 pub(crate) fn plan(input: &Input<'_>) -> Plan {
     let Input { targets, stored, present, .. } = *input;
     if targets.0.len() > ADDRESSES_MAX {
-        return Plan {
-            records: stored.clone(),
-            obstacle: Some(Obstacle::TooManyAddresses),
-            ..Plan::default()
-        };
+        return Plan { records: stored.clone(), error: Some(PlanError::TooManyAddresses), ..Plan::default() };
     }
     let former = stored.keys().filter(|address| present.contains_key(address));
     let own: BTreeSet<IpAddr> = targets.0.keys().chain(former).copied().collect();
@@ -126,7 +122,7 @@ pub(crate) fn plan(input: &Input<'_>) -> Plan {
             .take(ADDRESSES_MAX)
             .copied()
             .collect(),
-        obstacle: targets.0.is_empty().then_some(Obstacle::NoAddress),
+        error: targets.0.is_empty().then_some(PlanError::NoAddress),
         ..Plan::default()
     };
     own.into_iter().for_each(|address| plan_address(input, address, &mut plan));
@@ -155,7 +151,7 @@ fn plan_address(input: &Input<'_>, ip: IpAddr, plan: &mut Plan) {
         }
         (None, Some(_)) if has_alternative => plan.changes.push((Action::Remove, address)),
         (None, Some(_)) if health.is_none() && targets.serving_like(ip).next().is_none() => {
-            plan.obstacle.get_or_insert(Obstacle::LastRecord(ip));
+            plan.error.get_or_insert(PlanError::LastRecord(ip));
         }
         (Some(_), Some(ttl)) if ttl > TTL_SECONDS => plan.changes.push((Action::Add, address)),
         (Some(_), Some(_)) | (None, _) => {}

@@ -154,18 +154,18 @@ fn long_ttl_is_lowered_and_a_short_one_is_kept() {
 }
 
 #[test]
-fn what_no_change_repairs_is_an_obstacle() {
+fn what_no_change_repairs_is_an_error() {
     let many = Vec::from_iter((0..=ADDRESSES_MAX).map(|number| format!("198.51.100.{number}"))).join(",");
     for (nodes, expected) in [
-        ("a public=none".to_owned(), Obstacle::NoAddress),
-        ("a".to_owned(), Obstacle::LastRecord(ip("2001:db8::1"))),
-        (format!("a public={many}"), Obstacle::TooManyAddresses),
+        ("a public=none".to_owned(), PlanError::NoAddress),
+        ("a".to_owned(), PlanError::LastRecord(ip("2001:db8::1"))),
+        (format!("a public={many}"), PlanError::TooManyAddresses),
     ] {
         let mut name = Scenario::new("", 60);
         name.settle("a public=192.0.2.1,2001:db8::1", 0);
 
         let plan = name.plan(&nodes, 1);
 
-        assert_eq!((plan.obstacle, plan.changes), (Some(expected), Vec::new()));
+        assert_eq!((plan.error, plan.changes), (Some(expected), Vec::new()));
     }
 }
