@@ -159,8 +159,15 @@ fn lost_nodes(view: &View) -> Vec<&Arc<Node>> {
 fn is_replaced(view: &View, node: &Node) -> bool {
     // A cutover that fails binds the replicas to their former node again.
     view.volume_bindings().all(|binding| binding.cutover.is_none())
-        && node.spec.labels.is_empty()
+        && transferable_labels(node).is_empty()
         && volume_release::describe(view, node).is_empty()
+}
+
+/// Returns the labels that a successor gets. The public addresses were those of the lost host.
+fn transferable_labels(node: &Node) -> model::Labels {
+    let mut labels = node.spec.labels.clone();
+    labels.remove(label::PUBLIC_ADDRESSES.name);
+    labels
 }
 
 fn usable_nodes(view: &View) -> impl Iterator<Item = &Arc<Node>> {
@@ -190,11 +197,12 @@ fn move_labels(view: &View, notes: &mut Vec<String>) -> Vec<Change> {
     let mut nodes: Vec<Node> = usable_nodes(view).map(editable).collect();
     let mut lost = lost_nodes(view);
     let former_names: BTreeSet<String> = lost.iter().map(|node| node.name()).collect();
-    lost.retain(|former| !former.spec.labels.is_empty());
+    lost.retain(|former| !transferable_labels(former).is_empty());
     lost.sort_by_key(|former| nodes.iter().all(|node| node.name() != former.name()));
     let mut changes = Vec::new();
     for mut former in lost.into_iter().map(editable) {
-        let (name, labels) = (former.name(), std::mem::take(&mut former.spec.labels));
+        let (name, labels) = (former.name(), transferable_labels(&former));
+        former.spec.labels.clear();
         let candidates = nodes.iter_mut().filter(|node| {
             labels.iter().all(|(key, value)| node.spec.labels.get(key).is_none_or(|own| own == value))
         });

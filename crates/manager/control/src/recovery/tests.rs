@@ -41,6 +41,24 @@ fn volume(name: &str) -> RestoredVolume {
 }
 
 #[test]
+fn public_address_of_a_lost_node_neither_moves_nor_keeps_other_labels_from_moving() {
+    let public = "label.drover.public_addresses";
+    for (old_labels, new_labels, expected) in [
+        ("label.db=1", format!("{public}=192.0.2.2"), &["1", "192.0.2.2"][..]),
+        ("label.db=1", String::new(), &["1"]),
+        ("", String::new(), &[]),
+    ] {
+        let mut view =
+            restored(&format!("node old down {public}=192.0.2.1 {old_labels} | node a {new_labels}"));
+
+        view.apply(2, NOW, move_labels(&view, &mut Vec::new())).unwrap();
+
+        assert_eq!(Vec::from_iter(view.node(id("a")).unwrap().spec.labels.values()), expected);
+        assert!(is_replaced(&view, view.node(id("old")).unwrap()));
+    }
+}
+
+#[test]
 fn labels_of_a_lost_node_move_once() {
     for (others, owner) in [
         ("node a | node twin", "twin"),
