@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use dns_provider::{Action, Address, Addresses, Config, Error};
 use dns_records::{Connector, Zone};
-use model::{DnsStatus, SecretData, SecretKind, SecretSpec};
+use model::{DnsStatus, FormatVersion, NodeSpec, SecretData, SecretKind, SecretSpec};
 use tonic::async_trait;
 
 use crate::cluster::Cluster;
@@ -44,6 +44,9 @@ impl Zone for Provider {
 
 /// Adds the name, and gives a node two public addresses in turn.
 pub fn check_records(cluster: &mut Cluster) {
+    if history::with(|history| history.latest_view()).format() < FormatVersion::V6 {
+        return;
+    }
     RECORDS.take();
     cluster.on_manager(|control| async move {
         let data = SecretData(b"provider=http\nurl=http://dns.test".to_vec());
@@ -52,15 +55,7 @@ pub fn check_records(cluster: &mut Cluster) {
         control.add_dns_name(NAME, SECRET).await.expect("the secret is valid");
     });
     for address in [[192, 0, 2, 1], [192, 0, 2, 2]].map(IpAddr::from) {
-        cluster.on_manager(move |control| async move {
-            let node = control.view().nodes().next().cloned().expect("a cluster has a node");
-            let mut spec = node.spec.clone();
-            spec.labels.insert(label::PUBLIC_ADDRESSES.name.into(), address.to_string());
-            control
-                .update_node(node.id, node.meta.version, spec)
-                .await
-                .expect("nothing else changes its spec");
-        });
+        set_public_address(cluster, Some(address));
         cluster.run_until(super::LIMIT, |_| {
             let records = RECORDS.with_borrow(Clone::clone);
             require!(records.keys().eq([&address]), "{NAME} has the records {records:?}");
@@ -74,11 +69,22 @@ pub fn check_records(cluster: &mut Cluster) {
     }
     cluster
         .on_manager(|control| async move { control.remove_dns_name(NAME).await.expect("the name exists") });
+    // The label would keep the entry of a host that joins again.
+    set_public_address(cluster, None);
     cluster.run_until(super::LIMIT, |_| {
-        require!(
-            history::with(|history| history.latest_view()).dns_names().next().is_none(),
-            "{NAME} remains"
-        );
+        let view = history::with(|history| history.latest_view());
+        require!(view.dns_names().next().is_none(), "{NAME} remains");
+        require!(view.nodes().all(|node| node.spec.labels.is_empty()), "the label remains");
         Ok(())
+    });
+}
+
+fn set_public_address(cluster: &mut Cluster, address: Option<IpAddr>) {
+    cluster.on_manager(move |control| async move {
+        let view = control.linearizable_view().await.expect("there are no faults");
+        let node = view.nodes().next().expect("a cluster has a node");
+        let labels = address.map(|address| (label::PUBLIC_ADDRESSES.name.to_owned(), address.to_string()));
+        let spec = NodeSpec { labels: labels.into_iter().collect(), ..node.spec.clone() };
+        control.update_node(node.id, node.meta.version, spec).await.expect("nothing else changes its spec");
     });
 }
