@@ -63,6 +63,10 @@ impl ConnectionFlags {
                 .and_then(|file| file.string("currentContext").map(str::to_owned)),
             has_local_daemon: Path::new(DaemonHost::DEFAULT_SOCKET).exists(),
         };
-        endpoint::choose(&inputs, |name| ContextStore::of_user()?.require(name))
+        endpoint::choose(&inputs, |name| {
+            let stored = ContextStore::of_user()?.require(name)?;
+            client::set_ssh_identity_files(&stored.identity_files);
+            Ok(stored)
+        })
     }
 }

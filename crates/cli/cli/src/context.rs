@@ -130,7 +130,7 @@ fn inspect(store: &ContextStore, name: &str) -> Result<Bytes> {
 
 fn list(store: &ContextStore, current: &str, format: Option<&str>) -> Result<String> {
     let rows = std::iter::once(default_context()).chain(store.list()?).map(|stored| {
-        let StoredContext { name, description, addresses, cluster_id, tls: _ } = stored;
+        let StoredContext { name, description, addresses, cluster_id, tls: _, identity_files: _ } = stored;
         let is_current = name == current;
         let name = if is_current && format.is_none() { format!("{name} *") } else { name };
         json!({

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use crate::TlsIdentity;
+use crate::{DaemonHost, TlsIdentity};
 
 /// The name that stands for no context.
 pub const DEFAULT: &str = "default";
@@ -39,6 +39,8 @@ pub struct StoredContext {
     pub addresses: Vec<String>,
     pub cluster_id: Option<String>,
     pub tls: Option<TlsIdentity>,
+    /// The absolute paths of private keys for ssh.
+    pub identity_files: Vec<PathBuf>,
 }
 
 #[derive(Default, Deserialize)]
@@ -56,17 +58,23 @@ struct Metadata {
     #[serde(rename = "DroverClusterID")]
     cluster_id: Option<String>,
     drover_managers: Vec<String>,
+    drover_identity_files: Vec<PathBuf>,
 }
 
 impl StoredContext {
     /// Returns the context in Docker's format, without its certificates.
     pub fn to_json(&self) -> Value {
-        let Self { name, description, addresses, cluster_id, tls: _ } = self;
-        json!({
+        let Self { name, description, addresses, cluster_id, tls: _, identity_files } = self;
+        let mut context = json!({
             "Name": name,
             "Metadata": {"Description": description, "DroverClusterID": cluster_id, "DroverManagers": addresses},
             "Endpoints": {"docker": {"Host": addresses.first(), "SkipTLSVerify": false}},
-        })
+        });
+        if !identity_files.is_empty() {
+            let paths = identity_files.iter().map(|path| path.to_string_lossy());
+            context["Metadata"]["DroverIdentityFiles"] = paths.collect();
+        }
+        context
     }
 }
 
@@ -162,19 +170,29 @@ impl ContextStore {
         let Some(text) = read(&path)? else { return Ok(None) };
         let ContextFile { name, metadata, endpoints } =
             serde_json::from_str::<ContextFile>(&text).map_err(|error| file_error(&path, error.into()))?;
-        let Metadata { description, cluster_id, drover_managers: mut addresses } =
-            metadata.unwrap_or_default();
+        let Metadata {
+            description,
+            cluster_id,
+            drover_managers: mut addresses,
+            drover_identity_files: identity_files,
+        } = metadata.unwrap_or_default();
         // After `docker context update`, the other managers may be those of a former cluster.
         let host = endpoints["docker"]["Host"].as_str();
         if addresses.first().map(String::as_str) != host {
             addresses = host.into_iter().map(str::to_owned).collect();
+        }
+        // Commands compare addresses as text, and an IPv6 address may be stored without its brackets.
+        for address in &mut addresses {
+            if let Ok(host @ DaemonHost::Ssh(_)) = address.parse() {
+                *address = host.to_string();
+            }
         }
         let files = self.path("tls", &name).join("docker");
         let [ca, certificate, key] =
             TLS_FILES.map(|file| read(&files.join(file)).map(Option::unwrap_or_default));
         let tls = TlsIdentity { ca: ca?, certificate: certificate?, key: key? };
         let tls = (tls != TlsIdentity::default()).then_some(tls);
-        Ok(Some(StoredContext { name, description, addresses, cluster_id, tls }))
+        Ok(Some(StoredContext { name, description, addresses, cluster_id, tls, identity_files }))
     }
 }
 
@@ -221,6 +239,7 @@ mod tests {
             addresses: vec!["tcp://a:2376".into(), "tcp://b:2376".into()],
             cluster_id: Some("id".into()),
             tls: Some(TlsIdentity { ca: "a".into(), certificate: "b".into(), key: "c".into() }),
+            identity_files: vec!["/keys/prod.pem".into()],
         };
         let key = store.path("tls", "prod").join("docker/key.pem");
 

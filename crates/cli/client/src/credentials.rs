@@ -4,6 +4,9 @@
 mod config_file;
 mod credential_helper;
 
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engine_json::RegistryAuth;
@@ -105,7 +108,7 @@ pub fn erase(registry: &str) -> Result<bool, Error> {
 fn lookup(file: &ConfigFile, registry: &str) -> RegistryAuth {
     let key = registry_key(registry);
     if let Some(name) = file.helper_of(&key) {
-        let credential = credential_helper::get(&name, &key).ok().flatten();
+        let credential = credential_helper::get(&name, &key).inspect_err(warn_once).ok().flatten();
         if let Some((username, secret)) = credential {
             return match username.as_str() {
                 TOKEN_USER => {
@@ -118,6 +121,15 @@ fn lookup(file: &ConfigFile, registry: &str) -> RegistryAuth {
         }
     }
     lookup_in_auths(file, &key).unwrap_or_default()
+}
+
+/// Reports a failed helper. The command continues, since the image may be public or the cluster may have a login.
+fn warn_once(error: &HelperError) {
+    static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let line = format!("warning: {}", format::escape::line(&error.to_string()));
+    if REPORTED.lock().unwrap_or_else(PoisonError::into_inner).insert(line.clone()) {
+        crate::Console::stdio().write_error_line(&line);
+    }
 }
 
 /// Returns the credentials that a file has itself.

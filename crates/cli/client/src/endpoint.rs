@@ -59,7 +59,8 @@ pub fn choose(
         if name == DEFAULT {
             return Ok(at(drover_host.or(docker_host).unwrap_or(DaemonHost::DEFAULT))?);
         }
-        let StoredContext { name, description: _, addresses, cluster_id, tls } = find(name)?;
+        let StoredContext { name, description: _, addresses, cluster_id, tls, identity_files: _ } =
+            find(name)?;
         let hosts = parse_all(&addresses, tls.map(Certificates::Loaded))?;
         Managers::address(Some(name), cluster_id, hosts).ok_or(Error::NoAddress)
     };

@@ -1,7 +1,7 @@
 //! The address of the daemon.
 
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub enum DaemonHost {
 /// A computer with an SSH server.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SshHost {
-    /// `host` or `user@host`
+    /// `host` or `user@host`, as ssh takes it: an IPv6 address has no brackets.
     pub destination: String,
     pub port: Option<u16>,
     /// The path of the daemon's socket; empty for the default.
@@ -58,7 +58,9 @@ impl DaemonHost {
             return Ok(Self::Unix(path.into()));
         }
         if let Some(address) = text.strip_prefix("ssh://") {
-            return SshHost::parse(address).map(Self::Ssh).ok_or_else(|| InvalidDaemonHost(text.to_owned()));
+            return SshHost::parse_url(address)
+                .map(Self::Ssh)
+                .ok_or_else(|| InvalidDaemonHost(text.to_owned()));
         }
         let address = text.strip_prefix("tcp://").map(|address| address.trim_end_matches('/'));
         let address = address.filter(|address| !address.is_empty() && !address.contains('/'));
@@ -141,22 +143,38 @@ impl DaemonHost {
 }
 
 impl SshHost {
-    /// Parses `[USER@]HOST[:PORT][/SOCKET]`.
+    /// Parses `[USER@]HOST[:PORT][/SOCKET]`. An IPv6 address needs brackets only before a port.
     pub fn parse(text: &str) -> Option<Self> {
         let (address, socket) = text.find('/').map_or((text, ""), |at| text.split_at(at));
-        let (destination, port) = match address.rsplit_once(':') {
-            Some((destination, port)) if !destination.is_empty() => (destination, Some(port.parse().ok()?)),
-            _ => (address, None),
+        let (user, rest) = address.split_at(address.rfind('@').map_or(0, |at| at + 1));
+        let (name, port) = match rest.rsplit_once(':') {
+            Some((name, port)) if !is_ipv6(rest) && !rest.ends_with(']') => (name, Some(port.parse().ok()?)),
+            Some(_) | None => (rest, None),
         };
+        let name = name.strip_prefix('[').and_then(|name| name.strip_suffix(']')).unwrap_or(name);
+        let is_name = is_ipv6(name) || !(name.is_empty() || name.contains([':', '[', ']']));
+        let destination = format!("{user}{name}");
         // ssh would take these for options or commands.
         let is_valid = |c: char| !c.is_whitespace() && !c.is_control() && !"'\"$`;&|<>".contains(c);
-        let is_name = !destination.is_empty() && !destination.starts_with('-') && !destination.ends_with('@');
         let socket = socket.trim_end_matches('/').to_owned();
-        (is_name && text.chars().all(is_valid)).then(|| Self {
-            destination: destination.to_owned(),
+        (is_name && !destination.starts_with('-') && text.chars().all(is_valid)).then_some(Self {
+            destination,
             port,
             socket,
         })
+    }
+
+    /// Parses what follows `ssh://`. Stored contexts may have a port after an IPv6 address without brackets.
+    fn parse_url(text: &str) -> Option<Self> {
+        let host = Self::parse(text)?;
+        if !text.contains('[')
+            && let Some((destination, port)) = host.destination.rsplit_once(':')
+            && destination.rsplit('@').next().is_some_and(is_ipv6)
+            && let Ok(port) = port.parse()
+        {
+            return Some(Self { destination: destination.to_owned(), port: Some(port), socket: host.socket });
+        }
+        Some(host)
     }
 
     /// Returns the arguments of ssh up to the remote command. The timeout also applies to a server that becomes silent.
@@ -167,7 +185,11 @@ impl SshHost {
         let interval = format!("ServerAliveInterval={}", connect_timeout.as_secs().div_ceil(5));
         let options = [timeout.as_str(), interval.as_str(), "ServerAliveCountMax=4", "RemoteCommand=none"];
         let options = options.into_iter().flat_map(|option| ["-o", option]).chain(["-T"]).map(str::to_owned);
-        options.chain(port).chain(["--".to_owned(), self.destination.clone()]).collect()
+        options
+            .chain(crate::ssh::identity_arguments())
+            .chain(port)
+            .chain(["--".to_owned(), self.destination.clone()])
+            .collect()
     }
 
     /// Returns the remote command that connects to the daemon.
@@ -175,6 +197,23 @@ impl SshHost {
         let host =
             if self.socket.is_empty() { String::new() } else { format!("--host unix://{} ", self.socket) };
         format!("drover {host}system dial-stdio")
+    }
+}
+
+/// Returns `true` for an IPv6 address, which may have a zone.
+fn is_ipv6(text: &str) -> bool {
+    let (address, zone) = text.split_once('%').unwrap_or((text, ""));
+    address.parse::<Ipv6Addr>().is_ok() && !zone.contains(':')
+}
+
+/// Writes `[USER@]HOST[:PORT][/SOCKET]`, with an IPv6 address in brackets.
+impl fmt::Display for SshHost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { destination, port, socket } = self;
+        let (user, name) = destination.split_at(destination.rfind('@').map_or(0, |at| at + 1));
+        let name = if is_ipv6(name) { format!("[{name}]") } else { name.to_owned() };
+        let port = port.map(|port| format!(":{port}")).unwrap_or_default();
+        write!(f, "{user}{name}{port}{socket}")
     }
 }
 
@@ -192,10 +231,7 @@ impl fmt::Display for DaemonHost {
             Self::Unix(path) => write!(f, "unix://{}", path.display()),
             Self::Cluster(managers) => write!(f, "{}", managers.current()),
             Self::Tcp(address) | Self::Tls { address, .. } => write!(f, "tcp://{address}"),
-            Self::Ssh(SshHost { destination, port, socket }) => {
-                let port = port.map(|port| format!(":{port}")).unwrap_or_default();
-                write!(f, "ssh://{destination}{port}{socket}")
-            }
+            Self::Ssh(host) => write!(f, "ssh://{host}"),
         }
     }
 }
@@ -213,6 +249,10 @@ mod tests {
             ("tcp://[::1]:5/", "tcp://[::1]:5"),
             ("ssh://me@m1:22/run/x.sock", "ssh://me@m1:22/run/x.sock"),
             ("ssh://m1/", "ssh://m1"),
+            ("ssh://me@[2001:db8::1:22]", "ssh://me@[2001:db8::1:22]"),
+            ("ssh://me@2001:db8::1", "ssh://me@[2001:db8::1]"),
+            ("ssh://me@2001:db8::1:22", "ssh://me@[2001:db8::1]:22"),
+            ("ssh://me@2001:db8::1:22022", "ssh://me@[2001:db8::1]:22022"),
         ] {
             assert_eq!(text.parse::<DaemonHost>().unwrap().to_string(), expected);
         }
@@ -229,8 +269,27 @@ mod tests {
             "ssh://a b",
             "ssh://a/$(x)",
             "ssh://me@",
+            "ssh://me@[2001:db8::1",
+            "ssh://[]:22",
+            "ssh://[-oProxyCommand=x]",
         ] {
             assert!(bad.parse::<DaemonHost>().is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn ipv6_address_reaches_ssh_without_brackets() {
+        for (text, destination, port) in [
+            ("root@2001:db8::1", "root@2001:db8::1", None),
+            ("2001:db8::1:2", "2001:db8::1:2", None),
+            ("root@[2001:db8::1]", "root@2001:db8::1", None),
+            ("root@[2001:db8::1]:2222", "root@2001:db8::1", Some(2222)),
+            ("[fe80::1%eth0]:22", "fe80::1%eth0", Some(22)),
+        ] {
+            let host = SshHost::parse(text).unwrap();
+
+            assert_eq!((host.destination.as_str(), host.port), (destination, port), "{text}");
+            assert_eq!(format!("ssh://{host}").parse(), Ok(DaemonHost::Ssh(host)), "{text}");
         }
     }
 

@@ -50,7 +50,7 @@ pub use host::{DaemonHost, InvalidDaemonHost, SshHost};
 pub use managers::{Managers, identify};
 pub use query::{InvalidFilter, LookupError, or_no_such, parse_filters, parse_timestamp};
 pub use relay::local_relay;
-pub use ssh::disable_ssh_prompts;
+pub use ssh::{disable_ssh_prompts, set_ssh_identity_files};
 pub use tls::{Certificates, TlsIdentity};
 
 /// The context in which a command runs.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write as _};
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,7 +19,7 @@ use tokio::time::timeout;
 use crate::cleanup::{Cleanup, SocketDirectory};
 use crate::connection::CONNECT_TIMEOUT;
 use crate::multiplex::{ACCEPTANCE, Multiplexer, OFFER};
-use crate::{Connection, SshHost};
+use crate::{Connection, Console, SshHost};
 
 /// ssh stays in the foreground for its prompts, but Ctrl-C is for this program, which may still need the connection.
 const IGNORING_INTERRUPTS: &str = r#"trap '' INT QUIT; exec ssh "$@""#;
@@ -44,6 +45,23 @@ type LoginSlot = Arc<tokio::sync::Mutex<LoginState>>;
 /// Like the terminal, logins belong to the process: all of its clients share them.
 static LOGINS: Mutex<BTreeMap<SshHost, LoginSlot>> = Mutex::new(BTreeMap::new());
 static MAY_PROMPT: AtomicBool = AtomicBool::new(true);
+static IDENTITY_FILES: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
+
+/// Makes further logins offer these private keys.
+pub fn set_ssh_identity_files(paths: &[PathBuf]) {
+    paths.clone_into(&mut IDENTITY_FILES.lock().unwrap_or_else(PoisonError::into_inner));
+}
+
+/// Returns the arguments of ssh for these keys. They replace its default keys, which other hosts may still need.
+pub(crate) fn identity_arguments() -> Vec<String> {
+    let paths = IDENTITY_FILES.lock().unwrap_or_else(PoisonError::into_inner);
+    if paths.is_empty() {
+        return Vec::new();
+    }
+    let named = paths.iter().flat_map(|path| ["-i".to_owned(), path.display().to_string()]);
+    let defaults = ["ed25519", "ecdsa", "rsa"].map(|kind| format!("-oIdentityFile=~/.ssh/id_{kind}"));
+    named.chain(defaults).collect()
+}
 
 /// Makes further logins fail rather than prompt, because the terminal has another use.
 pub fn disable_ssh_prompts() {
@@ -186,10 +204,15 @@ async fn print_messages(mut messages: ChildStderr) {
 }
 
 async fn negotiate(mut stream: UnixStream, control: Vec<String>) -> io::Result<Transport> {
-    stream.write_all(OFFER).await?;
+    let _ends_the_output_too = stream.write_all(OFFER).await;
     let (mut stream, mut received) = (BufReader::new(stream), Vec::new());
     while received.len() < GREETING_BYTES_MAX {
-        received.push(stream.read_u8().await?);
+        let Ok(byte) = stream.read_u8().await else {
+            // A server may refuse the login on standard output.
+            print_greeting(&received);
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        };
+        received.push(byte);
         if received.ends_with(ACCEPTANCE) {
             return Multiplexer::start(Box::new(stream)).await.map(Transport::Multiplexed);
         }
@@ -203,6 +226,12 @@ async fn negotiate(mut stream: UnixStream, control: Vec<String>) -> io::Result<T
         }
     }
     Err(io::ErrorKind::InvalidData.into())
+}
+
+fn print_greeting(bytes: &[u8]) {
+    for line in String::from_utf8_lossy(bytes).lines().filter(|line| !line.trim().is_empty()) {
+        Console::stdio().write_error_line(&format::escape::line(line));
+    }
 }
 
 /// Keeps the daemon from closing an idle connection, and returns when it has been closed.

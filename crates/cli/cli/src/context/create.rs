@@ -73,6 +73,7 @@ pub(super) async fn update(
 ) -> Result<()> {
     let UpdateArguments { name, addresses, options } = arguments;
     let mut stored = store.require(&name)?;
+    client::set_ssh_identity_files(&stored.identity_files);
     let names_managers = !addresses.is_empty() || options.docker.is_some();
     let changes_connection = names_managers || options.credentials.is_some();
     let previous = stored.addresses.clone();
