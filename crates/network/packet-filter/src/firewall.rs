@@ -224,9 +224,7 @@ impl DropPoint {
         };
         let family = family.as_str();
         let command = match table.as_str() {
-            "firewalld" => format!(
-                "firewall-cmd --permanent --zone=trusted --add-interface={link} && firewall-cmd --reload"
-            ),
+            "firewalld" => firewalld_command(link),
             _ => format!("nft insert rule {family} {table} {chain} {field} {link} accept"),
         };
         FirewallDrop {
@@ -237,6 +235,20 @@ impl DropPoint {
             command,
         }
     }
+}
+
+/// Returns the commands that put a bridge into the zone of `cluster create`, and create that zone if it is missing.
+fn firewalld_command(link: &str) -> String {
+    let steps = [
+        "-q --new-zone=drover-bridges",
+        "--zone=drover-bridges --add-port=80/tcp --add-port=443/tcp",
+        &format!("--zone=drover-bridges --change-interface={link}"),
+        "-q --new-policy=drover-egress",
+        "--policy=drover-egress --add-ingress-zone=drover-bridges",
+        "--policy=drover-egress --add-egress-zone=ANY",
+        "--policy=drover-egress --set-target=ACCEPT",
+    ];
+    steps.map(|flags| format!("firewall-cmd --permanent {flags}; ")).concat() + "firewall-cmd --reload"
 }
 
 /// Returns where the packets of bridges are dropped, unless the administrator decided so for that very bridge.
@@ -465,7 +477,8 @@ mod tests {
              accepted, as by `nft insert rule inet filter forward iifname drover1 accept`"
         );
         assert!(
-            message("firewalld").contains("firewall-cmd --permanent --zone=trusted --add-interface=drover1")
+            message("firewalld").contains("--change-interface=drover1")
+                && !message("firewalld").contains("trusted")
         );
     }
 }
