@@ -25,6 +25,8 @@ sed 's,/usr/local/bin/,/usr/bin/,' "$source/deploy/drover.service" | write lib/s
 write lib/systemd/system/drover.socket <"$source/deploy/drover.socket"
 write usr/lib/sysctl.d/60-drover.conf <"$source/deploy/sysctl.conf"
 write usr/lib/modules-load.d/drover.conf <"$source/deploy/modules.conf"
+write etc/needrestart/conf.d/drover.conf <"$source/deploy/needrestart.conf"
+echo /etc/needrestart/conf.d/drover.conf | write DEBIAN/conffiles
 mkdir -p "$root/etc/drover"
 
 for file in bash:bash-completion/completions/drover zsh:zsh/vendor-completions/_drover fish:fish/vendor_completions.d/drover.fish; do

@@ -39,7 +39,7 @@ create_root() {
     chown 1000:1000 "$root/guest"
     ln -s /run "$root/var/run"
     for path in bin sbin lib lib64; do ln -s "usr/$path" "$root/$path"; done
-    for path in /etc/{alternatives,ld.so.cache,os-release,ssl/certs/ca-certificates.crt}; do
+    for path in /etc/{alternatives,ld.so.cache,os-release,protocols,services,ssl/certs/ca-certificates.crt}; do
         [ ! -e $path ] || cp --archive $path "$root$path"
     done
     ln "$hosts/$1/hosts" "$root/etc/hosts"

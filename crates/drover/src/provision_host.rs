@@ -6,8 +6,9 @@ use anyhow::{Context, Result};
 use daemon::{Listen, Tls};
 use docker_host::DockerHost;
 use nix::ifaddrs::InterfaceAddress;
-use nix::net::if_::InterfaceFlags;
-use provision_cli::host::{API_ADDRESS, DaemonSetup, SOCKET, System};
+use nix::net::if_::{InterfaceFlags, if_nametoindex};
+use packet_filter::{Firewall, InputPort, Protocol, tunnel};
+use provision_cli::host::{API_ADDRESS, DaemonSetup, Inbound, Inspector, Port, SOCKET, System};
 
 use crate::config::{self, Config};
 use crate::daemon_command;
@@ -18,7 +19,7 @@ const LOCAL_LINK_PREFIXES: [&str; 7] = ["drover", "dwg", "docker", "br-", "virbr
 pub fn run() -> Result<()> {
     let _already_set = rustls::crypto::ring::default_provider().install_default();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(provision_cli::host::serve(read_setup))
+    runtime.block_on(provision_cli::host::serve(Inspector { read_setup, find_missing_rule }))
 }
 
 fn read_setup() -> Result<DaemonSetup> {
@@ -39,7 +40,7 @@ fn read_setup() -> Result<DaemonSetup> {
     Ok(DaemonSetup {
         system: System {
             hostname: config.hostname.unwrap_or_else(|| hostname.to_string_lossy().into_owned()),
-            addresses: links.filter_map(address_of).collect(),
+            addresses: links.filter_map(|link| address_of(&link)).collect(),
             errors,
             warnings,
             is_in_docker_swarm: docker.as_ref().is_some_and(DockerHost::is_in_swarm),
@@ -56,7 +57,30 @@ fn read_setup() -> Result<DaemonSetup> {
     })
 }
 
-fn address_of(link: InterfaceAddress) -> Option<(IpAddr, u8)> {
+/// Returns `None` also if the rules cannot be read. The check of the kernel reports that.
+fn find_missing_rule(traffic: Inbound) -> Option<String> {
+    let (port, links) = match traffic {
+        Inbound::Port(port) => (port, outside_links()?),
+        // The link does not exist yet, so no rule has its index.
+        Inbound::Tunnel(port) => (port, vec![(tunnel::LINK.to_owned(), 0)]),
+    };
+    let (protocol, port) = match port {
+        Port::Tcp(number) => (Protocol::Tcp, number),
+        Port::Udp(number) => (Protocol::Udp, number),
+    };
+    let firewall = Firewall::new(netlink::Socket::open(netlink::Protocol::Netfilter).ok()?);
+    let drops = firewall.diff_input(&[InputPort { protocol, port, senders: "", links: &links }]).ok()?;
+    drops.into_iter().next().map(|drop| drop.command)
+}
+
+/// Returns the names and indices of the links at which other computers may reach this host.
+fn outside_links() -> Option<Vec<(String, u32)>> {
+    let links = nix::ifaddrs::getifaddrs().ok()?.filter(|link| address_of(link).is_some());
+    let names = links.map(|link| link.interface_name);
+    Some(names.filter_map(|name| if_nametoindex(name.as_str()).ok().map(|index| (name, index))).collect())
+}
+
+fn address_of(link: &InterfaceAddress) -> Option<(IpAddr, u8)> {
     let is_local = link.flags.contains(InterfaceFlags::IFF_LOOPBACK)
         || LOCAL_LINK_PREFIXES.iter().any(|prefix| link.interface_name.starts_with(prefix));
     if is_local || !link.flags.contains(InterfaceFlags::IFF_UP) {

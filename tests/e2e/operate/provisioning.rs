@@ -1,5 +1,7 @@
 //! `cluster create` and `node add`, over SSH from a workstation, on the servers of `tests/empty-hosts`.
 
+mod host_settings;
+
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;

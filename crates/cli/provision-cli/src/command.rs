@@ -1,6 +1,7 @@
 //! The two commands.
 
 use std::net::IpAddr;
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
@@ -11,8 +12,9 @@ use provision::{Api, Host, Membership, NamedContext, Operation, PlanRequest, Pla
 
 use crate::binaries::Binaries;
 use crate::execution::{Execution, UNCHANGED, refusal};
+use crate::readiness::{self, Readiness};
 use crate::session::Session;
-use crate::{cluster, dns_records, login, network_check, preset};
+use crate::{cluster, dns_records, login, preset};
 
 const TUNNEL_PORT_DEFAULT: u16 = 4790;
 
@@ -37,6 +39,9 @@ pub struct Options {
     /// Directory or URL of the release to install [default: this binary, or the release that it is from]
     #[arg(long, value_name = "SOURCE")]
     from: Option<String>,
+    /// A private key for ssh; the context keeps its path for later commands
+    #[arg(short, long, value_name = "FILE", value_parser = parse_identity_file)]
+    identity_file: Vec<PathBuf>,
     /// Do not prompt for confirmation
     #[arg(short, long)]
     pub(crate) yes: bool,
@@ -68,8 +73,26 @@ pub enum Origin {
 }
 
 pub(crate) fn parse_host(text: &str) -> Result<SshHost, &'static str> {
-    let host = SshHost::parse(text.strip_prefix("ssh://").unwrap_or(text));
+    let host = match text.parse() {
+        Ok(DaemonHost::Ssh(host)) => Some(host),
+        Ok(_) | Err(_) => SshHost::parse(text),
+    };
     host.filter(|host| host.socket.is_empty()).ok_or("expected [USER@]HOST[:PORT]")
+}
+
+/// Returns an absolute path, since later commands run in other directories.
+fn parse_identity_file(text: &str) -> std::io::Result<PathBuf> {
+    std::fs::File::open(text)?;
+    std::path::absolute(text)
+}
+
+/// Makes ssh offer the keys of the context and of the arguments, and returns them.
+fn use_identity_files(stored: Option<&StoredContext>, options: &Options) -> Vec<PathBuf> {
+    let mut paths = stored.map(|stored| stored.identity_files.clone()).unwrap_or_default();
+    paths.retain(|path| !options.identity_file.contains(path));
+    paths.extend(options.identity_file.iter().cloned());
+    client::set_ssh_identity_files(&paths);
+    paths
 }
 
 /// Runs `cluster create`. Afterwards, `context` is connected to the new cluster.
@@ -89,6 +112,7 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     let keeps_local_daemon = std::path::Path::new(DaemonHost::DEFAULT_SOCKET).exists()
         && store.selection()?.is_none_or(|selected| selected == context_store::DEFAULT);
     let mut stored = store.get(name)?;
+    let identity_files = use_identity_files(stored.as_ref(), options);
     let console = &mut context.console;
     let logins = login::connect(console, &options.hosts, Binaries::new(options.from.clone())).await;
     if let Some(request) = &mut restore {
@@ -123,10 +147,13 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     // A new login has the group that the user has just joined.
     context.engine = EngineClient::new(managers.first().context("no host is a manager")?.parse()?);
     let new = StoredContext { name: name.to_owned(), cluster_id, ..StoredContext::default() };
-    store.save(&with_managers(stored.unwrap_or(new), managers))?;
-    check_network(context, &nodes).await?;
+    store.save(&with_managers(StoredContext { identity_files, ..stored.unwrap_or(new) }, managers))?;
+    let readiness = readiness::check(context, &nodes).await;
+    let readiness =
+        readiness.map_err(|error| refusal(&[error], &format!("See `drover --context {name} why`.")))?;
     dns_records::store_public_addresses(&context.engine, execution.planner.hosts(), &nodes).await?;
-    let state = if execution.restore.is_some() { "has its nodes" } else { "is ready" };
+    let is_ready = readiness == Readiness::Ready && execution.restore.is_none();
+    let state = if is_ready { "is ready" } else { "has its nodes" };
     if keeps_local_daemon {
         context.console.write_line(&format!(
             "Cluster {name} {state}. Commands still reach the daemon of this computer: use --context {name}."
@@ -163,6 +190,7 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
         Some(name) => ContextStore::of_user()?.get(name)?,
         None => None,
     };
+    let identity_files = use_identity_files(stored.as_ref(), &options);
     let console = &mut context.console;
     console.write_line(&format!(
         "Cluster: {}",
@@ -172,7 +200,7 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
     let known = stored
         .as_ref()
         .map_or_else(|| vec![context.engine.host().current().to_string()], |it| it.addresses.clone());
-    let managers = known.iter().filter_map(|address| parse_host(address.strip_prefix("ssh://")?).ok());
+    let managers = known.iter().filter(|it| it.starts_with("ssh://")).filter_map(|it| parse_host(it).ok());
     let mut addresses = options.hosts.clone();
     addresses.extend(managers.filter(|manager| !options.hosts.contains(manager)));
     let mut logins = login::connect(console, &addresses, Binaries::new(options.from.clone())).await;
@@ -205,12 +233,16 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
         return Ok(());
     }
     if let Some(stored) = stored {
+        let stored = StoredContext { identity_files, ..stored };
         ContextStore::of_user()?.save(&with_managers(stored, execution.managers()))?;
     }
     let (nodes, _) = execution.finish().await?;
-    check_network(context, &nodes[..options.hosts.len()]).await?;
+    let conclusion = match readiness::check(context, &nodes[..options.hosts.len()]).await? {
+        Readiness::Ready => "The nodes are ready.",
+        Readiness::Doubtful => "The nodes have joined.",
+    };
     dns_records::store_public_addresses(&context.engine, execution.planner.hosts(), &nodes).await?;
-    Ok(context.console.write_line("The nodes are ready.")?)
+    Ok(context.console.write_line(conclusion)?)
 }
 
 /// Checks the facts of the hosts. A refusal names all hosts that have failed, for whichever cause.
@@ -254,16 +286,6 @@ fn with_managers(mut stored: StoredContext, mut managers: Vec<String>) -> Stored
         stored.addresses.extend(managers);
     }
     stored
-}
-
-async fn check_network(context: &mut Context, nodes: &[String]) -> Result<()> {
-    context.console.write_line("Checking the network between the nodes")?;
-    let failure = |error: anyhow::Error| {
-        refusal(&[error], "The hosts have joined. Repeat the command to check them again.")
-    };
-    // A login that fails is not retried, and one that asks the user has no deadline.
-    cluster::read(&context.engine).await.map_err(failure)?;
-    network_check::run(&context.engine, nodes).await.map_err(failure)
 }
 
 #[cfg(test)]

@@ -7,7 +7,9 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use client::Console;
 use engine_json::{InitRequest, JoinRequest, StateRestoreRequest};
 use futures_util::future::try_join_all;
-use provision::{Action, Facts, Membership, Phase, Plan, Planner, Port, ProbeResults, Role, Step, Target};
+use provision::{
+    Action, Facts, Inbound, Membership, Phase, Plan, Planner, Port, ProbeResults, Role, Step, Target,
+};
 
 use crate::cluster::JoinParameters;
 use crate::protocol::Request;
@@ -80,6 +82,9 @@ impl Execution {
                 Request::Listen { address, ports: planner.listening_ports(index), nonce: nonces[index] };
             let in_use: Vec<Port> = session.call(request).await?;
             results.ports_in_use.extend(in_use.into_iter().map(|port| (index, port)));
+            let missing: Vec<(Inbound, String)> =
+                session.call(Request::FindMissingRules(planner.inbound(index))).await?;
+            results.missing_rules.extend(missing.into_iter().map(|(traffic, rule)| (index, traffic, rule)));
         }
         let mut probes = Vec::new();
         for (index, session) in sessions.iter_mut().enumerate() {

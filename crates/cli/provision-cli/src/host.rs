@@ -7,10 +7,11 @@ mod probe;
 
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use client::{DaemonHost, EngineClient, Route};
+use provision::FirewallRules;
 use serde_json::{Value, to_value};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::JoinSet;
@@ -18,7 +19,7 @@ use tokio::task::JoinSet;
 use crate::cluster::{self, TIMEOUT, wait};
 use crate::protocol::{GREETING, MARKER, Request, unix_seconds};
 
-pub use provision::System;
+pub use provision::{Inbound, Port, System};
 
 /// The argument with which the client runs the binary.
 pub const SUBCOMMAND: &str = "__provision";
@@ -47,13 +48,21 @@ pub struct DaemonSetup {
     pub has_api: bool,
 }
 
+/// The functions that need the code of the daemon.
+#[derive(Debug, Clone, Copy)]
+pub struct Inspector {
+    pub read_setup: fn() -> Result<DaemonSetup>,
+    /// Returns the command that accepts these packets, if the rules of the host certainly drop them.
+    pub find_missing_rule: fn(Inbound) -> Option<String>,
+}
+
 /// Answers the requests on standard input.
-pub async fn serve(read_setup: fn() -> Result<DaemonSetup>) -> Result<()> {
+pub async fn serve(inspector: Inspector) -> Result<()> {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     let mut listeners = JoinSet::new();
     writeln!(std::io::stdout(), "{MARKER}{GREETING}")?;
     while let Some(line) = lines.next_line().await? {
-        let result = handle(&line, read_setup, &mut listeners).await.map_err(|error| format!("{error:#}"));
+        let result = handle(&line, inspector, &mut listeners).await.map_err(|error| format!("{error:#}"));
         writeln!(std::io::stdout(), "{MARKER}{}", serde_json::to_string(&result)?)?;
     }
     Ok(())
@@ -61,7 +70,7 @@ pub async fn serve(read_setup: fn() -> Result<DaemonSetup>) -> Result<()> {
 
 async fn handle(
     line: &str,
-    read_setup: fn() -> Result<DaemonSetup>,
+    Inspector { read_setup, find_missing_rule }: Inspector,
     listeners: &mut JoinSet<()>,
 ) -> Result<Value> {
     let engine = &EngineClient::new(DaemonHost::Unix(SOCKET.into()));
@@ -72,13 +81,14 @@ async fn handle(
             return Ok(to_value(probe::listen(listeners, address, ports, nonce).await?)?);
         }
         Request::Probe { targets, nonces } => return Ok(to_value(probe::reach(targets, &nonces).await)?),
+        Request::FindMissingRules(inbound) => {
+            let rules =
+                inbound.into_iter().filter_map(|traffic| Some((traffic, find_missing_rule(traffic)?)));
+            return Ok(to_value(Vec::from_iter(rules))?);
+        }
         Request::JoinParameters => return Ok(to_value(cluster::join_parameters(engine).await?)?),
         Request::StopListening => listeners.shutdown().await,
-        Request::OpenPorts(rules) => {
-            for command in rules.commands() {
-                run(&command.iter().map(String::as_str).collect::<Vec<_>>())?;
-            }
-        }
+        Request::OpenPorts(rules) => open_ports(&rules)?,
         Request::Install { user, api } => installation::install(engine, &read_setup()?, &user, api).await?,
         Request::Init(request) => {
             engine.post_raw(Route::new("/swarm/init"), &request).await?;
@@ -95,17 +105,33 @@ async fn handle(
     Ok(Value::Null)
 }
 
+fn open_ports(rules: &FirewallRules) -> Result<()> {
+    for command in rules.commands() {
+        let words: Vec<&str> = command.iter().map(String::as_str).collect();
+        let output = execute(&words)?;
+        if output.status.code() != Some(FirewallRules::NAME_CONFLICT) {
+            check(&words, &output)?;
+        }
+    }
+    Ok(())
+}
+
 /// Runs a program with its arguments, and returns its output.
 fn run(words: &[&str]) -> Result<String> {
+    let output = execute(words)?;
+    check(words, &output)?;
+    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+}
+
+fn execute(words: &[&str]) -> Result<Output> {
     let (program, arguments) = words.split_first().context("the command is empty")?;
-    let output = Command::new(program)
-        .args(arguments)
-        .env("LC_ALL", "C")
-        .env_remove("LANGUAGE")
-        .stdin(Stdio::null())
-        .output();
-    let output = output.with_context(|| format!("run {program}"))?;
+    let mut command = Command::new(program);
+    command.args(arguments).env("LC_ALL", "C").env_remove("LANGUAGE").stdin(Stdio::null());
+    command.output().with_context(|| format!("run {program}"))
+}
+
+fn check(words: &[&str], output: &Output) -> Result<()> {
     let error = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "`{}` has failed: {}", words.join(" "), error.trim());
-    Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    Ok(())
 }

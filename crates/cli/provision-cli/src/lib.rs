@@ -18,6 +18,7 @@ mod login;
 mod network_check;
 mod prompt;
 mod protocol;
+mod readiness;
 mod restore;
 mod session;
 

@@ -12,7 +12,7 @@ use provision::Host;
 use crate::binaries::Binaries;
 use crate::prompt;
 use crate::protocol::{Request, unix_seconds};
-use crate::session::{Privilege, Session, name_of};
+use crate::session::{Privilege, Session};
 
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -25,11 +25,11 @@ pub async fn connect(
     let mut password = String::new();
     let mut uploads = Vec::new();
     for address in addresses {
-        console.write_error_line(&format!("Connecting to {}", name_of(address)));
+        console.write_error_line(&format!("Connecting to {address}"));
         let login = log_in(console, address, &mut password, &mut binaries).await;
         uploads.push(async move {
-            let (mut session, binary) = login.with_context(|| name_of(address))?;
-            session.start(&binary).await.with_context(|| name_of(address))?;
+            let (mut session, binary) = login.with_context(|| address.to_string())?;
+            session.start(&binary).await.with_context(|| address.to_string())?;
             let host = inspect(&mut session).await?;
             anyhow::Ok((session, host))
         });
@@ -68,7 +68,7 @@ async fn inspect(session: &mut Session) -> Result<Host> {
 
 /// Returns no address for an alias of ssh's configuration.
 async fn resolve(address: &SshHost) -> Vec<IpAddr> {
-    let name = address.destination.rsplit('@').next().unwrap_or_default().trim_matches(['[', ']']);
+    let name = address.destination.rsplit('@').next().unwrap_or_default();
     match tokio::time::timeout(LOOKUP_TIMEOUT, tokio::net::lookup_host((name, 0))).await {
         Ok(Ok(addresses)) => addresses.map(|address| address.ip()).collect(),
         Ok(Err(_)) | Err(_) => Vec::new(),

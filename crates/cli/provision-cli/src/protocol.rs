@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use engine_json::{InitRequest, JoinRequest, StateRestoreRequest};
-use provision::{Api, FirewallRules, ObsoleteRules, Port, Target};
+use provision::{Api, FirewallRules, Inbound, ObsoleteRules, Port, Target};
 use serde::{Deserialize, Serialize};
 
 /// Precedes each answer of a host, whose login scripts may print anything.
@@ -33,6 +33,8 @@ pub enum Request {
         nonces: Vec<u64>,
     },
     StopListening,
+    /// Returns the packets that the rules of the host drop, each with the command that accepts them.
+    FindMissingRules(Vec<Inbound>),
     OpenPorts(FirewallRules),
     Install {
         user: String,

@@ -44,10 +44,6 @@ pub struct Session {
     output: BufReader<ChildStdout>,
 }
 
-pub fn name_of(address: &SshHost) -> String {
-    format!("{}{}", address.destination, address.port.map(|port| format!(":{port}")).unwrap_or_default())
-}
-
 impl Session {
     /// Logs in, without a deadline, since ssh may ask the user.
     pub async fn open(address: &SshHost) -> Result<Self> {
@@ -57,7 +53,7 @@ impl Session {
             ssh.stdin.take().zip(ssh.stdout.take()).context("open the streams of ssh")?;
         let mut output = BufReader::new(output);
         let line = format!("{FIND_PRIVILEGE}; echo \"{MARKER}$mode $(uname -s) $(uname -m) $(id -un)\"\n");
-        input.write_all(line.as_bytes()).await.context(FAILED)?;
+        let _ends_the_output_too = input.write_all(line.as_bytes()).await;
         let answer = read_answer(&mut output).await.context(FAILED)?;
         let words: Vec<&str> = answer.splitn(4, ' ').collect();
         let [mode, system, machine, user] = words[..] else { bail!("unexpected answer {answer:?}") };
@@ -73,7 +69,7 @@ impl Session {
     }
 
     pub fn name(&self) -> String {
-        name_of(&self.address)
+        self.address.to_string()
     }
 
     /// Returns `true`, and keeps the password, if sudo accepts it. It is in the arguments of no process.
@@ -148,11 +144,18 @@ fn has_checksum(binary: &[u8], output: &str) -> bool {
 
 async fn read_answer(output: impl AsyncBufRead + Unpin) -> Result<String> {
     let mut lines = output.take(ANSWER_MAX_BYTES).split(b'\n');
+    let mut last = String::new();
     while let Some(line) = lines.next_segment().await? {
-        if let Some((_, answer)) = String::from_utf8_lossy(&line).split_once(MARKER) {
+        let line = String::from_utf8_lossy(&line);
+        if let Some((_, answer)) = line.split_once(MARKER) {
             return Ok(answer.to_owned());
         }
+        if !line.trim().is_empty() {
+            last = format::escape::line(line.trim()).into_owned();
+        }
     }
+    // A server may refuse the login on standard output.
+    ensure!(last.is_empty(), "the connection has ended with: {last}");
     bail!("the connection has ended")
 }
 
@@ -177,5 +180,14 @@ mod tests {
         assert_eq!(read_answer(&mut output).await.unwrap(), "a");
         assert_eq!(read_answer(&mut output).await.unwrap(), "b");
         assert!(read_answer(&mut output).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn refusal_on_standard_output_is_reported_as_text() {
+        let output: &[u8] = b"Please login as the user \x1b[1mubuntu.\r\n\n";
+
+        let error = read_answer(output).await.unwrap_err().to_string();
+
+        assert!(error.contains("Please login as the user") && !error.contains('\x1b'), "{error}");
     }
 }

@@ -21,14 +21,25 @@ impl Host {
             IpAddr::V6(address) => !address.is_loopback() && !address.is_unicast_link_local(),
         })
     }
+
+    /// Returns `true` if other hosts are likely to reach an IPv4 address. Providers give servers that have only IPv6 an
+    /// unrouted one, so a host with an IPv6 name needs an address of RFC 1918.
+    fn has_ipv4(&self) -> bool {
+        let has_ipv6_name = !self.resolved.is_empty() && self.resolved.iter().all(IpAddr::is_ipv6);
+        self.addresses().any(|address| match address {
+            IpAddr::V4(address) => !has_ipv6_name || address.is_private(),
+            IpAddr::V6(_) => false,
+        })
+    }
 }
 
 impl Planner {
     /// Returns `true` if the nodes communicate over IPv4.
     pub fn is_ipv4(&self) -> bool {
-        match self.nodes().iter().find_map(|node| node.manager_address) {
+        let manager = self.nodes().iter().find_map(|node| node.manager_address).map(|address| address.ip());
+        match manager.or(self.request.advertised.first().copied()) {
             Some(address) => address.is_ipv4(),
-            None => self.hosts.iter().all(|host| host.addresses().any(|address| address.is_ipv4())),
+            None => self.hosts.iter().all(Host::has_ipv4),
         }
     }
 

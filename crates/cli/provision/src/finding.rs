@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use crate::{HOSTS_MAX, Port};
+use crate::{HOSTS_MAX, Inbound, Port};
 
 /// A refusal or a warning, with its host.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,6 +54,8 @@ pub enum Reason {
         "{port} at {address} is not reachable from {from}; open it in the firewalls of the host and of its provider"
     )]
     Blocked { port: Port, address: IpAddr, from: String },
+    #[error("its firewall drops {traffic}; run `{rule}` there, and save the rule for the next boot")]
+    MissingRule { traffic: Inbound, rule: String },
     #[error("has no systemd, so nothing starts the daemon after a reboot or a crash")]
     NoSystemd,
     #[error(

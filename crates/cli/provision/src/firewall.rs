@@ -10,6 +10,12 @@ use crate::Port;
 
 /// The link of encrypted traffic, whose packets pass the firewall a second time.
 pub(crate) const TUNNEL_LINK: &str = "dwg0";
+/// The bridges that every host has. A pattern for those of other networks would also match the host's `br-lan`.
+const BRIDGES: [&str; 2] = ["drover0", "drover1"];
+/// The zone of these bridges in firewalld. Unlike `trusted`, it does not open the ports of the host to containers.
+pub const BRIDGE_ZONE: &str = "drover-bridges";
+/// The policy that forwards the packets from that zone. The daemon's own rules isolate the containers.
+const BRIDGE_POLICY: &str = "drover-egress";
 
 /// An active firewall of a host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,9 +32,14 @@ pub struct FirewallRules {
     pub peers: BTreeSet<IpAddr>,
     pub peer_ports: Vec<Port>,
     pub public_ports: Vec<Port>,
+    /// `true` if firewalld is to forward the packets of containers. The daemon cannot change a table that firewalld owns.
+    pub adds_bridge_zone: bool,
 }
 
 impl FirewallRules {
+    /// The exit status of `firewall-cmd` if a repetition finds a zone or a policy that it is to create.
+    pub const NAME_CONFLICT: i32 = 26;
+
     /// Returns the commands, each as a program and its arguments.
     pub fn commands(&self) -> Vec<Vec<String>> {
         match &self.firewall {
@@ -61,7 +72,7 @@ impl FirewallRules {
         });
         let ports = self.public_ports.iter().map(|port| format!("--add-port={port}"));
         let groups: [Vec<String>; 2] = [rich_rules.collect(), ports.collect()];
-        let mut commands = Vec::new();
+        let mut commands = if self.adds_bridge_zone { bridge_zone_commands() } else { Vec::new() };
         for program in ["firewall-cmd --permanent", "firewall-cmd"] {
             for zone in zones {
                 for flags in groups.iter().filter(|flags| !flags.is_empty()) {
@@ -72,6 +83,21 @@ impl FirewallRules {
         }
         commands
     }
+}
+
+/// Ends with a reload, since only the permanent configuration takes new zones and policies.
+fn bridge_zone_commands() -> Vec<Vec<String>> {
+    let mut lines = vec![format!("--new-zone={BRIDGE_ZONE}")];
+    // Containers may request the routes of their own host.
+    lines.extend(Port::ROUTES.map(|port| format!("--zone={BRIDGE_ZONE} --add-port={port}")));
+    lines.extend(BRIDGES.map(|link| format!("--zone={BRIDGE_ZONE} --change-interface={link}")));
+    lines.push(format!("--new-policy={BRIDGE_POLICY}"));
+    for flag in [&format!("--add-ingress-zone={BRIDGE_ZONE}"), "--add-egress-zone=ANY", "--set-target=ACCEPT"]
+    {
+        lines.push(format!("--policy={BRIDGE_POLICY} {flag}"));
+    }
+    let permanent = lines.iter().map(|line| words(&format!("firewall-cmd --permanent {line}")));
+    permanent.chain([words("firewall-cmd --reload")]).collect()
 }
 
 pub(crate) fn words(line: &str) -> Vec<String> {
@@ -86,10 +112,12 @@ impl fmt::Display for FirewallRules {
             Firewall::Firewalld { .. } => "firewalld",
         };
         write!(f, "open ports in {name}: {} for the nodes", list(&self.peer_ports))?;
-        if self.public_ports.is_empty() {
-            Ok(())
-        } else {
-            write!(f, "; {} for everyone", list(&self.public_ports))
+        if !self.public_ports.is_empty() {
+            write!(f, "; {} for everyone", list(&self.public_ports))?;
         }
+        if self.adds_bridge_zone {
+            write!(f, "; forward the packets of containers, which needs a reload")?;
+        }
+        Ok(())
     }
 }

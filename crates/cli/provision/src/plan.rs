@@ -3,7 +3,9 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use crate::{Api, Finding, FirewallRules, Planner, Port, ProbeResults, Reason, Role, Target};
+use crate::{
+    Api, Finding, Firewall, FirewallRules, Inbound, Node, Planner, Port, ProbeResults, Reason, Role, Target,
+};
 
 /// The time of a probe. A host's own firewall hides whether its provider blocks a port, so it is probed twice.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,8 +65,7 @@ impl Planner {
     /// Returns the remaining steps, or all refusals.
     pub fn plan(&self, results: &ProbeResults, phase: Phase) -> Result<Plan, Vec<Finding>> {
         let (mut steps, mut warnings, mut refusals) = (Vec::new(), self.manager_warnings(), Vec::new());
-        let is_closed =
-            |index: usize| phase == Phase::BeforeFirewalls && self.hosts[index].facts.firewall.is_some();
+        let is_closed = |index: usize| self.is_closed(index, phase);
         for host in (0..self.hosts.len()).filter(|index| is_closed(*index)) {
             steps.extend(
                 self.firewall_rules(host).map(|rules| Step { host, action: Action::OpenPorts(rules) }),
@@ -108,19 +109,38 @@ impl Planner {
             };
             steps.push(Step { host, action });
         }
-        for (node, target) in self.node_targets() {
-            if !(0..self.hosts.len()).any(|index| is_closed(index) && self.node(index) == Some(node)) {
-                let Some(reason) = self.blocked(target, self.new_hosts(), results) else { continue };
-                if node.manager_address.is_some() {
-                    refusals.push(reason.on(&node.hostname));
-                } else if self.request.allows_unreachable_workers {
-                    warnings.push(reason.on(&node.hostname));
-                } else {
-                    refusals.push(Reason::UnreachableWorker(Box::new(reason)).on(&node.hostname));
-                }
+        for (node, reason) in self.blocked_nodes(results, phase) {
+            if node.manager_address.is_some() {
+                refusals.push(reason.on(&node.hostname));
+            } else if self.request.allows_unreachable_workers {
+                warnings.push(reason.on(&node.hostname));
+            } else {
+                refusals.push(Reason::UnreachableWorker(Box::new(reason)).on(&node.hostname));
             }
         }
+        for (index, traffic, rule) in results.missing_rules.iter().filter(|(index, ..)| !is_closed(*index)) {
+            // Probes decide whether a port is blocked, but none passes the tunnel.
+            let is_refusal = matches!(traffic, Inbound::Tunnel(_)) || !refusals.is_empty();
+            let findings = if is_refusal { &mut refusals } else { &mut warnings };
+            let reason = Reason::MissingRule { traffic: *traffic, rule: rule.clone() };
+            findings.push(reason.on(&self.hosts[*index].name));
+        }
         if refusals.is_empty() { Ok(Plan { steps, warnings }) } else { Err(refusals) }
+    }
+
+    /// Returns `true` if the plan has yet to open the firewall of a host.
+    fn is_closed(&self, index: usize, phase: Phase) -> bool {
+        phase == Phase::BeforeFirewalls && self.hosts[index].facts.firewall.is_some()
+    }
+
+    /// Returns the existing nodes that a new host does not reach.
+    fn blocked_nodes(&self, results: &ProbeResults, phase: Phase) -> Vec<(&Node, Reason)> {
+        let is_closed = |node: &Node| {
+            (0..self.hosts.len()).any(|index| self.is_closed(index, phase) && self.node(index) == Some(node))
+        };
+        let open = self.node_targets().into_iter().filter(|(node, _)| !is_closed(node));
+        open.filter_map(|(node, target)| Some((node, self.blocked(target, self.new_hosts(), results)?)))
+            .collect()
     }
 
     /// Returns the action that completes the installation on a host, with its warnings.
@@ -176,8 +196,11 @@ impl Planner {
         // An operator may have closed the ports of routes on an existing node.
         let routes = Port::ROUTES.into_iter().filter(|_| node.is_none());
         let has_api = self.wants_api(index);
+        let firewall = self.hosts[index].facts.firewall.clone()?;
         Some(FirewallRules {
-            firewall: self.hosts[index].facts.firewall.clone()?,
+            // The containers of an existing node may rely on the ports of their present zone.
+            adds_bridge_zone: node.is_none() && matches!(firewall, Firewall::Firewalld { .. }),
+            firewall,
             peers: hosts.chain(nodes).collect(),
             // A worker may be promoted.
             peer_ports: self.peer_ports(Role::Manager),

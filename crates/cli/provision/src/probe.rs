@@ -44,6 +44,24 @@ impl fmt::Display for Port {
     }
 }
 
+/// Packets that the firewall of a host has to accept.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Inbound {
+    /// On the links of the host.
+    Port(Port),
+    /// On the link of the tunnel, after their decryption.
+    Tunnel(Port),
+}
+
+impl fmt::Display for Inbound {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Port(port) => write!(f, "{port}"),
+            Self::Tunnel(_) => write!(f, "the decrypted packets of overlays"),
+        }
+    }
+}
+
 /// The destination of a probe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Target {
@@ -60,6 +78,8 @@ pub struct ProbeResults {
     pub ports_in_use: BTreeSet<(usize, Port)>,
     /// Hosts, with the targets that have answered them.
     pub reached: BTreeSet<(usize, Target)>,
+    /// Hosts, with the packets that their own rules drop, and the command that accepts them.
+    pub missing_rules: Vec<(usize, Inbound, String)>,
 }
 
 impl Planner {
@@ -67,13 +87,16 @@ impl Planner {
         self.cluster.as_ref().map_or(DATA_PATH_PORT_DEFAULT, |cluster| cluster.data_path_port)
     }
 
-    /// Returns the ports that other nodes must reach on a node of this role.
-    pub(crate) fn peer_ports(&self, role: Role) -> Vec<Port> {
-        let tunnel_port = match (&self.cluster, &self.request.operation) {
+    fn tunnel_port(&self) -> Option<u16> {
+        match (&self.cluster, &self.request.operation) {
             (Some(cluster), _) | (None, Operation::Add { cluster, .. }) => cluster.tunnel_port,
             (None, Operation::Create { tunnel_port, .. }) => *tunnel_port,
-        };
-        let traffic = Port::Udp(tunnel_port.unwrap_or(self.data_path_port()));
+        }
+    }
+
+    /// Returns the ports that other nodes must reach on a node of this role.
+    pub(crate) fn peer_ports(&self, role: Role) -> Vec<Port> {
+        let traffic = Port::Udp(self.tunnel_port().unwrap_or(self.data_path_port()));
         match role {
             Role::Manager => vec![Port::MANAGER, Port::CONTENT, traffic],
             Role::Worker => vec![Port::CONTENT, traffic],
@@ -89,6 +112,21 @@ impl Planner {
             ports.insert(Port::Udp(self.data_path_port()));
         }
         ports
+    }
+
+    /// Returns the packets for which a new host checks its own rules. That check knows only IPv4, which the tunnel
+    /// always carries.
+    pub fn inbound(&self, index: usize) -> Vec<Inbound> {
+        if self.node(index).is_some() {
+            return Vec::new();
+        }
+        let has_peers = self.hosts.len() > 1 || self.cluster.is_some();
+        let mut ports = if has_peers { self.peer_ports(self.role(index)) } else { Vec::new() };
+        ports.extend(Port::ROUTES);
+        ports.extend(self.wants_api(index).then_some(Port::API));
+        let has_tunnel = has_peers && self.tunnel_port().is_some();
+        let tunnel = has_tunnel.then_some(Inbound::Tunnel(Port::Udp(self.data_path_port())));
+        tunnel.into_iter().chain(ports.into_iter().filter(|_| self.is_ipv4()).map(Inbound::Port)).collect()
     }
 
     /// Returns what a host has to probe.

@@ -1,6 +1,6 @@
 //! Reads the state of this host, and changes nothing.
 
-use std::net::{Ipv4Addr, TcpStream};
+use std::net::{IpAddr, Ipv4Addr, TcpStream};
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use client::{EngineClient, Route};
 use engine_json::Info;
-use provision::{Api, Cluster, Daemon, Facts, Firewall, Membership, Port};
+use provision::{Api, BRIDGE_ZONE, Cluster, Daemon, Facts, Firewall, Membership, Port, System};
 
 use super::{DaemonSetup, SOCKET, run};
 use crate::cluster;
@@ -19,6 +19,8 @@ pub const GROUP_DEFAULT: &str = "docker";
 const PACKAGED_BINARY: &str = "/usr/bin/drover";
 /// The time for a join or a restart that an interrupted command has begun.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(15);
+const ONLY_IPV6: &str = "has no default route for IPv4, so its tasks cannot connect to hosts outside of the cluster; \
+    they have no IPv6, and need an IPv4 address or a NAT gateway for the host";
 
 pub async fn read(engine: &EngineClient, setup: DaemonSetup, user: &str) -> Facts {
     let state = cluster::wait(SETTLE_TIMEOUT, || membership(engine, &setup)).await;
@@ -30,6 +32,9 @@ pub async fn read(engine: &EngineClient, setup: DaemonSetup, user: &str) -> Fact
     let mut system = setup.system;
     if !is_accessible && !is_root(user) && matches!(setup.group.as_deref(), Some("root" | "0")) {
         system.errors.push("its daemon.json reserves the socket for root; log in as root".to_owned());
+    }
+    if has_only_ipv6(&system) {
+        system.warnings.push(ONLY_IPV6.to_owned());
     }
     Facts {
         system,
@@ -43,6 +48,17 @@ pub async fn read(engine: &EngineClient, setup: DaemonSetup, user: &str) -> Fact
         membership,
         cluster,
     }
+}
+
+fn has_only_ipv6(system: &System) -> bool {
+    let is_routable = |address: IpAddr| matches!(address, IpAddr::V6(it) if !it.is_unicast_link_local());
+    system.addresses.iter().any(|(address, _)| is_routable(*address))
+        && std::fs::read_to_string("/proc/net/route").is_ok_and(|routes| !has_default_route(&routes))
+}
+
+fn has_default_route(routes: &str) -> bool {
+    const MASK_COLUMN: usize = 7;
+    routes.lines().any(|line| line.split_whitespace().nth(MASK_COLUMN) == Some("00000000"))
 }
 
 fn daemon(group: &str) -> Daemon {
@@ -85,11 +101,12 @@ fn firewall() -> Option<Firewall> {
     Some(Firewall::Firewalld { zones: zones_with_links(&active).chain([default]).collect() })
 }
 
-/// Returns the zones that have links. One with sources alone may be a list of blocked addresses.
+/// Returns the zones that have links of the host. One with sources alone may be a list of blocked addresses.
 fn zones_with_links(active_zones: &str) -> impl Iterator<Item = String> {
     let pairs = active_zones.lines().zip(active_zones.lines().skip(1));
     let zones = pairs.filter(|(_, next)| next.trim_start().starts_with("interfaces:"));
-    zones.filter_map(|(line, _)| line.split_whitespace().next().map(str::to_owned))
+    let names = zones.filter_map(|(line, _)| line.split_whitespace().next());
+    names.filter(|name| *name != BRIDGE_ZONE).map(str::to_owned)
 }
 
 pub fn installed_binary() -> Option<&'static str> {
@@ -131,6 +148,11 @@ mod tests {
             "drop\n  sources: 192.0.2.1\npublic (default)\n  interfaces: eth0\ninternal\n  interfaces: eth1";
 
         assert_eq!(zones_with_links(zones).collect::<Vec<_>>(), ["public", "internal"]);
+        assert_eq!(zones_with_links("drover-bridges\n  interfaces: drover0").count(), 0);
+        assert!(has_default_route("Iface Destination\neth0\t00000000\t010200C0\t0003\t0\t0\t0\t00000000\t0"));
+        assert!(!has_default_route(
+            "Iface Destination\neth0\t000200C0\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0"
+        ));
         assert_eq!(format_of("drover 0.1.0 (commit abc, format 5)"), Some(5));
         assert_eq!(format_of("drover 0.1.0"), None);
     }

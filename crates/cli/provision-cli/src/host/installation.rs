@@ -19,6 +19,7 @@ use crate::cluster::{TIMEOUT, wait};
 const UNIT: &str = include_str!("../../../../../deploy/drover.service");
 const SYSCTL: &str = include_str!("../../../../../deploy/sysctl.conf");
 const MODULES: &str = include_str!("../../../../../deploy/modules.conf");
+const NEEDRESTART: &str = include_str!("../../../../../deploy/needrestart.conf");
 const SYSCTL_PATTERN: &str = "neigh.default.gc_thresh|inotify.max_user_instances";
 /// The docker client runs `docker system dial-stdio` on the host of an SSH context.
 const DOCKER_LINK: &str = "/usr/local/bin/docker";
@@ -87,6 +88,7 @@ fn start_unit(binary: &str) -> Result<()> {
         for (path, text) in [
             ("/etc/sysctl.d/60-drover.conf", SYSCTL),
             ("/etc/modules-load.d/drover.conf", MODULES),
+            ("/etc/needrestart/conf.d/drover.conf", NEEDRESTART),
             ("/etc/systemd/system/drover.service", unit.as_str()),
         ] {
             if !Path::new(path).exists() {

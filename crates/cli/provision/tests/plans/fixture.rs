@@ -3,8 +3,8 @@
 use std::net::{IpAddr, SocketAddr};
 
 use provision::{
-    Action, Api, Cluster, Daemon, Finding, FirewallRules, Host, Membership, NamedContext, Node, Operation,
-    Phase, PlanRequest, Planner, Port, ProbeResults, Role, Step, Target,
+    Action, Api, Cluster, Daemon, Finding, FirewallRules, Host, Inbound, Membership, NamedContext, Node,
+    Operation, Phase, PlanRequest, Planner, Port, ProbeResults, Role, Step, Target,
 };
 
 #[derive(Clone)]
@@ -19,6 +19,8 @@ pub struct Fixture {
     pub added_role: Option<Role>,
     pub is_blocked: fn(&Target) -> bool,
     pub ports_in_use: Vec<(usize, Port)>,
+    /// Hosts, with packets that their own rules drop.
+    pub dropped: Vec<(usize, Inbound)>,
     pub rules: Vec<(String, FirewallRules)>,
     pub log: Vec<String>,
 }
@@ -45,6 +47,7 @@ impl Fixture {
             added_role: None,
             is_blocked: |_| false,
             ports_in_use: Vec::new(),
+            dropped: Vec::new(),
             rules: Vec::new(),
             log: Vec::new(),
         }
@@ -100,6 +103,8 @@ impl Fixture {
         let mut results = ProbeResults::default();
         results.ports_in_use.extend(self.ports_in_use.iter().copied());
         for (from, source) in self.hosts.iter().enumerate() {
+            let dropped = planner.inbound(from).into_iter().filter(|it| self.dropped.contains(&(from, *it)));
+            results.missing_rules.extend(dropped.map(|traffic| (from, traffic, "accept".to_owned())));
             for target in planner.targets(from) {
                 assert!(target.host.is_none_or(|host| planner.listening_ports(host).contains(&target.port)));
                 if !(self.is_blocked)(&target) && self.is_accepted(source, &target) {

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use provision::{
-    Api, Cluster, Daemon, Firewall, Membership, NamedContext, Phase, Port, Reason, Role, is_private,
+    Api, Cluster, Daemon, Firewall, Inbound, Membership, NamedContext, Phase, Port, Reason, Role, is_private,
 };
 
 use crate::fixture::{Fixture, host};
@@ -68,7 +68,28 @@ const REFUSALS: &[Case] = &[
     ),
     (add_beside_blocked_worker, "h4: 7946/tcp at 10.0.0.4 is not reachable from h5"),
     (|it| it.advertised.push(IpAddr::from([10, 0, 0, 9])), "10.0.0.9: --advertise-addr"),
+    (
+        |it| it.dropped.push((1, OVERLAYS)),
+        "h2: its firewall drops the decrypted packets of overlays; run `accept`",
+    ),
 ];
+
+const OVERLAYS: Inbound = Inbound::Tunnel(Port::Udp(4789));
+
+/// Gives each host an IPv6 address, and replaces its IPv4 addresses with one in this network.
+fn add_ipv6(fixture: &mut Fixture, [a, b, c]: [u8; 3]) {
+    for (host, number) in fixture.hosts.iter_mut().zip(1..) {
+        let ipv6 = format!("2001:db8::{number}").parse().expect("it is an address");
+        host.facts.system.addresses = vec![(IpAddr::from([a, b, c, number]), 32), (ipv6, 64)];
+    }
+}
+
+fn name_by_ipv6(fixture: &mut Fixture, network: [u8; 3]) {
+    add_ipv6(fixture, network);
+    for host in &mut fixture.hosts {
+        host.resolved = vec![host.facts.system.addresses[1].0];
+    }
+}
 
 /// Creates the cluster, and then asks for the API on its first manager.
 fn add_api(fixture: &mut Fixture) -> &mut Cluster {
@@ -150,6 +171,23 @@ fn last_host_gets_its_role_and_the_best_address_that_answers() {
     let cases: &[Case] = &[
         (|_| {}, "h3: join as a manager at 10.0.0.3"),
         (|it| it.advertised.push(IpAddr::from([192, 0, 2, 3])), "h3: join as a manager at 192.0.2.3"),
+        (|it| add_ipv6(it, [100, 64, 0]), "h3: join as a manager at 100.64.0.3"),
+        (|it| name_by_ipv6(it, [100, 64, 0]), "h3: join as a manager at 2001:db8::3"),
+        (|it| name_by_ipv6(it, [10, 0, 0]), "h3: join as a manager at 10.0.0.3"),
+        (
+            |it| {
+                add_ipv6(it, [10, 0, 0]);
+                it.advertised.push("2001:db8::1".parse().unwrap());
+            },
+            "h3: join as a manager at 2001:db8::3",
+        ),
+        (
+            |it| {
+                it.hosts.truncate(1);
+                it.dropped.push((0, OVERLAYS));
+            },
+            "h1: create the cluster at 10.0.0.1",
+        ),
         (|it| it.hosts.truncate(1), "h1: create the cluster at 10.0.0.1"),
         (|it| it.hosts.truncate(2), "h2: join as a worker at 10.0.0.2"),
         (|it| it.hosts.push(host(4)), "h4: join as a worker at 10.0.0.4"),
@@ -215,6 +253,18 @@ fn firewall_opens_the_ports_of_the_cluster_to_its_hosts_only() {
 }
 
 #[test]
+fn firewalld_is_reloaded_for_the_zone_of_bridges_only_on_new_hosts() {
+    let mut fixture = Fixture::new(1);
+    fixture.hosts[0].facts.firewall = Some(Firewall::Firewalld { zones: ["public".to_owned()].into() });
+
+    fixture.complete();
+    fixture.complete();
+
+    let reloads = |index: usize| fixture.rules[index].1.commands().concat().contains(&"--reload".to_owned());
+    assert_eq!([reloads(0), reloads(1)], [true, false]);
+}
+
+#[test]
 fn proxy_subnet_avoids_the_networks_of_all_hosts() {
     for (address, prefix, expected) in [
         ("10.1.0.1", 16, "10.254.0.0/16"),
@@ -247,6 +297,7 @@ fn plan_warns_of_what_it_cannot_ensure() {
     let cases: &[Case] = &[
         (|it| it.hosts.truncate(1), "h1: has several addresses"),
         (|it| it.hosts[1].facts.has_dockerd = true, "h2: has Docker"),
+        (|it| it.dropped.push((1, Inbound::Port(Port::Tcp(443)))), "h2: its firewall drops 443/tcp; run"),
         (|it| add_api(it).nodes.truncate(1), "h1: the cluster accepts no changes"),
         (
             |it| {
