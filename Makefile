@@ -63,6 +63,7 @@ test-release: root test-arm64 packages-test programs-backups ## Run the long tes
 
 test-vm: root packages-vm ## Test the package in an emulated machine with systemd and cgroup v2; needs root
 	@$(CARGO) xtask vm --release
+	@$(CARGO) xtask vm --release --suite trixie --memory 1G tests/vm/small-server.sh
 
 test-arm64: packages-arm64 ## Build for arm64, and run the pure tests under qemu-user
 	@CARGO="$(CARGO)" ./deploy/with-toolchain.sh aarch64-unknown-linux-gnu ./tests/scripts/arm64.sh model store orchestrator allocator scheduler diagnosis authorization wire engine-json privilege

@@ -6,7 +6,7 @@ set -euo pipefail
 suite=$1 dir=$2
 root=$dir/root
 packages=linux-image-cloud-amd64,systemd-sysv,udev,dbus,kmod,apparmor,iproute2,nftables,procps,curl
-packages+=,wireguard-tools,iperf3,tcpdump,openssh-server,sudo,ufw,pebble,openssl
+packages+=,wireguard-tools,iperf3,tcpdump,openssh-server,sudo,ufw,firewalld,needrestart,pebble,openssl
 # The NSS modules of Debian's cloud images.
 packages+=,libnss-myhostname,libnss-resolve,libnss-systemd
 
@@ -65,7 +65,9 @@ ExecStart=/bin/sh -c 'echo "vm: the boot has failed"; journalctl --boot --priori
 StandardOutput=file:/dev/ttyS0
 UNIT
 chroot "$root" systemctl --quiet enable checks.service
-chroot "$root" systemctl --quiet disable ssh.service
+chroot "$root" systemctl --quiet disable ssh.service firewalld.service
+# It would run after each call of apt.
+rm "$root/etc/apt/apt.conf.d/99needrestart"
 chroot "$root" systemctl --quiet mask serial-getty@ttyS0.service getty-static.service getty@tty1.service
 
 mv "$root"/boot/vmlinuz-* "$dir/kernel"

@@ -1,6 +1,7 @@
 #!/bin/bash
 # Runs checks in a Debian machine: run.sh CACHE SUITE PACKAGE DAEMON_IMAGE BUSYBOX_IMAGE POSTGRES_IMAGE PYTHON_IMAGE [CHECKS…]
 # QEMU emulates the processor, so that this needs no KVM. KERNEL_ARGUMENTS is added to the kernel's command line.
+# MEMORY is the size of the machine's memory.
 set -euo pipefail
 
 readonly TIME_LIMIT=150m
@@ -18,7 +19,7 @@ fi
 work=$(mktemp -d -p "$1")
 trap 'rm -rf "$work"' EXIT
 mkdir -p "$work/files/checks"
-cp "$here/guest.sh" "$here/assertions.sh" "$here/lab.sh" "$work/files/"
+cp "$here/guest.sh" "$here/assertions.sh" "$here/lab.sh" "$here/tutorial.sh" "$work/files/"
 cp "$3" "$work/files/drover.deb"
 cp "$4" "$work/files/drover.tar"
 cp "$5" "$work/files/busybox.tar"
@@ -37,7 +38,7 @@ mke2fs -q -t ext4 -d "$work/files" "$work/files.disk" 2G >/dev/null
 
 # Changes of the disk go to a temporary file. The kernel would distrust the emulated TSC, and its other clocks are slow.
 # With ERMS and FSRM, memory is copied with `rep movsb`, which QEMU emulates byte by byte.
-TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max,erms=off,fsrm=off -smp 2 -m 3G \
+TMPDIR=$work timeout --foreground "$TIME_LIMIT" qemu-system-x86_64 -accel tcg,thread=multi -cpu max,erms=off,fsrm=off -smp 2 -m "${MEMORY:-3G}" \
     -nodefaults -display none -serial stdio -nic none -device virtio-rng-pci \
     -kernel "$machine/kernel" -initrd "$machine/initrd" \
     -append "root=/dev/vda rw console=ttyS0 quiet loglevel=2 systemd.show_status=0 mitigations=off tsc=reliable clocksource=tsc panic=-1 ${KERNEL_ARGUMENTS:-}" \

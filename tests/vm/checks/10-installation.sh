@@ -38,6 +38,19 @@ test_package_has_its_files() {
     test -s /usr/share/doc/drover/docs/start/installation.md
 }
 
+test_needrestart_leaves_the_daemon_running() {
+    local daemon
+    daemon=$(systemctl show --property MainPID --value drover)
+    # As after an upgrade, the processes of the unit have a deleted binary.
+    cp /usr/bin/drover /usr/bin/drover.new
+    mv /usr/bin/drover.new /usr/bin/drover
+
+    expect_contains "$(needrestart -l -r a 2>&1)" drover.service
+
+    expect_eq "$(systemctl show --property MainPID --value drover)" "$daemon"
+    systemctl restart drover
+}
+
 test_only_root_and_the_group_docker_reach_the_socket() {
     local ping=(curl --silent --unix-socket /var/run/docker.sock http://localhost/_ping)
 

@@ -14,6 +14,9 @@ pub struct Arguments {
     /// The Debian release
     #[arg(long, default_value = "bookworm")]
     suite: String,
+    /// The memory of the machine
+    #[arg(long, default_value = "3G")]
+    memory: String,
     /// Test the release build instead of the unoptimized one
     #[arg(long)]
     release: bool,
@@ -28,7 +31,7 @@ pub fn run(arguments: Arguments) -> Result<()> {
     let postgres = image::build("postgres", false).context("build image postgres")?;
     let python = image::build("python", false).context("build image python")?;
     let mut run = Command::new(workspace::root().join("tests/vm/run.sh"));
-    run.arg(workspace::target_dir()?.join("vm")).arg(arguments.suite);
+    run.arg(workspace::target_dir()?.join("vm")).arg(arguments.suite).env("MEMORY", arguments.memory);
     program::run(
         run.args([packages.debian, packages.image, busybox, postgres, python]).args(arguments.checks),
     )
