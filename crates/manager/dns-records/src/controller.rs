@@ -8,6 +8,7 @@ use consensus::{Proposer, UpdateError};
 use futures_util::future::join_all;
 use model::{DnsName, DnsStatus, Timestamp};
 use store::{Change, View};
+use timing::Backoff;
 use tokio::sync::Mutex;
 use tokio::time::sleep;
 
@@ -16,7 +17,7 @@ use crate::zone::Connector;
 
 /// The longest time until a change at the provider, or its failure, is noticed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
-const BACKOFF_MIN: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: CHECK_INTERVAL };
 /// The interval at which the nodes are compared. While tasks start, views change much faster than nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// An addition, the removal that it allows, and a confirmation take three rounds. Nodes may change meanwhile.
@@ -92,7 +93,7 @@ impl Controller {
     }
 
     async fn follow_nodes(&self, name: &ActiveName) -> Infallible {
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = BACKOFF.min;
         loop {
             let view = self.proposer.view();
             let result = self.reconcile(name).await;
@@ -101,11 +102,11 @@ impl Controller {
             }
             let pause = match result {
                 Ok(wake_at) => {
-                    backoff = BACKOFF_MIN;
+                    backoff = BACKOFF.min;
                     wake_at.map_or(CHECK_INTERVAL, |time| time.duration_since(self.proposer.now()))
                 }
                 Err(_) => {
-                    backoff = CHECK_INTERVAL.min(backoff * 2);
+                    backoff = BACKOFF.next(backoff);
                     backoff
                 }
             };

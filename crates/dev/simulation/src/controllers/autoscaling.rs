@@ -18,7 +18,7 @@ use crate::convergence::{self, require};
 use crate::history;
 use crate::host::{Crash, HostId};
 
-const SERVICE: &str = "shop delay=0s publish=90:80 drover.port.80.app_protocol=http drover.autoscale=0..3 \
+const SERVICE: &str = "elastic delay=0s publish=90:80 drover.port.80.app_protocol=http drover.autoscale=0..3 \
                        drover.autoscale.target=requests=1 drover.autoscale.down_delay=1s";
 const ENTRY: HostId = HostId(4);
 
@@ -53,13 +53,13 @@ pub fn follow_load(cluster: &mut Cluster) {
 
 fn wait_for_replicas(cluster: &mut Cluster, count: u64) {
     convergence::wait(cluster, LIMIT, |_| {
-        require!(replicas() == Some(count), "shop has {:?} replicas instead of {count}", replicas());
+        require!(replicas() == Some(count), "elastic has {:?} replicas instead of {count}", replicas());
         Ok(())
     });
 }
 
 fn replicas() -> Option<u64> {
-    history::with(|history| history.latest_view()).service_by_name("shop")?.spec.replicas()
+    history::with(|history| history.latest_view()).service_by_name("elastic")?.spec.replicas()
 }
 
 /// Serves the route of a host for its load.
