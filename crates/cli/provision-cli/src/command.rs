@@ -215,6 +215,8 @@ pub async fn add(context: &mut Context, AddArguments { options, role }: AddArgum
                 // The context may still have a host that has left, which must not join again.
                 if is_node(&host) && !is_named {
                     logins.push(Ok((session, host)));
+                } else if let Membership::Unknown { cause } = &host.facts.membership {
+                    console.write_error_line(&format!("warning: continuing without {}: {cause}", host.name));
                 }
             }
             Err(error) => console.write_error_line(&format!("warning: continuing without {error:#}")),
