@@ -168,7 +168,9 @@ impl Tasks {
         let (image_gc, stopped) = (daemon.image_gc.clone(), self.stop.subscribe());
         self.running.spawn(async move { image_gc.run(stopped).await });
         self.spawn_until_stopped(daemon.log_archive.clone().enforce_limits_forever());
-        self.spawn_until_stopped(daemon.engine.clone().expire_volumes_forever());
+        let member = daemon.member.clone();
+        let is_in_cluster = move || member.membership().node.is_some();
+        self.spawn_until_stopped(daemon.engine.clone().expire_volumes_forever(is_in_cluster));
         let network = daemon.engine.network().clone();
         self.spawn_until_stopped(async move { network.reconcile_forever().await });
         let member = daemon.member.clone();

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::project::{Project, Storage, Version};
 use super::step::{Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
 use super::violation::Violation;
-use super::visitors::{Item, ReplicaState, Store, Visit};
+use super::visitors::{Item, ReplicaState, Store, Visit, longest_gap};
 
 /// The longest gap that counts as the stop and start of one replica, on a busy machine.
 const GAP_MAX: Duration = Duration::from_secs(20);
@@ -255,11 +255,11 @@ impl Model {
         let moves_files = step == Step::ChangeServer(ServerChange::Retire);
         let is_away = |store| self.restarts(before, store) || (moves_files && store != Store::Uploads);
         let is_excused = |visit: &&Visit| visit.item.is_some_and(|item| is_away(item.store));
+        let rows = visits.iter().filter(|visit| visit.item.is_some_and(|item| item.store == Store::Rows));
+        let row_gap = if moves_files { longest_gap(&Vec::from_iter(rows)) } else { None };
         let visits = Vec::from_iter(visits.iter().filter(|visit| !is_excused(visit)));
-        let mut violations = Vec::new();
-        let gaps = visits.split(|visit| visit.error.is_none());
-        let longest = gaps.filter_map(|gap| Some(gap.last()?.time - gap.first()?.time)).max();
-        violations.extend(longest.filter(|gap| *gap > GAP_MAX).map(Violation::LongGap));
+        let long_gap = longest_gap(&visits).max(row_gap).filter(|gap| *gap > GAP_MAX);
+        let mut violations = Vec::from_iter(long_gap.map(Violation::LongGap));
         let errors = Vec::from_iter(visits.iter().filter_map(|visit| visit.error.as_ref()));
         let may_stop =
             self.may_stop_only_replica(before, step) || (moves_files && self.project.web_has_files());

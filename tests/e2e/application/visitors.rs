@@ -40,6 +40,12 @@ pub struct Visit {
     pub error: Option<String>,
 }
 
+/// Returns the longest time in which all of these visits have failed.
+pub fn longest_gap(visits: &[&Visit]) -> Option<Duration> {
+    let gaps = visits.split(|visit| visit.error.is_none());
+    gaps.filter_map(|gap| Some(gap.last()?.time - gap.first()?.time)).max()
+}
+
 /// The files and the data that a replica sees, as lines of `name: value`.
 pub struct ReplicaState(String);
 

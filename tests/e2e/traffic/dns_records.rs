@@ -53,11 +53,8 @@ fn visitors_lose_no_request_while_servers_are_rebooted_and_replaced() {
     eventually("the new server is a node", || {
         set_public_address(&lab, "w1", &lab.address("w1").to_string()).into_result()
     });
-    lab.drover("m1", "node drain m3").success();
-    run("m1", "node demote m3");
-    run("m3", "swarm leave");
+    lab.drover("m1", "node retire --yes m3").success();
     lab.run_lab("kill", &["m3"]).success();
-    run("m1", "node rm m3");
     wait_for_records(&lab, &knot, &["m1", "m2", "w1"]);
 
     let (requests, failures) = visitor.stop();
@@ -111,6 +108,13 @@ fn only_records_of_nodes_change_and_failures_are_reported() {
     wait_for("*", &["60 A 192.0.2.8"]);
     let forecast = run("node drain --dry-run m1").stderr;
     assert!(forecast.contains("the AAAA record of www.shop.test stays"), "{forecast}");
+    set_public_address(&lab, "w1", "192.0.2.3,2001:db8::3").success();
+    set_public_address(&lab, "m1", "192.0.2.1").success();
+    run("node retire --yes w1")
+        .fails_with(&["the AAAA record of www.shop.test stays", "Nothing was changed"]);
+    set_public_address(&lab, "m1", "192.0.2.1,2001:db8::1").success();
+    set_public_address(&lab, "w1", "192.0.2.3").success();
+    wait_for("www", &["60 A 192.0.2.1", "60 A 192.0.2.3", "60 A 192.0.2.9", "60 AAAA 2001:db8::1"]);
 
     run("route dns add --secret wrong www.shop.test").fails_with(&["has refused the update"]);
     run("node drain w1").fails_with(&["the A record of www.shop.test cannot be removed", "has refused"]);

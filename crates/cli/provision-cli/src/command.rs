@@ -73,7 +73,13 @@ pub enum Origin {
 }
 
 pub(crate) fn parse_host(text: &str) -> Result<SshHost, &'static str> {
-    let host = match text.parse() {
+    // Scripts have `:22` after an IPv6 address without brackets, which was once required. A URL is read that way.
+    let url = if text.ends_with(":22") && !text.contains("://") {
+        format!("ssh://{text}")
+    } else {
+        text.to_owned()
+    };
+    let host = match url.parse() {
         Ok(DaemonHost::Ssh(host)) => Some(host),
         Ok(_) | Err(_) => SshHost::parse(text),
     };
@@ -302,6 +308,21 @@ mod tests {
         spec.labels.insert(label::DATA_PATH_ENCRYPTION.name.to_owned(), "false".to_owned());
 
         assert_eq!(tunnel_port(&spec).unwrap(), None);
+    }
+
+    #[test]
+    fn port_22_may_follow_an_ipv6_address_without_brackets() {
+        for (text, destination, port) in [
+            ("root@2001:db8::1", "root@2001:db8::1", None),
+            ("root@2001:db8::1:22", "root@2001:db8::1", Some(22)),
+            ("root@2001:db8::22", "root@2001:db8::22", None),
+            ("root@[2001:db8::1:22]", "root@2001:db8::1:22", None),
+            ("a:22", "a", Some(22)),
+        ] {
+            let host = parse_host(text).unwrap();
+
+            assert_eq!((host.destination.as_str(), host.port), (destination, port), "{text}");
+        }
     }
 
     #[test]

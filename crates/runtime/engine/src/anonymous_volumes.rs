@@ -128,10 +128,12 @@ impl Engine {
         true
     }
 
-    /// Removes retained volumes when they expire.
-    pub async fn expire_volumes_forever(self) {
+    /// Removes retained volumes when they expire. A host that has left its cluster keeps them, since nobody watches it any more.
+    pub async fn expire_volumes_forever(self, is_in_cluster: impl Fn() -> bool) {
         loop {
-            self.expire_volumes().await;
+            if is_in_cluster() {
+                self.expire_volumes().await;
+            }
             tokio::time::sleep(EXPIRY_INTERVAL).await;
         }
     }

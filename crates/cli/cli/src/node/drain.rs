@@ -18,12 +18,19 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 pub struct Arguments {
     /// The node's name or id, or `self`
     node: String,
-    /// Time that load balancers need to notice the failing health check; applies with routes or a health port
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse_unsigned)]
-    balancer_delay: Duration,
     /// Show what would become unavailable, and change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    options: Options,
+}
+
+/// The flags of a drain, which `node retire` has too.
+#[derive(Debug, Args)]
+pub(super) struct Options {
+    /// Time that load balancers need to notice the failing health check; applies with routes or a health port
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse_unsigned)]
+    balancer_delay: Duration,
     /// Stop tasks without waiting for jobs and replacements, also in a drain that is in progress
     #[arg(long)]
     immediate: bool,
@@ -36,23 +43,20 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let name = resolve(context, &arguments.node).await?;
     let node: Node = context.engine.get(Route::new(format!("/nodes/{}", percent_encode_path(&name)))).await?;
     let path = format!("/drover/nodes/{}/drain", node.id);
-    show_forecast(context, &path, &arguments).await?;
+    show_forecast(context, &path, &arguments.options).await?;
     if arguments.dry_run {
         return Ok(());
     }
-    context.engine.post_empty(Route::new(&path).with_flag("immediate", arguments.immediate)).await?;
     let activate = format!("`drover node update --availability active {name}`");
-    let limit = if arguments.timeout.is_zero() { Duration::MAX } else { arguments.timeout };
     let mut waiting = Vec::new();
     let (code, cause) = tokio::select! {
-        result = timeout(limit, wait(context, &path, arguments.balancer_delay, &mut waiting)) => match result {
-            Ok(result) => {
-                result.with_context(|| format!("drain node {name}"))?;
+        is_drained = start_and_wait(context, &node.id, &arguments.options, &mut waiting) => {
+            if is_drained? {
                 let text = format!("Node {name} can be rebooted. Afterwards, run {activate}.");
                 return Ok(context.console.write_line(&text)?);
             }
-            Err(_elapsed) => (1, "timed out"),
-        },
+            (1, "timed out")
+        }
         Ok(()) = tokio::signal::ctrl_c() => (ExitError::INTERRUPTED, "interrupted"),
     };
     let mut lines = vec![format!("{cause}: node {name} cannot be rebooted yet")];
@@ -63,8 +67,8 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     Err(ExitError { code, message: lines.join("\n") }.into())
 }
 
-async fn show_forecast(context: &mut Context, path: &str, arguments: &Arguments) -> Result<()> {
-    let route = Route::new(format!("{path}/forecast")).with_flag("immediate", arguments.immediate);
+async fn show_forecast(context: &mut Context, path: &str, options: &Options) -> Result<()> {
+    let route = Route::new(format!("{path}/forecast")).with_flag("immediate", options.immediate);
     let DrainForecast { warnings, changes } = match context.engine.get(route).await {
         Err(error) if error.is_not_found() => {
             bail!(
@@ -81,8 +85,24 @@ async fn show_forecast(context: &mut Context, path: &str, arguments: &Arguments)
     Ok(())
 }
 
-/// Waits until the host can be rebooted. `waiting` has the current reasons, each of which is printed when it appears.
-pub(super) async fn wait(
+/// Drains a node, and returns `false` if its host cannot be rebooted within the timeout. `waiting` has the current reasons, each
+/// of which is printed when it appears.
+pub(super) async fn start_and_wait(
+    context: &mut Context,
+    node_id: &str,
+    options: &Options,
+    waiting: &mut Vec<String>,
+) -> Result<bool> {
+    let path = format!("/drover/nodes/{node_id}/drain");
+    context.engine.post_empty(Route::new(&path).with_flag("immediate", options.immediate)).await?;
+    let limit = if options.timeout.is_zero() { Duration::MAX } else { options.timeout };
+    match timeout(limit, wait(context, &path, options.balancer_delay, waiting)).await {
+        Ok(result) => result.context("drain the node").map(|()| true),
+        Err(_elapsed) => Ok(false),
+    }
+}
+
+async fn wait(
     context: &mut Context,
     path: &str,
     balancer_delay: Duration,

@@ -10,7 +10,6 @@ use clap::Args;
 use client::{Context, EngineClient, Route, percent_encode_path};
 use container_cli::volume_binding;
 use engine_json::{Info, Node, RetirementPlan, VolumeMove};
-use format::duration;
 use provision_cli::retirement::{self, FirewallStep, Logins};
 use tokio::time::{Instant, sleep};
 
@@ -26,13 +25,12 @@ const UNCHANGED: &str = "Nothing was changed.";
 pub struct Arguments {
     /// The node's name or id
     node: String,
-    /// Time that load balancers need to notice the failing health check; applies with routes or a health port
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse_unsigned)]
-    balancer_delay: Duration,
+    #[command(flatten)]
+    drain: drain::Options,
     /// Show the plan, without applying it
     #[arg(long)]
     dry_run: bool,
-    /// Continue although services lose replicas, or data stays behind on the host
+    /// Continue although services lose replicas, or data or a DNS record stays with the host
     #[arg(short, long)]
     force: bool,
     #[command(flatten)]
@@ -196,7 +194,7 @@ impl Retirement {
              restore each volume with `drover volume restore NAME`."
         } else {
             "Add a node, or change the constraints of these services. Copy a host directory yourself, and choose \
-             the copy with `drover volume bind`."
+             the copy with `drover volume bind`. For a DNS record, give another node a public address."
         };
         ensure!(
             losses.is_empty() || self.arguments.force,
@@ -239,9 +237,16 @@ impl Retirement {
                 volume_binding::run_move(context, &volume, &node_id, Some(id)).await
             }
             Step::Drain => {
-                context.engine.post_empty(self.route("drain")).await?;
-                let path = format!("/drover/nodes/{id}/drain");
-                drain::wait(context, &path, self.arguments.balancer_delay, &mut Vec::new()).await
+                let mut waiting = Vec::new();
+                let is_drained =
+                    drain::start_and_wait(context, &id, &self.arguments.drain, &mut waiting).await?;
+                ensure!(
+                    is_drained,
+                    "timed out while waiting for {}\nThe drain continues. --immediate stops the remaining tasks, and \
+                     `drover node update --availability active {id}` cancels the drain.",
+                    waiting.join(", ")
+                );
+                Ok(())
             }
             Step::Demote => self.demote(context).await,
             Step::Leave => self.leave(context).await,

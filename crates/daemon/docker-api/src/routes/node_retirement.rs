@@ -26,6 +26,10 @@ async fn plan(app: App, Name(id): Name) -> RouteResult {
             Err(error) => plan.waiting.push(format!("the node to answer, or to be marked as down: {error}")),
         }
     }
+    if let Some(drained) = view.node(node) {
+        // A name would keep leading to the host.
+        plan.losses.extend(dns_records::withdrawal(&view, drained, json::Time::now().into()).warnings);
+    }
     let effects = dry_run_pool::forecast(move |should_stop| {
         drain_forecast::effects(&view, node, json::Time::now().into(), should_stop)
     })
