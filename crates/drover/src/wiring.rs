@@ -196,7 +196,9 @@ async fn open_engine(
     let containers = open_containers(config).await?;
     let (network, volumes) = open_network_and_volumes(config).await?;
     let locals = LocalNetworks::open(config.data_root.join("networks"), network.clone());
-    let names = DnsServer::new(network.clone(), dataplane.clone(), config.dns.defaults.clone());
+    let runtime = containers.clone();
+    let processes = move |id: &str| runtime.process_list(id);
+    let names = DnsServer::new(network.clone(), processes, dataplane.clone(), config.dns.defaults.clone());
     let overlays = Overlays::new(network.clone());
     let dependencies = engine::Dependencies {
         containers,

@@ -1,30 +1,31 @@
 //! Tells the queries of a health check from those of the container's program, by the process that has the socket.
 
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fmt, fs};
 
 use crate::message::Transport;
 
 /// The properties by which the processes of a container's health check are recognized.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone)]
 pub struct HealthCheck {
-    /// The network namespace of the container.
-    pub namespace: PathBuf,
+    /// Returns the PIDs of the container.
+    pub processes: Arc<dyn Fn() -> Vec<i32> + Send + Sync>,
     /// An entry of their environment, as `NAME=VALUE`.
     pub variable: &'static str,
 }
 
+impl fmt::Debug for HealthCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("HealthCheck").field("variable", &self.variable).finish_non_exhaustive()
+    }
+}
+
 impl HealthCheck {
-    /// Returns `true` if one of its processes has a socket with this local port. Blocks, for one `stat` per process of the host.
+    /// Returns `true` if one of its processes has a socket with this local port. Blocks.
     pub(crate) fn has_port(&self, transport: Transport, port: u16) -> bool {
-        let identity = |path: &Path| fs::metadata(path).ok().map(|it| (it.dev(), it.ino()));
-        let Some(namespace) = identity(&self.namespace) else { return false };
-        entries(Path::new("/proc")).any(|process| {
-            identity(&process.join("ns/net")) == Some(namespace)
-                && self.has_process(&process)
-                && has_socket(&process, transport, port)
-        })
+        let mut processes = (self.processes)().into_iter().map(|pid| PathBuf::from(format!("/proc/{pid}")));
+        processes.any(|process| self.has_process(&process) && has_socket(&process, transport, port))
     }
 
     fn has_process(&self, process: &Path) -> bool {
@@ -53,4 +54,35 @@ fn socket_link(row: &str, port: u16) -> Option<PathBuf> {
 /// Lists a directory. That of a process which has exited is empty.
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     fs::read_dir(directory).into_iter().flatten().map_while(Result::ok).map(|entry| entry.path())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read;
+    use std::net::UdpSocket;
+    use std::os::fd::OwnedFd;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    #[test]
+    fn only_the_processes_of_the_container_are_searched_for_a_socket() {
+        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        let port = socket.local_addr().unwrap().port();
+        let mut command = Command::new("sh");
+        command.args(["-c", "echo; read line"]).env("PROBE", "1");
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(OwnedFd::from(socket));
+        let mut process = command.spawn().unwrap();
+        process.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        let pid = i32::try_from(process.id()).unwrap();
+
+        let found =
+            [(vec![pid], "PROBE=1"), (vec![pid], "PROBE=2"), (vec![], "PROBE=1")].map(|(pids, variable)| {
+                HealthCheck { processes: Arc::new(move || pids.clone()), variable }
+                    .has_port(Transport::Udp, port)
+            });
+
+        process.wait().unwrap();
+        assert_eq!(found, [true, false, false]);
+    }
 }

@@ -53,7 +53,7 @@ impl Default for Config {
 }
 
 /// The networks and the upstream servers of a container.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Client {
     /// The ids of the container's networks, in the order in which names are looked up.
     pub networks: Vec<String>,

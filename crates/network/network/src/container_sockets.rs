@@ -7,7 +7,6 @@ pub(crate) mod responses;
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +15,7 @@ use netlink::tcp::{self, SocketState, TcpSocket};
 use netlink::{Protocol, Socket};
 
 use crate::namespace::{NamespaceHandle, run_inside};
-use crate::{Error, quickack};
+use crate::{Error, ProcessList, quickack};
 
 /// The time for which the first request of a new connection is awaited.
 const FIRST_REQUEST_TIMEOUT: Duration = Duration::from_millis(200);
@@ -44,29 +43,27 @@ pub struct Activity {
 pub struct ContainerSockets {
     /// `None` if the container has no namespace.
     socket: Option<Arc<Socket>>,
-    namespace_inode: u64,
 }
 
 impl ContainerSockets {
     /// Opens a socket in the namespace at `path`.
     pub(crate) fn open(path: &Path) -> Result<ContainerSockets, Error> {
         let Some(namespace) = NamespaceHandle::open(path)? else {
-            return Ok(ContainerSockets { socket: None, namespace_inode: 0 });
+            return Ok(ContainerSockets { socket: None });
         };
         let socket = run_inside(&namespace, "open a socket in a container", || {
             Socket::open(Protocol::SockDiag).map_err(Error::kernel("open a socket in a container"))
         })?;
-        let namespace_inode = namespace.into_file().metadata().map_err(Error::file("examine", path))?.ino();
-        Ok(ContainerSockets { socket: Some(Arc::new(socket)), namespace_inode })
+        Ok(ContainerSockets { socket: Some(Arc::new(socket)) })
     }
 
-    /// Returns the number of connections with a request in flight. `rule` gets the client's address and the local port.
-    pub async fn in_flight(&self, rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> Result<usize, Error> {
-        Ok(self.activity(rule).await?.busy.len())
-    }
-
-    /// Returns the connections with a request in flight, and those without one.
-    pub async fn activity(&self, rule: impl Fn(IpAddr, u16) -> DrainedWhen) -> Result<Activity, Error> {
+    /// Returns the connections with a request in flight, and those without one. `rule` gets the client's address and the
+    /// local port.
+    pub async fn activity(
+        &self,
+        processes: ProcessList,
+        rule: impl Fn(IpAddr, u16) -> DrainedWhen,
+    ) -> Result<Activity, Error> {
         let Some(socket) = self.socket.clone() else { return Ok(Activity::default()) };
         let result = tokio::task::spawn_blocking(move || tcp::sockets(&socket)).await;
         let sockets = result.map_err(|_| Error::Thread { action: "list a container's connections" })?;
@@ -75,9 +72,9 @@ impl ContainerSockets {
         let (busy, others): (Vec<&TcpSocket>, Vec<_>) =
             inbound(&sockets).partition(|socket| is_busy(socket, rule(socket)));
         let undecided = others.iter().filter(|socket| has_equal_timestamps(socket));
-        let (undecided, namespace) = (undecided.map(|socket| socket.inode).collect(), self.namespace_inode);
+        let undecided = undecided.map(|socket| socket.inode).collect();
         let unanswered =
-            tokio::task::spawn_blocking(move || quickack::enabled_sockets(namespace, &undecided)).await;
+            tokio::task::spawn_blocking(move || quickack::enabled_sockets(&processes, &undecided)).await;
         let unanswered = unanswered.map_err(|_| Error::Thread { action: "read a container's sockets" })?;
         let others = others.iter().map(|socket| socket.inode);
         Ok(Activity {

@@ -65,6 +65,7 @@ pub use container_filter::{RESOLVER, Resolver, ResolverSockets};
 pub use container_sockets::refusals::RefusalMonitor;
 pub use container_sockets::responses::{ResponseMonitor, Responses};
 pub use container_sockets::{Activity, ContainerSockets, DrainedWhen, ListeningSockets};
+pub use descriptors::ProcessList;
 pub use drift::Subject;
 pub use error::Error;
 pub use host_port::HostPort;

@@ -233,8 +233,12 @@ impl Network {
     }
 
     /// Begins to observe whether the container with this process answers its clients. Returns `None` if it has exited.
-    pub async fn response_monitor(&self, pid: i32) -> Result<Option<crate::ResponseMonitor>, Error> {
-        let open = move || crate::ResponseMonitor::open(pid);
+    pub async fn response_monitor(
+        &self,
+        pid: i32,
+        processes: crate::ProcessList,
+    ) -> Result<Option<crate::ResponseMonitor>, Error> {
+        let open = move || crate::ResponseMonitor::open(pid, processes);
         run_on_thread(self.controller.namespace(), "open a socket in a container", open).await
     }
 

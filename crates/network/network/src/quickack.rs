@@ -8,15 +8,15 @@ use std::collections::BTreeSet;
 
 use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
 
-use crate::descriptors;
+use crate::descriptors::{self, ProcessList};
 
-/// Returns those of the sockets that have the option. Sockets and their network namespace are given by their inodes.
+/// Returns those of the sockets that have the option, by their inodes.
 /// A socket that cannot be read is left out; usually it has just been closed.
-pub(crate) fn enabled_sockets(namespace: u64, sockets: &BTreeSet<u64>) -> BTreeSet<u64> {
+pub(crate) fn enabled_sockets(processes: &ProcessList, sockets: &BTreeSet<u64>) -> BTreeSet<u64> {
     if sockets.is_empty() {
         return BTreeSet::new();
     }
-    descriptors::sockets("net", namespace)
+    descriptors::sockets(processes)
         .filter(|it| sockets.contains(&it.inode) && is_enabled(it.pid, it.fd) == Ok(true))
         .map(|it| it.inode)
         .collect()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 use std::time::SystemTime;
 
 use blocking_task::spawn_blocking;
@@ -142,6 +142,15 @@ impl Containers {
     /// Returns the path of a container's cgroup below the root of each hierarchy.
     pub fn cgroup_path(&self, id: &str) -> Result<PathBuf, Error> {
         Ok(Path::new("/").join(&self.entry(id)?.cgroup))
+    }
+
+    /// Returns a blocking function that lists the present PIDs of a container, which need not exist yet.
+    pub fn process_list(&self, id: &str) -> Arc<dyn Fn() -> Vec<i32> + Send + Sync> {
+        let (containers, id) = (self.clone(), id.to_owned());
+        Arc::new(move || {
+            let Ok(entry) = containers.entry(&id) else { return Vec::new() };
+            Cgroups::find(&entry.cgroup).map(|cgroups| cgroups.processes()).unwrap_or_default()
+        })
     }
 
     /// Returns the PIDs of a container's processes in the host's PID namespace; empty if it is not running.

@@ -84,7 +84,7 @@ impl Engine {
             }
             let probe = self.probe(entry, &check);
             let outcome = match is_task {
-                true => detector.observe(self.network(), &entry.id, started.pid, check.timeout, probe).await,
+                true => detector.observe(self, &entry.id, started.pid, check.timeout, probe).await,
                 false => Outcome { probe: probe.await, timeout: None },
             };
             // A probe that was paused together with the container may have timed out for that reason.

@@ -15,7 +15,7 @@ use dns::{Client, Server, Upstream, Zone};
 use engine::{DnsDefaults, NetworkLink};
 use engine_json::{NetworkService, NetworkTask, container_id};
 use model::{Attachment, NetworkId, PortSpec};
-use network::{AttachmentStatus, Network, RESOLVER, Resolver, ResolverSockets};
+use network::{AttachmentStatus, Network, ProcessList, RESOLVER, Resolver, ResolverSockets};
 
 use crate::NetworkError;
 
@@ -23,6 +23,8 @@ use crate::NetworkError;
 #[derive(Clone)]
 pub struct DnsServer {
     network: Network,
+    /// Returns the process list of a container.
+    processes: Arc<dyn Fn(&str) -> ProcessList + Send + Sync>,
     server: Server,
     defaults: Arc<DnsDefaults>,
     /// Holds the DNS sockets of containers while there is no daemon.
@@ -38,10 +40,16 @@ pub struct DnsServer {
 
 impl DnsServer {
     /// Creates the server over the network of this host. `dataplane` stores its sockets.
-    pub fn new(network: Network, dataplane: Dataplane, defaults: DnsDefaults) -> Self {
+    pub fn new(
+        network: Network,
+        processes: impl Fn(&str) -> ProcessList + Send + Sync + 'static,
+        dataplane: Dataplane,
+        defaults: DnsDefaults,
+    ) -> Self {
         let server = Server::new(dns::Config::default());
         Self {
             network,
+            processes: Arc::new(processes),
             server,
             defaults: Arc::new(defaults),
             fd_store: FdStore::new(dataplane),
@@ -196,7 +204,7 @@ impl DnsServer {
         let stack = self.lock_stacks().get(id).cloned();
         let addresses = attached.overlays.iter().map(|overlay| overlay.address).collect();
         let health_check =
-            Some(dns::HealthCheck { namespace: attached.namespace.clone(), variable: PROBE_VARIABLE });
+            Some(dns::HealthCheck { processes: (self.processes)(id), variable: PROBE_VARIABLE });
         Client { networks: overlays.chain(locals).collect(), stack, upstream, addresses, health_check }
     }
 

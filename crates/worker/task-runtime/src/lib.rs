@@ -214,7 +214,10 @@ impl agent::Runtime for Runtime {
 
     async fn drain(&self, assignment: &TaskAssignment, scope: &DrainScope) {
         let timeout = assignment.spec.service_labels.extensions().drain_timeout;
-        self.networks.wait_until_drained(&container_id(assignment.task.id), scope, timeout).await;
+        let id = container_id(assignment.task.id);
+        self.networks
+            .wait_until_drained(&id, self.engine.containers().process_list(&id), scope, timeout)
+            .await;
     }
 
     async fn stop(&self, assignment: &TaskAssignment) -> Result<Exit, RuntimeError> {

@@ -249,7 +249,13 @@ impl Networks {
     }
 
     /// Waits until no client of a container has a request in flight, but at most for `timeout`.
-    pub async fn wait_until_drained(&self, id: &str, scope: &DrainScope, timeout: Duration) {
+    pub async fn wait_until_drained(
+        &self,
+        id: &str,
+        processes: network::ProcessList,
+        scope: &DrainScope,
+        timeout: Duration,
+    ) {
         /// Requests that were sent just before the container was removed from load balancing have arrived at the
         /// second check.
         const CHECK_INTERVAL: Duration = Duration::from_millis(20);
@@ -264,8 +270,8 @@ impl Networks {
             let proxies = self.proxy_subnets.borrow().clone();
             while idle_checks < IDLE_CHECKS {
                 tokio::time::sleep(if idle_checks == 0 { pause } else { CHECK_INTERVAL }).await;
-                let activity =
-                    connections.activity(|client, port| proxies.drained_when(scope, client, port)).await?;
+                let rule = |client, port| proxies.drained_when(scope, client, port);
+                let activity = connections.activity(processes.clone(), rule).await?;
                 if progress.is_drained(scope, start.elapsed(), activity) {
                     idle_checks += 1;
                 } else {

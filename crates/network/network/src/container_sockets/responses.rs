@@ -11,7 +11,7 @@ use netlink::{Protocol, Socket};
 use super::datagrams::DatagramMonitor;
 use super::is_internal;
 use crate::namespace::{NamespaceHandle, run_inside};
-use crate::{Error, descriptors};
+use crate::{Error, ProcessList, descriptors};
 
 const ACTION: &str = "observe the responses of a container";
 /// A client that closes its connection within this time after the last data has got its response, and has not given up.
@@ -31,9 +31,8 @@ pub struct Responses {
 /// Observes the responses of a container. Keeps its network namespace alive.
 ///
 /// A list of the open sockets would miss a server that closes each connection right after its response.
-#[derive(Debug)]
 pub struct ResponseMonitor {
-    pid: i32,
+    processes: ProcessList,
     socket: Arc<Socket>,
     subscription: ClosedSockets,
     datagrams: Option<DatagramMonitor>,
@@ -43,19 +42,19 @@ pub struct ResponseMonitor {
 }
 
 impl ResponseMonitor {
-    /// Begins to observe the container with this process, if it still exists.
-    pub(crate) fn open(pid: i32) -> Result<Option<Self>, Error> {
+    /// Begins to observe the container with this init process, if it still exists.
+    pub(crate) fn open(pid: i32, processes: ProcessList) -> Result<Option<Self>, Error> {
         let Some(namespace) = NamespaceHandle::open(Path::new(&format!("/proc/{pid}/ns/net")))? else {
             return Ok(None);
         };
         run_inside(&namespace, ACTION, || {
             let socket = Socket::open(Protocol::SockDiag).map_err(Error::kernel(ACTION))?;
             let subscription = ClosedSockets::subscribe().map_err(Error::kernel(ACTION))?;
-            let datagrams = DatagramMonitor::open(&descriptors::container_inodes(pid)).inspect_err(
+            let datagrams = DatagramMonitor::open(&descriptors::inodes(&processes)).inspect_err(
                 |error| tracing::warn!(pid, %error, "cannot observe the UDP responses of a container"),
             );
             Ok(Some(Self {
-                pid,
+                processes,
                 socket: Arc::new(socket),
                 subscription,
                 datagrams: datagrams.unwrap_or_default(),
@@ -90,11 +89,11 @@ impl ResponseMonitor {
 
     /// Returns the responses within `period`, the time since the last call.
     pub async fn responses(&mut self, period: Duration) -> Result<Responses, Error> {
-        let (socket, pid) = (self.socket.clone(), self.pid);
+        let (socket, processes) = (self.socket.clone(), self.processes.clone());
         let list = move || {
             // A socket that is opened or closed meanwhile must not seem to belong to another process.
-            let (before, sockets) = (descriptors::container_inodes(pid), tcp::sockets(&socket));
-            (sockets, &before | &descriptors::container_inodes(pid))
+            let (before, sockets) = (descriptors::inodes(&processes), tcp::sockets(&socket));
+            (sockets, &before | &descriptors::inodes(&processes))
         };
         let (open, inodes) =
             tokio::task::spawn_blocking(list).await.map_err(|_| Error::Thread { action: ACTION })?;

@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use network::DrainedWhen;
@@ -24,7 +25,7 @@ fn used_connection_counts_until_it_is_closed_and_an_unused_one_does_not() {
         ["server", "client", "unknown"].map(|id| (id, wait(one.container_sockets(id)).unwrap()));
     let count = |id: &str, rule| {
         let (_, connections) = connections_by_id.iter().find(|(of, _)| *of == id).unwrap();
-        wait(connections.in_flight(|_, _| rule)).unwrap()
+        wait(connections.activity(Arc::new(Vec::new), |_, _| rule)).unwrap().busy.len()
     };
     let in_flight = |id: &str| count(id, DrainedWhen::Closed);
     assert_eq!((in_flight("server"), in_flight("unknown")), (0, 0));
@@ -73,13 +74,15 @@ fn request_that_follows_a_response_at_once_is_in_flight_and_a_fast_response_is_n
     let client = wait(one.attach("client", &on_overlay("net", CLIENT))).unwrap();
     let listener = inside(&server.namespace, || TcpListener::bind("0.0.0.0:80").unwrap());
     let sockets = wait(one.container_sockets("server")).unwrap();
-    let in_flight = || wait(sockets.in_flight(|_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT))).unwrap();
     let client_stream = connect(&client.namespace, SocketAddr::from((SERVER, 80)), DEADLINE).unwrap();
     let server_stream = accept(&listener);
     // The process of the container that has the socket.
     let mut cat = Command::new("cat");
     cat.stdin(Stdio::piped()).stdout(OwnedFd::from(server_stream.try_clone().unwrap()));
     let mut process = inside(&server.namespace, move || cat.spawn()).unwrap();
+    let pid = process.id().try_into().unwrap();
+    let rule = |_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT);
+    let activity = || wait(sockets.activity(Arc::new(move || vec![pid]), rule)).unwrap();
     let transfer = |mut from: &TcpStream, mut to: &TcpStream| {
         from.write_all(b"x").unwrap();
         to.read_exact(&mut [0]).unwrap();
@@ -90,7 +93,7 @@ fn request_that_follows_a_response_at_once_is_in_flight_and_a_fast_response_is_n
     for _ in 0..3 {
         request();
         respond();
-        eventually("the connection is idle", || in_flight() == 0);
+        eventually("the connection is idle", || activity().busy.is_empty());
 
         request();
         respond();
@@ -98,7 +101,7 @@ fn request_that_follows_a_response_at_once_is_in_flight_and_a_fast_response_is_n
         eventually("the idle timeout has passed", || {
             u128::from(sockets.established().unwrap()[0].last_received_ms) > 2 * IDLE_TIMEOUT.as_millis()
         });
-        let activity = wait(sockets.activity(|_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT))).unwrap();
+        let activity = activity();
         assert_eq!((activity.busy.len(), activity.idle.len()), (1, 0));
         respond();
     }

@@ -4,6 +4,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use network::ResponseMonitor;
@@ -12,15 +13,12 @@ use crate::support::{DEADLINE, Lab, connect, inside, node, wait};
 
 /// Starts a process like a container on the network of the first host, which has this socket.
 fn observe(lab: &Lab, socket: OwnedFd) -> (Child, ResponseMonitor) {
-    let mut command = Command::new("unshare");
-    command
-        .args(["--mount", "sh", "-c", "echo; exec cat"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(socket);
+    let mut command = Command::new("sh");
+    command.args(["-c", "echo; exec cat"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(socket);
     let mut process = inside(&lab.host(1), move || command.spawn()).unwrap();
     process.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
-    let monitor = wait(lab.open(1).response_monitor(process.id().try_into().unwrap()));
+    let pid = process.id().try_into().unwrap();
+    let monitor = wait(lab.open(1).response_monitor(pid, Arc::new(move || vec![pid])));
     (process, monitor.unwrap().unwrap())
 }
 

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use container_config::health::{ProbeResult, ProbeTimeout};
-use network::{Network, ResponseMonitor, Responses};
+use network::{ResponseMonitor, Responses};
 use tokio::time::Instant;
 
 use super::{EXIT_CODE_UNKNOWN, Outcome};
+use crate::Engine;
 
 /// The time beyond its usual duration from which a failed probe may have met a timeout of its own (`curl -m`).
 const SLOW_PROBE: Duration = Duration::from_millis(500);
@@ -25,7 +26,7 @@ impl OverloadDetector {
     /// Runs a probe that has this timeout.
     pub async fn observe(
         &mut self,
-        network: &Network,
+        engine: &Engine,
         container: &str,
         pid: i32,
         timeout: Duration,
@@ -37,7 +38,8 @@ impl OverloadDetector {
         let open = async {
             if self.monitor.is_none() {
                 tokio::time::sleep(slow / 2).await;
-                let monitor = network.response_monitor(pid).await.inspect_err(warn);
+                let processes = engine.containers().process_list(container);
+                let monitor = engine.network().response_monitor(pid, processes).await.inspect_err(warn);
                 self.monitor = monitor.ok().flatten().map(|monitor| (monitor, start));
             }
             let Some((monitor, _)) = &mut self.monitor else { return std::future::pending().await };

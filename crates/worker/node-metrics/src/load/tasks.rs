@@ -55,8 +55,9 @@ impl TaskSampler {
             if sources.active_connections
                 && let Ok(sockets) = engine.network().container_sockets(&container.id).await
             {
-                let active = sockets.in_flight(|_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT)).await;
-                load.active_connections = active.ok().map(|count| count as u64);
+                let processes = engine.containers().process_list(&container.id);
+                let activity = sockets.activity(processes, |_, _| DrainedWhen::IdleFor(IDLE_TIMEOUT)).await;
+                load.active_connections = activity.ok().map(|activity| activity.busy.len() as u64);
             }
             loads.insert(task.clone(), load);
         }

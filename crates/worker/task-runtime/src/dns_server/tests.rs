@@ -159,7 +159,12 @@ impl Host {
             trace_ratio: 0.0,
             access_log: "/nowhere/access.log".into(),
         });
-        let dns_server = DnsServer::new(network.clone(), dataplane.clone(), DnsDefaults::default());
+        let dns_server = DnsServer::new(
+            network.clone(),
+            |_| std::sync::Arc::new(Vec::new),
+            dataplane.clone(),
+            DnsDefaults::default(),
+        );
         (Networks::new(network, dns_server.clone(), dataplane), dns_server)
     }
 }
