@@ -51,6 +51,15 @@ fn refusals_change_nothing(lab: &Lab) {
 
     run("node retire --yes w1").fails_with(&["service pinned would have no running replica", "--force"]);
     run("service rm pinned").success();
+    lab.drover("w1", "run --name tool -v tool:/d test/box:1 sh -c 'echo x > /d/file'").success();
+    eventually_prints(&["since the container tool mounts it"], || {
+        lab.sh("m1", "drover node retire --dry-run w1 2>&1")
+    });
+    lab.sh("w1", "drover rm tool && drover volume rm tool").success();
+    eventually("the volume is gone", || {
+        let names = run("volume ls --all-nodes -q").success();
+        if names.contains("tool") { Err(names) } else { Ok(()) }
+    });
     run("node retire --dry-run w1").prints(&[
         "w1: move volume data to m",
         "w1: move volume old to m",

@@ -106,6 +106,9 @@ fn only_records_of_nodes_change_and_failures_are_reported() {
     set_public_address(&lab, "w1", "192.0.2.3").success();
     wait_for("www", &["60 A 192.0.2.1", "60 A 192.0.2.3", "60 A 192.0.2.9", "60 AAAA 2001:db8::1"]);
     wait_for("*", &["60 A 192.0.2.8"]);
+    eventually_prints(&["visitors also go to 192.0.2.9"], || {
+        lab.sh("m1", "drover why --format {{.Cause}} || true")
+    });
     let forecast = run("node drain --dry-run m1").stderr;
     assert!(forecast.contains("the AAAA record of www.shop.test stays"), "{forecast}");
     set_public_address(&lab, "w1", "192.0.2.3,2001:db8::3").success();
@@ -118,7 +121,7 @@ fn only_records_of_nodes_change_and_failures_are_reported() {
 
     run("route dns add --secret wrong www.shop.test").fails_with(&["has refused the update"]);
     run("node drain w1").fails_with(&["the A record of www.shop.test cannot be removed", "has refused"]);
-    eventually_prints(&["dns-records-failing"], || lab.sh("m1", "drover why --format {{.Kind}} || true"));
+    eventually_prints(&["has refused"], || lab.sh("m1", "drover why --format {{.Cause}} || true"));
     run("route dns ls").prints(&["failing: ", "192.0.2.9"]);
     run("route dns rm www.shop.test new.shop.test *.eu.shop.test").success();
     run("node drain w1").success();

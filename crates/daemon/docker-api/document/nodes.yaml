@@ -68,6 +68,8 @@ paths:
       operationId: planRetirement
       summary: Return what has to happen to the data and the services of a node before its removal
       x-drover-extension: true
+      parameters:
+        - {name: immediate, in: query, schema: {type: boolean}, description: Stop tasks without waiting for jobs and replacements.}
       responses:
         '200': {description: The plan., content: {application/json: {schema: {$ref: '#/components/schemas/RetirementPlan'}}}}
 

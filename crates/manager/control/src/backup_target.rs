@@ -81,12 +81,7 @@ fn set(view: &View, mut target: BackupTarget, now: Timestamp) -> Result<Vec<Chan
     }
     let same = view.backup_target().filter(|it| it.location.has_same_address(&target.location));
     target.set_at = same.map_or(now, |it| it.set_at);
-    let mut cluster = Cluster { backup_target: Some(target), ..find_cluster(view)?.clone() };
-    // A copy that goes on beside the original gets a target of its own, and must not take the original's visitors.
-    if view.is_rehearsal() && same.is_none() {
-        cluster.dns_names.values_mut().for_each(|name| name.status = model::DnsStatus::Suspended);
-    }
-    let mut changes = vec![Change::Put(cluster.into())];
+    let mut changes = vec![replacement(view, Some(target))?];
     if same.is_none() {
         changes.extend(cleared_records(view));
     }
@@ -182,22 +177,6 @@ mod tests {
 
         assert_eq!(subjects_of(&view, None), Ok(vec![BackupSubject::State]));
         assert_eq!(subjects_of(&view, Some("shop")), Err(Error::not_found("stack", "shop")));
-    }
-
-    #[test]
-    fn copy_with_a_target_of_its_own_leaves_the_dns_records_to_the_original() {
-        for (path, expected) in [("/a", model::DnsStatus::Pending), ("/b", model::DnsStatus::Suspended)] {
-            let mut view = parse("node a");
-            let mut cluster = find_cluster(&view).unwrap().clone();
-            cluster.dns_names.insert("shop.test".into(), model::DnsName::default());
-            cluster.backup_target = Some(BackupTarget { access: TargetAccess::Restored, ..target("/a") });
-            view.apply_unchecked(&Change::Put(cluster.into()));
-
-            apply(&mut view, |view| set(view, target(path), NOW));
-            apply(&mut view, |view| resume(view, "new", NOW));
-
-            assert_eq!(view.cluster().unwrap().dns_names["shop.test"].status, expected);
-        }
     }
 
     #[test]

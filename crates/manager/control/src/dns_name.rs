@@ -26,6 +26,18 @@ impl Control {
     }
 }
 
+/// Describes each name that a restore has suspended, with the command that hands it over again.
+pub fn suspended_dns_names(view: &View) -> Vec<String> {
+    let describe = |(name, entry): (&String, &DnsName)| {
+        format!(
+            "the DNS records of {name} stay as they are. If the original cluster is gone, run `drover route dns add \
+             --secret {} '{name}'`",
+            entry.secret
+        )
+    };
+    view.dns_names().filter(|(_, entry)| entry.status == DnsStatus::Suspended).map(describe).collect()
+}
+
 fn cluster(view: &View) -> Result<model::Cluster, Error> {
     view.cluster().map(|cluster| (**cluster).clone()).ok_or_else(|| Error::not_found("cluster", "default"))
 }

@@ -109,6 +109,7 @@ pub use cutover::{
     AwaitedReplicas, CutoverProgress, MoveRequest, Restored, accompanies, bound_replicas, check_containers,
     restarted_services, restore_destination, revert_request,
 };
+pub use dns_name::suspended_dns_names;
 pub use dry_run::DryRun;
 pub use entry_points::entry_points;
 pub use error::{Error, ErrorKind};
@@ -119,7 +120,7 @@ pub use kept_settings::{drops_project_paths, keep_project_data, keep_settings};
 pub use manual_scaling::{ScalingProgress, ScalingStart, scaled_replicas};
 pub use network::is_used;
 pub use node_drain::Quorum;
-pub use node_retirement::Retirement;
+pub use node_retirement::{Retirement, RetirementOptions};
 pub use one_off::{OneOffAction, OneOffCommand};
 pub use proxy_subnet::check_proxy_subnet;
 pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestored_volumes};

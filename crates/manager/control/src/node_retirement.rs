@@ -3,7 +3,7 @@
 //! It depends only on the present state, so that an interrupted retirement continues with a new plan.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{RetirementPlan, VolumeMove};
 use model::{DrainMode, Node, NodeId, NodeState, NodeVolume, Role, Timestamp};
@@ -24,13 +24,24 @@ pub struct Retirement {
     pub view: View,
 }
 
+/// What a plan depends on besides the state.
+pub struct RetirementOptions {
+    pub drain_mode: DrainMode,
+    /// The node's volumes that standalone containers mount, each with the name of one of these. They cannot move.
+    pub standalone_volumes: BTreeMap<String, String>,
+}
+
 impl Control {
     /// Plans the retirement of a node. It is refused if the other managers would have no quorum.
-    pub async fn plan_retirement(&self, name: &str) -> Result<Retirement, Error> {
+    pub async fn plan_retirement(
+        &self,
+        name: &str,
+        options: &RetirementOptions,
+    ) -> Result<Retirement, Error> {
         let view = self.linearizable_view().await?;
         let node = find::node(&view, name)?;
         node::check_demotion(&view, &self.proposer.status().members, node.id)?;
-        plan(&view, node, (self.clock)())
+        plan(&view, node, options, (self.clock)())
     }
 
     /// Returns the id of a node that may leave, since it is no Raft member.
@@ -42,14 +53,25 @@ impl Control {
     }
 }
 
-fn plan(view: &View, node: &Node, now: Timestamp) -> Result<Retirement, Error> {
+fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -> Result<Retirement, Error> {
     let mut retirement = Retirement { node: node.id, plan: RetirementPlan::default(), view: view.clone() };
     let copies = volume_copies(view);
     for copy in copies.iter().filter(|copy| copy.node.id == node.id) {
-        if node.status.state != NodeState::Down && must_move(copy, &copies) {
-            retirement.add_move(copy.name, now)?;
+        let (name, is_up) = (copy.name, node.status.state != NodeState::Down);
+        if let Some(container) = options.standalone_volumes.get(name) {
+            let plan = &mut retirement.plan;
+            let lines =
+                if copy.status == VolumeCopyStatus::Bound { &mut plan.losses } else { &mut plan.warnings };
+            lines.push(format!("volume {name} stays on the host, since the container {container} mounts it"));
+        } else if is_up && must_move(copy, &copies) {
+            retirement.add_move(name, now)?;
+        } else if let Some(user) = only_copy_user(copy, &copies).filter(|_| is_up) {
+            retirement.plan.losses.push(format!(
+                "only this node has volume {name}, and {user} would start without it elsewhere: first drain the \
+                 node, and run `drover volume move`"
+            ));
         } else if matches!(copy.status, VolumeCopyStatus::Unbound | VolumeCopyStatus::UnfinishedMove) {
-            let warning = format!("volume {} stays on the host, and no replica is bound to it", copy.name);
+            let warning = format!("volume {name} stays on the host, and no replica is bound to it");
             retirement.plan.warnings.push(warning);
         }
     }
@@ -57,7 +79,7 @@ fn plan(view: &View, node: &Node, now: Timestamp) -> Result<Retirement, Error> {
     retirement.add_images();
     retirement.plan.waiting.extend(unfinished_operations(view, node));
     retirement.plan.warnings.extend(two_managers_warning(view, node));
-    let drain = node_drain::drain_changes(&retirement.view, &node.id.to_string(), DrainMode::Graceful)?;
+    let drain = node_drain::drain_changes(&retirement.view, &node.id.to_string(), options.drain_mode)?;
     retirement.apply(drain, now)?;
     Ok(retirement)
 }
@@ -82,6 +104,15 @@ fn must_move(copy: &VolumeCopy<'_>, all: &[VolumeCopy<'_>]) -> bool {
         | VolumeCopyStatus::UnfinishedMove
         | VolumeCopyStatus::MountOptions => false,
     }
+}
+
+/// Returns the replica that uses an unbound volume which no other node has, as a global service with a constraint does.
+fn only_copy_user(copy: &VolumeCopy<'_>, all: &[VolumeCopy<'_>]) -> Option<String> {
+    let is_only = all.iter().all(|other| other.name != copy.name || other.node.id == copy.node.id);
+    copy.replicas
+        .first()
+        .filter(|_| is_only && copy.status == VolumeCopyStatus::Unbound)
+        .map(ToString::to_string)
 }
 
 impl Retirement {
@@ -224,7 +255,9 @@ mod tests {
 
     /// Returns a line for each part of the plan for the node `a`.
     fn describe(view: &View) -> String {
-        let plan = plan(view, view.node(notation::node("a").id).unwrap(), NOW).unwrap().plan;
+        let standalone_volumes = [("tool".to_owned(), "box".to_owned())].into();
+        let options = RetirementOptions { drain_mode: DrainMode::Graceful, standalone_volumes };
+        let plan = plan(view, view.node(notation::node("a").id).unwrap(), &options, NOW).unwrap().plan;
         let moves =
             plan.moves.iter().map(|it| format!("{} {:?} to {}", it.volume, it.other_volumes, it.node));
         let parts = [("wait", plan.waiting), ("loss", plan.losses), ("warning", plan.warnings)];
@@ -302,7 +335,15 @@ mod tests {
             ("node a volume=data | node b empty=data", &["loss: volume data cannot move"]),
             ("node a volume=data | node b volume=data", &[stays]),
             ("node a down volume=data | node b", &[stays]),
-            ("node a volume=data | node b | logs global volume=data : 0→a running", &[stays]),
+            ("node a volume=data | node b empty=data | logs global volume=data : 0→a running", &[stays]),
+            (
+                "node a volume=data | node b | logs global volume=data : 0→a running",
+                &["loss: only this node has volume data, and logs would start without it"],
+            ),
+            (
+                "node a volume=tool | node b",
+                &["warning: volume tool stays on the host, since the container box"],
+            ),
         ] {
             assert_lines_start_with(&parse(cluster), expected);
         }

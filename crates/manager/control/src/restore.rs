@@ -53,8 +53,8 @@ pub fn view_from_target(mut view: View, origin: StateOrigin, now: Timestamp) -> 
     Ok(view)
 }
 
-/// Returns the state of a backup with a new manager. Nodes, the list of revoked ones and the epoch of tunnels change. A
-/// cluster with a target becomes a rehearsal, and ends the runs of its scheduled jobs.
+/// Returns the state of a backup with a new manager. Nodes, the list of revoked ones and the epoch of tunnels change, and
+/// DNS names are suspended. A cluster with a target becomes a rehearsal, and ends the runs of its scheduled jobs.
 ///
 /// Former managers have logs of their own, so their certificates are revoked. Their entries stay, as workers that are
 /// down: their removal would release the copies to which replicas are bound.
@@ -78,10 +78,9 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
             (target.access, target.set_at) = (TargetAccess::Restored, now);
             let jobs = view.services().filter_map(|service| with_ended_runs(service));
             changes.extend(jobs.map(|service| Change::Put(service.into())));
-        } else {
-            // Without a target, no `backup resume` tells a recovery from a rehearsal.
-            cluster.dns_names.values_mut().for_each(|name| name.status = model::DnsStatus::Suspended);
         }
+        // The original may still run, and nothing in a backup or its target proves otherwise.
+        cluster.dns_names.values_mut().for_each(|name| name.status = model::DnsStatus::Suspended);
         // Nodes may have changed their phase since the backup.
         if let Some(encryption) = &mut cluster.encryption {
             encryption.tunnel.epoch = index;
@@ -184,14 +183,12 @@ mod tests {
         );
     }
 
+    fn target(path: &str) -> BackupTarget {
+        BackupTarget::new(model::TargetLocation::Directory(path.into()), model::BackupSecret("secret".into()))
+    }
+
     #[test]
     fn state_from_a_target_is_a_rehearsal_that_knows_no_former_address() {
-        let target = |path: &str| {
-            BackupTarget::new(
-                model::TargetLocation::Directory(path.into()),
-                model::BackupSecret("secret".into()),
-            )
-        };
         let mut state =
             testkit::encryption::cluster_in(model::EncryptionPhase::Enforced, "node a manager | node b");
         let mut cluster = (**state.cluster().unwrap()).clone();
@@ -211,16 +208,22 @@ mod tests {
     }
 
     #[test]
-    fn dns_names_of_a_state_without_a_target_are_suspended() {
-        let mut backup = parse("node a manager");
-        let mut cluster = (**backup.cluster().unwrap()).clone();
-        cluster.dns_names.insert("shop.test".into(), model::DnsName::default());
-        backup.apply_unchecked(&Change::Put(cluster.into()));
-        let manager = NewManager { id: id("new"), availability: Availability::Active, description: None };
+    fn dns_names_are_suspended_with_and_without_a_target() {
+        for backup_target in [None, Some(target("/a"))] {
+            let mut backup = parse("node a manager");
+            let mut cluster = model::Cluster { backup_target, ..(**backup.cluster().unwrap()).clone() };
+            cluster.dns_names.insert("shop.test".into(), model::DnsName::default());
+            backup.apply_unchecked(&Change::Put(cluster.into()));
+            let manager = NewManager { id: id("new"), availability: Availability::Active, description: None };
 
-        let restored = restored_view(backup, manager, NOW).unwrap();
+            let restored = restored_view(backup, manager, NOW).unwrap();
 
-        assert_eq!(restored.cluster().unwrap().dns_names["shop.test"].status, model::DnsStatus::Suspended);
+            assert_eq!(
+                restored.cluster().unwrap().dns_names["shop.test"].status,
+                model::DnsStatus::Suspended
+            );
+            assert_eq!(crate::suspended_dns_names(&restored).len(), 1);
+        }
     }
 
     #[test]

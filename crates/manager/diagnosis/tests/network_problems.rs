@@ -155,6 +155,24 @@ fn command_of_a_node_is_suggested_only_for_that_node_and_opens_no_published_port
 }
 
 #[test]
+fn route_is_not_blocked_by_a_drop_of_another_port_of_its_service() {
+    for (port, is_affected) in [(80, true), (8080, false)] {
+        let mut cluster = Cluster::new("web");
+        cluster.route("web", "http://shop.test");
+        let mut web = (**cluster.view.service_by_name("web").unwrap()).clone();
+        web.endpoint.ports =
+            parse("web publish=8080:80").service_by_name("web").unwrap().spec.endpoint.ports.clone();
+        cluster.put(web);
+        let (traffic, description, command) = (Traffic::PublishedPort(port), String::new(), String::new());
+        cluster.report("a").firewall_drops.push(FirewallDrop { traffic, description, command });
+
+        let problem = cluster.expect("the firewall of a drops");
+
+        assert_eq!(problem.related.iter().any(|object| object.name == "web"), is_affected, "{port}");
+    }
+}
+
+#[test]
 fn mtu_counts_only_on_paths_that_the_network_uses() {
     for (peer, expected) in [("b", "between a and b: at most 1450 fits"), ("c", "")] {
         let mut cluster = Cluster::new("web on=back : 1→b running ip=back:10.0.5.9");

@@ -306,7 +306,7 @@ fn check_not_task(entry: &ContainerEntry) -> Result<(), Error> {
     match record.origin {
         Origin::User => Ok(()),
         Origin::Task => Err(Error::conflict(format!(
-            "container {} is a task of a service, which starts its tasks itself",
+            "container {} is a task of a service, which only the managers of its cluster can replace",
             record.name
         ))),
     }

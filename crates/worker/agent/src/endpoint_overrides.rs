@@ -23,6 +23,16 @@ pub(crate) struct EndpointOverrides {
 }
 
 impl EndpointOverrides {
+    /// Returns the observations that apply although managers decide again. A new leader needs a while to mark a dead node as
+    /// down, so that a node which is avoided already stays so until it answers.
+    pub fn kept_in_session(&self, observed: Self) -> Self {
+        Self {
+            restarted: observed.restarted,
+            out_of_service: BTreeSet::new(),
+            unreachable_nodes: &self.unreachable_nodes & &observed.unreachable_nodes,
+        }
+    }
+
     pub fn apply(&self, assigned: &AssignmentItems) -> AssignmentItems {
         let mut items = assigned.clone();
         for task in self.restarted.iter().filter_map(|id| assigned_task(assigned, *id)) {
@@ -168,5 +178,15 @@ mod tests {
         let items = EndpointOverrides { restarted: [id].into(), ..Default::default() }.apply(&items);
 
         assert_eq!(tasks_with(&items, |it| it.serving && !it.is_waiting), [11]);
+    }
+
+    #[test]
+    fn session_keeps_avoiding_a_node_until_it_answers_and_avoids_no_further_one() {
+        let unreachable = |hosts: &[u8]| EndpointOverrides {
+            unreachable_nodes: hosts.iter().map(|host| IpAddr::from([192, 0, 2, *host])).collect(),
+            ..EndpointOverrides::default()
+        };
+
+        assert_eq!(unreachable(&[1, 2]).kept_in_session(unreachable(&[2, 3])), unreachable(&[2]));
     }
 }

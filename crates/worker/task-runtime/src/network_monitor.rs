@@ -31,7 +31,7 @@ pub(crate) struct ProbeTargets {
     overlay: String,
     /// Enough nodes to find a fault of the data path.
     sample: Vec<Peer>,
-    /// The further nodes that are probed without a session, when no manager tells which are down.
+    /// The further nodes that are probed without a session, when no manager tells which are down, and then until they answer.
     others: Vec<Peer>,
 }
 
@@ -135,9 +135,9 @@ impl NetworkMonitor<'_> {
     /// `too_small` are the nodes whose paths were too small the last time. The first time, overlays may still adapt.
     async fn probe_paths(&self, too_small: &mut Vec<IpAddr>) -> Result<(), network::Error> {
         let ProbeTargets { overlay, sample: mut peers, others } = self.targets.borrow().clone();
-        if !*self.has_session.borrow() {
-            peers.extend(others);
-        }
+        let (has_session, was_unreachable) =
+            (*self.has_session.borrow(), self.unreachable_nodes.borrow().clone());
+        peers.extend(others.into_iter().filter(|peer| !has_session || was_unreachable.contains(&peer.node)));
         let faults =
             if peers.is_empty() { Vec::new() } else { self.network.probe_paths(&overlay, &peers).await? };
         let path_mtu = self.network.path_mtu().filter(|_| !peers.is_empty());

@@ -7,7 +7,7 @@ use container_cli::restore_preview;
 use engine_json::RestoreReport;
 
 const REHEARSAL: &str = "\
-Backups, scheduled and global jobs, certificate orders and notifications are suspended.
+Backups, scheduled and global jobs, certificate orders, DNS records and notifications are suspended.
 Unfinished jobs and tasks that write to network volumes, such as NFS, wait.
 If this cluster replaces the former one, run `drover backup resume`. If it is a rehearsal, do not.";
 

@@ -33,10 +33,16 @@ pub(super) struct Options {
     balancer_delay: Duration,
     /// Stop tasks without waiting for jobs and replacements, also in a drain that is in progress
     #[arg(long)]
-    immediate: bool,
+    pub immediate: bool,
     /// Fail after this time, while the drain continues; 0s for no limit
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration::parse_unsigned)]
     timeout: Duration,
+}
+
+impl Options {
+    pub fn time_limit(&self) -> Duration {
+        if self.timeout.is_zero() { Duration::MAX } else { self.timeout }
+    }
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -95,8 +101,7 @@ pub(super) async fn start_and_wait(
 ) -> Result<bool> {
     let path = format!("/drover/nodes/{node_id}/drain");
     context.engine.post_empty(Route::new(&path).with_flag("immediate", options.immediate)).await?;
-    let limit = if options.timeout.is_zero() { Duration::MAX } else { options.timeout };
-    match timeout(limit, wait(context, &path, options.balancer_delay, waiting)).await {
+    match timeout(options.time_limit(), wait(context, &path, options.balancer_delay, waiting)).await {
         Ok(result) => result.context("drain the node").map(|()| true),
         Err(_elapsed) => Ok(false),
     }

@@ -167,15 +167,15 @@ impl Retirement {
 
     /// Returns the plan of the managers once nothing is in progress. It has losses only with `--force`.
     async fn final_plan(&mut self, context: &mut Context) -> Result<RetirementPlan> {
-        let mut printed = Vec::new();
+        let (mut printed, started) = (Vec::new(), Instant::now());
+        let route = self.route("retirement").with_flag("immediate", self.arguments.drain.immediate);
         loop {
-            let plan: RetirementPlan =
-                match retry(async || context.engine.get(self.route("retirement")).await).await {
-                    Err(error) if error.is_not_found() => {
-                        bail!("the managers lack this command: upgrade them")
-                    }
-                    plan => plan?,
-                };
+            let plan: RetirementPlan = match retry(async || context.engine.get(route.clone()).await).await {
+                Err(error) if error.is_not_found() => {
+                    bail!("the managers lack this command: upgrade them")
+                }
+                plan => plan?,
+            };
             for reason in plan.waiting.iter().filter(|reason| !printed.contains(*reason)) {
                 context.console.write_line(&format!("waiting for {reason}"))?;
             }
@@ -183,6 +183,11 @@ impl Retirement {
                 self.node = retry(async || read_node(&context.engine, &self.node.id).await).await?;
                 return self.check_losses(&plan.losses).map(|()| plan);
             }
+            ensure!(
+                started.elapsed() < self.arguments.drain.time_limit(),
+                "timed out while waiting for {}",
+                plan.waiting.join(", ")
+            );
             printed = plan.waiting;
             sleep(POLL_INTERVAL).await;
         }
@@ -193,8 +198,8 @@ impl Retirement {
             "The node is down. Start its host, or add it again with `drover node add` if it has left. If it is lost, \
              restore each volume with `drover volume restore NAME`."
         } else {
-            "Add a node, or change the constraints of these services. Copy a host directory yourself, and choose \
-             the copy with `drover volume bind`. For a DNS record, give another node a public address."
+            "Add a node, or change the constraints of these services. For a host directory, scale its services to 0, \
+             copy it yourself, and choose the copy with `drover volume bind`."
         };
         ensure!(
             losses.is_empty() || self.arguments.force,

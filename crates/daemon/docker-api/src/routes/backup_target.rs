@@ -81,7 +81,7 @@ async fn resume(app: App, query: Query) -> RouteResult {
     if !query.flag("force") {
         backups.check_abandoned(configured(&view)?, &view).await?;
     }
-    let warnings = control::unrestored_volumes(&view);
+    let warnings = [control::unrestored_volumes(&view), control::suspended_dns_names(&view)].concat();
     run_to_completion(async move {
         let owner = backups.take_over(configured(&view)?, &view).await?;
         control.resume_backups(owner).await.map_err(ApiError::without_prefix)

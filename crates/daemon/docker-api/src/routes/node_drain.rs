@@ -18,7 +18,7 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Inspect, "/drover/nodes/{id}/drain/forecast", forecast)
 }
 
-fn mode(query: &Query) -> DrainMode {
+pub(super) fn mode(query: &Query) -> DrainMode {
     if query.flag("immediate") { DrainMode::Immediate } else { DrainMode::Graceful }
 }
 

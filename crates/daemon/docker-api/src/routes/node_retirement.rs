@@ -1,12 +1,12 @@
 //! The routes that `node retire` needs beside those of moves, drains and nodes.
 
-use control::Retirement;
+use control::{Retirement, RetirementOptions, find};
 use engine_json as json;
 
 use super::route_table::Routes;
-use super::{drain_forecast, dry_run_pool};
+use super::{drain_forecast, dry_run_pool, node_drain};
 use crate::permission::Permission;
-use crate::request::{App, Name, RouteResult};
+use crate::request::{App, Name, Query, RouteResult};
 use crate::respond;
 
 pub(super) fn routes() -> Routes {
@@ -17,18 +17,29 @@ pub(super) fn routes() -> Routes {
     )
 }
 
-async fn plan(app: App, Name(id): Name) -> RouteResult {
-    let Retirement { node, mut plan, view } = app.control()?.plan_retirement(&id).await?;
-    if view.node(node).is_some_and(|node| node.status.state != model::NodeState::Down) {
-        let warning = |name| format!("standalone container {name} stays on the host");
-        match app.nodes.standalone_containers(node).await {
-            Ok(names) => plan.warnings.extend(names.into_iter().map(warning)),
-            Err(error) => plan.waiting.push(format!("the node to answer, or to be marked as down: {error}")),
+async fn plan(app: App, Name(id): Name, query: Query) -> RouteResult {
+    let current = app.control()?.linearizable_view().await?;
+    let node = find::node(&current, &id)?;
+    let standalone = match node.status.state {
+        model::NodeState::Down => Ok(Default::default()),
+        _ => {
+            tokio::try_join!(app.nodes.standalone_containers(node.id), app.nodes.standalone_volumes(node.id))
         }
-    }
+    };
+    let waiting = standalone
+        .as_ref()
+        .err()
+        .map(|error| format!("the node to answer, or to be marked as down: {error}"));
+    let (containers, standalone_volumes) = standalone.unwrap_or_default();
+    let options = RetirementOptions { drain_mode: node_drain::mode(&query), standalone_volumes };
+    let Retirement { node, mut plan, view } = app.control()?.plan_retirement(&id, &options).await?;
+    plan.waiting.extend(waiting);
+    plan.warnings
+        .extend(containers.iter().map(|name| format!("standalone container {name} stays on the host")));
     if let Some(drained) = view.node(node) {
         // A name would keep leading to the host.
-        plan.losses.extend(dns_records::withdrawal(&view, drained, json::Time::now().into()).warnings);
+        let records = dns_records::withdrawal(&view, drained, json::Time::now().into()).warnings;
+        plan.losses.extend(records.iter().map(|text| format!("{text}; give another node a public address")));
     }
     let effects = dry_run_pool::forecast(move |should_stop| {
         drain_forecast::effects(&view, node, json::Time::now().into(), should_stop)

@@ -11,12 +11,18 @@ const DELAY: Duration = Duration::from_secs(10);
 
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let detect = |(name, entry): (&String, &DnsName)| {
-        let message = match &entry.status {
-            DnsStatus::Failing { message, .. } => message,
-            DnsStatus::Suspended => {
-                "the cluster was restored; if it replaces the original, add the name again"
+        let message = match (&entry.status, entry.foreign.first()) {
+            (DnsStatus::Failing { message, .. }, _) => message.clone(),
+            (DnsStatus::Suspended, _) => {
+                "the cluster was restored; if it replaces the original, add the name again".to_owned()
             }
-            DnsStatus::Pending | DnsStatus::Current => return None,
+            // A second cluster may write the name, as an original does that returns after its recovery.
+            (DnsStatus::Current, Some(address)) => {
+                format!(
+                    "visitors also go to {address}, which no node has; if that is wrong, remove its record"
+                )
+            }
+            (DnsStatus::Pending, _) | (DnsStatus::Current, None) => return None,
         };
         let cause = format!("the DNS records of {name} do not follow the nodes: {message}");
         let remedy = Remedy::advice(

@@ -73,9 +73,9 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
         Traffic::DataPath | Traffic::ManagerPort | Traffic::ImageContent => {
             Remedy::advice(text).command(Command::OpenClusterPorts { rules })
         }
-        Traffic::PublishedPort(_) | Traffic::Forwarded => {
-            Remedy::advice(format!("unless the drop is intended, {text}"))
-        }
+        Traffic::PublishedPort(_) | Traffic::Forwarded => Remedy::advice(format!(
+            "unless the drop is intended, {text}; `drover network doctor` prints the rules"
+        )),
     };
     let remedy = Remedy { risk: risk.map(str::to_owned), ..remedy }.on_node(first_node.name());
     let cause =
@@ -87,7 +87,7 @@ fn problem(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Option<Detected> {
     Some(detected.reported_by(nodes.into_keys()))
 }
 
-/// Returns the services that publish a dropped port, or have a route on it.
+/// Returns the services whose visitors use a dropped port: that of a route, or without routes a published one.
 fn publishers(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Vec<Object> {
     let port_of = |drop: &FirewallDrop| match drop.traffic {
         Traffic::PublishedPort(port) => Some(port),
@@ -96,8 +96,10 @@ fn publishers(view: &View, drops: &[(&Node, &FirewallDrop)]) -> Vec<Object> {
     let ports: BTreeSet<u16> = drops.iter().filter_map(|(_, drop)| port_of(drop)).collect();
     let is_affected = |service: &Service| {
         let routes = service.spec.routes();
-        service.endpoint.ports.iter().any(|port| ports.contains(&port.published))
-            || routes.iter().flat_map(|route| route.scheme.listen_ports()).any(|port| ports.contains(port))
+        if routes.is_empty() {
+            return service.endpoint.ports.iter().any(|port| ports.contains(&port.published));
+        }
+        routes.iter().flat_map(|route| route.scheme.listen_ports()).any(|port| ports.contains(port))
     };
     view.services().filter(|service| is_affected(service)).map(|service| Object::service(service)).collect()
 }

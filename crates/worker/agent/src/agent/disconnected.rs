@@ -53,12 +53,12 @@ impl Agent {
 
     pub(super) fn current_overrides(&self) -> EndpointOverrides {
         let local = self.local_statuses.borrow();
-        let mut overrides = EndpointOverrides { restarted: local.restarted.clone(), ..Default::default() };
-        if !*self.has_session.borrow() {
-            overrides.out_of_service = &local.out_of_service | &self.peer_statuses.borrow().out_of_service;
-            overrides.unreachable_nodes = self.runtime.unreachable_nodes().borrow().clone();
-        }
-        overrides
+        let observed = EndpointOverrides {
+            restarted: local.restarted.clone(),
+            out_of_service: &local.out_of_service | &self.peer_statuses.borrow().out_of_service,
+            unreachable_nodes: self.runtime.unreachable_nodes().borrow().clone(),
+        };
+        if *self.has_session.borrow() { self.overrides.kept_in_session(observed) } else { observed }
     }
 
     /// Publishes the networks again if the overrides have changed.
