@@ -59,19 +59,26 @@ fn plan(view: &View, node: &Node, options: &RetirementOptions, now: Timestamp) -
     for copy in copies.iter().filter(|copy| copy.node.id == node.id) {
         let (name, is_up) = (copy.name, node.status.state != NodeState::Down);
         if let Some(container) = options.standalone_volumes.get(name) {
-            let plan = &mut retirement.plan;
-            let lines =
-                if copy.status == VolumeCopyStatus::Bound { &mut plan.losses } else { &mut plan.warnings };
-            lines.push(format!("volume {name} stays on the host, since the container {container} mounts it"));
+            let text = format!("volume {name} stays on the host, since the container {container} mounts it");
+            if copy.status == VolumeCopyStatus::Bound {
+                retirement.plan.losses.push(format!("{text}: remove that container first"));
+            } else {
+                retirement.plan.warnings.push(text);
+            }
         } else if is_up && must_move(copy, &copies) {
             retirement.add_move(name, now)?;
         } else if let Some(user) = only_copy_user(copy, &copies).filter(|_| is_up) {
             retirement.plan.losses.push(format!(
-                "only this node has volume {name}, and {user} would start without it elsewhere: first drain the \
-                 node, and run `drover volume move`"
+                "only this node has volume {name}, and {user} would start without it elsewhere: before you change \
+                 its constraints, drain the node, and run `drover volume move` for each of its volumes"
             ));
         } else if matches!(copy.status, VolumeCopyStatus::Unbound | VolumeCopyStatus::UnfinishedMove) {
-            let warning = format!("volume {name} stays on the host, and no replica is bound to it");
+            let warning = match copy.replicas.first() {
+                Some(user) => {
+                    format!("volume {name} stays on the host, with what {user} has written on this node")
+                }
+                None => format!("volume {name} stays on the host, and no replica is bound to it"),
+            };
             retirement.plan.warnings.push(warning);
         }
     }

@@ -19,7 +19,8 @@ pub(crate) fn problems(view: &View) -> Vec<Detected> {
             // A second cluster may write the name, as an original does that returns after its recovery.
             (DnsStatus::Current, Some(address)) => {
                 format!(
-                    "visitors also go to {address}, which no node has; if that is wrong, remove its record"
+                    "visitors also go to {address}, which no node has; remove its record, and stop any other \
+                     cluster that has this name"
                 )
             }
             (DnsStatus::Pending, _) | (DnsStatus::Current, None) => return None,
@@ -31,7 +32,9 @@ pub(crate) fn problems(view: &View) -> Vec<Detected> {
         );
         let detected =
             Detected::new(Kind::DnsRecordsFailing, Severity::Warning, Object::cluster(), cause, remedy);
-        Some(detected.key(name).delay(DELAY))
+        // Silencing an intended record must not hide a failing provider.
+        let key = if entry.status == DnsStatus::Current { format!("{name}/foreign") } else { name.clone() };
+        Some(detected.key(&key).delay(DELAY))
     };
     view.dns_names().filter(|_| !view.is_rehearsal()).filter_map(detect).collect()
 }
