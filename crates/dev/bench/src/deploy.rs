@@ -1,15 +1,16 @@
-//! The time from a change of an application until all new replicas answer a probe, for a distant client.
+//! The time from a change of an application until a client has the answer of each new replica.
 
+mod scaling;
 mod testbed;
 
 use std::fs;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use xtask::demo::{require_root, wait_for};
 
 use crate::{binary, report};
-use testbed::{CLIENT, MANAGER, Orchestrator, Testbed};
+use testbed::{CLIENT, MANAGER, Orchestrator, SPARE, Testbed, WORKERS};
 
 /// The scale of the benchmark.
 #[derive(Debug, clap::Args)]
@@ -20,6 +21,9 @@ pub struct Arguments {
     /// Size of the changed layer in megabytes
     #[arg(long, default_value_t = 200)]
     megabytes: usize,
+    /// Rate at which each node sends, in Mbit/s
+    #[arg(long, default_value_t = 1000)]
+    link: u32,
     /// Measure Drover only, without Docker
     #[arg(long)]
     alone: bool,
@@ -29,8 +33,8 @@ const ROUND_TRIP: Duration = Duration::from_millis(50);
 /// Added to count round trips: long enough that variations of CPU time do not change the result.
 const ADDED_DELAY: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// As in the compose file.
 const REPLICAS: usize = 6;
+/// As in the compose file.
 const MONITOR_SECONDS: f64 = 1.0;
 const DOCKERFILE: &str = "FROM python\nCOPY layer /\nCOPY app.py /\nCMD [\"python3\", \"/app.py\"]\n";
 
@@ -52,15 +56,21 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     if !arguments.alone {
         testbeds.push(Testbed::start(&drover, Orchestrator::Swarm)?);
     }
-    testbeds.iter().try_for_each(prepare)?;
+    for testbed in &testbeds {
+        prepare(testbed)?;
+        testbed.limit_links(arguments.link)?;
+    }
     let (rounds, megabytes) = (arguments.rounds.max(1), arguments.megabytes);
     compare("One changed line, in seconds", &testbeds, rounds, |it| measure(it, Change::Line))?;
     compare("No change, in seconds", &testbeds, rounds, |it| {
-        Ok(vec![("until the command ends, with its waits", it.deploy()?.as_secs_f64())])
+        Ok(vec![("until the command ends, with its waits", it.deploy(REPLICAS)?.as_secs_f64())])
     })?;
     compare("No change, in round trips", &testbeds, rounds, count_round_trips)?;
     let title = format!("A changed layer of {megabytes} MB, in seconds");
-    compare(&title, &testbeds, rounds, |it| measure(it, Change::Layer { megabytes }))
+    compare(&title, &testbeds, rounds, |it| measure(it, Change::Layer { megabytes }))?;
+    let title =
+        format!("From 1 to {} replicas of {} MB, in seconds", scaling::REPLICAS, scaling::IMAGE_MEGABYTES);
+    compare(&title, &testbeds, rounds, scaling::measure)
 }
 
 /// Measures the testbeds in alternation, and prints the medians.
@@ -76,7 +86,7 @@ fn compare(
             samples.push(round(testbed)?);
         }
     }
-    println!("\n{title:<44} {:>8} {:>8} {:>8}", "Drover", "Swarm", "ratio");
+    println!("\n{title:<46} {:>8} {:>8} {:>8}", "Drover", "Swarm", "ratio");
     for (row, (label, _)) in sides[0][0].iter().enumerate() {
         let median = |samples: &Vec<Sample>| {
             let mut values = Vec::from_iter(samples.iter().map(|sample| sample[row].1));
@@ -85,7 +95,7 @@ fn compare(
         };
         let drover = median(&sides[0]);
         let swarm = sides.get(1).map(median).map(|swarm| format!(" {swarm:>8.2} {:>7.1}×", swarm / drover));
-        println!("  {label:<42} {drover:>8.2}{}", swarm.unwrap_or_default());
+        println!("  {label:<44} {drover:>8.2}{}", swarm.unwrap_or_default());
     }
     Ok(())
 }
@@ -98,11 +108,13 @@ fn prepare(testbed: &Testbed) -> Result<()> {
     }
     testbed.write("client/compose.yaml", include_str!("deploy/compose.yaml"))?;
     testbed.set_round_trip(ROUND_TRIP)?;
+    // Deployments use three nodes.
+    testbed.set_availability(&[WORKERS[2], SPARE], "drain")?;
+    edit(testbed, "client", Change::Line)?;
+    testbed.deploy(REPLICAS)?;
+    testbed.start_visitor()?;
     measure(testbed, Change::Line)?;
-    let nodes =
-        testbed.sh(MANAGER, "$CLI stack ps -f desired-state=running --format '{{.Node}}' app | sort -u")?;
-    ensure!(nodes.lines().count() == 3, "the replicas run only on these nodes:\n{nodes}");
-    Ok(())
+    testbed.require_nodes(3)
 }
 
 /// Changes a project, and returns its new version.
@@ -130,26 +142,26 @@ fn measure(testbed: &Testbed, change: Change) -> Result<Sample> {
 
     let version = edit(testbed, "client", change)?;
     let started = SystemTime::UNIX_EPOCH.elapsed()?.as_secs_f64();
-    let command = testbed.deploy()?.as_secs_f64();
-    let (answered, program_start) = last_answer(testbed, &version)?;
+    let command = testbed.deploy(REPLICAS)?.as_secs_f64();
+    let (answered, program_start) = last_answer(testbed, &version, REPLICAS)?;
     let serving = answered - started;
     // Docker's client can end before the update has begun.
     let ended = command.max(serving + MONITOR_SECONDS);
     Ok(vec![
         ("build step", build_step),
         ("start of the program, with its probe", program_start),
-        ("until all new replicas answer a probe", serving),
+        ("until a client has reached all new replicas", serving),
         ("  overhead", serving - build_step - program_start),
         ("until the command and `monitor` end", ended),
         ("  overhead", ended - build_step - program_start - MONITOR_SECONDS),
     ])
 }
 
-/// Returns when the last replica of a version has first answered, and the age of its process by then.
-fn last_answer(testbed: &Testbed, version: &str) -> Result<(f64, f64)> {
+/// Returns when the client has reached the last replica of a version, and the age of its process at its first probe.
+fn last_answer(testbed: &Testbed, version: &str, replicas: usize) -> Result<(f64, f64)> {
     let path = testbed.path("answers").join(version);
     let (line, _) = wait_for("all replicas answer", TIMEOUT, || {
-        Ok(fs::read_to_string(&path).unwrap_or_default().lines().nth(REPLICAS - 1).map(str::to_owned))
+        Ok(fs::read_to_string(&path).unwrap_or_default().lines().nth(replicas - 1).map(str::to_owned))
     })?;
     let (time, age) = line.split_once(' ').context("a replica has recorded no times")?;
     Ok((time.parse()?, age.parse()?))
@@ -159,7 +171,7 @@ fn last_answer(testbed: &Testbed, version: &str) -> Result<(f64, f64)> {
 fn count_round_trips(testbed: &Testbed) -> Result<Sample> {
     let times = |round_trip| {
         testbed.set_round_trip(round_trip)?;
-        anyhow::Ok([testbed.time(CLIENT, "ssh $MANAGER true")?, testbed.deploy()?])
+        anyhow::Ok([testbed.time(CLIENT, "ssh $MANAGER true")?, testbed.deploy(REPLICAS)?])
     };
     let (far, near) = (times(ROUND_TRIP + ADDED_DELAY)?, times(ROUND_TRIP)?);
     let [session, all] = [0, 1].map(|at| far[at].saturating_sub(near[at]).div_duration_f64(ADDED_DELAY));

@@ -80,8 +80,21 @@ impl LabHosts {
 
     /// Limits the rate at which a host sends, in Mbit/s.
     pub fn limit_link(&self, host: &str, megabits: u32) -> Result<()> {
-        let link = format!("$(ip -o -4 address show to {} | cut -d ' ' -f 2)", self.address(host)?);
         let rate = format!("rate {megabits}mbit burst 1mb latency 50ms");
-        self.sh(host, &format!("tc qdisc add dev {link} root tbf {rate}")).map(drop)
+        self.sh(host, &format!("tc qdisc add dev {} root tbf {rate}", self.link(host)?)).map(drop)
+    }
+
+    /// Turns segmentation offload on again after `lab delay`, without which the copying between hosts takes several times
+    /// the CPU time. Delayed paths then carry no VXLAN. The packets fit the buffer of the lab's forwarder.
+    pub fn enable_segmentation_offload(&self) -> Result<()> {
+        for host in self.cluster.hosts.keys() {
+            self.sh(host, &format!("ip link set dev {} gso_max_segs 40", self.link(host)?))?;
+        }
+        Ok(())
+    }
+
+    /// Returns a word of shell that expands to the interface of a host.
+    fn link(&self, host: &str) -> Result<String> {
+        Ok(format!("$(ip -o -4 address show to {} | cut -d ' ' -f 2)", self.address(host)?))
     }
 }

@@ -80,7 +80,7 @@ enum Bench {
     Raft(raft::Arguments),
     /// Deploy stacks from compose files
     Stack(stack::Arguments),
-    /// Build and deploy a changed application on three nodes, over SSH from a distant client
+    /// Build and deploy a changed application over SSH from a distant client, and scale it to nodes that lack its image
     Deploy(deploy::Arguments),
     /// Compare published ports with HAProxy and nginx, virtual IPs and overlays with plain kernel networking
     Net(net::Arguments),

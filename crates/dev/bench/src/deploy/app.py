@@ -1,4 +1,4 @@
-"""The application of `bench deploy`. It records when it has started, and when it has first answered."""
+"""The application of `bench deploy`. It answers with its version, and its age at the first probe."""
 
 import os
 import time
@@ -12,13 +12,13 @@ class Handler(BaseHTTPRequestHandler):
     def do_GET(self):
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(VERSION.encode())
+        self.wfile.write(answer.encode())
 
 
+answer = ""
 server = TCPServer(("", 8000), Handler)
 server.handle_request()
 with open("/proc/self/stat") as stat:
     started = int(stat.read().split()[21]) / os.sysconf("SC_CLK_TCK")
-with open(f"/answers/{VERSION}", "a") as answers:
-    answers.write(f"{time.time()} {time.clock_gettime(time.CLOCK_BOOTTIME) - started}\n")
+answer = f"{VERSION} {time.clock_gettime(time.CLOCK_BOOTTIME) - started}"
 server.serve_forever()

@@ -1,10 +1,10 @@
-//! Three nodes of one orchestrator, and a distant client.
+//! Five nodes of one orchestrator, and a distant client.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use xtask::{image, program, workspace};
 
@@ -12,8 +12,10 @@ use crate::lab_hosts::LabHosts;
 use crate::swarm;
 
 pub const MANAGER: &str = "m1";
-pub const CLIENT: &str = "w3";
-const WORKERS: [&str; 2] = ["w1", "w2"];
+pub const CLIENT: &str = "w5";
+/// A node that runs no replica.
+pub const SPARE: &str = "w4";
+pub const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Orchestrator {
@@ -34,7 +36,7 @@ impl Testbed {
             Orchestrator::Swarm => "bench-swarm",
             Orchestrator::Drover => "bench-deploy",
         };
-        let lab = LabHosts::up(drover.to_owned(), name, &["--managers", "1", "--workers", "3", "--no-init"])?;
+        let lab = LabHosts::up(drover.to_owned(), name, &["--managers", "1", "--workers", "5", "--no-init"])?;
         let (dir, manager) = (lab.directory().join("work"), lab.address(MANAGER)?);
         fs::create_dir_all(&dir).with_context(|| format!("create {}", dir.display()))?;
         let (client, image, path) = match orchestrator {
@@ -43,7 +45,7 @@ impl Testbed {
         };
         let environment = format!(
             "set -e; cd '{}'; export PATH=\"$PWD/bin:{path}\" DROVER='{}' CLI={client} MANAGER={manager} IMAGE={image} \
-             ANSWERS=$PWD/answers DOCKER_CONFIG=$PWD/docker DOCKER_HOST=unix:///run/docker.sock; unset DOCKER_CONTEXT;",
+             DOCKER_CONFIG=$PWD/docker DOCKER_HOST=unix:///run/docker.sock; unset DOCKER_CONTEXT;",
             dir.display(),
             drover.display()
         );
@@ -52,11 +54,13 @@ impl Testbed {
         if orchestrator == Orchestrator::Swarm {
             testbed.start_docker()?;
         }
-        testbed.sh(
-            MANAGER,
-            "$CLI swarm init --advertise-addr $MANAGER; $CLI swarm join-token -q worker >token",
-        )?;
-        for worker in WORKERS {
+        let preset = match orchestrator {
+            Orchestrator::Swarm => "",
+            Orchestrator::Drover => "--production --acme-directory none",
+        };
+        testbed.sh(MANAGER, &format!("$CLI swarm init {preset} --advertise-addr $MANAGER"))?;
+        testbed.sh(MANAGER, "$CLI swarm join-token -q worker >token")?;
+        for worker in WORKERS.into_iter().chain([SPARE]) {
             let address = testbed.lab.address(worker)?;
             testbed.sh(
                 worker,
@@ -81,7 +85,7 @@ impl Testbed {
         )?;
         let dockerd = workspace::root().join("tests/e2e/swarm/swarm_import/dockerd.sh");
         let pulls = "DOCKER_SERVICE_PREFER_OFFLINE_IMAGE=0";
-        for host in WORKERS.into_iter().chain([MANAGER]) {
+        for host in WORKERS.into_iter().chain([SPARE, MANAGER]) {
             self.sh(host, &format!("{pulls} '{}' --insecure-registry $MANAGER:5001", dockerd.display()))?;
         }
         print!(
@@ -109,22 +113,50 @@ impl Testbed {
         Ok(started.elapsed())
     }
 
+    pub fn set_availability(&self, nodes: &[&str], availability: &str) -> Result<()> {
+        let update = |node| format!("$CLI node update --availability {availability} {node};");
+        self.sh(MANAGER, &nodes.iter().map(update).collect::<String>()).map(drop)
+    }
+
+    /// Limits the rate at which each node sends, in Mbit/s.
+    pub fn limit_links(&self, megabits: u32) -> Result<()> {
+        WORKERS.into_iter().chain([SPARE, MANAGER]).try_for_each(|host| self.lab.limit_link(host, megabits))
+    }
+
+    /// Starts the client of the application, on its network.
+    pub fn start_visitor(&self) -> Result<()> {
+        self.write("answers/visitor.py", include_str!("visitor.py"))?;
+        let flags = "--detach --no-resolve-image --name visitor --constraint node.role==manager --endpoint-mode dnsrr \
+                     --network app_default --mount type=bind,src=$PWD/answers,dst=/answers";
+        self.sh(MANAGER, &format!("$CLI service create {flags} python python3 /answers/visitor.py")).map(drop)
+    }
+
+    /// Fails unless the replicas run on this many nodes.
+    pub fn require_nodes(&self, count: usize) -> Result<()> {
+        let nodes =
+            self.sh(MANAGER, "$CLI stack ps -f desired-state=running --format '{{.Node}}' app | sort -u")?;
+        ensure!(nodes.lines().count() == count, "the replicas run on these nodes:\n{nodes}");
+        Ok(())
+    }
+
     /// Sets the distance of the client, and logs in unless it has a login.
     pub fn set_round_trip(&self, time: Duration) -> Result<()> {
         let delay = format!("{}ms", time.as_millis() / 2);
         program::output(self.lab.cluster.lab_command("delay").args([&delay, CLIENT]))?;
+        self.lab.enable_segmentation_offload()?;
         // The second session lasts until the new delay applies.
         self.sh(CLIENT, "ssh -E ssh.log $MANAGER true >/dev/null 2>&1; ssh $MANAGER sleep 0.2").map(drop)
     }
 
     /// Builds and deploys the directory `client`, and returns the time until the last command has ended.
-    pub fn deploy(&self) -> Result<Duration> {
+    pub fn deploy(&self, replicas: usize) -> Result<Duration> {
         let commands = match self.orchestrator {
             Orchestrator::Swarm => "docker build --push -t $IMAGE .; timeout 600 docker stack deploy",
             Orchestrator::Drover => "timeout 600 drover stack deploy --build",
         };
-        let hosts = "export DOCKER_HOST=ssh://$MANAGER DROVER_HOST=ssh://$MANAGER";
-        self.time(CLIENT, &format!("cd client; {hosts}; {commands} --detach=false -c compose.yaml app"))
+        let variables =
+            format!("export DOCKER_HOST=ssh://$MANAGER DROVER_HOST=ssh://$MANAGER REPLICAS={replicas}");
+        self.time(CLIENT, &format!("cd client; {variables}; {commands} --detach=false -c compose.yaml app"))
             .with_context(|| {
                 format!(
                     "deploy; the tasks are:\n{}",
