@@ -52,11 +52,12 @@ impl Session {
         request: &Request,
         files: &BuildContext,
     ) -> Result<Option<Self>> {
-        let services = Routes::new(FileSyncServer::new(directories::Directories::open(request, files)?))
-            .add_service(FileSendServer::new(export::Exporters(request.outputs.exporters.clone())))
-            .add_service(SecretsServer::new(credentials::SecretValues::new(&request.secrets)?))
-            .add_service(AuthServer::new(credentials::Registries))
-            .add_service(SshServer::new(ssh::Agents::open(&request.ssh, files.url()).await?));
+        let services =
+            Routes::new(FileSyncServer::new(directories::Directories::open(engine.host(), request, files)?))
+                .add_service(FileSendServer::new(export::Exporters(request.outputs.exporters.clone())))
+                .add_service(SecretsServer::new(credentials::SecretValues::new(&request.secrets)?))
+                .add_service(AuthServer::new(credentials::Registries))
+                .add_service(SshServer::new(ssh::Agents::open(&request.ssh, files.url()).await?));
         let route = request
             .placement
             .apply(Route::new("/session"))

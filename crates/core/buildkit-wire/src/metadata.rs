@@ -15,6 +15,8 @@ pub const DIRECTORY: &str = "dir-name";
 pub const FOLLOW_PATHS: &str = "followpaths";
 /// The patterns that `FileSync.DiffCopy` leaves out.
 pub const EXCLUDE_PATTERNS: &str = "exclude-patterns";
+/// Present if the caller of `FileSync.DiffCopy` reads compressed data; an extension of Drover.
+pub const ACCEPTS_ZSTD: &str = "drover-accepts-zstd";
 /// The position of the exporter that calls `FileSend.DiffCopy`.
 pub const EXPORTER_ID: &str = "buildkit-attachable-exporter-id";
 /// The agent of `SSH.ForwardAgent`.

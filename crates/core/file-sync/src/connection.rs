@@ -8,7 +8,7 @@ use futures_util::future::{self, FutureExt as _};
 use futures_util::stream::{BoxStream, Stream, StreamExt as _, TryStreamExt as _};
 use tokio::sync::mpsc;
 
-use crate::Error;
+use crate::{CHUNK_BYTES, Error};
 
 const QUEUE_LENGTH: usize = 64;
 /// The time for which a failed end tries to tell the other one why.
@@ -39,6 +39,8 @@ pub(crate) enum Message {
     Request(u32),
     /// Part of a content; its end if it is empty.
     Content(u32, Bytes),
+    /// Part of a content as a frame of zstd. It is received as [`Message::Content`].
+    CompressedContent(u32, Bytes),
     End,
 }
 
@@ -155,6 +157,7 @@ fn encode(message: Message) -> Packet {
         Message::Stat(stat) => Packet { stat, ..packet(PacketKind::Stat, 0, Bytes::new()) },
         Message::Request(id) => packet(PacketKind::Request, id, Bytes::new()),
         Message::Content(id, bytes) => packet(PacketKind::Data, id, bytes),
+        Message::CompressedContent(id, bytes) => packet(PacketKind::ZstdData, id, bytes),
         Message::End => packet(PacketKind::Fin, 0, Bytes::new()),
     }
 }
@@ -164,6 +167,11 @@ fn decode(packet: Packet) -> Result<Message, Error> {
         PacketKind::Stat => Ok(Message::Stat(packet.stat)),
         PacketKind::Request => Ok(Message::Request(packet.id)),
         PacketKind::Data => Ok(Message::Content(packet.id, packet.data)),
+        PacketKind::ZstdData => {
+            let bytes =
+                zstd::bulk::decompress(&packet.data, CHUNK_BYTES).map_err(|_| Error::UnexpectedPacket)?;
+            Ok(Message::Content(packet.id, bytes.into()))
+        }
         PacketKind::Fin => Ok(Message::End),
         PacketKind::Error => Err(Error::Peer(String::from_utf8_lossy(&packet.data).into_owned())),
     }

@@ -26,6 +26,8 @@ pub use listing::Limits;
 pub use receive::{Mirrored, merge, mirror, read_files};
 pub use send::{SendOptions, send, send_files};
 
+/// The size of the parts in which this crate sends a content.
+const CHUNK_BYTES: usize = 128 << 10;
 /// Limit for symbolic links in a path, as in the kernel.
 const SYMLINKS_MAX: usize = 40;
 /// Limit for nested directories, as in archives.

@@ -13,12 +13,14 @@ use archive::platform::{self, Confinement};
 use bytes::Bytes;
 use nix::errno::Errno;
 use nix::fcntl::OFlag;
+use zstd::bulk::Compressor;
 
 use crate::connection::{CloseMode, Message, Peer};
 use crate::entry::{Entry, Kind};
-use crate::{Connection, Error, source};
+use crate::{CHUNK_BYTES, Connection, Error, source};
 
-const CHUNK_BYTES: u64 = 128 << 10;
+/// The fastest level that has entropy coding. One core keeps up with a link of 1 Gbit/s.
+const ZSTD_LEVEL: i32 = 1;
 /// The longest interval at which the kernel advances the clock for file times.
 const CLOCK_TICK: Duration = Duration::from_millis(10);
 
@@ -34,6 +36,8 @@ pub struct SendOptions {
     /// Whether inode numbers and change times are sent, by which [`mirror`](crate::mirror) notices every change. Only
     /// for receivers of this crate.
     pub has_versions: bool,
+    /// Whether contents are compressed. Only for receivers that have asked for it.
+    pub compresses: bool,
 }
 
 /// Offers a directory, until the receiver has what it needs.
@@ -41,7 +45,8 @@ pub async fn send(root: &Root, options: SendOptions, connection: Connection) -> 
     let root = root.as_fd().try_clone_to_owned().map_err(Error::file("open", Path::new(".")))?;
     connection
         .run(CloseMode::Awaited, move |peer| {
-            serve(peer, source::list(&root, &options)?, |path| open(&root, path, &options))
+            let compressor = options.compresses.then(|| Compressor::new(ZSTD_LEVEL).ok()).flatten();
+            serve(peer, source::list(&root, &options)?, compressor, |path| open(&root, path, &options))
         })
         .await
 }
@@ -58,7 +63,7 @@ pub async fn send_files(files: BTreeMap<PathBuf, Vec<u8>>, connection: Connectio
     let entries = files.iter().map(entry).collect();
     connection
         .run(CloseMode::Awaited, move |peer| {
-            serve(peer, entries, |path| Ok(files[path].as_slice().take(files[path].len() as u64)))
+            serve(peer, entries, None, |path| Ok(files[path].as_slice().take(files[path].len() as u64)))
         })
         .await
 }
@@ -66,6 +71,7 @@ pub async fn send_files(files: BTreeMap<PathBuf, Vec<u8>>, connection: Connectio
 fn serve<R: Read>(
     peer: &mut Peer,
     entries: Vec<Entry>,
+    mut compressor: Option<Compressor<'static>>,
     open: impl Fn(&Path) -> io::Result<Take<R>>,
 ) -> Result<(), Error> {
     let file_path = |entry: &Entry| matches!(entry.kind, Kind::File { .. }).then(|| entry.path.clone());
@@ -75,14 +81,20 @@ fn serve<R: Read>(
         let id = match peer.receive()? {
             Message::Request(id) => id,
             Message::End => return peer.send([Message::End]),
-            Message::Stat(_) | Message::Content(..) => return Err(Error::UnexpectedPacket),
+            Message::Stat(_) | Message::Content(..) | Message::CompressedContent(..) => {
+                return Err(Error::UnexpectedPacket);
+            }
         };
         let path = unsent.get_mut(id as usize).and_then(Option::take).ok_or(Error::UnexpectedPacket)?;
         let mut content = open(&path).map_err(Error::file("read", &path))?;
         while content.limit() > 0 {
-            let mut chunk = vec![0; content.limit().min(CHUNK_BYTES) as usize];
+            let mut chunk = vec![0; content.limit().min(CHUNK_BYTES as u64) as usize];
             content.read_exact(&mut chunk).map_err(Error::file("read", &path))?;
-            peer.send([Message::Content(id, chunk.into())])?;
+            let compressed = compressor.as_mut().and_then(|compressor| compressor.compress(&chunk).ok());
+            peer.send([match compressed.filter(|compressed| compressed.len() < chunk.len()) {
+                Some(compressed) => Message::CompressedContent(id, compressed.into()),
+                None => Message::Content(id, chunk.into()),
+            }])?;
         }
         peer.send([Message::Content(id, Bytes::new())])?;
     }

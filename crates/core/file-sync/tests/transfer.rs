@@ -9,6 +9,8 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
 
 use archive::Root;
@@ -255,6 +257,32 @@ fn mirror_faulty(copy: &TempDir, entries: &[(&str, u32, &str)]) -> Error {
         .unwrap()
         .block_on(file_sync::mirror(copy.path(), Limits::default(), end))
         .unwrap_err()
+}
+
+#[test]
+fn compressed_contents_take_fewer_bytes_and_arrive_unchanged() {
+    let (source, copy) = (tree("short"), tempdir().unwrap());
+    fs::write(source.path().join("long"), "text".repeat(100_000)).unwrap();
+    let ((to_sender, requests), (to_receiver, packets)) = (mpsc::channel(1), mpsc::channel(1));
+    let sent_bytes = Arc::new(AtomicUsize::new(0));
+    let counter = sent_bytes.clone();
+    let packets = ReceiverStream::new(packets).inspect(move |packet: &Packet| {
+        counter.fetch_add(packet.data.len(), Ordering::Relaxed);
+    });
+    let sender = Connection::new(ReceiverStream::new(requests).map(Ok::<_, Infallible>), to_receiver);
+    let receiver = Connection::new(packets.map(Ok::<_, Infallible>), to_sender);
+    let (root, options) =
+        (Root::open(source.path()).unwrap(), SendOptions { compresses: true, ..versioned() });
+
+    let (_, mirrored) = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        tokio::join!(
+            file_sync::send(&root, options, sender),
+            file_sync::mirror(copy.path(), Limits::default(), receiver)
+        )
+    });
+
+    assert_eq!(snapshot(&mirrored.unwrap().path), snapshot(source.path()));
+    assert!(sent_bytes.load(Ordering::Relaxed) < 1000);
 }
 
 #[test]

@@ -72,6 +72,7 @@ impl Session {
         metadata::append(request.metadata_mut(), metadata::DIRECTORY, &[name]);
         metadata::append(request.metadata_mut(), metadata::FOLLOW_PATHS, &filter.follow_paths);
         metadata::append(request.metadata_mut(), metadata::EXCLUDE_PATTERNS, &filter.exclude_patterns);
+        metadata::append(request.metadata_mut(), metadata::ACCEPTS_ZSTD, &["1"]);
         let mut client = self.channel.client(FileSyncClient::with_origin);
         let incoming = transport::responses(async move { client.diff_copy(request).await });
         file_sync::Connection::new(incoming.take_until(abort.cancelled_owned()), outgoing)

@@ -112,6 +112,7 @@ mod tests {
         let crates = Platform::DarwinArm64.crates().unwrap();
 
         assert!(crates.iter().any(|name| name.starts_with("ring ")));
-        assert_eq!(crates.iter().find(|name| name.contains("-sys ")), None);
+        // Like ring, zstd brings its own C source.
+        assert_eq!(crates.iter().find(|name| name.contains("-sys ") && !name.starts_with("zstd-sys ")), None);
     }
 }

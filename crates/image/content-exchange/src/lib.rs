@@ -6,6 +6,7 @@
 //! The leader decides which node is read (crate `content-tracker`); the transfers do not pass through it. Whoever reads
 //! content verifies its digest.
 
+mod chunk;
 mod exchange;
 mod provider;
 mod request;

@@ -15,6 +15,7 @@ use wire::pb;
 use wire::pb::content_source::Kind as SourceKind;
 use wire::pb::content_store_client::ContentStoreClient;
 
+use crate::chunk::{self, Decoder};
 use crate::exchange::Connection;
 use crate::retry::{self, Failure};
 use crate::session::Command;
@@ -23,8 +24,6 @@ use crate::session::Command;
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after which a transfer without progress is aborted.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
-/// The maximum size of a message: a chunk of the content, and some more.
-const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// A request to the nodes of the cluster.
 pub(crate) struct NodeRequest {
@@ -89,14 +88,14 @@ impl NodeRequest {
     /// Starts a transfer. If its stream fails later, it sets `failure`.
     async fn read(&self, node: &pb::NodeAddress, failure: Arc<OnceLock<Failure>>) -> Result<Content, Status> {
         let channel = identity::node_channel(&node.address, &node.node_id, &self.connection.tls);
-        let mut client = ContentStoreClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let digest = self.digest.as_bytes().to_vec().into();
-        let mut chunks = unless_stalled(client.read(pb::ReadRequest { digest })).await?.into_inner();
+        let mut client = ContentStoreClient::new(channel).max_decoding_message_size(chunk::BYTES_MAX);
+        let request = pb::ReadRequest { digest: self.digest.as_bytes().to_vec().into(), accepts_zstd: true };
+        let mut chunks = unless_stalled(client.read(request)).await?.into_inner();
         let first = unless_stalled(chunks.message()).await?.unwrap_or_default();
         let rest = stream::unfold(Some(chunks), |chunks| async move {
             let mut chunks = chunks?;
             match unless_stalled(chunks.message()).await {
-                Ok(Some(chunk)) => Some((Ok(chunk.data), Some(chunks))),
+                Ok(Some(chunk)) => Some((Ok(chunk), Some(chunks))),
                 Ok(None) => None,
                 Err(status) => Some((Err(status), None)),
             }
@@ -105,8 +104,9 @@ impl NodeRequest {
             failure.get_or_init(|| Failure::of(&status));
             io::Error::other(status)
         });
-        let stream = stream::iter([Ok(first.data)]).chain(rest).boxed();
-        Ok(Content { size_bytes: first.size_bytes, stream })
+        let (size_bytes, mut decoder) = (first.size_bytes, Decoder::default());
+        let stream = stream::iter([Ok(first)]).chain(rest).map(move |chunk| decoder.decode(chunk?));
+        Ok(Content { size_bytes, stream: stream.boxed() })
     }
 }
 

@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status};
 use wire::pb;
 use wire::pb::content_store_server::{self, ContentStoreServer};
 
+use crate::chunk::Encoder;
 use crate::provider::ContentProvider;
 
 /// The time for which a call of an unknown node waits: the leader may name this node to a new one before it has told
@@ -54,16 +55,18 @@ impl content_store_server::ContentStore for ContentServer {
     async fn read(&self, request: Request<pb::ReadRequest>) -> Result<Response<Self::ReadStream>, Status> {
         let node_id = identity::require_node(&request)?.node_id;
         self.require_cluster_node(&node_id).await?;
+        let mut encoder = Encoder::new(request.get_ref());
         let digest = Digest::from_bytes(&request.into_inner().digest)
             .ok_or_else(|| Status::invalid_argument("a digest has 32 bytes"))?;
         let content = self.find(digest).await;
         let Content { size_bytes, stream } =
             content.ok_or_else(|| Status::not_found(format!("this node does not have {digest}")))?;
-        let size = stream::iter([Ok(pb::ContentChunk { data: Bytes::new(), size_bytes })]);
+        let size =
+            stream::iter([Ok(pb::ContentChunk { data: Bytes::new(), size_bytes, decompressed_bytes: 0 })]);
         let nodes = self.nodes.clone();
         let chunks = stream.map(move |chunk| match chunk {
             _ if !nodes.borrow().contains(&node_id) => Err(unknown_node(&node_id)),
-            Ok(data) => Ok(pb::ContentChunk { data, size_bytes: 0 }),
+            Ok(data) => Ok(encoder.encode(data)),
             Err(error) => Err(Status::internal(error.to_string())),
         });
         Ok(Response::new(Box::pin(size.chain(chunks))))

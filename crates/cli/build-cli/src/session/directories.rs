@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result};
 use archive::Root;
 use buildkit_wire::files::file_sync_server::FileSync;
 use buildkit_wire::{Packet, metadata};
+use client::DaemonHost;
 use file_sync::{Connection, SendOptions};
 use tonic::{Response, Status, Streaming};
 
@@ -26,10 +27,12 @@ pub(crate) fn directory_name(context: &str) -> String {
 pub(super) struct Directories {
     roots: BTreeMap<String, Arc<Root>>,
     dockerfile: BTreeMap<PathBuf, Vec<u8>>,
+    /// Set unless the daemon is on this computer, where compression would only cost time.
+    is_remote: bool,
 }
 
 impl Directories {
-    pub(super) fn open(request: &Request, files: &BuildContext) -> Result<Self> {
+    pub(super) fn open(host: &DaemonHost, request: &Request, files: &BuildContext) -> Result<Self> {
         let mut roots = BTreeMap::new();
         if let Some(path) = files.directory() {
             roots.insert(
@@ -43,7 +46,8 @@ impl Directories {
                 roots.insert(directory_name(name), root.into());
             }
         }
-        Ok(Self { roots, dockerfile: files.dockerfile_directory() })
+        let is_remote = !matches!(host.current(), DaemonHost::Unix(_));
+        Ok(Self { roots, dockerfile: files.dockerfile_directory(), is_remote })
     }
 }
 
@@ -69,6 +73,7 @@ impl FileSync for Directories {
             follow_paths: metadata::values(&headers, metadata::FOLLOW_PATHS),
             fixed_time_seconds: None,
             has_versions: true,
+            compresses: self.is_remote && headers.contains_key(metadata::ACCEPTS_ZSTD),
         };
         Ok(Response::new(reply(|outgoing| async move {
             Ok(file_sync::send(&root, options, Connection::new(incoming, outgoing)).await?)
