@@ -361,8 +361,7 @@ fn execute(
             return Ok(NextStep::Receive);
         }
         Request::HandOver => {
-            hand_over(stream, &ingress.listening_sockets()?)?;
-            stored_fds::send(stream, stored_sockets)?;
+            hand_over(stream, &ingress.listening_sockets()?, stored_sockets)?;
             stored_sockets.clear();
             return Ok(NextStep::Exit(ExitReason::HandedOver));
         }
@@ -396,12 +395,12 @@ fn apply_virtual_ip_deltas(
     ingress.problems()
 }
 
-fn hand_over(stream: &UnixStream, stored_sockets: &[ListeningSockets]) -> io::Result<()> {
-    frame::send(stream, &Reply::HandedOver(stored_sockets.len()))?;
-    for ListeningSockets { port, transport, sockets } in stored_sockets {
+fn hand_over(stream: &UnixStream, listeners: &[ListeningSockets], stored: &StoredFds) -> io::Result<()> {
+    frame::send(stream, &Reply::HandedOver(listeners.len()))?;
+    for ListeningSockets { port, transport, sockets } in listeners {
         frame::send_with(stream, &ListenerHeader { port: *port, transport: *transport }, sockets)?;
     }
-    Ok(())
+    stored_fds::send(stream, stored)
 }
 
 /// Takes over the sockets of the process that listens at `socket`.

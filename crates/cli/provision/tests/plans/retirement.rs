@@ -14,7 +14,7 @@ fn cluster(firewall: &Firewall) -> Fixture {
 
 /// Returns the arguments that remove rules from a host when h4 is retired. Those of ufw are joined.
 fn removals(fixture: &Fixture, host: usize) -> Vec<String> {
-    let cluster = fixture.cluster.as_ref().unwrap();
+    let cluster = fixture.cluster.as_ref().expect("the fixture is complete");
     let rules = ObsoleteRules::of(&fixture.hosts[host], &fixture.hosts, cluster, &cluster.nodes[3]);
     rules.map(|rules| rule_texts(rules.commands())).unwrap_or_default()
 }
