@@ -115,10 +115,7 @@ fn print_tables(rows: &[(&str, Measurement)], arguments: &Arguments) {
             build(&row.large_unchanged, &first.large_unchanged)
         );
     }
-    println!(
-        "\n×: how many times as fast as the first line. Ten steps: medians of {} rounds.",
-        arguments.rounds
-    );
+    println!("\n×: how many times as fast as the first line. Medians of {} rounds.", arguments.rounds);
     println!(
         "cold: after builder prune. transferred: as the daemon reports it; BuildKit includes the list of files."
     );
@@ -156,19 +153,35 @@ fn write_context(context: &Path, dockerfile: &str, (count, size_bytes): (usize, 
 impl Setup {
     fn measure(&self, client: &ClientProgram) -> Result<Measurement> {
         client.load(&self.base)?;
-        let (mut cold, mut cached) = (Vec::new(), Vec::new());
+        let (mut cold, mut cached, mut first, mut unchanged) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for _ in 0..self.rounds {
             cold.push(self.build(client, &self.small, &["--no-cache"])?.time);
             cached.push(self.build(client, &self.small, &[])?.time);
-            program::output(&mut self.command(client, &["rmi", "built"]))?;
-            program::output(&mut self.command(client, &["builder", "prune", "--all", "--force"]))?;
+            self.prune(client)?;
         }
+        for _ in 0..self.rounds {
+            first.push(self.build(client, &self.large, &[])?);
+            unchanged.push(self.build(client, &self.large, &[])?);
+            self.prune(client)?;
+        }
+        let median_build = |mut builds: Vec<Build>| {
+            builds.sort_by_key(|build| build.time);
+            builds.swap_remove(builds.len() / 2)
+        };
         Ok(Measurement {
             cold: median(cold)?,
             cached: median(cached)?,
-            large_first: self.build(client, &self.large, &[])?,
-            large_unchanged: self.build(client, &self.large, &[])?,
+            large_first: median_build(first),
+            large_unchanged: median_build(unchanged),
         })
+    }
+
+    /// Removes the image and the cache, and waits until the disk has nothing left to write.
+    fn prune(&self, client: &ClientProgram) -> Result<()> {
+        program::output(&mut self.command(client, &["rmi", "built"]))?;
+        program::output(&mut self.command(client, &["builder", "prune", "--all", "--force"]))?;
+        program::output(Command::new("sync").arg("-f").arg(&self.large)).map(drop)
     }
 
     fn command(&self, client: &ClientProgram, arguments: &[&str]) -> Command {
