@@ -27,7 +27,7 @@ pub fn warn_about_load() {
     }
 }
 
-/// Prints the table, and compares Drover with its own targets.
+/// Prints the table, and the memory of idle processes.
 pub fn print(plan: &ScalingOptions, peers: &[ScalingResult], drover: &ScalingResult, idle: &IdleMemory) {
     print!("\n{:<46} {:>14}", "", drover.title);
     for peer in peers {
@@ -47,20 +47,13 @@ pub fn print(plan: &ScalingOptions, peers: &[ScalingResult], drover: &ScalingRes
     );
     let mebibytes = |bytes: u64| bytes as f64 / MEBIBYTE;
     println!("The release binary has {:.1} MiB.", mebibytes(idle.binary));
-    println!("\nDrover against its own targets");
-    let targets = [
-        ("idle worker daemon, resident", mebibytes(idle.worker.rss), 25.0),
-        ("idle manager daemon, resident", mebibytes(idle.manager.rss), 60.0),
-        ("idle shim, PSS", mebibytes(drover.full.shims.pss) / drover.full.shim_count.max(1) as f64, 1.5),
-        ("all but the containers' programs, private", mebibytes(drover.full.overhead().uss), 50.0),
-    ];
-    for (label, value, target) in targets {
-        let verdict = if value < target { "met" } else { "missed" };
-        println!(
-            "{label:<46} {:>14} {:>14} {verdict:>8}",
-            format!("{value:.2} MiB"),
-            format!("< {target} MiB")
-        );
+    println!();
+    for (label, value) in [
+        ("idle worker daemon, resident", mebibytes(idle.worker.rss)),
+        ("idle manager daemon, resident", mebibytes(idle.manager.rss)),
+        ("idle shim, PSS", mebibytes(drover.full.shims.pss) / drover.full.shim_count.max(1) as f64),
+    ] {
+        println!("{label:<46} {:>14}", format!("{value:.2} MiB"));
     }
 }
 
