@@ -21,6 +21,9 @@ const EXPIRY: Duration = Duration::from_secs(5 * 60);
 /// The bounds of the successes that end a failure.
 const RECOVERY_SUCCESSES_MIN: u64 = 5;
 const RECOVERY_SUCCESSES_MAX: u64 = 200;
+/// The time without an error after which half of that maximum is enough, so that a quiet service is not reported for minutes.
+/// So many successes still show a share below 3 % with a confidence of 95 %.
+const QUIET_TIME: Duration = Duration::from_secs(60);
 /// The number of readings whose requests the report counts.
 const COUNTED_READINGS: usize = 30;
 const OUTAGE_PERCENT: u64 = 70;
@@ -81,10 +84,12 @@ impl ErrorRate {
     }
 
     fn has_ended(&self, time: Duration) -> bool {
+        let is_quiet = time - self.last_error_at >= QUIET_TIME;
+        let needed_max = if is_quiet { RECOVERY_SUCCESSES_MAX / 2 } else { RECOVERY_SUCCESSES_MAX };
         // The rarer the errors were, the more successes it takes to show that they have ended.
         let successes_per_error = self.report.successes / self.report.errors().max(1);
         let needed = (10 * (successes_per_error + u64::from(!self.report.is_outage)))
-            .clamp(RECOVERY_SUCCESSES_MIN, RECOVERY_SUCCESSES_MAX);
+            .clamp(RECOVERY_SUCCESSES_MIN, needed_max);
         let needed = if self.report.tasks.is_empty() { needed } else { RECOVERY_SUCCESSES_MIN };
         let has_recovered =
             if self.is_failing { self.successes_since_error >= needed } else { self.sum == 0 };

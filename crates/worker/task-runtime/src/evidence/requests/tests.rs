@@ -114,6 +114,18 @@ fn outage_of_a_busy_service_is_named_in_time_and_ends_with_successes() {
 }
 
 #[test]
+fn rare_errors_end_within_100_seconds_at_one_request_per_second() {
+    let mut requests = busy_service();
+    let rare =
+        |index: usize| Some(if index.is_multiple_of(10) { errors(Status(500), 1, 1) } else { served(2) });
+    assert!(change(&mut requests, rare).is_some());
+    assert_eq!(change(&mut requests, rare), None);
+    requests.advance(rare(0), 0);
+
+    assert_eq!(change(&mut requests, |_| Some(served(2))), Some(100));
+}
+
+#[test]
 fn service_that_has_never_succeeded_fails_within_a_minute() {
     for (reading, expected) in [
         (refused(ClientError(400), 2), Some(48)),
