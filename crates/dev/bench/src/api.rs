@@ -89,7 +89,7 @@ fn measure(
     io_file: &Path,
 ) -> Result<Vec<Measurement>> {
     eprintln!("measuring {} …", side.config.title);
-    side.api.init().context("initialize a cluster")?;
+    side.init_cluster()?;
     side.api.load(archive).context("load the image")?;
     let image = side.api.image_id()?;
     let mut rows = Vec::new();

@@ -36,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const REPLICAS: usize = 6;
 /// As in the compose file.
 const MONITOR_SECONDS: f64 = 1.0;
-const DOCKERFILE: &str = "FROM python\nCOPY layer /\nCOPY app.py /\nCMD [\"python3\", \"/app.py\"]\n";
+const DOCKERFILE: &str = "FROM python\nCOPY layer /layer\nCOPY app.py /\nCMD [\"python3\", \"/app.py\"]\n";
 
 #[derive(Clone, Copy)]
 enum Change {
@@ -103,7 +103,7 @@ fn compare(
 /// Creates the project of the client and a copy for the manager, and fills the caches of all nodes.
 fn prepare(testbed: &Testbed) -> Result<()> {
     for project in ["client", "manager"] {
-        testbed.sh(MANAGER, &format!("mkdir {project}; : >{project}/layer"))?;
+        testbed.sh(MANAGER, &format!("mkdir -p {project}/layer"))?;
         testbed.write(&format!("{project}/Dockerfile"), DOCKERFILE)?;
     }
     testbed.write("client/compose.yaml", include_str!("deploy/compose.yaml"))?;
@@ -123,11 +123,8 @@ fn edit(testbed: &Testbed, project: &str, change: Change) -> Result<String> {
     testbed
         .write(&format!("{project}/app.py"), &include_str!("deploy/app.py").replace("{version}", &version))?;
     if let Change::Layer { megabytes } = change {
-        // Hexadecimal digits compress to about half of their size, as programs do.
-        testbed.sh(
-            MANAGER,
-            &format!("head -c {} /dev/urandom | basenc --base16 -w 0 >{project}/layer", megabytes * 500_000),
-        )?;
+        let variables = format!("LAYER={project}/layer BYTES={megabytes}000000 VERSION={version}");
+        testbed.sh(MANAGER, &format!("{variables}\n{}", include_str!("deploy/layer.sh")))?;
     }
     // All hosts share one disk, and should not wait for what was written before the measurement.
     testbed.sh(MANAGER, "sync -f .")?;

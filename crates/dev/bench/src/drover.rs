@@ -22,12 +22,15 @@ pub fn start(work_dir: &WorkDir, program: &Path) -> Result<Side> {
     ];
     let daemon = [program.display().to_string(), "daemon".to_owned()].into_iter();
     let daemon = daemon.chain(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value])).collect();
+    let (client, host) = (program.display().to_string(), format!("--host=unix://{}", socket.display()));
+    let init = [&client, &host, "swarm", "init", "--production"].map(str::to_owned).into();
     let programs = vec![program.to_owned()];
     Side::start(
         SideConfig {
             title: "Drover",
             path_name: "drover",
             daemon,
+            init,
             socket,
             programs,
             shim: "\0shim\0",

@@ -7,7 +7,6 @@ use anyhow::{Context, Result, bail};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::side::ADDRESS;
 use crate::work_dir::IMAGE;
 use xtask::http::{Body, Connection};
 
@@ -36,13 +35,6 @@ impl EngineClient {
     /// Checks that the daemon responds.
     pub fn ping(&mut self) -> Result<()> {
         self.request("GET", "/_ping", &Body::Empty).map(drop)
-    }
-
-    /// Initializes a cluster of one node.
-    pub fn init(&mut self) -> Result<()> {
-        let address = format!("{ADDRESS}:2377");
-        let body = json!({ "ListenAddr": address, "AdvertiseAddr": ADDRESS, "Spec": {} });
-        self.request("POST", "/swarm/init", &Body::Json(&body.to_string())).map(drop)
     }
 
     /// Loads an archive written by `docker save`.

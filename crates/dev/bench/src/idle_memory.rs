@@ -24,7 +24,13 @@ pub struct IdleMemory {
 /// Starts a lab, measures its daemons, and takes it down.
 pub fn measure(drover: &Path) -> Result<IdleMemory> {
     eprintln!("measuring idle daemons …");
-    let startup = program::output(lab_command(drover, "up").args(["--managers", "1", "--workers", "1"]));
+    let startup = program::output(lab_command(drover, "up").args([
+        "--managers",
+        "1",
+        "--workers",
+        "1",
+        "--production",
+    ]));
     let result = startup.and_then(|_| {
         thread::sleep(JOIN_TIME);
         let hosts = program::output(&mut lab_command(drover, "ps"))?;

@@ -32,12 +32,14 @@ impl Drop for LabHosts {
 
 impl LabHosts {
     /// Starts a lab, instead of one that an interrupted benchmark has left. `flags` are those of `lab up`.
+    /// Its cluster, if it has one, has the production preset.
     pub fn up(drover: PathBuf, name: &str, flags: &[&str]) -> Result<Self> {
         let mut cluster = Cluster::new(drover, name.to_owned());
         if program::output(&mut cluster.lab_command("ps")).is_ok() {
             program::output(&mut cluster.lab_command("down"))?;
         }
-        program::output(cluster.lab_command("up").args(["--log-level", "warn"]).args(flags))?;
+        let preset = (!flags.contains(&"--no-init")).then_some("--production");
+        program::output(cluster.lab_command("up").args(["--log-level", "warn"]).args(preset).args(flags))?;
         cluster.find_hosts()?;
         Ok(Self { cluster })
     }

@@ -87,7 +87,7 @@ impl ServiceApi for EngineClient {
 
 /// Measures a side through its Engine API, and stops it.
 pub fn measure_engine(mut side: Side, archive: &[u8], plan: &ScalingOptions) -> Result<ScalingResult> {
-    side.api.init().context("initialize a cluster")?;
+    side.init_cluster()?;
     side.api.load(archive).context("load the image")?;
     let image = side.api.image_id()?;
     measure(&side.config, &mut side.api, &image, plan)

@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use xtask::program;
 
 use crate::cgroup::Cgroup;
 use crate::engine_client::EngineClient;
@@ -24,6 +25,8 @@ pub struct SideConfig {
     pub path_name: &'static str,
     /// The command line of the daemon.
     pub daemon: Vec<String>,
+    /// The command line that initializes a cluster, without its address.
+    pub init: Vec<String>,
     /// The socket that the daemon listens on.
     pub socket: PathBuf,
     /// The installed programs, whose size on disk is measured.
@@ -72,6 +75,13 @@ impl Side {
             )
         })?;
         Ok(side)
+    }
+
+    /// Initializes a cluster of one node.
+    pub fn init_cluster(&self) -> Result<()> {
+        let mut command = Command::new("env");
+        command.args(&self.config.init).args(["--advertise-addr", ADDRESS]);
+        program::output(&mut command).map(drop)
     }
 
     /// Returns the process id of the daemon.

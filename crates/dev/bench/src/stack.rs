@@ -67,7 +67,7 @@ fn measure(
     work_dir: &WorkDir,
 ) -> Result<[Duration; ROWS]> {
     eprintln!("measuring {} …", side.config.title);
-    side.api.init().context("initialize a cluster")?;
+    side.init_cluster()?;
     side.api.load(image).context("load the image")?;
     let large_stack = write_compose_file(work_dir, "large", arguments.services, 0)?;
     let small_stack = write_compose_file(work_dir, "small", arguments.running, REPLICAS)?;

@@ -56,5 +56,7 @@ pub fn start_dockerd(work_dir: &WorkDir, title: &'static str, path_name: &'stati
     let daemon = daemon.chain(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value])).collect();
     let programs = PROGRAMS.map(|name| directory.join(name)).into();
     let shim = "containerd-shim";
-    Side::start(SideConfig { title, path_name, daemon, socket, programs, shim, cgroup }, work_dir)
+    let host = format!("--host=unix://{}", socket.display());
+    let init = ["docker", &host, "swarm", "init"].map(str::to_owned).into();
+    Side::start(SideConfig { title, path_name, daemon, init, socket, programs, shim, cgroup }, work_dir)
 }
