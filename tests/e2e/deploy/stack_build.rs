@@ -73,7 +73,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     };
 
     stack("config").prints(&["service:alias"]);
-    stack("deploy shop").fails_with(&["add --build"]);
+    stack("deploy shop").fails_with(&["shop-web:latest must be built first: add --build"]);
     deploy("one").success();
     serves("hello 5 one");
     let first = state();
@@ -97,6 +97,31 @@ fn stack_is_built_and_runs_on_all_nodes() {
     fs::remove_dir_all(dir.path().join("base")).unwrap();
     std::os::unix::fs::symlink(outside.path(), dir.path().join("base")).unwrap();
     deploy("three").fails_with(&["outside of the project"]);
+}
+
+#[test]
+fn service_without_an_image_name_keeps_its_build_when_other_settings_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("stack-kept-build", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let deploy = |version: &str, arguments: &str| {
+        let service = format!("{{build: ., environment: [VERSION={version}], deploy: {{replicas: 0}}}}");
+        fs::write(dir.path().join("compose.yaml"), format!("services: {{web: {service}}}")).unwrap();
+        fs::write(dir.path().join("Dockerfile"), format!("FROM busybox\nLABEL version={version}\n")).unwrap();
+        lab.workstation("m1", dir.path(), &format!("drover {arguments} 2>&1"))
+    };
+    let inspect = |field: &str| {
+        drover.run(&format!("service inspect -f {{{{.Spec.TaskTemplate.ContainerSpec.{field}}}}} shop_web"))
+    };
+    deploy("one", "stack deploy --build shop").success();
+    let image = inspect("Image").success();
+    deploy("other", "build -t shop-web .").success();
+
+    deploy("two", "stack deploy shop").prints(&["is not built by this command", "Updating service shop_web"]);
+
+    assert_eq!(inspect("Image").success(), image);
+    inspect("Env").prints(&["VERSION=two"]);
 }
 
 #[test]

@@ -15,7 +15,7 @@ pub(crate) const SERVICE_PREFIX: &str = "service:";
 /// What a command does with `build` sections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum BuildMode {
-    /// They are not read, so that they may be written for another builder. Services need an `image`.
+    /// They are not read, so that they may be written for another builder.
     #[default]
     Skip,
     /// They are only normalized.

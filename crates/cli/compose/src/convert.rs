@@ -63,7 +63,6 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
     let namespace = Namespace {
         name,
         project: &project.node,
-        builds: project.request.builds,
         awaited_completions: dependency::awaited_completions(service_nodes),
     };
     names::check_collisions(service_nodes, &namespace, &mut diagnostics);
@@ -102,6 +101,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         services,
         builds,
         buildable_images: with_build.map(|node| node.text_of("image")).collect(),
+        default_images: default_images(service_nodes, &namespace),
         failure_action,
         project_mounts,
         definitions,
@@ -208,7 +208,6 @@ fn check_ports<'k>(
 pub(crate) struct Namespace<'a> {
     name: &'a str,
     project: &'a Node,
-    builds: BuildMode,
     /// The services whose completion other services wait for.
     awaited_completions: BTreeSet<&'a str>,
 }
@@ -252,7 +251,7 @@ fn is_external(object: &Node) -> bool {
 fn image(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<String, Problem> {
     let image = node.get("image").and_then(|image| Some((image, image.as_text()?)));
     let Some((image, name)) = image.filter(|(_, name)| !name.is_empty()) else {
-        if node.get("build").is_some() && namespace.builds != BuildMode::Skip {
+        if node.get("build").is_some() {
             return Ok(format!("{}-{key}", namespace.name).to_ascii_lowercase());
         }
         return Err(node.problem(format!("service `{key}` has no image: add `image: NAME`")));
@@ -261,6 +260,12 @@ fn image(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<String, Pr
         Ok(_) => Ok(name.to_owned()),
         Err(error) => Err(image.problem(format!("{name:?} cannot name an image: {error}"))),
     }
+}
+
+/// Returns the images of the services that name none.
+fn default_images(service_nodes: &Map, namespace: &Namespace<'_>) -> Vec<String> {
+    let unnamed = service_nodes.iter().filter(|(_, entry)| entry.node.text_of("image").is_empty());
+    unnamed.filter_map(|(key, entry)| image(key, &entry.node, namespace).ok()).collect()
 }
 
 fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service, Problem> {

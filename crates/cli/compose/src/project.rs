@@ -221,12 +221,7 @@ fn check_support(node: &Node, table: &'static Table, builds: BuildMode, diagnost
 
 /// Reports that the image of a service is not built.
 fn report_skipped_build(service: &Map, at: &Location, diagnostics: &mut Diagnostics) {
-    match service.get("image").and_then(|entry| entry.node.as_text()) {
-        Some(image) => diagnostics.warn(
-            at.problem(format!("the image {image} is not built by this command: to build it, add --build")),
-        ),
-        None => {
-            diagnostics.errors.push(at.problem("the service has no image: add --build, or `image: NAME`"))
-        }
-    }
+    let name = service.get("image").and_then(|entry| entry.node.as_text());
+    let image = name.map_or_else(|| "the image".to_owned(), |name| format!("the image {name}"));
+    diagnostics.warn(at.problem(format!("{image} is not built by this command: to build it, add --build")));
 }

@@ -30,6 +30,8 @@ pub struct Stack {
     pub builds: Vec<Build>,
     /// The `image` of each service that has a `build`, also if builds are skipped.
     pub buildable_images: Vec<String>,
+    /// The default names of the images of services that have a `build` and no `image`.
+    pub default_images: Vec<String>,
     /// What follows a failed release: `pause` or `rollback`. Without it, the cluster decides.
     pub failure_action: Option<String>,
     pub project_mounts: ProjectMounts,

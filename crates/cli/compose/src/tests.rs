@@ -175,10 +175,6 @@ fn errors_include_position_and_hint() {
             "compose.yaml:1:41: there is no service `b` for `volumes_from`",
         ),
         (
-            "services: {a: {build: ./a}}",
-            "compose.yaml:1:16: the service has no image: add --build, or `image: NAME`",
-        ),
-        (
             "services: {a: {image: '${X:?set X}'}}",
             "compose.yaml:1:23: required variable X is missing a value: set X",
         ),

@@ -74,6 +74,13 @@ impl Planner<'_> {
         if let Some(built) = images.built.get(&name) {
             return built.clone();
         }
+        if images.default_names.iter().any(|default| familiar(default) == name) {
+            let refusal = format!("the image {name} must be built first: add --build");
+            if kept.is_none() && !self.output.refusals.contains(&refusal) {
+                self.output.refusals.push(refusal);
+            }
+            return kept;
+        }
         match images.resolve {
             ResolveImage::Changed | ResolveImage::Never if is_same_name && kept.is_some() => return kept,
             ResolveImage::Never => return None,

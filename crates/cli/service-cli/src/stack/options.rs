@@ -89,6 +89,7 @@ impl DeployOptions {
             images: StackImages {
                 resolve: self.resolve_image,
                 buildable: stack.buildable_images.clone(),
+                default_names: stack.default_images.clone(),
                 built: built.collect(),
                 ..StackImages::default()
             },

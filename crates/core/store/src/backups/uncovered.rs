@@ -77,7 +77,7 @@ impl fmt::Display for UncoveredReason {
             Self::NotCreated => "its node has not reported it yet",
             Self::BindMount => "a host path to which no replica is bound",
             Self::Anonymous => "an anonymous volume, to which no replica is bound",
-            Self::Mounted => "a volume on another file system, such as NFS",
+            Self::Mounted => "a volume with mount options, such as NFS or `o=bind`",
             Self::PerNode => "a volume per node, to which no replica is bound",
             Self::Unbound => "no replica of a service is bound to this copy",
         })
