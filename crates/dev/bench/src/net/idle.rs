@@ -53,7 +53,7 @@ fn measure_memory(
 ) -> Result<u64> {
     let proxy = testbed.start(data_path, capacity)?;
     let mut command = testbed.client.command(std::env::current_exe().context("find this program")?);
-    command.args(["bench", "role", "hold", &data_path.address(), SMALL, &count.to_string()]);
+    command.args(["role", "hold", &data_path.address(), SMALL, &count.to_string()]);
     let mut client = InteractiveProcess::start(&mut command)?;
     client.read_line()?;
     Ok(proxy.as_ref().map(Proxy::id).map_or(0, memory::process_tree_pss))

@@ -114,7 +114,7 @@ fn measure_target(
     }
     let mut connect =
         hosts::command_in_namespace(client, std::env::current_exe().context("find this program")?);
-    connect.args(["bench", "role", "connect", &CONNECTS.to_string()]);
+    connect.args(["role", "connect", &CONNECTS.to_string()]);
     let stdout =
         program::output(connect.args([REPLICA_ADDRESS, address].map(|address| format!("{address}:80"))))?;
     for (line, connects) in stdout.lines().zip([&mut samples.replica_connect, &mut samples.connect]) {
