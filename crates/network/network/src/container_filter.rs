@@ -84,7 +84,10 @@ enum Touched {
 enum BalanceState {
     /// This process created the namespace; the table does not exist yet.
     Missing,
-    /// The contents are unknown: an earlier process may have created the table, or a change failed.
+    /// An earlier process may have created the table. No check replaces it: until the overlays are applied, this process
+    /// knows no virtual IP.
+    Adopted,
+    /// The contents are unknown, since a change has failed.
     Unknown,
     Applied(AppliedBackends),
 }
@@ -97,7 +100,7 @@ impl ContainerFilter {
 
     /// Creates the handle for a namespace of an earlier process.
     pub(crate) fn found(path: PathBuf) -> ContainerFilter {
-        ContainerFilter::new(path, BalanceState::Unknown, RedirectState::Unknown)
+        ContainerFilter::new(path, BalanceState::Adopted, RedirectState::Unknown)
     }
 
     fn new(path: PathBuf, balanced: BalanceState, redirect: RedirectState) -> ContainerFilter {
@@ -147,7 +150,7 @@ impl ContainerFilter {
         let desired = desired();
         let previous = match &filter.balanced {
             BalanceState::Missing if desired.is_empty() => return Ok(()),
-            BalanceState::Missing | BalanceState::Unknown => BackendTable::new(),
+            BalanceState::Missing | BalanceState::Adopted | BalanceState::Unknown => BackendTable::new(),
             BalanceState::Applied(applied) => applied.table().clone(),
         };
         if filter.try_update_backends(&previous, &desired) {
@@ -211,7 +214,7 @@ impl ContainerFilter {
             BalanceState::Applied(slots) => {
                 balance::diff(socket, slots.table(), &mut filter.verified.balance)?
             }
-            BalanceState::Missing | BalanceState::Unknown => Vec::new(),
+            BalanceState::Missing | BalanceState::Adopted | BalanceState::Unknown => Vec::new(),
         };
         let (redirect, mut repaired) = filter.redirect.reconcile(action, socket)?;
         if let Some(dns_target) = filter.dns_target.filter(|_| action == Action::Repair && !names.is_empty())

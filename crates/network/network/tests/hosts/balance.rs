@@ -6,7 +6,7 @@ use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4, TcpListener, TcpStream, UdpSo
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use network::{EndpointDelta, Network, Overlay, ProxiedDestinations, VirtualIp};
+use network::{EndpointDelta, Network, Overlay, ProxiedDestinations, Resolver, VirtualIp};
 
 use crate::support::{
     DEADLINE, Lab, connect, differences, eventually, greeting, inside, is_reachable, on_overlay, overlay,
@@ -222,6 +222,10 @@ fn daemon_restart_does_not_interrupt_load_balancing() {
     assert_eq!(answered(&c.namespace, WEB), format!("a {C}"), "without a daemon");
     let one = lab.open(1);
     assert_eq!(answered(&c.namespace, WEB), format!("a {C}"), "before the daemon is told anything");
+    // A daemon resumes its DNS servers and its checks before it has read its assignments.
+    let _resolver = wait(one.open_resolver("c", &Resolver::default(), None)).unwrap();
+    wait(one.reconcile()).unwrap();
+    assert_eq!(answered(&c.namespace, WEB), format!("a {C}"), "after a check");
     apply(&one, &[A]);
     assert_eq!(answered(&c.namespace, WEB), format!("a {C}"));
     apply(&one, &[C]);
