@@ -24,6 +24,8 @@ const WITH_INFO: u8 = 1 << (INFO - 1);
 const INFO: u16 = 2;
 /// The attribute `INET_DIAG_SKV6ONLY`, which listening IPv6 sockets have.
 const IPV6_ONLY: u16 = 11;
+/// The offset of `idiag_retrans`.
+const RETRANSMISSIONS_AT: usize = 3;
 /// The offsets of `idiag_src` and `idiag_dst`.
 const LOCAL_ADDRESS_AT: usize = 8;
 const PEER_ADDRESS_AT: usize = 24;
@@ -39,6 +41,7 @@ const BYTES_SENT_AT: usize = 200;
 const STATES: u32 =
     1 << ESTABLISHED | 1 << FIN_WAIT1 | 1 << CLOSE_WAIT | 1 << LAST_ACK | 1 << LISTEN | 1 << CLOSING;
 const ESTABLISHED: u8 = 1;
+const SYN_SENT: u8 = 2;
 const FIN_WAIT1: u8 = 4;
 const FIN_WAIT2: u8 = 5;
 const CLOSE: u8 = 7;
@@ -82,7 +85,7 @@ pub struct TcpSocket {
     pub last_received_ms: u32,
 }
 
-/// A connection that was established, and has not ended yet.
+/// A connection that has not ended yet, or an attempt to connect whose first SYN got no answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Connection {
     pub local: SocketAddr,
@@ -96,7 +99,7 @@ pub struct Connection {
     pub can_receive: bool,
     /// A FIN counts as one byte.
     pub unacknowledged_bytes: u32,
-    /// The time since data was last received, or since the connection was established.
+    /// The time since data was last received, or since the connection was established. An attempt has the maximum.
     pub silent_for: Duration,
     family: u8,
     /// It includes the socket's cookie, so that it never matches a later connection with the same addresses.
@@ -105,7 +108,7 @@ pub struct Connection {
 
 /// Lists the connections of the namespace that `socket` was opened in.
 pub fn connections(socket: &Socket) -> io::Result<Vec<Connection>> {
-    list(socket, (STATES | 1 << FIN_WAIT2) & !(1 << LISTEN), read_connection)
+    list(socket, (STATES | 1 << SYN_SENT | 1 << FIN_WAIT2) & !(1 << LISTEN), read_connection)
 }
 
 /// Aborts a connection, as `ss --kill` does: the peer gets a reset, and the program `ECONNABORTED` after the data that
@@ -191,8 +194,12 @@ fn read(payload: &[u8]) -> Option<TcpSocket> {
 
 fn read_connection(payload: &[u8]) -> Option<Connection> {
     let (state, unacknowledged_bytes) = (*payload.get(1)?, u32_at(payload, 60)?);
+    if state == SYN_SENT && *payload.get(RETRANSMISSIONS_AT)? == 0 {
+        return None;
+    }
     // The remains of a closed socket have no such attribute.
     let (_, info) = Attributes::after(SOCKET_BYTES, payload).find(|(kind, _)| *kind == INFO)?;
+    let silent_ms = if state == SYN_SENT { u32::MAX } else { u32_at(info, LAST_DATA_RECEIVED_AT)? };
     let address = |at, port_at| {
         Some(SocketAddr::new(address_at(payload, at)?, u16::from_be(u16_at(payload, port_at)?)))
     };
@@ -203,7 +210,7 @@ fn read_connection(payload: &[u8]) -> Option<Connection> {
         can_send: matches!(state, ESTABLISHED | CLOSE_WAIT),
         can_receive: matches!(state, ESTABLISHED | FIN_WAIT1 | FIN_WAIT2),
         unacknowledged_bytes,
-        silent_for: Duration::from_millis(u32_at(info, LAST_DATA_RECEIVED_AT)?.into()),
+        silent_for: Duration::from_millis(silent_ms.into()),
         family: *payload.first()?,
         id: *payload.get(4..)?.first_chunk()?,
     })

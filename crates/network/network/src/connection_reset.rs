@@ -1,8 +1,9 @@
 //! Resets the TCP connections of endpoints that are gone.
 //!
-//! Without an interface or a host, an endpoint sends no reset, and a peer that only reads waits forever. So a container's
-//! connections are ended before its interfaces are removed, and each host aborts those that remain on its own side. This
-//! happens in the kernel: it is the same for the proxy and for containers, and costs a connection nothing until then.
+//! Without an interface or a host, an endpoint sends no reset. A peer that only reads then waits forever, and one that
+//! connects waits two minutes. So a container's connections are ended before its interfaces are removed, and each host
+//! aborts those that remain on its own side. This happens in the kernel: it is the same for the proxy and for containers,
+//! and costs a connection nothing until then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

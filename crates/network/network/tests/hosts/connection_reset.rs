@@ -101,6 +101,25 @@ fn node_that_is_down_keeps_its_connections_while_it_answers() {
 }
 
 #[test]
+fn unanswered_attempt_to_connect_to_a_removed_endpoint_is_aborted() {
+    let pair = Pair::new();
+    // The client then knows the MAC address, so that no failure of ARP ends its attempt.
+    pair.connect(VIRTUAL);
+    pair.lab.run("switch", "ip link set p2 down");
+
+    let result = std::thread::scope(|scope| {
+        let attempt = scope.spawn(|| connect(&pair.client, (VIRTUAL, 80), DEADLINE));
+        while !attempt.is_finished() {
+            pair.lose_server(Loss::Removed(Instant::now()));
+            std::thread::sleep(SILENCE);
+        }
+        attempt.join().unwrap()
+    });
+
+    assert_eq!(result.unwrap_err().kind(), ErrorKind::ConnectionAborted);
+}
+
+#[test]
 fn containers_that_come_and_go_fail_no_update_and_need_no_repair() {
     let pair = Pair::new();
     let host = &pair.hosts[0];
