@@ -100,7 +100,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
 }
 
 #[test]
-fn service_without_an_image_name_keeps_its_build_when_other_settings_change() {
+fn service_without_an_image_name_gets_the_last_build_unless_that_was_rolled_back() {
     let dir = tempfile::tempdir().unwrap();
     let lab = Lab::start_hiding("stack-kept-build", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
@@ -116,12 +116,19 @@ fn service_without_an_image_name_keeps_its_build_when_other_settings_change() {
     };
     deploy("one", "stack deploy --build shop").success();
     let image = inspect("Image").success();
-    deploy("other", "build -t shop-web .").success();
 
     deploy("two", "stack deploy shop").prints(&["is not built by this command", "Updating service shop_web"]);
-
     assert_eq!(inspect("Image").success(), image);
     inspect("Env").prints(&["VERSION=two"]);
+
+    deploy("three", "build -t shop-web .").success();
+    deploy("three", "stack deploy shop").prints(&["shop_web: image:", "built on m1"]);
+    deploy("three", "stack deploy --build shop").prints(&["Keeping service shop_web"]);
+
+    drover.run("stack rollback --detach=false shop").success();
+    let refused = lab.workstation("m1", dir.path(), "drover stack deploy shop");
+    refused.fails_with(&["the last build of shop-web:latest was rolled back: add --build"]);
+    assert_eq!(inspect("Image").success(), image);
 }
 
 #[test]

@@ -1,8 +1,9 @@
 //! The digests that a deployment gives to the images in its files.
 
 use engine_json::equivalence::IMAGE_LABEL;
-use engine_json::{PinnedImage, ResolveImage, ServiceSpec};
+use engine_json::{PinnedImage, Platform, ResolveImage, ServiceSpec};
 use image_reference::{Reference, familiar, has_name};
+use model::RevisionAction;
 
 use crate::planner::Planner;
 use crate::services::ServiceChange;
@@ -13,8 +14,11 @@ const BUILT_AS: &str = " built as ";
 impl Planner<'_> {
     /// Pins the images of a service's containers and mounts.
     pub(crate) fn pin_images(&mut self, change: &mut ServiceChange<'_>) {
-        let (images, current) = (&self.request.images, change.current.map(|service| &service.spec));
-        let spec = &mut change.spec;
+        // An image that is kept must not undo a release which runs before this one.
+        let queued = self.view.queued_specs().filter(|spec| spec.name == change.spec.name).last();
+        let queued = queued.map(ServiceSpec::from);
+        let (images, current) = (&self.request.images, queued.as_ref().or(change.current_spec()).cloned());
+        let (spec, current) = (&mut change.spec, current.as_ref());
         if images.built.is_empty()
             && let Some(tag) =
                 current.and_then(|current| tag_replacing_build(current, spec, &images.buildable))
@@ -27,20 +31,28 @@ impl Planner<'_> {
         }
         self.pin_container_image(spec, current);
         self.pin_mounted_images(spec, current);
+        self.report_undone_build(change);
     }
 
     fn pin_container_image(&mut self, spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
         let name = spec.image().to_owned();
         let kept = current.and_then(|current| kept_image(current, &name));
         // An exported file names the pinned image, which is no change of the image.
-        let unchanged = current.filter(|it| it.image() == name && name.contains('@'));
+        let is_exported = |spec: &ServiceSpec| spec.image() == name && name.contains('@');
+        let is_untagged = |spec: &ServiceSpec| self.is_unbuilt_default(&name) && has_untagged_build(spec);
+        let unchanged = current.filter(|spec| is_exported(spec) || is_untagged(spec));
         let label = unchanged.and_then(|it| it.labels.get(IMAGE_LABEL)).cloned();
         let label = label.or_else(|| self.untagged_label(&name));
         spec.labels.extend(label.map(|label| (IMAGE_LABEL.to_owned(), label)));
         let has_same_label =
             current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
         let placement = spec.task_template.placement.get_or_insert_default();
-        if let Some(PinnedImage { image, platforms }) = self.resolve(&name, kept, has_same_label) {
+        let pinned = if self.is_unbuilt_default(&name) {
+            self.resolve_default(&name, kept, current.is_some_and(has_untagged_build))
+        } else {
+            self.resolve(&name, kept, has_same_label)
+        };
+        if let Some(PinnedImage { image, platforms }) = pinned {
             spec.task_template.container_spec.get_or_insert_default().image = image;
             if placement.platforms.is_empty() {
                 placement.platforms = platforms;
@@ -74,13 +86,6 @@ impl Planner<'_> {
         if let Some(built) = images.built.get(&name) {
             return built.clone();
         }
-        if images.default_names.iter().any(|default| familiar(default) == name) {
-            let refusal = format!("the image {name} must be built first: add --build");
-            if kept.is_none() && !self.output.refusals.contains(&refusal) {
-                self.output.refusals.push(refusal);
-            }
-            return kept;
-        }
         match images.resolve {
             ResolveImage::Changed | ResolveImage::Never if is_same_name && kept.is_some() => return kept,
             ResolveImage::Never => return None,
@@ -98,6 +103,72 @@ impl Planner<'_> {
         kept
     }
 
+    /// Returns `true` for the image of a service that names none, unless this command has built it.
+    fn is_unbuilt_default(&self, name: &str) -> bool {
+        let (images, name) = (&self.request.images, familiar(name));
+        !images.built.contains_key(&name) && images.default_names.iter().any(|other| familiar(other) == name)
+    }
+
+    /// Returns the last build with a default name, as Compose does. No registry is asked: a stranger may own the name there.
+    /// A service whose build has not assigned the tag keeps its image, since the tag is that of another user.
+    fn resolve_default(
+        &mut self,
+        name: &str,
+        kept: Option<PinnedImage>,
+        is_untagged: bool,
+    ) -> Option<PinnedImage> {
+        if kept.is_some() && (is_untagged || self.request.images.resolve != ResolveImage::Always) {
+            return kept;
+        }
+        let pinned = match (self.last_build(name), kept) {
+            (Some(build), Some(kept)) if build.image == kept.image => Some(kept),
+            (build, kept) => build.or(kept),
+        };
+        let refusal = format!("the image {} must be built first: add --build", familiar(name));
+        if pinned.is_none() && !self.output.refusals.contains(&refusal) {
+            self.output.refusals.push(refusal);
+        }
+        pinned
+    }
+
+    fn last_build(&self, name: &str) -> Option<PinnedImage> {
+        let tag = self.view.image_tag(&name.parse::<Reference>().ok()?.to_string())?;
+        let build = tag.targets.iter().rfind(|target| !target.is_from_registry)?;
+        // `arm` without a variant is too unspecific to be matched against nodes.
+        let architecture = if build.architecture == "arm" { "" } else { &build.architecture };
+        let platform = Platform { architecture: architecture.to_owned(), os: "linux".to_owned() };
+        Some(PinnedImage { image: format!("{}@{}", familiar(name), build.image), platforms: vec![platform] })
+    }
+
+    /// Reports a service with `build` that gets an image again which a rollback has replaced: the tag stays with that image.
+    /// With `image`, that is only a warning, since a pipeline may build in an earlier step, and repeat its deployment.
+    fn report_undone_build(&mut self, change: &ServiceChange<'_>) {
+        let (name, image) = (change.request.spec.image(), change.spec.image());
+        let Some(service) = self.view.service_by_name(&change.spec.name) else { return };
+        let revisions = Vec::from_iter(self.view.revisions_of_service(service.id));
+        let last_use = revisions.iter().rposition(|revision| revision.spec.task.container.image == image);
+        let Some(successor) = last_use.and_then(|index| revisions.get(index + 1)) else { return };
+        if !matches!(successor.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback) {
+            return;
+        }
+        let text = format!(
+            "service {}: the last build of {} was rolled back: add --build to deploy this checkout",
+            change.spec.name,
+            familiar(name)
+        );
+        if self.is_unbuilt_default(name) {
+            self.output.missing_builds.push(text);
+        } else if self.is_unbuilt_buildable(name) {
+            self.output.warnings.push(format!("warning: {text}"));
+        }
+    }
+
+    /// Returns `true` for the `image` of a service with `build`, unless this command has built it.
+    fn is_unbuilt_buildable(&self, name: &str) -> bool {
+        let (images, name) = (&self.request.images, familiar(name));
+        !images.built.contains_key(&name) && images.buildable.iter().any(|other| familiar(other) == name)
+    }
+
     /// Returns the name of the node that has built an image, if the image is a build that no registry has.
     pub(crate) fn builder_of(&self, image: &str) -> Option<String> {
         let reference = image.parse::<Reference>().ok()?;
@@ -109,10 +180,9 @@ impl Planner<'_> {
 
     /// Warns if a service with `build` gets an image that another stack runs, and that this command has not built.
     pub(crate) fn warn_of_foreign_build(&mut self, change: &ServiceChange<'_>) {
-        let (images, image) = (&self.request.images, change.spec.image());
-        let name = familiar(change.request.spec.image());
-        let is_buildable = images.buildable.iter().any(|buildable| familiar(buildable) == name);
-        if !is_buildable || images.built.contains_key(&name) || self.builder_of(image).is_none() {
+        let (name, image) = (familiar(change.request.spec.image()), change.spec.image());
+        let is_unbuilt = self.is_unbuilt_buildable(&name) || self.is_unbuilt_default(&name);
+        if !is_unbuilt || self.builder_of(image).is_none() {
             return;
         }
         let users =
@@ -132,6 +202,10 @@ fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
     let image = current.image();
     let platforms = current.task_template.placement.clone().unwrap_or_default().platforms;
     has_name(image, name).then(|| PinnedImage { image: image.to_owned(), platforms })
+}
+
+fn has_untagged_build(spec: &ServiceSpec) -> bool {
+    spec.labels.get(IMAGE_LABEL).is_some_and(|label| label.contains(BUILT_AS))
 }
 
 /// Returns the `buildable` tag in `desired` that would replace a build of the service which has not assigned that tag.

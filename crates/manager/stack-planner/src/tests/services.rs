@@ -154,3 +154,46 @@ async fn stack_is_deployed_while_format_5_is_held() {
 
     assert_eq!(manager.service("shop_web").spec.task.container.secrets[0].name, "shop_key");
 }
+
+/// Returns a request for a job and a service with the default image `shop-app`. With a `digest`, the client has built it.
+fn with_default_image(digest: Option<char>) -> StackRequest {
+    let service = container(&json!({"Image": "shop-app"}));
+    let mut job = service.clone();
+    job["Mode"] = json!({"Replicated": null, "ReplicatedJob": {"MaxConcurrent": 1}});
+    let mut request = request(&[("migrate", job), ("web", service)]);
+    request.images.default_names = vec!["shop-app".to_owned()];
+    if let Some(digest) = digest {
+        let image = format!("shop-app:latest@sha256:{}", digest.to_string().repeat(64));
+        let built = PinnedImage { image, platforms: Vec::new() };
+        request.images.built.insert("shop-app:latest".to_owned(), Some(built));
+    }
+    request
+}
+
+#[tokio::test]
+async fn deployment_without_a_build_keeps_the_image_of_a_queued_release() {
+    let manager = TestManager::new().await;
+    deploy(&manager, &with_default_image(Some('a'))).await;
+    // It waits for the job of the first release.
+    deploy(&manager, &with_default_image(Some('b'))).await;
+
+    deploy(&manager, &with_default_image(None)).await;
+
+    let view = manager.control.view();
+    let images = Vec::from_iter(view.queued_specs().map(|spec| &spec.task.container.image));
+    assert_eq!(images.len(), 4);
+    assert!(images.iter().all(|image| image.ends_with("bbb")), "{images:?}");
+}
+
+#[tokio::test]
+async fn deployment_without_a_build_keeps_a_build_that_has_not_assigned_its_tag() {
+    let (manager, mut untagged) = (TestManager::new().await, with_default_image(None));
+    let image = format!("shop-app@sha256:{}", "a".repeat(64));
+    let built = PinnedImage { image, platforms: Vec::new() };
+    untagged.images.built.insert("shop-app:latest".to_owned(), Some(built));
+    deploy(&manager, &untagged).await;
+
+    let plan = deploy(&manager, &with_default_image(None)).await;
+
+    assert_eq!(steps(&plan), ["keep service shop_migrate", "keep service shop_web"]);
+}
