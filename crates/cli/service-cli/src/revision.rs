@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use anyhow::{Result, bail};
 use clap::Args;
 use client::{Context, Route, percent_encode};
-use engine_json::{Revision, ServiceSpec};
+use engine_json::{Mount, Revision, ServiceSpec};
 use format::{Listing, escape};
+use image_reference::ProjectArchive;
 use serde_json::{Value, json};
 
 use engine_json::{Difference, diff_json};
@@ -110,7 +111,8 @@ pub(crate) fn differences(before: Option<&ServiceSpec>, after: &ServiceSpec) -> 
     differences
 }
 
-/// Returns a spec as JSON in which each secret and config starts with its name, since long values are truncated.
+/// Returns a spec as JSON in which each secret, config and mount starts with what tells it from others, since long values
+/// are truncated.
 fn comparable(spec: &ServiceSpec) -> Value {
     let mut value = json!(spec);
     for (list, name) in [("Secrets", "SecretName"), ("Configs", "ConfigName")] {
@@ -118,7 +120,22 @@ fn comparable(spec: &ServiceSpec) -> Value {
             *reference = json!([reference[name], reference["File"]]);
         }
     }
+    let mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
+    let values = value["TaskTemplate"]["ContainerSpec"]["Mounts"].as_array_mut().into_iter().flatten();
+    for (mount, value) in mounts.zip(values) {
+        if let Some(version) = project_version(mount) {
+            *value = json!([format!("{}: project files {version}", mount.target), value]);
+        }
+    }
     value
+}
+
+/// Returns the short digest of the files of the project that a mount shows or delivers.
+fn project_version(mount: &Mount) -> Option<String> {
+    let converted = model::Mount::try_from(mount.clone()).ok()?;
+    let archive = converted.initial_archive().unwrap_or(&mount.source);
+    ProjectArchive::parse(archive)?;
+    Some(archive.split_once("@sha256:")?.1.chars().take(format::SHORT_ID_LENGTH).collect())
 }
 
 /// Describes the image of a spec, and its differences.
@@ -135,4 +152,23 @@ pub(crate) fn print_indented(context: &mut Context, lines: impl IntoIterator<Ite
         context.console.write_line(&format!("         {}", escape::line(&line)))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn changed_project_files_are_told_apart_although_their_lines_are_truncated() {
+        let [before, after] = ["a", "b"].map(|digit| {
+            let labels = json!({(label::PROJECT_SOURCE.name): format!("project.invalid/shop@sha256:{}", digit.repeat(64))});
+            let mount = json!({"Type": "volume", "Source": "shop_conf", "Target": "/conf", "VolumeOptions": {"Labels": labels}});
+            serde_json::from_value(json!({"TaskTemplate": {"ContainerSpec": {"Mounts": [mount]}}})).unwrap()
+        });
+
+        let lines = details(Some(&before), &after);
+
+        assert!(lines[1].contains(r#"- ["/conf: project files aaaaaaaaaaaa""#), "{lines:?}");
+        assert!(lines[2].contains(r#"+ ["/conf: project files bbbbbbbbbbbb""#), "{lines:?}");
+    }
 }
