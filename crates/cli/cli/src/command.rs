@@ -56,7 +56,7 @@ pub enum Command {
     /// Manage this node's containers
     #[command(subcommand, arg_required_else_help = true)]
     Container(container_cli::Command),
-    /// Manage this node's volumes
+    /// Manage volumes, of the cluster and of this node
     #[command(subcommand, arg_required_else_help = true)]
     Volume(container_cli::volume::Command),
     /// Container commands that need no `container` before them

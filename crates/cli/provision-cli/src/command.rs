@@ -36,7 +36,7 @@ pub struct Options {
     /// Check the hosts and show the plan, without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Directory or URL of the release to install [default: this binary, or the release that it is from]
+    /// Directory or URL of the version to install [default: this binary, or the download that it is from]
     #[arg(long, value_name = "SOURCE")]
     from: Option<String>,
     /// A private key for ssh; the context keeps its path for later commands

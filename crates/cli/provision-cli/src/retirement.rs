@@ -21,7 +21,7 @@ pub struct Logins {
     /// A host with ufw or firewalld beside those of an SSH context, as `[USER@]HOST[:PORT]`; repeatable
     #[arg(long, value_name = "HOST", value_parser = parse_host)]
     ssh: Vec<SshHost>,
-    /// Directory or URL of the release that runs on these hosts [default: this binary, or the release that it is from]
+    /// Directory or URL of the version that runs on these hosts [default: this binary, or the download that it is from]
     #[arg(long, value_name = "SOURCE")]
     from: Option<String>,
 }

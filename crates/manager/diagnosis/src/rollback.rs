@@ -139,7 +139,10 @@ pub(crate) fn remedy(replicas: &Replicas<'_>, advice: &str) -> Remedy {
             "{advice}; `drover service history {name}` lists the revisions for a rollback"
         ));
     };
-    let to = number.map(|number| format!(" to revision {number}")).unwrap_or_default();
+    // The revisions of its stack have other numbers.
+    let to = number
+        .map(|number| format!(" to revision {number} of `drover service history {name}`"))
+        .unwrap_or_default();
     let text = format!("{advice}; a rollback of the service{to} undoes the update");
     if let Some(others) = origin.or(verdict).and_then(|it| change::released_with(replicas, it.revision)) {
         return Remedy::new(

@@ -46,7 +46,7 @@ pub struct Settings {
     /// TCP port on which each node answers the health checks of load balancers; empty for none
     #[arg(long, value_name = "PORT")]
     health_port: Option<String>,
-    /// Keep the active format from rising, so that nodes can run the previous release
+    /// Keep the active format from rising, so that nodes can run the previous version
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     pub hold_format: Option<bool>,
     /// Number of old Raft snapshots to retain

@@ -115,7 +115,7 @@ fn paragraph(problem: &Problem, now: Time, screen: Option<Size>) -> String {
         ("Remedy:", slice::from_ref(text)),
         ("On node:", slice::from_ref(node)),
         ("Run:", command.as_slice()),
-        ("Risk:", risk.as_slice()),
+        ("Caution:", risk.as_slice()),
     ] {
         let labels = std::iter::once(label).chain(std::iter::repeat(""));
         let values = values.iter().filter(|value| !value.is_empty());
@@ -185,7 +185,7 @@ critical  node w1: it is full
   Remedy:   free space
   On node:  w1
   Run:      drover system df
-  Risk:     loses logs
+  Caution:  loses logs
 "
         );
     }

@@ -101,7 +101,7 @@ function card(app, problem, silence) {
       Remedy.Text && element("p", {}, element("span", { class: "muted" }, "Remedy: "), withInlineCode(Remedy.Text)),
       Remedy.Node && element("p", { class: "muted" }, `On node ${Remedy.Node}${Remedy.Command ? ":" : ""}`),
       Remedy.Command && commandBlock(Remedy.Command),
-      Remedy.Risk && Remedy.Risk !== "none" && element("p", {}, element("span", { class: "muted" }, "Risk: "), withInlineCode(Remedy.Risk)),
+      Remedy.Risk && Remedy.Risk !== "none" && element("p", {}, element("span", { class: "muted" }, "Caution: "), withInlineCode(Remedy.Risk)),
       silence && element("p", { class: "muted" }, silence.Until ? `Silenced until ${dateTime(silence.Until)}` : "Silenced by the label drover.silence"),
       silence?.Comment && element("p", {}, silence.Comment),
       silenceButton(app, problem, silence),
