@@ -6,13 +6,13 @@ use std::time::Duration;
 use content_exchange::{ContentExchange, ImageToKeep};
 use image::Peers;
 use task_runtime::Runtime;
+use timing::Backoff;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 /// Number of times that a node tries to get an image that it should keep for a service.
 const KEEP_ATTEMPTS_MAX: u32 = 8;
-/// The pause after the first attempt, which doubles each time.
-const KEEP_BACKOFF: Duration = Duration::from_secs(10);
+const KEEP_BACKOFF: Backoff = Backoff { min: Duration::from_secs(10), max: Duration::from_secs(30 * 60) };
 
 /// Pulls the images that this node has to keep for services.
 pub(crate) async fn keep_images(
@@ -37,7 +37,7 @@ async fn keep_image(
     peers: ContentExchange,
     ImageToKeep { service_id, image }: ImageToKeep,
 ) {
-    for attempt in 0..KEEP_ATTEMPTS_MAX {
+    for attempt in 1..=KEEP_ATTEMPTS_MAX {
         let inventory = runtime.images.watch_inventory();
         match runtime.keep_announced_image(&service_id, &image).await {
             Ok(id) => {
@@ -53,6 +53,6 @@ async fn keep_image(
                 tracing::warn!(image, service = service_id, %error, "cannot keep an image of a service")
             }
         }
-        tokio::time::sleep(KEEP_BACKOFF * 2u32.pow(attempt)).await;
+        tokio::time::sleep(KEEP_BACKOFF.after(attempt)).await;
     }
 }

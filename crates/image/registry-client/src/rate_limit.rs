@@ -6,22 +6,22 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use timing::Backoff;
+
 use crate::error::Error;
 
-/// The first pause, which doubles up to the second. A longer `Retry-After` is tried again after that too, since a user
-/// may have raised the limit.
-const PAUSE_MIN: Duration = Duration::from_secs(10);
-const PAUSE_MAX: Duration = Duration::from_secs(5 * 60);
+/// The maximum also limits `Retry-After`, since a user may have raised the limit.
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(10), max: Duration::from_secs(5 * 60) };
 
 /// The URL of a server, and whether requests have credentials, with which its limit is higher.
 pub(crate) type Account = (String, bool);
 
 /// The servers that have refused the last request for a manifest. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct RateLimits(Arc<Mutex<BTreeMap<Account, Backoff>>>);
+pub struct RateLimits(Arc<Mutex<BTreeMap<Account, Pause>>>);
 
 #[derive(Debug)]
-struct Backoff {
+struct Pause {
     length: Duration,
     ends_at: Instant,
     registry: String,
@@ -41,13 +41,11 @@ impl RateLimits {
     /// Repeats the last error during a pause. After it, returns `true`, which means that only one attempt is worthwhile.
     pub(crate) fn check(&self, account: &Account, now: Instant) -> Result<bool, Error> {
         match self.lock().get(account) {
-            Some(Backoff { ends_at, registry, reason, .. }) if *ends_at > now => {
-                Err(Error::TooManyRequests {
-                    registry: registry.clone(),
-                    reason: reason.clone(),
-                    retry_after: Some(*ends_at - now + Duration::from_secs(1)),
-                })
-            }
+            Some(Pause { ends_at, registry, reason, .. }) if *ends_at > now => Err(Error::TooManyRequests {
+                registry: registry.clone(),
+                reason: reason.clone(),
+                retry_after: Some(*ends_at - now + Duration::from_secs(1)),
+            }),
             pause => Ok(pause.is_some()),
         }
     }
@@ -61,14 +59,14 @@ impl RateLimits {
         };
         let last = pauses.get(account);
         if last.is_none_or(|last| last.ends_at <= now) {
-            let doubled = last.map_or(PAUSE_MIN, |last| last.length * 2);
-            let length = doubled.max(retry_after.unwrap_or_default()).min(PAUSE_MAX);
+            let doubled = last.map_or(BACKOFF.min, |last| BACKOFF.next(last.length));
+            let length = doubled.max(retry_after.unwrap_or_default()).min(BACKOFF.max);
             let (registry, reason) = (registry.clone(), reason.clone());
-            pauses.insert(account.clone(), Backoff { length, ends_at: now + length, registry, reason });
+            pauses.insert(account.clone(), Pause { length, ends_at: now + length, registry, reason });
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Account, Backoff>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Account, Pause>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

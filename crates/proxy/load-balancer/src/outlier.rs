@@ -8,12 +8,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::time::{Duration, Instant};
 
+use timing::Backoff;
+
 use crate::lock;
 
 /// The time of the first ejection. It doubles with each further one.
 const EJECTION_TIME: Duration = Duration::from_secs(1);
 /// Its limit. Also the time that a probe may take, and the time after which former ejections are forgotten.
 const EJECTION_TIME_MAX: Duration = Duration::from_secs(30);
+const EJECTION_BACKOFF: Backoff = Backoff { min: EJECTION_TIME, max: EJECTION_TIME_MAX };
 /// Consecutive errors that are more probable than this, at the error rate of the other replicas, count as chance.
 const SIGNIFICANCE: f64 = 1e-5;
 
@@ -102,7 +105,7 @@ impl OutlierState {
     pub(crate) fn eject(&self, now: Instant) {
         let mut ejection = lock(&self.last_ejection);
         let recent = ejection.filter(|last| now < last.probe_at + EJECTION_TIME_MAX);
-        let time = recent.map_or(EJECTION_TIME, |last| (2 * last.time).min(EJECTION_TIME_MAX));
+        let time = recent.map_or(EJECTION_TIME, |last| EJECTION_BACKOFF.next(last.time));
         let has_failed_probe = self.is_ejected.swap(true, Relaxed);
         *ejection = Some(Ejection { time, probe_at: now + time, has_failed_probe });
     }

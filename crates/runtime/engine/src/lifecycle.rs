@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use container::{Exit, Started};
 use container_config::restart::{self, Policy, UserAction};
+use timing::Backoff;
 
 use crate::events::{Action, EventSubject};
 use crate::record::{Origin, Record};
@@ -14,8 +15,7 @@ use crate::usage_events::RunEvent;
 use crate::{Engine, ErrorKind};
 
 /// The backoff for restarts that fail because no manager is reachable or the disk is full.
-const RETRY_BACKOFF_MIN: Duration = Duration::from_secs(1);
-const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(15);
+const RETRY_BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(15) };
 
 /// The lifecycle state of a container, published through a `watch` channel.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -160,8 +160,7 @@ impl Engine {
         if let Err(error) = self.start_run(entry, Some(backoff), container::Secrets::default()).await {
             tracing::warn!(container = entry.id.as_str(), %error, "failed to restart a container");
             if matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::NoSpace) {
-                return self
-                    .restart_after(entry.clone(), (2 * backoff).clamp(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX));
+                return self.restart_after(entry.clone(), RETRY_BACKOFF.next(backoff).max(RETRY_BACKOFF.min));
             }
             entry.lifecycle.send_modify(|lifecycle| lifecycle.state = LifecycleState::Exited);
         }

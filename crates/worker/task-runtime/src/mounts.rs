@@ -7,12 +7,12 @@ use agent::VolumeUser;
 use engine::{DataMount, Engine, TaskMount};
 use engine_json::container::SERVICE_LABEL;
 use model::{Labels, MountReport, Task, TaskId, VolumeAccess};
+use timing::Backoff;
 
 use crate::{TASK_LABEL, container_id};
 
-/// The first pause between two looks at the files, which doubles: a database creates its files soon after its start.
-const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
-const POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// The pauses between two looks at the files: a database creates its files soon after its start.
+const POLL_BACKOFF: Backoff = Backoff { min: Duration::from_millis(100), max: Duration::from_secs(5) };
 /// The pause after a search for written files, as a multiple of its duration: an image may put many files into a volume.
 const SCAN_PAUSE_FACTOR: u32 = 200;
 const SCAN_PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -41,7 +41,7 @@ pub async fn wait_for_change(
     task: TaskId,
     last: Option<&MountReport>,
 ) -> Option<MountReport> {
-    let (id, mut interval) = (container_id(task), POLL_INTERVAL_MIN);
+    let (id, mut interval) = (container_id(task), POLL_BACKOFF.min);
     let mut written = last.map(|report| report.written.clone()).unwrap_or_default();
     let mut next_scan = Instant::now();
     loop {
@@ -63,7 +63,7 @@ pub async fn wait_for_change(
             return report;
         }
         tokio::time::sleep(interval).await;
-        interval = (interval * 2).min(POLL_INTERVAL_MAX);
+        interval = POLL_BACKOFF.next(interval);
     }
 }
 

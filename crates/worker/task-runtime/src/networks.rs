@@ -16,6 +16,7 @@ use network::{
     Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
 use problem::node_report::Reporter;
+use timing::Backoff;
 use tokio::sync::{Mutex, watch};
 
 use super::DnsServer;
@@ -261,7 +262,7 @@ impl Networks {
         const CHECK_INTERVAL: Duration = Duration::from_millis(20);
         const IDLE_CHECKS: u32 = 2;
         /// Long requests are checked less often.
-        const CHECK_INTERVAL_MAX: Duration = Duration::from_millis(200);
+        const BACKOFF: Backoff = Backoff { min: CHECK_INTERVAL, max: Duration::from_millis(200) };
         let start = std::time::Instant::now();
         let idle = async {
             let connections = self.network.container_sockets(id).await?;
@@ -276,7 +277,7 @@ impl Networks {
                     idle_checks += 1;
                 } else {
                     idle_checks = 0;
-                    pause = (2 * pause).min(CHECK_INTERVAL_MAX);
+                    pause = BACKOFF.next(pause);
                 }
             }
             Ok::<_, network::Error>(())
