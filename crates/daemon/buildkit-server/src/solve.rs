@@ -119,7 +119,9 @@ impl builder::Session for Client {
         let (session, name) = self.locate(name);
         let mut project = self.project.clone();
         // A build may ask for a part of a directory, and then for all of it.
-        project.extend(filter.follow_paths.is_empty().then(String::new));
+        if filter.follow_paths.is_empty() {
+            project.push(String::new());
+        }
         let (owner, shared_key) = (self.owner.clone(), session.shared_key.clone());
         let key = ContextKey { owner, shared_key, project, directory: name.to_owned() };
         if self.ignores_cache {

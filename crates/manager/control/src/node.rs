@@ -14,7 +14,7 @@ impl Control {
         let updated = self.proposer.update(|view| {
             let node = view.node(id).ok_or_else(|| Error::not_found("node", &id.to_string()))?;
             version_check::check(version, &node.meta, node.spec_based_on)?;
-            // An earlier release may have stored an invalid value, which must not prevent a drain.
+            // An earlier version of Drover may have stored an invalid value, which must not prevent a drain.
             if spec.labels != node.spec.labels {
                 spec.public_addresses().map_err(model::Invalid::from)?;
             }

@@ -35,7 +35,8 @@ pub(crate) struct Candidate {
 pub(crate) struct ResourceUsage {
     reserved: ReservedResources,
     host_ports: BTreeSet<HostPort>,
-    /// The reservations of ended tasks, by the pending tasks for which they are kept; for a rollback, by the ended ones.
+    /// The reservations of ended tasks that are kept for a replacement or a rollback. The key is the pending replacement.
+    /// A rollback has no task yet, so its key is the ended task.
     pub(crate) claims: BTreeMap<TaskId, Reservations>,
 }
 
@@ -95,25 +96,20 @@ impl Candidate {
     pub(crate) fn shortages(&self, request: &ResourceRequest) -> Vec<Shortage> {
         let (Some(node), Some(usage)) = (&self.node.description, &self.usage) else { return Vec::new() };
         let (requested, used) = (&request.reservations, usage.with_claims());
-        let cpus = Shortage::of("CPUs", "--reserve-cpu", requested.nano_cpus, used.nano_cpus, node.nano_cpus);
-        let memory = Shortage::of(
-            "memory",
-            "--reserve-memory",
-            requested.memory_bytes,
-            used.memory_bytes,
-            node.memory_bytes,
-        );
+        let cpus = Shortage::of("CPUs", Unit::NanoCpus, requested.nano_cpus, used.nano_cpus, node.nano_cpus);
+        let memory =
+            Shortage::of("memory", Unit::Bytes, requested.memory_bytes, used.memory_bytes, node.memory_bytes);
         let named = requested.generic.iter().filter_map(|item| {
             let GenericResource::Named { kind, value } = item else { return None };
             let (used, total) = (!used.is_free(node, item), node.generic.contains(item));
-            Some(Shortage::of(&format!("{kind}={value}"), "--generic-resource", 1, used.into(), total.into()))
+            Some(Shortage::of(&format!("{kind}={value}"), Unit::Count, 1, used.into(), total.into()))
         });
         let generic = requested.generic_counts().into_iter().map(|(kind, requested)| {
             let total = GenericResource::total(&node.generic, kind);
             let used = used.generic.get(kind).copied().unwrap_or(0);
             let [requested, used, total] =
                 [requested, used, total].map(|count| u64::try_from(count).unwrap_or(0));
-            Shortage::of(kind, "--generic-resource", requested, used, total)
+            Shortage::of(kind, Unit::Count, requested, used, total)
         });
         [cpus, memory]
             .into_iter()
@@ -142,26 +138,41 @@ impl Candidate {
 #[derive(Debug)]
 pub(crate) struct Shortage {
     resource: String,
-    /// The flag with which users reserve the resource.
-    pub(crate) flag: &'static str,
+    unit: Unit,
     requested: u64,
     free: u64,
     total: u64,
 }
 
+#[derive(Debug, Clone, Copy)]
+enum Unit {
+    NanoCpus,
+    Bytes,
+    Count,
+}
+
 impl Shortage {
-    fn of(resource: &str, flag: &'static str, requested: u64, used: u64, total: u64) -> Self {
-        Self { resource: resource.to_owned(), flag, requested, free: total.saturating_sub(used), total }
+    /// Returns the flag with which users reserve the resource.
+    pub(crate) fn flag(&self) -> &'static str {
+        match self.unit {
+            Unit::NanoCpus => "--reserve-cpu",
+            Unit::Bytes => "--reserve-memory",
+            Unit::Count => "--generic-resource",
+        }
+    }
+
+    fn of(resource: &str, unit: Unit, requested: u64, used: u64, total: u64) -> Self {
+        Self { resource: resource.to_owned(), unit, requested, free: total.saturating_sub(used), total }
     }
 }
 
 /// Shows the free and the requested amount.
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let format_value = |amount: u64| match self.flag {
-            "--reserve-cpu" => format_amount(amount, 1_000_000_000, ""),
-            "--reserve-memory" => format_memory(amount),
-            _ => amount.to_string(),
+        let format_value = |amount: u64| match self.unit {
+            Unit::NanoCpus => format_amount(amount, 1_000_000_000, ""),
+            Unit::Bytes => format_memory(amount),
+            Unit::Count => amount.to_string(),
         };
         let (free, total, requested) =
             (format_value(self.free), format_value(self.total), format_value(self.requested));

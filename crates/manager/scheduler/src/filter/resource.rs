@@ -32,7 +32,7 @@ impl Filter for Resource {
             return Reason::no_description();
         }
         let reasons: Vec<String> = shortages.iter().map(Shortage::to_string).collect();
-        let mut flags: Vec<&str> = shortages.iter().map(|shortage| shortage.flag).collect();
+        let mut flags: Vec<&str> = shortages.iter().map(|shortage| shortage.flag()).collect();
         flags.dedup();
         let mut claims = node.usage.iter().flat_map(|usage| usage.claims.keys());
         let claim = claims.find_map(|task| view.service(view.task(*task)?.service));
