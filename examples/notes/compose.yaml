@@ -16,7 +16,7 @@ services:
       start_interval: 1s
     deploy:
       replicas: 3
-      update_config: {order: start-first, monitor: 2s, x-drover-check_requests: true}
+      update_config: {order: start-first, monitor: 2s}
 
   migrate:                        # a job, because web waits for its completion
     build: .
