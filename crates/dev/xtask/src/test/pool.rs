@@ -23,6 +23,8 @@ const IDLE_PERCENT_MIN: u64 = 30;
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The time limit, in the syntax of `timeout`. A test program that takes longer is considered hung, and is killed.
 const TIME_LIMIT: &str = "15m";
+/// The limit with `FULL_SIZE`. Fifty backups of a database take about 15 minutes while other tests share two cores.
+const FULL_SIZE_TIME_LIMIT: &str = "45m";
 /// A script that runs its arguments, and prints their CPU time in the form that [`cpu_time`] reads.
 const REPORT_CPU_TIME: &str = r#"TIMEFORMAT=$'user CPU time: %U s\nsystem CPU time: %S s'; time "$@""#;
 /// The number of output lines that are printed for a failed job. The log file has all of them.
@@ -94,7 +96,7 @@ fn run_one(job: Job, logs: &Path) -> Stage {
 /// That group is not the terminal's, so that Ctrl-C ends this process alone, and `timeout` by the signal for that case.
 fn execute(job: &Job, log: &Path) -> io::Result<ExitStatus> {
     let mut limited = Command::new("setpriv");
-    limited.args(["--pdeathsig=TERM", "timeout", "--kill-after=10", TIME_LIMIT]);
+    limited.args(["--pdeathsig=TERM", "timeout", "--kill-after=10", time_limit()]);
     limited.args(["bash", "-c", REPORT_CPU_TIME, "bash"]);
     if let Some(bytes) = job.memory_limit_bytes {
         limited.args(["prlimit", &format!("--data={bytes}")]);
@@ -107,11 +109,15 @@ fn execute(job: &Job, log: &Path) -> io::Result<ExitStatus> {
     command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output).status()
 }
 
+fn time_limit() -> &'static str {
+    if std::env::var_os("FULL_SIZE").is_some() { FULL_SIZE_TIME_LIMIT } else { TIME_LIMIT }
+}
+
 fn reason(status: ExitStatus, duration: Duration) -> String {
     /// The exit status of `timeout` for a program that it has killed.
     const TIMED_OUT: i32 = 124;
     match status.code() {
-        Some(TIMED_OUT) => format!("it did not end within {TIME_LIMIT}"),
+        Some(TIMED_OUT) => format!("it did not end within {}", time_limit()),
         _ => format!("{status} after {:.1} s", duration.as_secs_f64()),
     }
 }
