@@ -100,7 +100,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
 }
 
 #[test]
-fn service_without_an_image_name_gets_the_last_build_unless_that_was_rolled_back() {
+fn service_without_an_image_name_keeps_its_build_unless_a_later_one_exists() {
     let dir = tempfile::tempdir().unwrap();
     let lab = Lab::start_hiding("stack-kept-build", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
@@ -121,13 +121,16 @@ fn service_without_an_image_name_gets_the_last_build_unless_that_was_rolled_back
     assert_eq!(inspect("Image").success(), image);
     inspect("Env").prints(&["VERSION=two"]);
 
+    let deploy_without_build = || lab.workstation("m1", dir.path(), "drover stack deploy shop");
+    let refusal = "service shop_web needs --build, since it does not have its last build";
     deploy("three", "build -t shop-web .").success();
-    deploy("three", "stack deploy shop").prints(&["shop_web: image:", "built on m1"]);
-    deploy("three", "stack deploy --build shop").prints(&["Keeping service shop_web"]);
+    deploy_without_build().fails_with(&[refusal]);
 
+    deploy("three", "stack deploy --build shop").success();
     drover.run("stack rollback --detach=false shop").success();
-    let refused = lab.workstation("m1", dir.path(), "drover stack deploy shop");
-    refused.fails_with(&["the last build of shop-web:latest was rolled back: add --build"]);
+    deploy_without_build().fails_with(&[refusal]);
+
+    deploy("four", "stack deploy --resolve-image changed shop").prints(&["Updating service shop_web"]);
     assert_eq!(inspect("Image").success(), image);
 }
 

@@ -96,7 +96,7 @@ pub struct StackImages {
     pub resolve: ResolveImage,
     /// The `image` of each service that has a `build`.
     pub buildable: Vec<String>,
-    /// The default names of built images. No registry is asked for them: they mean their last build in the cluster.
+    /// The default names of built images. No registry is asked for them: without a build, services keep their image.
     pub default_names: Vec<String>,
     /// The results of the builds of this command; null for those that follow this plan.
     pub built: BTreeMap<String, Option<PinnedImage>>,

@@ -37,7 +37,7 @@ components:
         Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
         Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
         InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
-        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that mean their last build in the cluster, and never an image of a registry.'}
+        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that only a build or a running service can provide.'}
         Project: {type: object, description: 'The bind mounts, what the client has at their sources, and the archives that it has made of them.'}
         Prune: {type: boolean}
         AcceptRisks: {type: array, items: {type: string}}

@@ -1,7 +1,7 @@
 //! The digests that a deployment gives to the images in its files.
 
 use engine_json::equivalence::IMAGE_LABEL;
-use engine_json::{PinnedImage, Platform, ResolveImage, ServiceSpec};
+use engine_json::{PinnedImage, ResolveImage, ServiceSpec};
 use image_reference::{Reference, familiar, has_name};
 use model::RevisionAction;
 
@@ -29,35 +29,64 @@ impl Planner<'_> {
                 spec.name, self.stack
             ));
         }
-        self.pin_container_image(spec, current);
+        if self.is_unbuilt(spec.image(), &images.default_names) {
+            self.keep_build(spec, current, change.is_retried);
+        } else {
+            self.pin_container_image(spec, current);
+        }
         self.pin_mounted_images(spec, current);
-        self.report_undone_build(change);
+        self.warn_of_undone_build(change);
     }
 
     fn pin_container_image(&mut self, spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
         let name = spec.image().to_owned();
         let kept = current.and_then(|current| kept_image(current, &name));
         // An exported file names the pinned image, which is no change of the image.
-        let is_exported = |spec: &ServiceSpec| spec.image() == name && name.contains('@');
-        let is_untagged = |spec: &ServiceSpec| self.is_unbuilt_default(&name) && has_untagged_build(spec);
-        let unchanged = current.filter(|spec| is_exported(spec) || is_untagged(spec));
+        let unchanged = current.filter(|it| it.image() == name && name.contains('@'));
         let label = unchanged.and_then(|it| it.labels.get(IMAGE_LABEL)).cloned();
         let label = label.or_else(|| self.untagged_label(&name));
         spec.labels.extend(label.map(|label| (IMAGE_LABEL.to_owned(), label)));
         let has_same_label =
             current.is_some_and(|current| current.labels.get(IMAGE_LABEL) == spec.labels.get(IMAGE_LABEL));
-        let placement = spec.task_template.placement.get_or_insert_default();
-        let pinned = if self.is_unbuilt_default(&name) {
-            self.resolve_default(&name, kept, current.is_some_and(has_untagged_build))
-        } else {
-            self.resolve(&name, kept, has_same_label)
-        };
-        if let Some(PinnedImage { image, platforms }) = pinned {
-            spec.task_template.container_spec.get_or_insert_default().image = image;
-            if placement.platforms.is_empty() {
-                placement.platforms = platforms;
-            }
+        spec.task_template.placement.get_or_insert_default();
+        if let Some(pinned) = self.resolve(&name, kept, has_same_label) {
+            set_image(spec, pinned);
         }
+    }
+
+    /// Keeps the image of a service that names none, if nothing suggests that the user means another one.
+    ///
+    /// The tag cannot decide: it also moves with a build that was never released, and stays after a rollback. No registry is
+    /// asked either, since a stranger may own the name there.
+    fn keep_build(&mut self, spec: &mut ServiceSpec, current: Option<&ServiceSpec>, has_failed: bool) {
+        let name = familiar(spec.image());
+        let Some(kept) = current.and_then(|current| kept_image(current, &name)) else {
+            let refusal = format!("the image {name} must be built first: add --build");
+            if !self.output.refusals.contains(&refusal) {
+                self.output.refusals.push(refusal);
+            }
+            return;
+        };
+        let is_in_doubt = has_failed || self.has_other_build(&name, &kept.image);
+        if is_in_doubt && self.request.images.resolve == ResolveImage::Always {
+            let reason =
+                if has_failed { "its last update has failed" } else { "it does not have its last build" };
+            self.output.missing_builds.push(format!(
+                "service {} needs --build, since {reason}: add --build to deploy this checkout, or \
+                 --resolve-image changed to keep its image",
+                spec.name
+            ));
+        }
+        let label = current.and_then(|current| current.labels.get(IMAGE_LABEL));
+        spec.labels.extend(label.map(|label| (IMAGE_LABEL.to_owned(), label.clone())));
+        set_image(spec, kept);
+    }
+
+    /// Returns `true` if the cluster's tag with this name has moved to another image.
+    fn has_other_build(&self, name: &str, image: &str) -> bool {
+        let tag = name.parse::<Reference>().ok().and_then(|name| self.view.image_tag(&name.to_string()));
+        let digest = image.parse::<Reference>().ok().and_then(|image| image.digest());
+        tag.zip(digest).is_some_and(|(tag, digest)| !tag.has_image(digest))
     }
 
     fn pin_mounted_images(&mut self, spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
@@ -103,70 +132,29 @@ impl Planner<'_> {
         kept
     }
 
-    /// Returns `true` for the image of a service that names none, unless this command has built it.
-    fn is_unbuilt_default(&self, name: &str) -> bool {
-        let (images, name) = (&self.request.images, familiar(name));
-        !images.built.contains_key(&name) && images.default_names.iter().any(|other| familiar(other) == name)
+    /// Returns `true` if a name is one of these, and this command has not built it.
+    fn is_unbuilt(&self, name: &str, names: &[String]) -> bool {
+        let name = familiar(name);
+        !self.request.images.built.contains_key(&name) && names.iter().any(|other| familiar(other) == name)
     }
 
-    /// Returns the last build with a default name, as Compose does. No registry is asked: a stranger may own the name there.
-    /// A service whose build has not assigned the tag keeps its image, since the tag is that of another user.
-    fn resolve_default(
-        &mut self,
-        name: &str,
-        kept: Option<PinnedImage>,
-        is_untagged: bool,
-    ) -> Option<PinnedImage> {
-        if kept.is_some() && (is_untagged || self.request.images.resolve != ResolveImage::Always) {
-            return kept;
-        }
-        let pinned = match (self.last_build(name), kept) {
-            (Some(build), Some(kept)) if build.image == kept.image => Some(kept),
-            (build, kept) => build.or(kept),
-        };
-        let refusal = format!("the image {} must be built first: add --build", familiar(name));
-        if pinned.is_none() && !self.output.refusals.contains(&refusal) {
-            self.output.refusals.push(refusal);
-        }
-        pinned
-    }
-
-    fn last_build(&self, name: &str) -> Option<PinnedImage> {
-        let tag = self.view.image_tag(&name.parse::<Reference>().ok()?.to_string())?;
-        let build = tag.targets.iter().rfind(|target| !target.is_from_registry)?;
-        // `arm` without a variant is too unspecific to be matched against nodes.
-        let architecture = if build.architecture == "arm" { "" } else { &build.architecture };
-        let platform = Platform { architecture: architecture.to_owned(), os: "linux".to_owned() };
-        Some(PinnedImage { image: format!("{}@{}", familiar(name), build.image), platforms: vec![platform] })
-    }
-
-    /// Reports a service with `build` that gets an image again which a rollback has replaced: the tag stays with that image.
-    /// With `image`, that is only a warning, since a pipeline may build in an earlier step, and repeat its deployment.
-    fn report_undone_build(&mut self, change: &ServiceChange<'_>) {
+    /// Warns if a service with `build` and `image` gets an image again that a rollback has replaced. It is not refused, since
+    /// a pipeline may build in an earlier step, and repeat its deployment.
+    fn warn_of_undone_build(&mut self, change: &ServiceChange<'_>) {
         let (name, image) = (change.request.spec.image(), change.spec.image());
         let Some(service) = self.view.service_by_name(&change.spec.name) else { return };
         let revisions = Vec::from_iter(self.view.revisions_of_service(service.id));
         let last_use = revisions.iter().rposition(|revision| revision.spec.task.container.image == image);
         let Some(successor) = last_use.and_then(|index| revisions.get(index + 1)) else { return };
-        if !matches!(successor.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback) {
-            return;
+        let is_undone =
+            matches!(successor.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback);
+        if is_undone && self.is_unbuilt(name, &self.request.images.buildable) {
+            self.output.warnings.push(format!(
+                "warning: service {} gets the build of {name} that was rolled back: add --build to deploy this \
+                 checkout instead",
+                change.spec.name
+            ));
         }
-        let text = format!(
-            "service {}: the last build of {} was rolled back: add --build to deploy this checkout",
-            change.spec.name,
-            familiar(name)
-        );
-        if self.is_unbuilt_default(name) {
-            self.output.missing_builds.push(text);
-        } else if self.is_unbuilt_buildable(name) {
-            self.output.warnings.push(format!("warning: {text}"));
-        }
-    }
-
-    /// Returns `true` for the `image` of a service with `build`, unless this command has built it.
-    fn is_unbuilt_buildable(&self, name: &str) -> bool {
-        let (images, name) = (&self.request.images, familiar(name));
-        !images.built.contains_key(&name) && images.buildable.iter().any(|other| familiar(other) == name)
     }
 
     /// Returns the name of the node that has built an image, if the image is a build that no registry has.
@@ -181,8 +169,7 @@ impl Planner<'_> {
     /// Warns if a service with `build` gets an image that another stack runs, and that this command has not built.
     pub(crate) fn warn_of_foreign_build(&mut self, change: &ServiceChange<'_>) {
         let (name, image) = (familiar(change.request.spec.image()), change.spec.image());
-        let is_unbuilt = self.is_unbuilt_buildable(&name) || self.is_unbuilt_default(&name);
-        if !is_unbuilt || self.builder_of(image).is_none() {
+        if !self.is_unbuilt(&name, &self.request.images.buildable) || self.builder_of(image).is_none() {
             return;
         }
         let users =
@@ -204,8 +191,12 @@ fn kept_image(current: &ServiceSpec, name: &str) -> Option<PinnedImage> {
     has_name(image, name).then(|| PinnedImage { image: image.to_owned(), platforms })
 }
 
-fn has_untagged_build(spec: &ServiceSpec) -> bool {
-    spec.labels.get(IMAGE_LABEL).is_some_and(|label| label.contains(BUILT_AS))
+fn set_image(spec: &mut ServiceSpec, PinnedImage { image, platforms }: PinnedImage) {
+    spec.task_template.container_spec.get_or_insert_default().image = image;
+    let placement = spec.task_template.placement.get_or_insert_default();
+    if placement.platforms.is_empty() {
+        placement.platforms = platforms;
+    }
 }
 
 /// Returns the `buildable` tag in `desired` that would replace a build of the service which has not assigned that tag.

@@ -1,5 +1,6 @@
 use engine_json::PinnedImage;
-use model::{ClusterSpec, FormatVersion, Timestamp};
+use model::{ClusterSpec, Failure, FailureCause, FormatVersion, RevisionState, Timestamp};
+use store::Change;
 
 use super::*;
 
@@ -161,6 +162,7 @@ fn with_default_image(digest: Option<char>) -> StackRequest {
     let mut job = service.clone();
     job["Mode"] = json!({"Replicated": null, "ReplicatedJob": {"MaxConcurrent": 1}});
     let mut request = request(&[("migrate", job), ("web", service)]);
+    request.images.resolve = ResolveImage::Always;
     request.images.default_names = vec!["shop-app".to_owned()];
     if let Some(digest) = digest {
         let image = format!("shop-app:latest@sha256:{}", digest.to_string().repeat(64));
@@ -196,4 +198,39 @@ async fn deployment_without_a_build_keeps_a_build_that_has_not_assigned_its_tag(
     let plan = deploy(&manager, &with_default_image(None)).await;
 
     assert_eq!(steps(&plan), ["keep service shop_migrate", "keep service shop_web"]);
+}
+
+#[tokio::test]
+async fn deployment_without_a_build_does_not_repeat_a_failed_update() {
+    let manager = TestManager::new().await;
+    deploy(&manager, &with_default_image(Some('a'))).await;
+    let mut revision = (**manager.view().latest_revision(manager.service("shop_web").id).unwrap()).clone();
+    let failure = Failure { cause: FailureCause::Tasks, message: "exit status 1".to_owned(), task: None };
+    revision.state = RevisionState::Failed(failure);
+    manager.put(vec![Change::Put(revision.into())]).await;
+
+    let plan = plan(&manager, &with_default_image(None)).await.unwrap().output;
+
+    let [refusal] = &plan.missing_builds[..] else { panic!("{:?}", plan.missing_builds) };
+    assert!(refusal.starts_with("service shop_web needs --build, since its last update has failed"));
+}
+
+#[tokio::test]
+async fn image_that_was_rolled_back_is_deployed_again_with_a_warning() {
+    let (manager, mut request) = (TestManager::new().await, request(&[("web", json!({}))]));
+    request.images.resolve = ResolveImage::Always;
+    request.images.buildable = vec!["app:1".to_owned()];
+    let mut deploy_digest = async |digit: &str| {
+        let image = format!("app:1@sha256:{}", digit.repeat(64));
+        request.images.resolved.insert("app:1".into(), Some(PinnedImage { image, platforms: Vec::new() }));
+        deploy(&manager, &request).await.warnings.join("\n")
+    };
+    deploy_digest("a").await;
+    assert_eq!(deploy_digest("b").await, "");
+    let service = manager.service("shop_web");
+    manager.control.rollback_service(service.id, service.meta.version).await.unwrap();
+
+    let warnings = deploy_digest("b").await;
+
+    assert!(warnings.contains("shop_web gets the build of app:1 that was rolled back"), "{warnings}");
 }
