@@ -99,7 +99,7 @@ impl Lab {
         let address_pool = ["--default-addr-pool", "10.0.0.0/10", "--default-addr-pool-mask-length", "16"];
         lab.hosts.run_on(
             "m1",
-            &[&["swarm", "init", "--production", "--advertise-addr", &address][..], &address_pool].concat(),
+            &[&["swarm", "init", "--advertise-addr", &address], lab.hosts.preset, &address_pool].concat(),
         )?;
         let token = lab.token()?;
         for host in lab.hosts.workers() {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 
+use crate::lab_hosts::LabHosts;
 use crate::memory::{self, MemoryUsage};
 use xtask::program;
 
@@ -24,29 +25,12 @@ pub struct IdleMemory {
 /// Starts a lab, measures its daemons, and takes it down.
 pub fn measure(drover: &Path) -> Result<IdleMemory> {
     eprintln!("measuring idle daemons …");
-    let startup = program::output(lab_command(drover, "up").args([
-        "--managers",
-        "1",
-        "--workers",
-        "1",
-        "--production",
-    ]));
-    let result = startup.and_then(|_| {
-        thread::sleep(JOIN_TIME);
-        let hosts = program::output(&mut lab_command(drover, "ps"))?;
-        let measure_daemon = |host: &str| -> Result<MemoryUsage> {
-            let line = hosts.lines().find(|line| line.starts_with(host));
-            let pid = line.and_then(|line| line.split_whitespace().nth(3)?.parse().ok());
-            Ok(memory::process_memory(
-                pid.with_context(|| format!("`drover lab ps` shows no daemon of {host}:\n{hosts}"))?,
-            ))
-        };
-        let binary =
-            std::fs::metadata(drover).with_context(|| format!("look at {}", drover.display()))?.len();
-        Ok(IdleMemory { manager: measure_daemon("m1")?, worker: measure_daemon("w1")?, binary })
-    });
-    program::output(&mut lab_command(drover, "down"))?;
-    result
+    let hosts = LabHosts::up(drover.to_owned(), LAB, &["--managers", "1", "--workers", "1"])?;
+    thread::sleep(JOIN_TIME);
+    let manager = memory::process_memory(hosts.daemon_pid("m1")?);
+    let worker = memory::process_memory(hosts.daemon_pid("w1")?);
+    let binary = std::fs::metadata(drover).with_context(|| format!("look at {}", drover.display()))?.len();
+    Ok(IdleMemory { manager, worker, binary })
 }
 
 /// Takes the lab down if it exists.

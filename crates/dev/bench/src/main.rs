@@ -24,6 +24,7 @@ mod memory;
 mod monitoring;
 mod net;
 mod nomad;
+mod preset;
 mod raft;
 mod remote;
 mod report;

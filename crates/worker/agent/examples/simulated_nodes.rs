@@ -307,7 +307,10 @@ impl Runtime for SimulatedHost {
             generic: Vec::new(),
             engine: EngineDescription {
                 labels,
-                plugins: vec![model::Plugin::format(model::FormatVersion::CURRENT)],
+                plugins: vec![
+                    model::Plugin::format(model::FormatVersion::CURRENT),
+                    model::Plugin::encryption(),
+                ],
                 ..EngineDescription::default()
             },
             tls_info: TlsInfo::default(),

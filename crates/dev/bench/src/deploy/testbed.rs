@@ -55,8 +55,8 @@ impl Testbed {
             testbed.start_docker()?;
         }
         let preset = match orchestrator {
-            Orchestrator::Swarm => "",
-            Orchestrator::Drover => "--production --acme-directory none",
+            Orchestrator::Swarm => String::new(),
+            Orchestrator::Drover => format!("{} --acme-directory none", testbed.lab.preset.join(" ")),
         };
         testbed.sh(MANAGER, &format!("$CLI swarm init {preset} --advertise-addr $MANAGER"))?;
         testbed.sh(MANAGER, "$CLI swarm join-token -q worker >token")?;
