@@ -114,7 +114,7 @@ fn service_without_an_image_name_keeps_its_build_unless_a_later_one_exists() {
     let inspect = |field: &str| {
         drover.run(&format!("service inspect -f {{{{.Spec.TaskTemplate.ContainerSpec.{field}}}}} shop_web"))
     };
-    deploy("one", "stack deploy --build shop").success();
+    deploy("one", "stack deploy --build --detach=false shop").success();
     let image = inspect("Image").success();
 
     deploy("two", "stack deploy shop").prints(&["is not built by this command", "Updating service shop_web"]);
@@ -122,15 +122,13 @@ fn service_without_an_image_name_keeps_its_build_unless_a_later_one_exists() {
     inspect("Env").prints(&["VERSION=two"]);
 
     let deploy_without_build = || lab.workstation("m1", dir.path(), "drover stack deploy shop");
-    let refusal = "service shop_web needs --build, since it does not have its last build";
+    let refusal = "service shop_web needs --build, since its last build is not";
     deploy("three", "build -t shop-web .").success();
     deploy_without_build().fails_with(&[refusal]);
 
     deploy("three", "stack deploy --build shop").success();
     drover.run("stack rollback --detach=false shop").success();
     deploy_without_build().fails_with(&[refusal]);
-
-    deploy("four", "stack deploy --resolve-image changed shop").prints(&["Updating service shop_web"]);
     assert_eq!(inspect("Image").success(), image);
 }
 

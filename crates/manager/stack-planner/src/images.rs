@@ -3,7 +3,7 @@
 use engine_json::equivalence::IMAGE_LABEL;
 use engine_json::{PinnedImage, ResolveImage, ServiceSpec};
 use image_reference::{Reference, familiar, has_name};
-use model::RevisionAction;
+use model::{RevisionAction, RevisionState};
 
 use crate::planner::Planner;
 use crate::services::ServiceChange;
@@ -30,7 +30,7 @@ impl Planner<'_> {
             ));
         }
         if self.is_unbuilt(spec.image(), &images.default_names) {
-            self.keep_build(spec, current, change.is_retried);
+            self.keep_build(spec, current);
         } else {
             self.pin_container_image(spec, current);
         }
@@ -54,11 +54,11 @@ impl Planner<'_> {
         }
     }
 
-    /// Keeps the image of a service that names none, if nothing suggests that the user means another one.
+    /// Keeps the image of a service that names none, if the user can mean no other one.
     ///
-    /// The tag cannot decide: it also moves with a build that was never released, and stays after a rollback. No registry is
-    /// asked either, since a stranger may own the name there.
-    fn keep_build(&mut self, spec: &mut ServiceSpec, current: Option<&ServiceSpec>, has_failed: bool) {
+    /// The tag cannot choose among several: it also moves with a build that was never released, and stays after a rollback.
+    /// No registry is asked either, since a stranger may own the name there.
+    fn keep_build(&mut self, spec: &mut ServiceSpec, current: Option<&ServiceSpec>) {
         let name = familiar(spec.image());
         let Some(kept) = current.and_then(|current| kept_image(current, &name)) else {
             let refusal = format!("the image {name} must be built first: add --build");
@@ -67,19 +67,22 @@ impl Planner<'_> {
             }
             return;
         };
-        let is_in_doubt = has_failed || self.has_other_build(&name, &kept.image);
-        if is_in_doubt && self.request.images.resolve == ResolveImage::Always {
-            let reason =
-                if has_failed { "its last update has failed" } else { "it does not have its last build" };
+        if !self.is_last_good_image(&spec.name, &kept.image) || self.has_other_build(&name, &kept.image) {
             self.output.missing_builds.push(format!(
-                "service {} needs --build, since {reason}: add --build to deploy this checkout, or \
-                 --resolve-image changed to keep its image",
+                "service {} needs --build, since its last build is not that of its last successful revision",
                 spec.name
             ));
         }
         let label = current.and_then(|current| current.labels.get(IMAGE_LABEL));
         spec.labels.extend(label.map(|label| (IMAGE_LABEL.to_owned(), label.clone())));
         set_image(spec, kept);
+    }
+
+    fn is_last_good_image(&self, service: &str, image: &str) -> bool {
+        let Some(service) = self.view.service_by_name(service) else { return false };
+        let good =
+            self.view.revisions_of_service(service.id).rfind(|it| it.state == RevisionState::Succeeded);
+        good.is_some_and(|revision| revision.spec.task.container.image == image)
     }
 
     /// Returns `true` if the cluster's tag with this name has moved to another image.

@@ -20,7 +20,7 @@ pub(crate) struct ServiceChange<'a> {
     pub spec: ServiceSpec,
     pub differences: Vec<Difference>,
     /// Set if it is written even without a difference, since an earlier deployment of it has failed.
-    pub is_retried: bool,
+    is_retried: bool,
 }
 
 impl ServiceChange<'_> {

@@ -1,5 +1,5 @@
-use engine_json::PinnedImage;
-use model::{ClusterSpec, Failure, FailureCause, FormatVersion, RevisionState, Timestamp};
+use engine_json::{PinnedImage, StackImages};
+use model::{ClusterSpec, FormatVersion, RevisionState, Timestamp};
 use store::Change;
 
 use super::*;
@@ -172,14 +172,40 @@ fn with_default_image(digest: Option<char>) -> StackRequest {
     request
 }
 
+/// Deploys a request, and lets the revisions of its services succeed, although their tasks never start.
+async fn deploy_successfully(manager: &TestManager, request: &StackRequest) {
+    deploy(manager, request).await;
+    for service in &request.release.services {
+        let id = manager.service(&service.spec.name).id;
+        let mut revision = (**manager.view().latest_revision(id).unwrap()).clone();
+        revision.state = RevisionState::Succeeded;
+        manager.put(vec![Change::Put(revision.into())]).await;
+    }
+}
+
 #[tokio::test]
-async fn deployment_without_a_build_keeps_the_image_of_a_queued_release() {
+async fn deployment_without_a_build_is_refused_while_a_build_has_not_succeeded() {
     let manager = TestManager::new().await;
+    let missing_builds =
+        async || plan(&manager, &with_default_image(None)).await.unwrap().output.missing_builds;
+    deploy_successfully(&manager, &with_default_image(Some('a'))).await;
+    assert_eq!(missing_builds().await, [""; 0]);
+
+    deploy(&manager, &with_default_image(Some('b'))).await;
+
+    let refusals = missing_builds().await;
+    assert!(refusals[1].starts_with("service shop_web needs --build"), "{refusals:?}");
+}
+
+#[tokio::test]
+async fn kept_image_is_that_of_a_queued_release() {
+    let (manager, mut keeping) = (TestManager::new().await, with_default_image(None));
+    keeping.images = StackImages { resolve: ResolveImage::Changed, ..StackImages::default() };
     deploy(&manager, &with_default_image(Some('a'))).await;
     // It waits for the job of the first release.
     deploy(&manager, &with_default_image(Some('b'))).await;
 
-    deploy(&manager, &with_default_image(None)).await;
+    deploy(&manager, &keeping).await;
 
     let view = manager.control.view();
     let images = Vec::from_iter(view.queued_specs().map(|spec| &spec.task.container.image));
@@ -193,26 +219,12 @@ async fn deployment_without_a_build_keeps_a_build_that_has_not_assigned_its_tag(
     let image = format!("shop-app@sha256:{}", "a".repeat(64));
     let built = PinnedImage { image, platforms: Vec::new() };
     untagged.images.built.insert("shop-app:latest".to_owned(), Some(built));
-    deploy(&manager, &untagged).await;
+    deploy_successfully(&manager, &untagged).await;
 
     let plan = deploy(&manager, &with_default_image(None)).await;
 
     assert_eq!(steps(&plan), ["keep service shop_migrate", "keep service shop_web"]);
-}
-
-#[tokio::test]
-async fn deployment_without_a_build_does_not_repeat_a_failed_update() {
-    let manager = TestManager::new().await;
-    deploy(&manager, &with_default_image(Some('a'))).await;
-    let mut revision = (**manager.view().latest_revision(manager.service("shop_web").id).unwrap()).clone();
-    let failure = Failure { cause: FailureCause::Tasks, message: "exit status 1".to_owned(), task: None };
-    revision.state = RevisionState::Failed(failure);
-    manager.put(vec![Change::Put(revision.into())]).await;
-
-    let plan = plan(&manager, &with_default_image(None)).await.unwrap().output;
-
-    let [refusal] = &plan.missing_builds[..] else { panic!("{:?}", plan.missing_builds) };
-    assert!(refusal.starts_with("service shop_web needs --build, since its last update has failed"));
+    assert_eq!(plan.missing_builds, [""; 0]);
 }
 
 #[tokio::test]
