@@ -210,8 +210,9 @@ fn write_release(dir: &Path, release: u32) {
             (SERVE, format!("{code}\n{SERVE}")),
         ],
     );
-    let updates = format!("monitor: {monitor},");
-    edit("compose.yaml", &[("monitor: 2s,", updates)]);
+    // These labs lack the production preset, which checks requests.
+    let updates = format!("monitor: {monitor}, x-drover-check_requests: true");
+    edit("compose.yaml", &[("monitor: 2s", updates)]);
 }
 
 /// Waits until all three replicas answer with a release, and no other release answers in between.
