@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::{Duration, Instant};
 
-use crate::support::{self, DEADLINE, counters, datagrams, eventually, publish, start, task, wait};
-use ingress::{Config, Ingress, Table};
+use crate::support::{
+    self, DEADLINE, counters, datagrams, eventually, publish, start, task, wait, wait_until_free,
+};
+use ingress::{Config, Ingress, Table, Transport};
 
 /// Starts a backend that answers each datagram with its name, the sender's port and the payload.
 fn namer(name: &'static str) -> SocketAddr {
@@ -145,16 +147,18 @@ fn refused_datagram_is_given_to_a_live_backend() {
 #[test]
 fn flows_of_a_dead_backend_move_to_a_live_backend() {
     let ingress = start();
-    let closing_socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    let port = publish(&ingress, |port| datagrams(port, &[closing_socket.local_addr().unwrap()]));
+    let dying_socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let dying = dying_socket.local_addr().unwrap();
+    let port = publish(&ingress, |port| datagrams(port, &[dying]));
     let client = client(port);
     client.send(b"x").unwrap();
-    let (_, from) = closing_socket.recv_from(&mut [0; 10]).unwrap();
-    closing_socket.send_to(b"answer", from).unwrap();
+    let (_, from) = dying_socket.recv_from(&mut [0; 10]).unwrap();
+    dying_socket.send_to(b"answer", from).unwrap();
     assert_eq!(answer(&client), "answer");
-    ingress.apply(datagrams(port, &[closing_socket.local_addr().unwrap(), namer("live")]));
+    ingress.apply(datagrams(port, &[dying, namer("live")]));
 
-    drop(closing_socket);
+    // With another peer, the socket refuses the proxy at once. Closing it would leave the copies of child processes.
+    dying_socket.connect(dying).unwrap();
 
     assert_eq!(split_answer(&ask(&client, "y")).0, "live");
 }
@@ -270,7 +274,7 @@ fn closed_port_ends_its_flows_and_is_free() {
 
     assert!(ingress.apply(Table::default()).is_empty());
 
-    UdpSocket::bind(("0.0.0.0", port)).unwrap();
+    wait_until_free(Transport::Udp, port);
     let begin = Instant::now();
     assert_eq!(wait(ingress.drained(&task(a), DEADLINE)), 0);
     assert!(begin.elapsed() < DEADLINE / 2);

@@ -23,14 +23,18 @@ fn tcp(addresses: &[&str], port: u16, backend: SocketAddr) -> Table {
 #[track_caller]
 fn assert_open(ingress: &Ingress, port: u16, addresses: &[&str]) {
     eventually("the port is open", || ingress.problems().is_empty());
-    let answers = |address: &&str| {
-        TcpStream::connect((*address, port)).is_ok_and(|mut stream| {
+    let expected = if addresses.is_empty() { &ADDRESSES } else { addresses };
+    for address in ADDRESSES {
+        let connect = || TcpStream::connect((address, port));
+        if expected.contains(&address) {
+            let mut stream = connect().unwrap();
             stream.set_read_timeout(Some(DEADLINE)).unwrap();
-            line(&mut stream) == "a"
-        })
-    };
-    let open: Vec<&str> = ADDRESSES.into_iter().filter(answers).collect();
-    assert_eq!(open, if addresses.is_empty() { &ADDRESSES } else { addresses });
+            assert_eq!(line(&mut stream), "a", "{address}");
+        } else {
+            // A child process of another test has a copy of the former listener until it executes its program.
+            eventually(&format!("{address} is closed"), || connect().is_err());
+        }
+    }
 }
 
 #[test]

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use crate::support::{
     self, DEADLINE, backend, connect, counters, echoes, eventually, line, refusing, start, task, wait,
+    wait_until_free,
 };
-use ingress::{AppProtocol, Config, Ingress, Table};
+use ingress::{AppProtocol, Config, Ingress, Table, Transport};
 use socket2::SockRef;
 
 fn table(port: u16, backends: &[SocketAddr]) -> Table {
@@ -956,7 +957,7 @@ fn shutdown_closes_client_connections_gracefully() {
     assert!(busy.is_closed() && idle.is_closed());
     shutdown.join().unwrap();
     assert!(begin.elapsed() < DEADLINE / 2, "one that says nothing does not hold it up");
-    TcpListener::bind(("0.0.0.0", port)).unwrap();
+    wait_until_free(Transport::Tcp, port);
 }
 
 #[test]
@@ -1016,7 +1017,7 @@ fn process_restart_is_transparent_to_clients() {
     client_thread.join().unwrap();
     short.join().unwrap();
     ingress.apply(Table::default());
-    TcpListener::bind(("0.0.0.0", port)).unwrap();
+    wait_until_free(Transport::Tcp, port);
 }
 
 #[test]

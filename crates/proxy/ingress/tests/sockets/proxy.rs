@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use crate::support::{
     self, DEADLINE, backend, connect, counters, echo, echoes, eventually, line, publish, refusing, start,
-    table, wait,
+    table, wait, wait_until_free,
 };
-use ingress::{AppProtocol, Config, Ingress, ProxyVersion, Table};
+use ingress::{AppProtocol, Config, Ingress, ProxyVersion, Table, Transport};
 use socket2::SockRef;
 
 fn publish_bytes(ingress: &Ingress, backends: &[SocketAddr]) -> u16 {
@@ -201,12 +201,7 @@ fn established_connections_survive_changes_of_the_table() {
     assert!(ingress.apply(Table::default()).is_empty());
 
     assert!(echoes(&mut stream, "no port"));
-    assert_eq!(
-        TcpStream::connect((Ipv4Addr::LOCALHOST, port)).unwrap_err().kind(),
-        ErrorKind::ConnectionRefused
-    );
-    // The port is free for others.
-    TcpListener::bind(("0.0.0.0", port)).unwrap();
+    wait_until_free(Transport::Tcp, port);
 }
 
 #[test]
@@ -420,7 +415,7 @@ fn shutdown_closes_connections_after_the_grace_period() {
     wait(ingress.shutdown(Duration::from_millis(50)));
 
     assert!(matches!(stream.read(&mut [0; 1]), Ok(0) | Err(_)));
-    TcpListener::bind(("0.0.0.0", port)).unwrap();
+    wait_until_free(Transport::Tcp, port);
 }
 
 #[test]

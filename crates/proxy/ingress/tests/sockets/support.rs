@@ -1,12 +1,14 @@
 //! Test backends and clients with real sockets on the loopback interface.
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use ingress::{AppProtocol, Backend, Config, Ingress, PortCounters, PublishedPort, Table, TcpPort};
+use ingress::{
+    AppProtocol, Backend, Config, Ingress, PortCounters, PublishedPort, Table, TcpPort, Transport,
+};
 use socket2::SockRef;
 
 pub const DEADLINE: Duration = Duration::from_secs(10);
@@ -127,6 +129,16 @@ pub fn echoes(stream: &mut TcpStream, text: &str) -> bool {
 
 pub fn counters(ingress: &Ingress, port: u16) -> PortCounters {
     ingress.counters().into_iter().find(|counters| counters.port == port).unwrap()
+}
+
+/// Waits until no socket has a port. A child process of another test has a copy of every socket until it executes its
+/// program, so a closed socket may keep its port for a moment.
+pub fn wait_until_free(transport: Transport, port: u16) {
+    let address = (Ipv4Addr::UNSPECIFIED, port);
+    eventually("a free port", || match transport {
+        Transport::Tcp => TcpListener::bind(address).is_ok(),
+        Transport::Udp => UdpSocket::bind(address).is_ok(),
+    });
 }
 
 pub fn eventually(description: &str, mut condition: impl FnMut() -> bool) {
