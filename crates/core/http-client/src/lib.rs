@@ -6,15 +6,17 @@
 //! The crate does not read the environment, and sends no requests itself.
 
 mod client_certificate;
+mod dates;
 mod host;
 mod no_proxy;
 mod proxy;
 mod tls;
 mod verifier;
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 pub use client_certificate::ClientCertificate;
+pub use dates::{header_date, retry_after};
 pub use host::{is_loopback, split_port};
 pub use no_proxy::NoProxy;
 pub use proxy::{InvalidProxy, Proxies, ProxyUrl};
@@ -30,11 +32,4 @@ pub fn builder(proxies: &Proxies, tls: Tls) -> reqwest::ClientBuilder {
         .tls_backend_preconfigured(tls.into_client_config())
         .connect_timeout(CONNECT_TIMEOUT)
         .user_agent(concat!("drover/", env!("CARGO_PKG_VERSION")))
-}
-
-/// Returns the pause that a response asks for with `Retry-After`.
-pub fn retry_after(response: &reqwest::Response) -> Option<Duration> {
-    let text = response.headers().get(reqwest::header::RETRY_AFTER)?.to_str().ok()?;
-    let until_date = || httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok();
-    text.parse().ok().map(Duration::from_secs).or_else(until_date)
 }

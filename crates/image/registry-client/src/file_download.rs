@@ -96,8 +96,7 @@ impl FileDownload {
 
     /// Returns the time of the file in seconds since 1970, if the server knows it.
     pub fn last_modified(&self) -> Option<u64> {
-        let header = self.response.headers().get(LAST_MODIFIED)?.to_str().ok()?;
-        let time = httpdate::parse_http_date(header).ok()?;
+        let time = http_client::header_date(self.response.headers(), LAST_MODIFIED)?;
         time.duration_since(UNIX_EPOCH).ok().map(|time| time.as_secs())
     }
 }

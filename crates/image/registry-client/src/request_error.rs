@@ -2,7 +2,6 @@
 
 use std::time::{Duration, SystemTime};
 
-use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
 use reqwest::{Response, StatusCode};
 use serde::Deserialize;
 
@@ -63,20 +62,10 @@ pub(crate) async fn check_status(
     if status.is_success() {
         return Ok(response);
     }
-    let retry_after = retry_after(response.headers(), SystemTime::now());
+    let retry_after = http_client::retry_after(response.headers(), SystemTime::now());
     // The status is sufficient if the body cannot be read.
     let body = read_body(response, ERROR_BODY_BYTES_MAX, stall_timeout).await.unwrap_or_default();
     Err(RequestError::ErrorStatus(ErrorResponse { retry_after, ..parse_error_response(status, &body) }))
-}
-
-/// Parses `Retry-After`: seconds, or a date. That is relative to the server's clock, which may differ from ours.
-fn retry_after(headers: &HeaderMap, now: SystemTime) -> Option<Duration> {
-    let text = |name| headers.get(name)?.to_str().ok();
-    let date = |name| httpdate::parse_http_date(text(name)?).ok();
-    match text(RETRY_AFTER)?.parse() {
-        Ok(seconds) => Some(Duration::from_secs(seconds)),
-        Err(_) => Some(date(RETRY_AFTER)?.duration_since(date(DATE).unwrap_or(now)).unwrap_or_default()),
-    }
 }
 
 /// Reads a response body of limited size.
@@ -145,23 +134,6 @@ mod tests {
             ErrorResponse { status, code: code.to_owned(), message: message.to_owned(), retry_after: None };
 
         assert_eq!(parse_error_response(status, body.as_bytes()), expected, "{status} {body}");
-    }
-
-    #[test]
-    fn retry_after_is_seconds_or_a_date() {
-        let now = httpdate::parse_http_date("Fri, 13 Feb 2009 23:31:00 GMT").unwrap();
-        for (value, date, expected) in [
-            ("7", None, Some(7)),
-            ("Fri, 13 Feb 2009 23:31:30 GMT", None, Some(30)),
-            ("Fri, 13 Feb 2009 20:00:05 GMT", Some("Fri, 13 Feb 2009 20:00:00 GMT"), Some(5)),
-            ("Fri, 13 Feb 2009 20:00:05 GMT", None, Some(0)),
-            ("-1", None, None),
-        ] {
-            let mut headers = HeaderMap::from_iter([(RETRY_AFTER, value.parse().unwrap())]);
-            headers.extend(date.map(|date| (DATE, date.parse().unwrap())));
-
-            assert_eq!(retry_after(&headers, now), expected.map(Duration::from_secs), "{value}");
-        }
     }
 
     #[test]

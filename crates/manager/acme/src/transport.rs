@@ -84,9 +84,9 @@ impl Transport {
         request.headers_mut().insert(USER_AGENT, HeaderValue::from_static(AGENT));
         *self.last() = Outcome::default();
         let mut response = self.client.send(request).await.map_err(ClientError::Other)?;
+        let retry_after = http_client::retry_after(response.headers(), SystemTime::now());
         // The library panics on a very large value.
-        let header = response.headers_mut().remove(RETRY_AFTER);
-        let retry_after = header.and_then(|value| parse_retry_after(value.to_str().ok()?, SystemTime::now()));
+        response.headers_mut().remove(RETRY_AFTER);
         let status = response.status();
         *self.last() = Outcome { status: Some(status), retry_after };
         // The library takes a new nonce from 400. It expects no other error from a directory, and none without JSON.
@@ -113,25 +113,5 @@ impl instant_acme::HttpClient for Transport {
         request: Request<BodyWrapper<Bytes>>,
     ) -> Pin<Box<dyn Future<Output = Result<BytesResponse, ClientError>> + Send>> {
         Box::pin(self.clone().send(request))
-    }
-}
-
-fn parse_retry_after(text: &str, now: SystemTime) -> Option<Duration> {
-    match text.trim().parse() {
-        Ok(seconds) => Some(Duration::from_secs(seconds)),
-        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(now).ok(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn retry_after_is_a_number_of_seconds_or_a_date() {
-        let parsed = ["120", "Thu, 01 Jan 1970 00:02:00 GMT", "soon"]
-            .map(|text| parse_retry_after(text, SystemTime::UNIX_EPOCH));
-
-        assert_eq!(parsed.map(|pause| pause.map(|pause| pause.as_secs())), [Some(120), Some(120), None]);
     }
 }

@@ -7,7 +7,7 @@ mod header;
 mod otlp;
 
 use std::convert::Infallible;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use blocking_task::spawn_blocking;
 use dataplane::Dataplane;
@@ -126,7 +126,7 @@ impl TraceExporter {
         if status.is_success() {
             return Ok(());
         }
-        let retry_after = http_client::retry_after(&response);
+        let retry_after = http_client::retry_after(response.headers(), SystemTime::now());
         let message = response.text().await.unwrap_or_default();
         Err(Error::Refused {
             url: self.url.clone(),

@@ -1,7 +1,7 @@
 //! The access to the receiver, as an interface, so that notifications also run in the simulation.
 
 use std::error::Error;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use async_trait::async_trait;
 use http_client::{Proxies, Tls};
@@ -74,7 +74,8 @@ impl Transport for HttpTransport {
         match response.status() {
             status if status.is_success() => Ok(()),
             status => {
-                Err(DeliveryError::Refused { status, retry_after: http_client::retry_after(&response) })
+                let retry_after = http_client::retry_after(response.headers(), SystemTime::now());
+                Err(DeliveryError::Refused { status, retry_after })
             }
         }
     }
