@@ -67,4 +67,14 @@ mod tests {
         assert!(message("drover --help").unwrap().contains("\n  stack "));
         assert!(message("drover daemon").is_some());
     }
+
+    #[test]
+    fn tips_lead_from_compose_to_stacks_and_never_to_the_command_for_scripts() {
+        let message = |word: &str| {
+            parse(String::new(), ["drover", word].into_iter().map(OsString::from)).err().unwrap().to_string()
+        };
+
+        assert!(message("compose").contains("'drover stack deploy'"));
+        assert!(message("complete").contains("'completion'") && !message("complete").contains("__complete"));
+    }
 }

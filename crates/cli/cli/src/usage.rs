@@ -16,13 +16,23 @@ pub fn print_usage_error(error: &clap::Error) -> ExitCode {
     ExitCode::from(code(error))
 }
 
-/// Replaces the tip for an unknown command if other commands have a subcommand of that name: `plan` is `stack plan`.
+/// Improves the tip for an unknown command. Other commands may have a subcommand of that name: `plan` is `stack plan`.
 pub fn suggest_subcommands(mut error: clap::Error, program: &clap::Command) -> clap::Error {
     let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) else { return error };
     let parents = program.get_subcommands().filter(|parent| parent.find_subcommand(word).is_some());
-    let lines: Vec<String> = parents.map(|parent| format!("{program} {parent} {word}")).collect();
-    if (1..=SUGGESTIONS_MAX).contains(&lines.len()) {
-        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(lines));
+    let mut tips: Vec<String> = parents.map(|parent| format!("{program} {parent} {word}")).collect();
+    if word == "compose" {
+        tips = vec![format!("{program} stack deploy")];
+    } else if !(1..=SUGGESTIONS_MAX).contains(&tips.len()) {
+        let Some(ContextValue::Strings(similar)) = error.get(ContextKind::SuggestedSubcommand) else {
+            return error;
+        };
+        // Only the scripts of `completion` run that command.
+        tips = similar.iter().filter(|name| *name != "__complete").cloned().collect();
+    }
+    error.remove(ContextKind::SuggestedSubcommand);
+    if !tips.is_empty() {
+        error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(tips));
     }
     error
 }
