@@ -30,8 +30,10 @@ pub(super) fn warnings(facts: &Facts, decisions: &[Decided]) -> Vec<MountMessage
 fn of_host_path(facts: &Facts, source: &Source, path: &Path) -> Option<String> {
     let shown = path.display();
     if path != source.mount.source {
+        // Only a path that no service writes follows the project to another checkout.
+        let remedy = if source.mount.is_read_only { "" } else { "add `:ro` if no service writes to it, " };
         return Some(format!(
-            "stays the host path {shown}, which the stack has used so far, so edits here do not arrive: write an \
+            "stays the host path {shown}, which the stack has used so far, so edits here do not arrive: {remedy}write an \
              absolute path or, {UPLOAD_REMEDY}"
         ));
     }

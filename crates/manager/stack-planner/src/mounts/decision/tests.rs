@@ -254,6 +254,7 @@ fn data_that_a_service_does_not_get_is_reported() {
     for (mounts, cluster, expected) in [
         ("d", "a:/p/d", "is missing on b"),
         ("d ro binds=/old/d", "a:/old/d", "stays the host path /old/d"),
+        ("d binds=/old/d", "a:/old/d a:/p/d", "do not arrive: add `:ro` if"),
         ("d missing ro", "", "does not exist"),
         ("d file", "", "add `:ro`"),
     ] {
