@@ -33,14 +33,19 @@ services:
   migrate:
     image: postgres
     environment: {PGHOST: db, PGUSER: postgres, PGPASSWORD: secret}
-    restart: on-failure
+    # A job that exits with 0 on the stop signal is repeated only with a number of attempts.
+    restart: on-failure:3
     command:
       - sh
       - -c
       - |
         trap 'exit 0' INT
-        until psql -c "CREATE TABLE IF NOT EXISTS steps (step text); INSERT INTO steps VALUES ('begin')"; do sleep 2; done
-        until psql -c "INSERT INTO steps SELECT 'end' FROM permission"; do sleep 2; done
+        # A shell runs a trap only after its foreground command, which can outlast the grace period.
+        (
+          until psql -c "CREATE TABLE IF NOT EXISTS steps (step text); INSERT INTO steps VALUES ('begin')"; do sleep 2; done
+          until psql -c "INSERT INTO steps SELECT 'end' FROM permission"; do sleep 2; done
+        ) &
+        wait
   web:
     image: busybox
     command: sleep 100000
@@ -57,6 +62,7 @@ YAML
 test_reboot_neither_ends_postgresql_nor_completes_the_migration() {
     WAIT_SECONDS=300 POLL_SECONDS=5 wait_for has_steps "begin begin"
     expect_eq "$(causes shop_db) $(causes shop_migrate)" "host-shutdown host-shutdown"
+    expect_contains "$(drover service ps --no-trunc shop_migrate)" "result unknown"
     expect_failure is_released
 
     query 'CREATE TABLE permission AS SELECT 1'
