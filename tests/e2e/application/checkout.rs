@@ -31,8 +31,10 @@ pub fn write(cluster: &Cluster, stack: &Stack, model: &Model) -> PathBuf {
     for (name, text) in files {
         is_changed |= replace(&dir.join(name), &text);
     }
+    // Git does not clone these directories, and beside a mount of `.` nothing else makes a team create them.
+    let has_data = is_new && model.checkout == 0 && !(project.has_git && project.mounts_code);
     for (name, storage) in [("data/db", project.database), ("data/uploads", project.uploads)] {
-        if is_new && model.checkout == 0 && storage == Some(Storage::Directory) {
+        if has_data && storage == Some(Storage::Directory) {
             fs::create_dir_all(dir.join(name)).unwrap();
         }
     }

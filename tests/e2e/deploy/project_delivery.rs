@@ -108,6 +108,25 @@ fn edits_arrive_and_written_files_stay() {
     shop.wait_for_files("conf/a:4 conf/b:1 uploads/photo:real");
 }
 
+#[test]
+fn fresh_clone_on_the_server_gets_its_missing_data_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("fresh-clone", 1, 1, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let project = dir.path().join("shop").display().to_string();
+    let files = format!("cat >compose.yaml <<'END'{SHOP}END\necho exec sleep 999 >run.sh");
+    lab.sh("m1", &format!("mkdir {project} && cd {project} && {files}")).success();
+    let deploy =
+        format!("cd {project} && timeout 60 drover stack deploy --detach=false --resolve-image never shop");
+
+    let first = lab.sh("m1", &deploy);
+
+    assert!(first.is_success() && !first.stderr.contains("is missing"), "{first:?}");
+    drover.run("exec shop_web ls /app/data").prints(&["PG_VERSION"]);
+    lab.sh("m1", &deploy).prints(&["Keeping service shop_db", "Keeping service shop_web"]);
+}
+
 const WORKING_COPY: &str = "
 services:
   web:

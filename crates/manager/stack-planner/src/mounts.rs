@@ -136,7 +136,7 @@ impl Planner<'_> {
             host_directories::add_label(&mut change.spec, running, facts, &data);
             record::add_label(&mut change.spec, facts, &decisions);
         }
-        warnings.extend(report::warnings(facts, &decisions));
+        warnings.extend(report::warnings(facts, &decisions, &data));
         self.warn_of_mounts(warnings);
         ProjectFiles { mounts, bindings: host_directories::first_bindings(&data), risk_facts }
     }

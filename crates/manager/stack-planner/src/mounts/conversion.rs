@@ -13,7 +13,7 @@ use project_archive::FILE_NAME;
 use super::decision::{Decided, Decision, has_uploaded_files};
 use super::facts::{Facts, Running, Source};
 use super::volume_source::{self, VolumeSource};
-use super::{MountMessage, report};
+use super::{MountMessage, host_directories, report};
 use crate::ArchiveStatus;
 use crate::planner::Planner;
 use crate::services::ServiceChange;
@@ -89,6 +89,9 @@ impl<'p, 'a> Converter<'p, 'a> {
         let description = match decision {
             Decision::HostPath(host) => {
                 mount.source = host.display().to_string();
+                if host_directories::is_created(facts, self.decisions, source, host) {
+                    mount.bind_options.get_or_insert_default().create_mountpoint = true;
+                }
                 format!("host path {}", mount.source)
             }
             Decision::Uploaded => {

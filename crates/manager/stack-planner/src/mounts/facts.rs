@@ -51,6 +51,8 @@ pub(super) struct RunningService {
     pub archives: BTreeMap<PathBuf, String>,
     /// The targets of the read-only mounts.
     pub read_only: BTreeSet<PathBuf>,
+    /// The targets of the bind mounts that create a missing source.
+    pub creating: BTreeSet<PathBuf>,
     /// See [`Source::is_single`].
     pub is_single: bool,
 }
@@ -226,6 +228,10 @@ pub(super) fn running_service(spec: &ServiceSpec) -> RunningService {
             .filter_map(|it| Some((PathBuf::from(&it.target), source_label(it)?)))
             .collect(),
         read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
+        creating: mounts_of(spec)
+            .filter(|it| it.bind_options.as_ref().is_some_and(|options| options.create_mountpoint))
+            .map(|it| PathBuf::from(&it.target))
+            .collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
         sources: model::ServiceLabels::from(spec.labels.clone()).extensions().project_paths.clone(),
     }

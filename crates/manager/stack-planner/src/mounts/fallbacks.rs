@@ -50,8 +50,10 @@ impl Converter<'_, '_> {
             match archive.or(present.get(target).filter(|_| !exists)) {
                 Some(archive) => _ = fallbacks.0.insert(target.clone(), archive.clone()),
                 None => {
-                    let (name, text) =
-                        (self.facts.names.relative(path), report::missing_host_path(self.facts, source));
+                    let (name, text) = (
+                        self.facts.names.relative(path),
+                        report::missing_host_path(source, self.facts.eligible(source)),
+                    );
                     text.into_iter().for_each(|text| self.warn(source, &format!("{name} {text}")));
                 }
             }

@@ -51,6 +51,43 @@ fn host_mount((source, decision): &Decided) -> Option<(&Source, &Path)> {
     Some((source, path.as_path()))
 }
 
+/// Returns `true` for a new path in a written host path, such as the `./data` that a fresh clone lacks beside `.:/app`.
+/// The node creates it, as Compose would. It cannot be a project volume, which the outer mount would not show.
+pub(super) fn is_created(facts: &Facts, decisions: &[Decided], source: &Source, path: &Path) -> bool {
+    let mount = &source.mount;
+    let mut written = decisions.iter().filter(|it| writes(it)).filter_map(host_mount);
+    let outer = written.find(|(_, outer)| *outer != path && path.starts_with(outer));
+    let Some((_, outer)) = outer.filter(|_| !mount.has_host_options) else { return false };
+    // A bound path has had data, which an empty directory must not replace.
+    let is_new = source.kind == PathKind::Missing
+        && facts.nodes.iter().any(|node| has(node, outer))
+        && facts.nodes.iter().all(|node| lacks(node, path))
+        && facts.bindings.iter().all(|binding| Path::new(&binding.name) != path);
+    // Without the option, the next deployment would restart the service.
+    let was_created = facts.runs_with(source, path)
+        && facts
+            .services
+            .get(&mount.service)
+            .is_some_and(|it| it.creating.contains(Path::new(&mount.target)));
+    is_new || was_created
+}
+
+/// Returns the nodes on which the tasks with a mount can run.
+pub(super) fn possible_nodes<'f>(
+    facts: &'f Facts,
+    data: &[DataPath<'_>],
+    source: &Source,
+) -> Vec<&'f NodePaths> {
+    let is_used =
+        |path: &&DataPath<'_>| path.users.iter().any(|(user, _)| user.mount.service == source.mount.service);
+    let bound: BTreeSet<&str> = data.iter().filter(is_used).flat_map(DataPath::nodes).collect();
+    let mut nodes = facts.eligible(source);
+    if source.is_single && !bound.is_empty() {
+        nodes.retain(|node| bound.contains(node.node_id.as_str()));
+    }
+    nodes
+}
+
 /// `decisions` include the writers that are not in the files.
 pub(super) fn data_paths<'a>(facts: &'a Facts, decisions: &'a [Decided]) -> Vec<DataPath<'a>> {
     let mut written: Vec<_> = decisions.iter().filter(|it| writes(it)).filter_map(host_mount).collect();

@@ -9,15 +9,21 @@ use super::MountMessage;
 use super::decision::{Decided, Decision, has_uploaded_files, writes};
 use super::facts::{Facts, Source, has_other_content, lacks};
 use super::fallbacks;
+use super::host_directories::{DataPath, is_created, possible_nodes};
 
 const UPLOAD_REMEDY: &str = "to use the files of this computer instead, set `bind: {x-ship: true}`";
 
 /// Returns a warning wherever a service gets other files than its author may expect.
-pub(super) fn warnings(facts: &Facts, decisions: &[Decided]) -> Vec<MountMessage> {
+pub(super) fn warnings(facts: &Facts, decisions: &[Decided], data: &[DataPath<'_>]) -> Vec<MountMessage> {
     let mut warnings = Vec::new();
     for (source, decision) in decisions {
         let own = match decision {
-            Decision::HostPath(path) => of_host_path(facts, source, path),
+            Decision::HostPath(path)
+                if *path == source.mount.source && is_created(facts, decisions, source, path) =>
+            {
+                None
+            }
+            Decision::HostPath(path) => of_host_path(facts, data, source, path),
             Decision::Uploaded => of_uploaded(facts, source, decisions).map(str::to_owned),
             Decision::Volume(_) | Decision::FileVolume => None,
         };
@@ -27,13 +33,13 @@ pub(super) fn warnings(facts: &Facts, decisions: &[Decided]) -> Vec<MountMessage
     warnings
 }
 
-fn of_host_path(facts: &Facts, source: &Source, path: &Path) -> Option<String> {
+fn of_host_path(facts: &Facts, data: &[DataPath<'_>], source: &Source, path: &Path) -> Option<String> {
     let shown = path.display();
     if path != source.mount.source {
         // Only a path that no service writes follows the project to another checkout.
         let remedy = if source.mount.is_read_only { "" } else { "add `:ro` if no service writes to it, " };
         return Some(format!(
-            "stays the host path {shown}, which the stack has used so far, so edits here do not arrive: {remedy}write an \
+            "stays the host path {shown}, which the stack still needs, so edits here do not arrive: {remedy}write an \
              absolute path or, {UPLOAD_REMEDY}"
         ));
     }
@@ -44,13 +50,13 @@ fn of_host_path(facts: &Facts, source: &Source, path: &Path) -> Option<String> {
             "is the host path {shown}, which has other files on {nodes}: update them there or, {UPLOAD_REMEDY}"
         ));
     }
-    missing_host_path(facts, source)
+    missing_host_path(source, possible_nodes(facts, data, source))
 }
 
-/// Returns the warning about nodes that lack a source and get no archive instead.
-pub(super) fn missing_host_path(facts: &Facts, source: &Source) -> Option<String> {
+/// Returns the warning about those of the nodes that lack a source and get no archive instead.
+pub(super) fn missing_host_path(source: &Source, nodes: Vec<&NodePaths>) -> Option<String> {
     let (path, shown) = (&source.mount.source, source.mount.source.display());
-    let nodes = node_names(facts.eligible(source).into_iter().filter(|node| lacks(node, path)))?;
+    let nodes = node_names(nodes.into_iter().filter(|node| lacks(node, path)))?;
     (!source.mount.has_host_options).then(|| format!(
         "is the host path {shown}, which is missing on {nodes}, where tasks fail: add a placement constraint for a \
          node with the data or, {UPLOAD_REMEDY}"

@@ -7,7 +7,7 @@ use image_reference::{Digest, ProjectArchive};
 use self::manager::Manager;
 use super::*;
 use crate::mounts::facts::{HostBinding, RunningService};
-use crate::mounts::host_directories::{data_paths, first_bindings};
+use crate::mounts::host_directories::{data_paths, first_bindings, is_created};
 use crate::mounts::names::Names;
 use crate::mounts::report;
 
@@ -252,17 +252,49 @@ fn host_path_changes_if_it_has_no_data_or_the_file_says_so() {
 #[test]
 fn data_that_a_service_does_not_get_is_reported() {
     for (mounts, cluster, expected) in [
-        ("d", "a:/p/d", "is missing on b"),
+        ("d global", "a:/p/d", "is missing on b"),
+        ("d | d/x missing", "a:/p/d bound:/p/d/x", "is missing on a,"),
         ("d ro binds=/old/d", "a:/old/d", "stays the host path /old/d"),
         ("d binds=/old/d", "a:/old/d a:/p/d", "do not arrive: add `:ro` if"),
         ("d missing ro", "", "does not exist"),
         ("d file", "", "add `:ro`"),
     ] {
+        let warnings = warnings(&facts(mounts, cluster));
+
+        assert!(warnings.iter().any(|it| it.contains(expected)), "{mounts}: {warnings:?}");
+    }
+}
+
+fn warnings(facts: &Facts) -> Vec<String> {
+    let decisions = decide(facts);
+    report::warnings(facts, &decisions, &data_paths(facts, &decisions))
+        .into_iter()
+        .map(|it| it.text)
+        .collect()
+}
+
+#[test]
+fn path_that_the_bound_node_has_or_creates_is_not_reported() {
+    for mounts in ["d", "d | d/x missing", "d | d/x missing ro"] {
+        assert_eq!(warnings(&facts(mounts, "a:/p/d")), Vec::<String>::new(), "{mounts}");
+    }
+}
+
+#[test]
+fn only_a_new_path_in_a_written_host_path_is_created() {
+    for (mounts, cluster, expected) in [
+        ("d | d/x missing", "a:/p/d", true),
+        ("d | d/x missing", "a:/p/d b:/p/d/x", false),
+        ("d | d/x missing", "a:/p/d b:down", false),
+        ("d | d/x missing", "a:/p/d bound:/p/d/x", false),
+        ("d | d/x", "a:/p/d", false),
+        ("d ro | d/x missing no-upload", "a:/p/d b:/p/d", false),
+    ] {
         let facts = facts(mounts, cluster);
 
-        let warnings = report::warnings(&facts, &decide(&facts));
+        let found = is_created(&facts, &decide(&facts), &facts.sources[1], Path::new("/p/d/x"));
 
-        assert!(warnings.iter().any(|it| it.text.contains(expected)), "{mounts}: {warnings:?}");
+        assert_eq!(found, expected, "{mounts}: {cluster}");
     }
 }
 
