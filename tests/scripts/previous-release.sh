@@ -4,7 +4,7 @@
 # the sources from git and builds the binary; both stay in the target directory.
 set -eu
 
-commit=ac3f78749e2126bc8f84230224db084a1f6d408a
+commit=7180e3164d4c8b7c305c15b311251595726e36ff
 
 fail() { echo "error: $*" >&2 && exit 1; }
 [ $# -gt 0 ] || { echo "usage: $0 COMMAND…" >&2 && exit 2; }

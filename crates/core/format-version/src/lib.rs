@@ -33,7 +33,7 @@ impl FormatVersion {
     /// The version from which a rolling upgrade leads to this binary.
     pub const PREVIOUS: Self = Self::V5;
     /// The version of the previous release. It never changes, and equals [`Self::CURRENT`] until something is added.
-    pub const RELEASED: Self = Self::V5;
+    pub const RELEASED: Self = Self::V6;
 
     /// Returns the version with this number. Zero, the value of an absent field, is the first version.
     pub fn new(number: u32) -> Self {

@@ -14,6 +14,7 @@ const DIGESTS: [[u64; 3]; FormatVersion::RELEASED.number() as usize] = [
     [0xe303_e481_cbc3_028d, 0x9185_e469_2538_b62d, 0xcbf2_9ce4_8422_2325],
     [0xd1f5_f4c3_9c01_4d18, 0x4663_4331_f8e4_76c8, 0x3af8_d02c_19d9_e8db],
     [0x95ca_d38c_47f5_96cf, 0x4b30_b857_6677_93dd, 0x8116_ebc6_ec7a_7ac1],
+    [0xfeac_e65d_be78_a207, 0x4a85_848a_ff87_8bba, 0x5ae1_16dd_459d_385b],
 ];
 
 /// Returns the lines of a file of the repository, without comments.
