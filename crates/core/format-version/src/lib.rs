@@ -28,10 +28,12 @@ impl FormatVersion {
     pub const V5: Self = Self(5);
     /// Adds exclusive volumes, and what a task inherits from the earlier tasks of its slot.
     pub const V6: Self = Self(6);
+    /// Protects data, routes and releases in every cluster.
+    pub const V7: Self = Self(7);
     /// The newest version that this binary supports.
-    pub const CURRENT: Self = Self::V6;
+    pub const CURRENT: Self = Self::V7;
     /// The version from which a rolling upgrade leads to this binary.
-    pub const PREVIOUS: Self = Self::V5;
+    pub const PREVIOUS: Self = Self::V6;
     /// The version of the previous release. It never changes, and equals [`Self::CURRENT`] until something is added.
     pub const RELEASED: Self = Self::V6;
 
