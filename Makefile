@@ -55,6 +55,7 @@ test-clients: requirements-build requirements-lab packages-test packages-clients
 test-release: root test-arm64 packages-test programs-backups ## Run the long tests, and those with the previous release and on arm64; needs root
 	@FULL_SIZE=1 ./tests/scripts/previous-release.sh ./tests/scripts/current-dockerd.sh $(CARGO) xtask test --suite release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation --test long_runs -- --test-threads=1
+	CARGO="$(CARGO)" ./tests/scripts/mutations.sh
 	FULL_SIZE=1 $(CARGO) xtask test --only zero_downtime::
 	PROPTEST_CASES=1024 $(CARGO) test --locked -p testkit --test stages invariants_hold_for_any_sequence
 	RELEASE_SEEDS=0..2000 $(CARGO) test --locked -p control --test verbs release_model

@@ -98,9 +98,6 @@ impl KeyStore {
     pub fn set_unlock_key(&self, files: &[PathBuf], unlock_key: Option<&UnlockKey>) -> io::Result<()> {
         let mut keys = self.node_keys();
         let Some(unlock_key) = unlock_key else {
-            if mutant::is_active("lock-removed-before-decryption") {
-                ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()))?;
-            }
             self.rewrite(files, &keys, None)?;
             keys.clear();
             return ignore_not_found(self.file_system.remove_file(&self.encrypted_key_path()));

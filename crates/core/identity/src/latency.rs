@@ -165,7 +165,7 @@ fn raise(maximum: &mut Duration, value: Duration) {
 
 /// Returns the round-trip time that a measurement counts as.
 pub(crate) fn effective(measured: Duration) -> Duration {
-    if measured < ROUND_TRIP_MIN || mutant::is_active("latency-ignored") {
+    if measured < ROUND_TRIP_MIN {
         return Duration::ZERO;
     }
     measured.min(ROUND_TRIP_MAX)

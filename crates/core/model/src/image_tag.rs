@@ -131,11 +131,6 @@ impl ImageTag {
     }
 
     fn assign(&mut self, new: &TagTarget) {
-        if self.targets.iter().any(|old| old.tagged_at > new.tagged_at)
-            && mutant::is_active("tag-ordered-by-clock")
-        {
-            return;
-        }
         let same = self.targets.iter().find(|old| old.image == new.image);
         let (nodes, tagged_at) =
             same.map_or((Vec::new(), new.tagged_at), |old| (old.nodes.clone(), old.tagged_at));

@@ -74,12 +74,11 @@ impl TagLookup {
         let target = if purpose == TagUse::Pin { self.targets.last() } else { self.target(architecture) };
         let tagged =
             target.map(|it| TagCandidate { digest: it.image, is_from_registry: it.is_from_registry });
-        let resolved = self.resolved.filter(|_| !mutant::is_active("resolution-forgotten"));
         let is_built = |image: &TagCandidate| !image.is_from_registry;
         let hides_registry = own.as_ref().is_some_and(is_built) && tagged.as_ref().is_none_or(is_built);
         // A command that moves the tag also moves the resolution, so one that differs was recorded later. A builder
         // follows it only if the registry is known to have moved on.
-        let later = resolved.filter(|digest| {
+        let later = self.resolved.filter(|digest| {
             target.is_none_or(|it| {
                 let has_moved = it.superseded.is_some_and(|old| old != *digest);
                 it.image != *digest && (has_moved || !hides_registry)

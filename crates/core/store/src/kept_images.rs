@@ -102,13 +102,12 @@ impl View {
     /// Returns the images that a service needs, as its specs name them, even if it was removed. Copying, pruning,
     /// garbage collection and the retention of the registry have no other input.
     pub fn needed_images(&self, id: ServiceId) -> BTreeMap<&str, ImageNeed> {
-        let keeps_earlier = !mutant::is_active("rollback-target-not-kept");
         let service = self.service(id);
         // Stronger reasons overwrite weaker ones.
         let mut needed = BTreeMap::new();
         for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.images_with_fallbacks())
         {
-            needed.entry(image).or_insert_with(|| match keeps_earlier && self.is_only_in_cluster(image) {
+            needed.entry(image).or_insert_with(|| match self.is_only_in_cluster(image) {
                 true => ImageNeed::Revision,
                 false => ImageNeed::History,
             });
@@ -126,8 +125,7 @@ impl View {
             }
         }
         if let Some(service) = service {
-            needed
-                .extend(service.images().filter(|_| keeps_earlier).map(|image| (image, ImageNeed::Rollback)));
+            needed.extend(service.images().map(|image| (image, ImageNeed::Rollback)));
             let active = service.active_specs().flat_map(|spec| spec.images_with_fallbacks());
             needed.extend(active.map(|image| (image, ImageNeed::Spec)));
             for (version, image) in self.expanded_images(id) {

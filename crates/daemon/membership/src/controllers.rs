@@ -23,49 +23,30 @@ use super::clock;
 use super::state_dir::{NodeRecord, StateDir};
 
 /// The controllers that each manager starts.
-pub const CONTROLLERS: &[Controller] = &[
-    Controller { name: "dispatcher", create: |context| take(&mut context.dispatcher_loop) },
-    Controller { name: "content-tracker", create: |context| take(&mut context.content_tracker_loop) },
-    Controller {
-        name: "planner",
-        create: |context| leader::run(context.proposer(), context.dispatcher.silence_lookup()).boxed(),
-    },
-    Controller { name: "roles", create: |context| leader::reconcile_roles(context.proposer()).boxed() },
-    Controller {
-        name: "ca-rotation",
-        create: |context| leader::finish_ca_rotations(context.proposer()).boxed(),
-    },
-    Controller {
-        name: "former-nodes",
-        create: |context| context.control.clone().remove_former_nodes().boxed(),
-    },
-    Controller {
-        name: "data-path",
-        create: |context| leader::reconcile_data_path(context.proposer()).boxed(),
-    },
-    Controller { name: "format", create: |context| leader::raise_format(context.proposer()).boxed() },
-    Controller { name: "releases", create: |context| context.control.clone().run_releases().boxed() },
-    Controller { name: "manager-addresses", create: manager_addresses },
-    Controller { name: "autolock", create: autolock },
-    Controller { name: "certificates", create: certificates },
-    Controller { name: "dns-records", create: dns_records },
-    Controller { name: "backups", create: backups },
-    Controller { name: "volume-operations", create: volume_operations },
-    Controller { name: "state-history", create: state_history },
-    Controller { name: "autoscaler", create: autoscaler },
-    Controller { name: "request-check", create: check_requests },
-    Controller { name: "problems", create: problems },
-    Controller { name: "notifications", create: notifications },
+const CONTROLLERS: &[fn(&mut Context) -> Loop] = &[
+    |context| take(&mut context.dispatcher_loop),
+    |context| take(&mut context.content_tracker_loop),
+    |context| leader::run(context.proposer(), context.dispatcher.silence_lookup()).boxed(),
+    |context| leader::reconcile_roles(context.proposer()).boxed(),
+    |context| leader::finish_ca_rotations(context.proposer()).boxed(),
+    |context| context.control.clone().remove_former_nodes().boxed(),
+    |context| leader::reconcile_data_path(context.proposer()).boxed(),
+    |context| leader::raise_format(context.proposer()).boxed(),
+    |context| context.control.clone().run_releases().boxed(),
+    manager_addresses,
+    autolock,
+    certificates,
+    dns_records,
+    backups,
+    volume_operations,
+    state_history,
+    autoscaler,
+    check_requests,
+    problems,
+    notifications,
 ];
 
 type Loop = BoxFuture<'static, ()>;
-
-/// A loop of managers.
-pub struct Controller {
-    /// The name, which is also that of a mutant that omits the controller. The simulation has to detect each of them.
-    pub name: &'static str,
-    create: fn(&mut Context) -> Loop,
-}
 
 /// What controllers get from the daemon. It outlives a manager.
 #[derive(Clone)]
@@ -103,8 +84,7 @@ impl Context {
 
 /// Starts each controller in a task of its own.
 pub fn start(mut context: Context) -> JoinSet<()> {
-    let controllers = CONTROLLERS.iter().filter(|controller| !mutant::is_active(controller.name));
-    controllers.map(|controller| (controller.create)(&mut context)).collect()
+    CONTROLLERS.iter().map(|create| create(&mut context)).collect()
 }
 
 fn take(created: &mut Option<Loop>) -> Loop {

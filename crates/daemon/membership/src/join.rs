@@ -94,16 +94,11 @@ impl Member {
         self.state_dir.save_known_managers(&managers).map_err(StateError::SaveManagers)?;
         let record = NodeRecord::new(addresses, remotes);
         self.state_dir.write(&record).map_err(StateError::WriteRecord)?;
-        if !mutant::is_active("join-saved-late") {
-            self.state_dir.mark_complete().map_err(StateError::MarkComplete)?;
-        }
+        self.state_dir.mark_complete().map_err(StateError::MarkComplete)?;
         let joined = self.start(identity, record, StartMode::new(Start::Resume)).await?;
         if let Err(error) = has_role(joined.role_controller.watch_status()).await {
             joined.leave().await;
             return Err(error);
-        }
-        if mutant::is_active("join-saved-late") {
-            self.state_dir.mark_complete().map_err(StateError::MarkComplete)?;
         }
         Ok(joined)
     }

@@ -2,7 +2,7 @@
 //!
 //! [`Member`] starts the node in its state directory. Each node has a worker, which runs tasks, and some have a
 //! manager, which is a part of the control plane. The node follows the role that the cluster assigns: it renews its
-//! certificate, and starts or stops the manager while the worker keeps running. [`CONTROLLERS`] lists the loops of a
+//! certificate, and starts or stops the manager while the worker keeps running. `controllers.rs` lists the loops of a
 //! manager.
 //!
 //! It neither schedules tasks nor runs them: that is done by the crates of managers, and by `agent` and `task-runtime`.
@@ -52,7 +52,7 @@ use state_dir::{NodeRecord, StateDir, Stored};
 use worker::Worker;
 
 pub use addresses::DataPathAddress;
-pub use controllers::{CONTROLLERS, Controller, ControllerResources};
+pub use controllers::ControllerResources;
 pub use environment::{BackgroundWork, Disconnect, EnvironmentError, NodeEnvironment, WorkerEnvironment};
 pub use error::{AddressError, Error, ErrorKind, NodeError, PortConflict, StateError};
 pub use restore::RestoreRequest;

@@ -272,7 +272,8 @@ impl ControlLoop {
 
     /// Requests a certificate from each manager in turn; from this node last, since it may no longer be a manager.
     async fn renew(&mut self, manager: Option<&Manager>) -> Result<(), NodeError> {
-        if let (Some(manager), true) = (manager, self.has_expired() && !mutant::is_active("no-self-renewal"))
+        if let Some(manager) = manager
+            && self.has_expired()
         {
             // Other managers reject an expired certificate, and theirs may have expired at the same time.
             let identity = manager.certify_self(self.options.node).await?;

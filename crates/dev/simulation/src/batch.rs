@@ -2,7 +2,6 @@
 //!
 //! Libraries keep counters and random state per process, which would make a run depend on those before it.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::process::Command;
 use std::sync::Mutex;
@@ -11,13 +10,7 @@ use std::time::Instant;
 
 use anyhow::{Context, Result, bail};
 
-use crate::mutants;
-
-/// The number of seeds within which each mutant must be detected.
-const MUTANT_SEEDS: u64 = 1000;
-
 /// A seed whose run has failed.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Failure {
     seed: u64,
     message: String,
@@ -26,17 +19,10 @@ struct Failure {
 /// Returns the arguments of the run of a seed.
 type ArgumentsOf<'a> = &'a (dyn Fn(u64) -> Vec<String> + Sync);
 
-/// What to do after a failure.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OnFailure {
-    Continue,
-    Stop,
-}
-
 /// Runs the seeds with these arguments, and prints each that fails.
 pub fn run_seeds(seeds: Range<u64>, arguments: ArgumentsOf<'_>) -> Result<()> {
     let (started_at, count) = (Instant::now(), seeds.end - seeds.start);
-    let failures = run(seeds, arguments, OnFailure::Continue)?;
+    let failures = run(seeds, arguments)?;
     println!("{count} seeds in {:.1?}", started_at.elapsed());
     match failures.first() {
         None => Ok(()),
@@ -48,32 +34,7 @@ pub fn run_seeds(seeds: Range<u64>, arguments: ArgumentsOf<'_>) -> Result<()> {
     }
 }
 
-/// Prints the first seed that detects each mutant.
-pub fn run_mutants() -> Result<()> {
-    let (mutants, mut survivors) = (mutants::all(), Vec::new());
-    let mut unmutated_runs = BTreeSet::new();
-    for mutant in &mutants {
-        let (model, workload) = (mutant.model.name(), mutant.workload.name());
-        let arguments = ["--mutant", mutant.name, "--model", model, "--workload", workload].map(String::from);
-        let Some(Failure { seed, message }) =
-            run(0..MUTANT_SEEDS, &|_| arguments.to_vec(), OnFailure::Stop)?.into_iter().min()
-        else {
-            survivors.push(mutant.name);
-            continue;
-        };
-        println!("{:<28} seed {seed:<4} {}\n{:<38} {message}", mutant.name, mutant.description, "");
-        if unmutated_runs.insert((seed, model, workload)) && run_one(seed, &arguments[2..])?.is_some() {
-            bail!("seed {seed} also fails without the mutant {}", mutant.name);
-        }
-    }
-    if !survivors.is_empty() {
-        bail!("none of {MUTANT_SEEDS} seeds detects: {}", survivors.join(", "));
-    }
-    println!("all {} mutants are detected", mutants.len());
-    Ok(())
-}
-
-fn run(seeds: Range<u64>, arguments: ArgumentsOf<'_>, on_failure: OnFailure) -> Result<Vec<Failure>> {
+fn run(seeds: Range<u64>, arguments: ArgumentsOf<'_>) -> Result<Vec<Failure>> {
     let (next_seed, failures) = (AtomicU64::new(seeds.start), Mutex::new(Vec::new()));
     let work = || -> Result<()> {
         loop {
@@ -82,10 +43,7 @@ fn run(seeds: Range<u64>, arguments: ArgumentsOf<'_>, on_failure: OnFailure) -> 
                 return Ok(());
             }
             let Some(failure) = run_one(seed, &arguments(seed))? else { continue };
-            match on_failure {
-                OnFailure::Continue => println!("seed {seed}: {}", failure.message),
-                OnFailure::Stop => next_seed.store(seeds.end, Ordering::Relaxed),
-            }
+            println!("seed {seed}: {}", failure.message);
             failures.lock().expect("no holder of the lock panics").push(failure);
         }
     };

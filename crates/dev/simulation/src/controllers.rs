@@ -1,4 +1,4 @@
-//! The workload that gives work to each of [`membership::CONTROLLERS`], and checks the results.
+//! The workload that gives work to each controller of `membership`, and checks the results.
 //!
 //! Routes get certificates and managers make backups during the whole run. Each run also has one [`Procedure`].
 

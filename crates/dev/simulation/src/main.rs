@@ -23,7 +23,6 @@ mod images;
 mod interpose;
 mod invariants;
 mod maintenance;
-mod mutants;
 mod network;
 mod operator;
 mod probes;
@@ -39,7 +38,7 @@ mod workload;
 use std::num::NonZeroU64;
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use clap::{Parser, ValueEnum};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
@@ -73,12 +72,6 @@ struct Arguments {
     /// Print the logs of the simulated nodes: a level, or a list such as `info,consensus=debug`
     #[arg(long, requires = "seed")]
     log: Option<Targets>,
-    /// Activate a deliberate bug
-    #[arg(long)]
-    mutant: Option<String>,
-    /// Print the first seed that detects each deliberate bug
-    #[arg(long, exclusive = true)]
-    mutants: bool,
 }
 
 /// What a run simulates.
@@ -182,40 +175,13 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Arguments) -> Result<()> {
-    let Arguments {
-        seed,
-        seeds,
-        first_seed,
-        model,
-        cluster_every,
-        workload,
-        operations,
-        log,
-        mutant,
-        mutants,
-    } = arguments;
-    if mutants {
-        return batch::run_mutants();
-    }
-    let find = |name: String| {
-        let mutant = mutants::all().into_iter().find(|mutant| mutant.name == name);
-        mutant
-            .map(|mutant| mutant.name)
-            .with_context(|| format!("there is no mutant {name}: `--mutants` lists them"))
-    };
-    let mutant = mutant.map(find).transpose()?;
+    let Arguments { seed, seeds, first_seed, model, cluster_every, workload, operations, log } = arguments;
     let Some(seed) = seed else {
         let arguments = |seed| {
             let model = model.or((seed % cluster_every != 0).then_some(Model::Raft));
             let model = model.map(|model| format!("--model={}", model.name()));
             let workload = workload.map(|workload| format!("--workload={}", workload.name()));
-            let mutant = mutant.map(|mutant| format!("--mutant={mutant}"));
-            [format!("--operations={operations}")]
-                .into_iter()
-                .chain(model)
-                .chain(workload)
-                .chain(mutant)
-                .collect()
+            [format!("--operations={operations}")].into_iter().chain(model).chain(workload).collect()
         };
         return batch::run_seeds(first_seed..first_seed.saturating_add(seeds), &arguments);
     };
@@ -225,7 +191,7 @@ fn run(arguments: Arguments) -> Result<()> {
         tracing_subscriber::registry().with(layer).with(targets).init();
     }
     if model != Some(Model::Cluster) {
-        let statistics = in_new_thread(seed, mutant, move || consensus::simulation::run(seed));
+        let statistics = in_new_thread(seed, move || consensus::simulation::run(seed));
         println!("raft: {:?}", statistics.map_err(|violation| anyhow!("raft: {violation}"))?);
     }
     if model != Some(Model::Raft) {
@@ -236,21 +202,16 @@ fn run(arguments: Arguments) -> Result<()> {
         let workload = workload.unwrap_or(Workload::of_seed(seed));
         println!(
             "cluster: {}",
-            in_new_thread(seed, mutant, move || scenario::run(seed, workload, procedure, operations))
+            in_new_thread(seed, move || scenario::run(seed, workload, procedure, operations))
         );
     }
     Ok(())
 }
 
 /// Runs a model in a thread whose random state does not depend on what ran before.
-fn in_new_thread<T: Send + 'static>(
-    seed: u64,
-    mutant: Option<&'static str>,
-    model: impl FnOnce() -> T + Send + 'static,
-) -> T {
+fn in_new_thread<T: Send + 'static>(seed: u64, model: impl FnOnce() -> T + Send + 'static) -> T {
     let thread = std::thread::Builder::new().stack_size(64 << 20).spawn(move || {
         interpose::activate(seed);
-        mutant.into_iter().for_each(mutant::activate);
         let _already_set = identity::tcp::simulation::NETWORK.set(Box::new(network::SocketApi));
         model()
     });

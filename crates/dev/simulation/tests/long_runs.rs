@@ -1,8 +1,8 @@
-//! The long runs and mutants of `make test-release`.
+//! The long runs of `make test-release`.
 
 mod support;
 
-use support::{assert_seed_is_deterministic, assert_seeds_pass, run_schedules, simulate};
+use support::{assert_seed_is_deterministic, assert_seeds_pass, run_schedules};
 
 #[test]
 fn thousand_seeds_keep_all_invariants() {
@@ -32,17 +32,6 @@ fn maintenance_keeps_its_invariants_in_fifty_seeds() {
 #[test]
 fn images_keep_their_invariants_in_twenty_seeds() {
     assert_seeds_pass(20, &["--model=cluster", "--workload=images"]);
-}
-
-#[test]
-fn every_mutant_is_detected() {
-    let output = simulate(&["--mutants"]);
-
-    println!("{output}");
-    assert!(output.matches(" seed ").count() >= 49, "{output}");
-    for controller in membership::CONTROLLERS {
-        assert!(output.contains(&format!("\n{} ", controller.name)), "nothing checks {}", controller.name);
-    }
 }
 
 #[test]

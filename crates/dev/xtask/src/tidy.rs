@@ -14,6 +14,7 @@ mod labels;
 mod layers;
 mod links;
 mod machine_paths;
+mod mutations;
 mod output;
 mod pure_core;
 mod repository;
@@ -62,6 +63,7 @@ const RULES: &[Rule] = &[
     duplicates::RULE,
     unused_dependencies::RULE,
     cited_tests::RULE,
+    mutations::RULE,
     links::RULE,
     summary::RULE,
 ];
@@ -149,6 +151,7 @@ mod tests {
         let local = format!("see {}x", machine_paths::WORDS[0]);
         let lock = "[[package]]\nname = \"a\"\nversion = \"1\"\n[[package]]\nname = \"a\"\nversion = \"2\"\n";
         let agent = "[package]\nname = \"agent\"\n[dependencies]\ncontrol.workspace = true\n";
+        let patch = "A bug.\n+++ b/crates/core/model/src/lib.rs\n@@ -1 +1 @@\n-//! Old.\n+//! New.\n";
         let cases: &[(Rule, &str, &str, usize)] = &[
             (pure_core::RULE, "crates/core/store/src/a.rs", "//! A.\nuse tokio::sync;\n", 2),
             (pure_core::RULE, "crates/core/model/Cargo.toml", "MANIFEST tokio.workspace = true", 4),
@@ -177,6 +180,7 @@ mod tests {
             (versions::RULE, "crates/core/model/Cargo.toml", "MANIFEST a = \"1\"", 4),
             (duplicates::RULE, "Cargo.lock", lock, 0),
             (unused_dependencies::RULE, "crates/core/model/Cargo.toml", "MANIFEST a.workspace = true", 4),
+            (mutations::RULE, "crates/dev/simulation/mutations/a.patch", patch, 0),
             (summary::RULE, "docs/guarantees.md", "# A\n", 0),
             (links::RULE, "README.md", "# A\n[b](#b)\n", 2),
             (cited_tests::RULE, "docs/guarantees.md", "# A\n| a | b | `tests/a.rs::removed` |\n", 2),

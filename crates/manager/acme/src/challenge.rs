@@ -75,8 +75,7 @@ impl<'a> Solver<'a> {
         let mut applied_by_all = self.controller.applied_by_all.clone();
         let applied =
             tokio::time::timeout(APPLY_TIMEOUT, applied_by_all.wait_for(|applied| *applied >= log_index));
-        if !mutant::is_active("challenge-not-awaited") && !applied.await.is_ok_and(|applied| applied.is_ok())
-        {
+        if !applied.await.is_ok_and(|applied| applied.is_ok()) {
             return Err(Error::ChallengeNotApplied);
         }
         Ok(())

@@ -118,10 +118,7 @@ impl AddressPools {
             // A full subnet would reuse each released address at once.
             own.sort_by_key(|pool| pool.subnet != current);
             for pool in &mut own {
-                match mutant::is_active("address-reused") {
-                    true => pool.last_offset = 0,
-                    false => pool.read(view, network.id),
-                }
+                pool.read(view, network.id);
             }
             entry.insert(NetworkPools { own, overflow: None, last_confirmed: None });
         }

@@ -51,7 +51,7 @@ pub(crate) fn plan(
     for (tasks, networks) in &specs {
         let is_scarce = networks.is_none()
             || networks.iter().flatten().any(|network| address_pools.is_scarce(view, network, new_count));
-        let priorities = match is_scarce && !mutant::is_active("address-not-kept") {
+        let priorities = match is_scarce {
             true => view.priorities(tasks, |_, old| {
                 old.has_released_place() || shortage::will_release_addresses(view, old)
             }),

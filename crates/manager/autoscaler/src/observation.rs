@@ -214,9 +214,7 @@ impl Observation {
     }
 
     fn record_missing(&mut self, node: &Node, cause: &'static str) {
-        if !mutant::is_active("missing-load-is-zero") {
-            self.blocker = Some(ScaleDownBlocker::Unmeasured(node.name(), cause));
-        }
+        self.blocker = Some(ScaleDownBlocker::Unmeasured(node.name(), cause));
     }
 }
 

@@ -145,7 +145,7 @@ impl Attempt<'_> {
     /// Checks that this cluster still owns the target, and this manager still leads it. Returns the current view.
     pub async fn confirm(&self) -> Result<View, Error> {
         let owner = self.backups.storage.owner(&read_only(&self.target)).await?;
-        if owner.as_ref() != Some(&self.target.owner) && !mutant::is_active("target-owner-ignored") {
+        if owner.as_ref() != Some(&self.target.owner) {
             return Err(Error::NotOwner);
         }
         let view = self.control.linearizable_view().await.map_err(Error::Read)?;
@@ -220,9 +220,7 @@ impl Attempt<'_> {
         };
         for (repository, named) in retention::named([&manifest]) {
             let listed = self.backups.snapshot_ids(&self.open(&repository).await?).await?;
-            if let Some(snapshot) = named.difference(&listed).next().cloned()
-                && !mutant::is_active("snapshots-not-checked")
-            {
+            if let Some(snapshot) = named.difference(&listed).next().cloned() {
                 return Err(Error::MissingSnapshot { repository, snapshot });
             }
         }
@@ -313,9 +311,7 @@ impl Attempt<'_> {
         for (repository, snapshots) in candidates {
             let tombstones = retention::expired_tombstones(&listing, &snapshots, self.started_at.into());
             let mut garbage = removal.garbage(&repository.name, snapshots, self.started_at.into());
-            if !mutant::is_active("retention-without-tombstone") {
-                self.backups.write_tombstone(&cluster, Reason::Unused, &garbage).await?;
-            }
+            self.backups.write_tombstone(&cluster, Reason::Unused, &garbage).await?;
             garbage.extend(tombstones);
             if !garbage.is_empty() || is_full {
                 let required = Vec::from_iter(required.remove(&repository.name).unwrap_or_default());

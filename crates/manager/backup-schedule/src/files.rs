@@ -114,9 +114,7 @@ impl BackupFiles {
             .map_err(|source| Error::Passphrase { path: file.clone(), source })?;
         let path = directory.add(&self.encryption.encrypt(backup, &passphrase), &passphrase)?;
         tracing::info!(path = %path.display(), "backup written and verified");
-        if !mutant::is_active("backups-not-pruned")
-            && let Err(error) = directory.prune(backup.created_at, self.config.keep)
-        {
+        if let Err(error) = directory.prune(backup.created_at, self.config.keep) {
             tracing::warn!(error = error_chain(&error), "cannot remove old backups");
         }
         Ok(())

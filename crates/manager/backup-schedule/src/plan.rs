@@ -83,8 +83,7 @@ impl Plan {
 
 /// Returns the target, if the cluster may write to it.
 pub(crate) fn writable_target(view: &View) -> Option<&BackupTarget> {
-    view.backup_target()
-        .filter(|target| !target.is_read_only() || mutant::is_active("read-only-target-written"))
+    view.backup_target().filter(|target| !target.is_read_only())
 }
 
 /// Returns what a manager starts now, for all destinations.

@@ -39,9 +39,7 @@ impl Backups {
         // In this order, the new snapshots of a volume that is covered again stay.
         self.confirm_removal(control, volumes).await?;
         clear_records(control, volumes).await?;
-        if !mutant::is_active("removal-without-tombstone") {
-            self.write_tombstone(&cluster, Reason::Requested, &removed).await?;
-        }
+        self.write_tombstone(&cluster, Reason::Requested, &removed).await?;
         // A backup that has begun meanwhile may have reused a removed snapshot.
         clear_records(control, volumes).await?;
         let remaining = self.listing(&target).await?;

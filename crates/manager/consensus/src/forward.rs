@@ -67,7 +67,7 @@ where
     let response =
         match timeout_at(deadline, client.propose(pb::ProposeRequest { entry: entry.into() })).await {
             Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) if was_never_sent(&status) || mutant::is_active("retry-unknown-outcome") => {
+            Ok(Err(status)) if was_never_sent(&status) => {
                 return Attempt::Retry;
             }
             Ok(Err(status)) => {

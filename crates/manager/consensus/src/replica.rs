@@ -337,9 +337,6 @@ impl<S: StateMachine> Replica<S> {
         for message in coalesce_appends(ready.take_messages(), self.config.batch_bytes_max) {
             outbox.send(message);
         }
-        if mutant::is_active("response-before-persist") {
-            ready.take_persisted_messages().into_iter().for_each(|message| outbox.send(message));
-        }
         if let Some(hard) = ready.hs() {
             self.hard_state = hard.clone();
         }
@@ -374,9 +371,6 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn persist<D: Disk>(&mut self, entries: &[Entry], disk: &mut D) -> Result<(), ReplicaError> {
-        if mutant::is_active("vote-not-persisted") {
-            self.hard_state.vote = raft::INVALID_ID;
-        }
         disk.append(&self.hard_state, entries)?;
         self.node.mut_store().append(entries);
         self.persisted_hard_state = self.hard_state.clone();
@@ -393,9 +387,7 @@ impl<S: StateMachine> Replica<S> {
             // After a restart, this manager must not fall back to a membership that it has already replaced.
             // The commit index is therefore persisted before a membership change is applied; other commits
             // can be learnt again.
-            if self.persisted_hard_state.commit < change.index
-                && !mutant::is_active("membership-commit-not-persisted")
-            {
+            if self.persisted_hard_state.commit < change.index {
                 self.hard_state.commit = self.hard_state.commit.max(change.index);
                 self.persist(&[], disk)?;
             }
@@ -438,7 +430,7 @@ impl<S: StateMachine> Replica<S> {
         };
         self.applied = Position { index: entry.index, term: entry.term };
         if let Some(waiter) = self.pending.remove(&entry.index) {
-            let is_ours = waiter.term == entry.term || mutant::is_active("replaced-entry-acknowledged");
+            let is_ours = waiter.term == entry.term;
             let result =
                 is_ours.then_some(Applied { index: entry.index, outcome }).ok_or(LostProposal::Replaced);
             self.completed.push((waiter.token, result));

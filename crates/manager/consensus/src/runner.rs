@@ -242,9 +242,7 @@ impl<S: StateMachine> Runner<S> {
         self.next_tick += self.tick;
         // Ticks that were missed during a slow write are skipped. If they were made up for, followers or this replica
         // would see an election timeout for which no time had passed.
-        if !mutant::is_active("missed-ticks-replayed") {
-            self.next_tick = self.next_tick.max(now);
-        }
+        self.next_tick = self.next_tick.max(now);
         let round_trip = self.transport.round_trip();
         if self.election_clock.advance(round_trip) {
             self.replica.tick();

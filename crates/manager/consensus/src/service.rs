@@ -49,7 +49,7 @@ impl<V: Clone + Send + Sync + 'static> Service<V> {
             return Err(Status::invalid_argument(reason));
         }
         let sender = status.members.iter().find(|member| member.raft_id == message.from);
-        if sender.is_some_and(|sender| sender.node_id != node_id) && !mutant::is_active("sender-unchecked") {
+        if sender.is_some_and(|sender| sender.node_id != node_id) {
             let reason = format!("node {node_id} is not manager {:x}", message.from);
             return Err(Status::permission_denied(reason));
         }

@@ -20,29 +20,6 @@ use faults::FaultMix;
 use group::Group;
 pub use violation::Violation;
 
-/// The mutants of the storage and of the replica, each with its name and a description. [`run`] detects each of them with one
-/// of the first 1,000 seeds.
-pub const MUTANTS: &[(&str, &str)] = &[
-    ("failed-sync-counts-as-durable", "a restart trusts pages of the log whose fsync has failed"),
-    ("log-not-synced", "entries of the log are not synced"),
-    ("directory-not-synced", "the directory of the log is not synced"),
-    ("snapshot-renamed-before-sync", "a snapshot gets its name before it is synced"),
-    ("io-error-ignored", "an I/O error of the log is taken for success"),
-    ("constant-nonce", "all frames are encrypted with the same nonce"),
-    ("snapshot-keeps-former-key", "the former data key is removed although a snapshot uses it"),
-    (
-        "lock-removed-before-decryption",
-        "the key store removes its encrypted key before it has decrypted the files",
-    ),
-    ("response-before-persist", "a follower responds before its entries and its vote are durable"),
-    ("vote-not-persisted", "the vote is not written to the log"),
-    ("read-without-quorum", "a leader serves reads without confirming its leadership"),
-    ("read-before-apply", "a read does not wait until its read index is applied"),
-    ("replaced-entry-acknowledged", "a proposal is acknowledged although another leader replaced its entry"),
-    ("compaction-beyond-snapshot", "the log is compacted up to the applied index instead of the snapshot"),
-    ("membership-commit-not-persisted", "a membership change is applied before its commit is durable"),
-];
-
 /// Counts of what happened in a run.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Statistics {

@@ -52,9 +52,7 @@ impl Attachments {
             if view.node(container.node).is_none() {
                 return Err(Error::not_found("node", &container.node.to_string()));
             }
-            if !mutant::is_active("attach-unchecked") {
-                check_attachable(network, &id.to_string())?;
-            }
+            check_attachable(network, &id.to_string())?;
             let next = allocator::attach(view, network, container.clone())?;
             attachment = next.attachments.last().cloned();
             Ok(if next == **network { Vec::new() } else { vec![Change::Put(next.into())] })

@@ -89,9 +89,6 @@ impl Control {
     /// Returns a linearizable view, which contains all writes acknowledged by any manager before the call. It is used
     /// for responses to the user and as the base of changes. Without a quorum, it fails within seconds.
     pub async fn linearizable_view(&self) -> Result<View, Error> {
-        if mutant::is_active("stale-read") {
-            return Ok(self.view());
-        }
         Ok(self.proposer.read_linearizable().await.map_err(UpdateError::from)?)
     }
 

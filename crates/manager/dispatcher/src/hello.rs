@@ -53,8 +53,7 @@ impl Hello {
 
     /// Refuses a node that does not support the active format, or that would send clear text in an encrypted cluster.
     pub fn check(&self, view: &View) -> Result<(), Status> {
-        let checked = self.description.format_version().check_supports(view.format(), "this node");
-        if let Some(error) = checked.err().filter(|_| !mutant::is_active("older-node-served")) {
+        if let Err(error) = self.description.format_version().check_supports(view.format(), "this node") {
             return Err(Status::failed_precondition(error.to_string()));
         }
         if has_tunnels(view) && !self.description.supports_encryption() {

@@ -185,7 +185,7 @@ fn status_change(view: &View, key: &TaskKey, node: NodeId, status: &TaskStatus) 
     if status.err.detail().is_some() && view.format() < model::FormatVersion::V5 {
         status.err = model::StatusText::with_detail(&status.err, None);
     }
-    let is_owner = task.node == Some(node) || mutant::is_active("foreign-status-stored");
+    let is_owner = task.node == Some(node);
     // The node has yet to receive the verdict of the orchestrator.
     let is_outdated = task.is_unhealthy() && status.check_failure == Some(model::CheckFailure::Unresponsive);
     if !is_owner || is_outdated || status.state < task.status.state || status == task.status {

@@ -40,7 +40,7 @@ impl Revocation {
     }
 
     fn update(&mut self, view: &View) {
-        let Some(cluster) = view.cluster().filter(|_| !mutant::is_active("no-revocation")) else { return };
+        let Some(cluster) = view.cluster() else { return };
         if self.last_applied.as_ref().is_some_and(|last_cluster| Arc::ptr_eq(last_cluster, cluster)) {
             return;
         }

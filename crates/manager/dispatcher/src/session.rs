@@ -199,10 +199,8 @@ impl Session {
     /// Returns the statuses of tasks that are assigned to the node. Statuses of other tasks must not compete with
     /// those from the tasks' own nodes.
     fn filter_own_tasks(&self, statuses: Vec<(TaskId, TaskStatus)>) -> Vec<(TaskKey, TaskStatus)> {
-        let accepts_all =
-            mutant::is_active("foreign-status-queued") || mutant::is_active("foreign-status-stored");
         let (view, count) = (self.views.borrow().clone(), statuses.len());
-        let own_task = |id| view.task(id).filter(|task| task.node == Some(self.id.node) || accepts_all);
+        let own_task = |id| view.task(id).filter(|task| task.node == Some(self.id.node));
         let statuses: Vec<_> = statuses
             .into_iter()
             .filter_map(|(id, status)| Some((TaskKey::of(own_task(id)?), status)))

@@ -69,12 +69,11 @@ pub(crate) fn has_reported(node: &Node, encryption: &Encryption) -> bool {
 
 /// Returns `true` if the tunnel of the node works in the current phase.
 pub(crate) fn has_applied(node: &Node, encryption: &Encryption) -> bool {
-    let ignores_probes = is_testing_clear_text(encryption) || mutant::is_active("probes-ignored");
     has_reported(node, encryption)
         && node.number.is_some()
         && node.tunnel_key(encryption.tunnel.key_generation).is_some()
         && node.tunnel().is_some_and(|status| {
-            status.error.is_empty() && (status.unreachable.is_empty() || ignores_probes)
+            status.error.is_empty() && (status.unreachable.is_empty() || is_testing_clear_text(encryption))
         })
 }
 

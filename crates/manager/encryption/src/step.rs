@@ -47,7 +47,7 @@ fn disable(view: &View, current: Encryption) -> Option<Encryption> {
     // The first step back needs no wait, since no node is in a higher phase. A failed tunnel does not stop later steps:
     // it may be the reason to switch off.
     let is_waiting = current.is_disabling && !live(view).all(|node| has_reported(node, &current));
-    if is_waiting && !mutant::is_active("phase-not-awaited") {
+    if is_waiting {
         return Some(current);
     }
     match current.tunnel.phase {

@@ -63,11 +63,8 @@ impl NodeClient {
         &self,
         node: NodeId,
         path: &str,
-        mut archive: Archive,
+        archive: Archive,
     ) -> Result<VolumeImported, Error> {
-        if mutant::is_active("truncated-import-accepted") {
-            archive = archive.take_while(|chunk| std::future::ready(chunk.is_ok())).boxed();
-        }
         // The HTTP client would report an error of the archive as one of the connection.
         let failure = Arc::new(OnceLock::new());
         let recorded = failure.clone();

@@ -27,7 +27,6 @@ pub(crate) fn may_return(view: &View, task: &Task) -> bool {
         // A node that does not get the request would renew the lease.
         && view.template(task.template_id()).is_some_and(|spec| model::fencing_delay(spec).is_none())
         && view.format() >= FormatVersion::V5
-        && !mutant::is_active("returned-task-stopped")
 }
 
 /// Cancels or confirms the provisional stops of a service.

@@ -89,7 +89,7 @@ fn task_to_stop<'a>(
         && new.status.check_failure.is_none()
         && trusted_at <= env.now
         && !env.is_stale(new, trusted_at);
-    (has_taken_over || mutant::is_active("overloaded-stopped-first")).then_some(old)
+    has_taken_over.then_some(old)
 }
 
 /// Returns the replica that gets a successor now: the one whose slot has had no new task for the longest time.

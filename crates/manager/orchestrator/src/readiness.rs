@@ -225,7 +225,6 @@ fn common_ports<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>) -> PortSet {
     let open: Vec<&PortSet> =
         listeners.map(|listeners| &listeners.open).filter(|open| !open.is_empty()).collect();
     match open.as_slice() {
-        _ if mutant::is_active("undeclared-ports-ignored") => PortSet::default(),
         [] => PortSet::default(),
         [only] => without_ephemeral(only),
         [first, others @ ..] => {

@@ -87,7 +87,6 @@ pub(crate) fn counted_attempts<'a>(
 
 fn uses_attempt(slot: &Slot, task: &Task) -> bool {
     task.has_ended_by_itself() && !displacement::is_displaced(slot, task)
-        || mutant::is_active("maintenance-uses-attempt")
 }
 
 /// Returns the restarts of a version or a run that have led to this task and count as attempts, newest first. Each comes
@@ -146,9 +145,7 @@ fn replace(service_plan: &mut ServicePlan<'_, '_>, task: &Task) {
         && delayed_start::awaited_predecessor(service_plan.view(), &service_plan.service, slot, task)
             .is_none();
     displacement::record(service_plan, task);
-    if !(is_lost && mutant::is_active("lost-task-not-stopped")) {
-        service_plan.stop(task);
-    }
+    service_plan.stop(task);
     if is_due {
         service_plan.create(key, if starts_at_once { TaskState::Running } else { TaskState::Ready });
     }

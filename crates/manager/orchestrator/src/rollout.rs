@@ -328,7 +328,6 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
             match overlap::remaining(service_plan, config, slot, Replacement { old: task, new: current }) {
                 Overlap::Open => {}
                 Overlap::Until(time) => next_end = Some(next_end.map_or(time, |earlier| earlier.min(time))),
-                Overlap::Over if mutant::is_active("lost-task-not-stopped") && is_current(&task) => {}
                 Overlap::Over => outdated.push(Arc::clone(task)),
             }
         }

@@ -22,7 +22,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     tasks.sort_by_key(|task| (task.meta.created_at, task.slot));
     let mut budget = disruption_budget(service_plan);
     for task in tasks {
-        if budget > 0 || is_monitored(service_plan, &task) || mutant::is_active("unresponsive-all-stopped") {
+        if budget > 0 || is_monitored(service_plan, &task) {
             budget = budget.saturating_sub(1);
             let ServicePlan { slots, draft, .. } = service_plan;
             slots.edit(draft, &task, |task| task.status.check_failure = Some(CheckFailure::Unhealthy));

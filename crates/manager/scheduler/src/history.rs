@@ -99,7 +99,7 @@ fn recent_failures(view: &View, spec: TaskTemplateId, now: Timestamp) -> BTreeMa
         tasks.max_by_key(|task| (task.meta.created_at, task.is_live()))
     });
     let mut counts: BTreeMap<NodeId, u32> = BTreeMap::new();
-    for task in newest.filter(|_| !mutant::is_active("node-failures-forgotten")) {
+    for task in newest {
         // A replica that fails only after minutes would otherwise alternate between two such nodes.
         let is_failing = task.node.is_none() && (task.restarts.consecutive > 0 || task.run.is_some());
         for NodeFailures { node, count, last_at } in NodeFailures::after(task) {

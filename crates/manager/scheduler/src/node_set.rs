@@ -224,7 +224,6 @@ impl<'a> NodeSet<'a> {
                     usage.add_names(&task.generic);
                 } else if request.has_reservation()
                     && task.has_released_place()
-                    && !mutant::is_active("place-not-kept")
                     && let Some(successor) = view.pending_successor(task)
                 {
                     claims.push((task.meta.updated_at, successor.id, request.reservations.clone()));

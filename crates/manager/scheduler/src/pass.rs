@@ -166,7 +166,7 @@ impl<'a> Pass<'a> {
     }
 
     fn enqueue(&mut self, queue: &mut Queue<'a>, spec: &'a Arc<TaskTemplate>, tasks: Vec<&'a Arc<Task>>) {
-        if !competes_for_room(spec) || mutant::is_active("place-not-kept") {
+        if !competes_for_room(spec) {
             // With this priority, all new services get their first nodes in the order of their creation.
             queue.entry(Priority::FirstReplica).or_default().push((spec, tasks));
             return;

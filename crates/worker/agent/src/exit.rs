@@ -19,7 +19,7 @@ pub(crate) fn outcome(exit: Result<Exit, Error>) -> Outcome {
         Err(Error { message, cause, .. }) => return failed(cause.unwrap_or(EndCause::Exit), message),
     };
     let cause = cause.unwrap_or(EndCause::Exit);
-    if code == 0 && (cause.is_own() || mutant::is_active("shutdown-completes-task")) {
+    if code == 0 && cause.is_own() {
         return Outcome { state: TaskState::Complete, cause: EndCause::Exit, err: String::new() };
     }
     failed(

@@ -46,7 +46,7 @@ impl Lease {
 
     /// Returns `true` if the task may run.
     pub fn is_valid(&self) -> bool {
-        self.age() < self.timeout || mutant::is_active("lease-ignored")
+        self.age() < self.timeout
     }
 
     /// Returns the time since the lease has expired.
@@ -56,7 +56,7 @@ impl Lease {
 
     /// Waits until a lease has expired, or forever if there is none.
     pub async fn expired(lease: Option<&Self>) {
-        let Some(lease) = lease.filter(|_| !mutant::is_active("lease-ignored")) else {
+        let Some(lease) = lease else {
             return std::future::pending().await;
         };
         while lease.is_valid() {

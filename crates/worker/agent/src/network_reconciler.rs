@@ -35,7 +35,7 @@ pub(crate) async fn reconcile(
     let (sender, mut configured) = mpsc::unbounded_channel::<(u64, Instant)>();
     let publish = async {
         while let Some((log_index, due)) = configured.recv().await {
-            if due > Instant::now() && !mutant::is_active("dns-answers-not-awaited") {
+            if due > Instant::now() {
                 tokio::time::sleep_until(due).await;
             }
             applied.send_replace(log_index);

@@ -357,7 +357,7 @@ impl Runner {
     async fn stop_unhealthy(&mut self) {
         let task = self.assignments.borrow().task.clone();
         self.runtime.mark_stopping(task.id);
-        if !task.addresses.is_empty() && !mutant::is_active("unhealthy-not-withdrawn") {
+        if !task.addresses.is_empty() {
             tokio::select! {
                 () = self.wait_for_withdrawal() => {}
                 _ended = self.runtime.wait(task.id) => {}
@@ -436,7 +436,6 @@ impl Runner {
             };
             // The assignment may come from an old journal, so any log index sent by a manager is sufficient.
             let log_index = assignments.wait_for(is_withdrawn).await.map_or(0, |it| it.log_index.max(1));
-            let log_index = if mutant::is_active("stop-before-withdrawal") { 0 } else { log_index };
             let _agent_gone = applied_index.wait_for(|applied| *applied >= log_index).await;
         };
         if tokio::time::timeout(ENDPOINT_REMOVAL_TIMEOUT, withdrawn).await.is_err() {

@@ -36,7 +36,7 @@ impl SessionSender {
         Self {
             outbox,
             bulk,
-            unsent: if mutant::is_active("statuses-not-resent") { BTreeMap::new() } else { statuses },
+            unsent: statuses,
             in_flight: None,
             next_report: 1,
             applied: 0,

@@ -31,7 +31,6 @@ const LIBRARIES: &[&str] = &[
     "jiff",
     "hex",
     "sha2",
-    "mutant",
     "thread-safe",
 ];
 /// Words that their code may not contain.

@@ -10,7 +10,7 @@ use super::source::Source;
 
 /// The extensions or names of the files that are read.
 const FILE_TYPES: &[&str] =
-    &["rs", "toml", "lock", "md", "proto", "service", "json", "sh", "py", "mjs", "Makefile", "run"];
+    &["rs", "toml", "lock", "md", "proto", "service", "json", "sh", "py", "mjs", "patch", "Makefile", "run"];
 /// Directories without files of ours.
 const SKIPPED_FOLDERS: &[&str] = &["target", ".git"];
 

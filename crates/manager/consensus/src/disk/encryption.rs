@@ -141,9 +141,7 @@ impl FileKey {
     /// number too, so that frames cannot be reordered.
     pub fn seal(&self, sequence: u64, plain: &[u8], output: &mut Vec<u8>) {
         let mut nonce = [0; NONCE_LEN];
-        if !mutant::is_active("constant-nonce") {
-            fill(&mut nonce);
-        }
+        fill(&mut nonce);
         output.extend_from_slice(&nonce);
         let start = output.len();
         output.extend_from_slice(plain);

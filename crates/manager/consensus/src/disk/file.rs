@@ -68,9 +68,6 @@ impl Directory {
 
     /// Makes renames and removals durable.
     pub fn sync(&self) -> Result<(), Error> {
-        if mutant::is_active("directory-not-synced") {
-            return Ok(());
-        }
         self.file_system.sync_dir(&self.path).map_err(Error::io("sync", &self.path))
     }
 }

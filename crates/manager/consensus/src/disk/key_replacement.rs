@@ -43,10 +43,8 @@ impl Store {
         for path in self.wal.finished_segments() {
             reencrypt_segment(dir, path, &key)?;
         }
-        if !mutant::is_active("snapshot-keeps-former-key") {
-            for (_, path) in snapshot_file::list(dir)? {
-                snapshot_file::reencrypt(dir, &path, &key)?;
-            }
+        for (_, path) in snapshot_file::list(dir)? {
+            snapshot_file::reencrypt(dir, &path, &key)?;
         }
         key.remove_former(dir, &self.key_store)
     }

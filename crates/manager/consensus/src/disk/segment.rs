@@ -57,9 +57,7 @@ impl Segment {
         self.key.seal(sequence, plain, &mut self.buffer);
         self.partial_write_bytes = self.buffer.len();
         self.file.write(&self.buffer, self.offset)?;
-        if !mutant::is_active("log-not-synced") {
-            self.file.sync_data()?;
-        }
+        self.file.sync_data()?;
         self.partial_write_bytes = 0;
         self.offset += self.buffer.len() as u64;
         Ok(())

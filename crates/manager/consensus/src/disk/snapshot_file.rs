@@ -43,7 +43,7 @@ fn write_file(
     let mut salt = [0; SALT_BYTES];
     fill(&mut salt);
     let key = key.for_file(&salt);
-    let mut file = dir.create(path)?;
+    let file = dir.create(path)?;
     let mut next = [MAGIC.as_slice(), &salt].concat();
     let mut offset = 0;
     let mut head = Writer::default();
@@ -55,9 +55,6 @@ fn write_file(
         file.write(&next, offset)?;
         offset += next.len() as u64;
         next.clear();
-    }
-    if mutant::is_active("snapshot-renamed-before-sync") {
-        file.rename(&numbered_files::path(dir, PREFIX, meta.position.index))?;
     }
     file.sync()?;
     Ok(file)

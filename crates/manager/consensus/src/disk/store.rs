@@ -152,10 +152,7 @@ impl SnapshotStore {
 
 impl Disk for Store {
     fn append(&mut self, hard: &HardState, entries: &[Entry]) -> Result<(), Error> {
-        match self.wal.append(hard, entries) {
-            Err(Error::Io { .. }) if mutant::is_active("io-error-ignored") => Ok(()),
-            appended => appended,
-        }
+        self.wal.append(hard, entries)
     }
 
     fn install(&mut self, hard: &HardState, meta: &SnapshotMeta, state: &[u8]) -> Result<(), Error> {

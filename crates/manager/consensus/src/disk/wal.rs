@@ -276,9 +276,7 @@ fn read(dir: &Directory, path: &Path, key: &DataKey, is_newest: bool) -> Result<
 /// durable, so this is needed for the newest alone.
 fn rewrite(dir: &Directory, path: &Path, bytes: &[u8]) -> Result<(), Error> {
     let file = dir.open(path)?;
-    if !mutant::is_active("failed-sync-counts-as-durable") {
-        file.write(bytes, 0)?;
-    }
+    file.write(bytes, 0)?;
     file.truncate(bytes.len() as u64)
 }
 

@@ -86,7 +86,6 @@ impl ReadIndexQueue {
 
     /// Removes and returns the reads whose read index is applied.
     pub fn take_ready(&mut self, applied: u64) -> Vec<Token> {
-        let applied = if mutant::is_active("read-before-apply") { u64::MAX } else { applied };
         self.confirmed.extract_if(.., |(index, _)| *index <= applied).flat_map(|(_, tokens)| tokens).collect()
     }
 }
@@ -94,11 +93,6 @@ impl ReadIndexQueue {
 impl<S: StateMachine> Replica<S> {
     pub(super) fn request_read_index(&mut self) {
         if let Some(context) = self.reads.start_round() {
-            if mutant::is_active("read-without-quorum") && self.is_ready_leader() {
-                return self
-                    .reads
-                    .confirm(vec![ReadState { index: self.applied.index, request_ctx: context }]);
-            }
             self.node.read_index(context);
         }
     }

@@ -50,9 +50,7 @@ impl<S: StateMachine> Replica<S> {
         if log.bytes() >= self.config.snapshot_log_bytes {
             log.compact(index);
         }
-        let base = log.base().index;
-        let base = if mutant::is_active("compaction-beyond-snapshot") { self.applied.index } else { base };
-        disk.compact(base, index, policy.old_snapshots);
+        disk.compact(log.base().index, index, policy.old_snapshots);
     }
 
     fn snapshot_policy(&self) -> SnapshotPolicy {

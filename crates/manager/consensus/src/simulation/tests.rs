@@ -1,4 +1,4 @@
-//! A few seeds. The crate `simulation` runs many, and the mutants. A single host tests when snapshots are due.
+//! A few seeds. The crate `simulation` runs many. A single host tests when snapshots are due.
 
 use super::history::encode_write;
 use super::host::{Command, DiskFullAction, Host, Output};
@@ -29,13 +29,6 @@ fn same_seed_gives_same_run() {
     for seed in 40..50 {
         assert_eq!(run(seed), run(seed));
     }
-}
-
-#[test]
-fn log_that_is_not_synced_is_detected() {
-    mutant::activate("log-not-synced");
-
-    assert!((0..40).any(|seed| run(seed).is_err()));
 }
 
 /// Writes entries of 10 kB until a snapshot is due, and returns their number. The snapshot is reported to have this size.

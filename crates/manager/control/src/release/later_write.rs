@@ -128,7 +128,7 @@ fn decide(view: &View, release: &Release, write: &LaterWrite<'_>) -> Effect {
         Effect::End(Takeover::Removed)
     } else if !has_ended && removes_changed_migration(view, release, write) {
         Effect::TakeOver(Takeover::MigrationRemoved)
-    } else if release.takeovers.contains_key(write.name) || mutant::is_active("later-write-undone") {
+    } else if release.takeovers.contains_key(write.name) {
         Effect::None
     } else if let Some(step) = release.steps.iter().find(|it| it.name == write.name) {
         decide_for_step(view, release, step, write)

@@ -42,7 +42,7 @@ pub fn release_wait_reason(view: &View, release: &Release, now: Timestamp) -> Op
 
 /// Returns the reason why a release may not start. Rollbacks never wait.
 pub(super) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> Option<String> {
-    if release.kind != ReleaseKind::Deploy || mutant::is_active("release-without-queue") {
+    if release.kind != ReleaseKind::Deploy {
         return None;
     }
     if let Some(job) = running_migration(view, release, now) {

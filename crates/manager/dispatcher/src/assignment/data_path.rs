@@ -30,5 +30,5 @@ pub(super) fn affects_all_peers(before: &View, after: &View) -> bool {
         let tunnel = view.cluster()?.tunnel()?;
         Some((tunnel.key_generation, encryption::is_probing(view)))
     };
-    inputs(before) != inputs(after) && !mutant::is_active("peer-keys-not-resent")
+    inputs(before) != inputs(after)
 }

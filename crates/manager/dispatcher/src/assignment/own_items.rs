@@ -72,7 +72,7 @@ impl<'a> OwnItems<'a> {
                 })
             }),
             ItemKey::Secret(id) => {
-                let is_used = self.secrets().contains(&id) || mutant::is_active("secrets-of-other-nodes");
+                let is_used = self.secrets().contains(&id);
                 is_used.then(|| view.secret(id).cloned().map(AssignmentItem::Secret))?
             }
             ItemKey::Endpoint(..)

@@ -274,8 +274,7 @@ impl EndpointStatus {
     /// Returns `None` if the task has no endpoints.
     pub fn of(task: &Task) -> Option<Self> {
         let phase = task.endpoint_phase();
-        let has_endpoints =
-            phase != EndpointPhase::Gone || is_assigned(task) && mutant::is_active("endpoint-of-ended-task");
+        let has_endpoints = phase != EndpointPhase::Gone;
         let is_replaced = task.desired_state == TaskState::Shutdown && task.is_stopped_for(StopCause::User);
         let is_fallback = is_replaced && task.is_ready() && !task.is_job;
         has_endpoints.then(|| Self {

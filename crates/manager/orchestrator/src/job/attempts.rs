@@ -192,7 +192,7 @@ pub(crate) fn have_stopped(draft: &mut Draft, tasks: &[Arc<Task>], now: Timestam
 
 /// Returns the time at which a task is given up, if its node is down or was removed.
 fn loss_deadline(view: &View, task: &Task) -> Option<Timestamp> {
-    let node = view.node(task.node?).filter(|_| !mutant::is_active("job-repeated-at-once"));
+    let node = view.node(task.node?);
     let deadline = node.map_or(Timestamp(0), |node| node.meta.updated_at.plus(Timing::JOB_LOSS_TIMEOUT));
     node_loss::is_lost(view, task).then_some(deadline)
 }

@@ -15,7 +15,7 @@ pub(crate) fn is_cancelled(view: &View, service: &Service) -> bool {
     }
     let number = revision::numbered(view, service).active;
     let active = number.and_then(|number| view.revision(RevisionId { service: service.id, number }));
-    active.is_some_and(|revision| revision.state.stops_job()) && !mutant::is_active("failed-job-retried")
+    active.is_some_and(|revision| revision.state.stops_job())
 }
 
 /// Shuts down the tasks that have not started. The others continue, since an interrupted migration can be half applied.

@@ -112,7 +112,7 @@ pub(crate) fn must_wait(service_plan: &mut ServicePlan<'_, '_>) -> bool {
 
 /// Returns the images for which an update may wait, with their names in the spec.
 fn images_of<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = (&'a str, &'a KeptImage)> {
-    let may_wait = !service.spec.mode.is_job() && !mutant::is_active("image-not-awaited");
+    let may_wait = !service.spec.mode.is_job();
     let images = view.kept_images_of(service.template_id(), &service.spec.task);
     images.filter(move |_| may_wait).map(|(name, image)| (name, &**image))
 }

@@ -55,9 +55,6 @@ fn recorded_until(job: &JobPlan<'_, '_>) -> Timestamp {
 
 /// Records the due times up to `last` as one skipped entry.
 fn record_missed(schedule: &JobSchedule, status: &mut ScheduleStatus, last: Timestamp) {
-    if mutant::is_active("missed-runs-not-listed") {
-        return;
-    }
     let mut missed = due_between(schedule, status.recorded_until, last).take(Run::COUNTED_MAX);
     let run = status.push(missed.next().unwrap_or(last));
     run.state = RunState::Skipped(SkipReason::Missed);

@@ -18,7 +18,7 @@ impl Filter for HostPorts {
     }
 
     fn check(&self, request: &SchedulingRequest, node: &Candidate) -> bool {
-        node.has_ports_free(&request.resources.host_ports) || mutant::is_active("host-ports-unchecked")
+        node.has_ports_free(&request.resources.host_ports)
     }
 
     fn depends_on_tasks(&self) -> bool {

@@ -61,7 +61,7 @@ pub(crate) fn requirements(
     let requirement = |name: String| {
         let is_sole_user = is_single_replica(service) || !of_next_slot.contains(&name);
         let query = Query { view, service, spec, slot, name: &name, is_sole_user };
-        let location = match bindings.get(&name).filter(|_| !mutant::is_active("binding-ignored")) {
+        let location = match bindings.get(&name) {
             Some(binding) => query.locate_bound(binding),
             None => query.locate_unbound(),
         };
