@@ -51,6 +51,24 @@ fn shared_options_apply_to_the_client_that_a_trusted_proxy_names() {
     wait_for(&lab, &request, " 308");
 }
 
+#[test]
+fn node_fails_the_health_check_while_its_daemon_hangs() {
+    let lab = Lab::start("hung-daemon", 1, 0);
+    lab.drover("m1", "swarm update --health-port 8099").success();
+    let check = || crate::support::fetch_path(lab.address("m1"), 8099, "/.well-known/drover/health");
+    eventually("the node is healthy", check);
+    let pid = lab.daemon_pid("m1").unwrap();
+
+    lab.sh("m1", &format!("kill -STOP {pid}")).success();
+    eventually("the health check fails", || match check() {
+        Err(error) if error.contains(" 503 ") => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+
+    lab.sh("m1", &format!("kill -CONT {pid}")).success();
+    eventually("the node is healthy again", check);
+}
+
 fn access_log_has_the_requests_of_its_route(lab: &Lab) {
     let (entries, _) = eventually("the access log has the last request", || {
         let text = std::fs::read_to_string(lab.host_dir("w1").join("data/access.log")).unwrap_or_default();

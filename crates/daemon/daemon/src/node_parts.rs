@@ -154,6 +154,7 @@ impl WorkerEnvironment for WorkerParts {
                 never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port(), has_session) => never,
                 never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
                 never = runtime.networks.reset_connections_forever() => never,
+                never = runtime.networks.send_heartbeats_forever() => never,
                 never = exchange_content(exchange, runtime.clone(), peers) => never,
             }
         })

@@ -153,6 +153,12 @@ impl Dataplane {
         self.change(|_| {}, &Request::MarkLost(tasks))
     }
 
+    /// Confirms the last table of this handle. Without that, the process fails the health checks of load balancers after
+    /// 30 s. Blocks until it is received.
+    pub fn send_heartbeat(&self) -> Result<(), Error> {
+        self.change(|_| {}, &Request::Heartbeat).map(drop)
+    }
+
     /// Changes the table, and sends the request with the same effect.
     fn change(&self, change: impl Fn(&mut Table), request: &Request) -> Result<Vec<ListenFailure>, Error> {
         let mut state = self.shared.state();

@@ -79,6 +79,8 @@ pub(crate) enum Request {
     ListFds,
     /// Send all sockets, close them, and exit after the last connection.
     HandOver,
+    /// Keep the table from expiring.
+    Heartbeat,
     /// Exit at once.
     End,
 }

@@ -29,8 +29,9 @@ use crate::stored_fds::{self, StoredFds};
 pub const SUBCOMMAND: &str = "dataplane";
 /// The limit for draining connections after the sockets were handed over.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-/// The time without a daemon after which health checks fail. Managers wait as long for a planned restart.
-const TABLE_LIFETIME: Duration = Duration::from_secs(30);
+/// The time without a heartbeat after which health checks fail, since the daemon has ended or hangs. Managers wait 30 s for
+/// a planned restart, which may begin some seconds after the last heartbeat.
+const TABLE_LIFETIME: Duration = Duration::from_secs(33);
 
 /// The command line arguments of the process.
 #[derive(Debug)]
@@ -140,7 +141,6 @@ fn run(arguments: Arguments, set_log_level: SetLogLevel, redirect: StartRedirect
     let state = Arc::new(Mutex::new(State {
         ingress: Some(ingress),
         table: Table::default(),
-        table_writers: 0,
         stored_sockets,
         daemon_monitor: DaemonMonitor::default(),
         set_log_level,
@@ -168,35 +168,11 @@ struct State {
     /// `None` once the process is exiting.
     ingress: Option<Ingress>,
     table: Table,
-    /// The open connections that have sent a table. A daemon keeps such a connection while it lives.
-    table_writers: usize,
     /// Sockets that would be closed with the daemon.
     stored_sockets: StoredFds,
     daemon_monitor: DaemonMonitor,
     set_log_level: SetLogLevel,
     redirect: StartRedirect,
-}
-
-/// Keeps the table from expiring until it is dropped.
-struct TableWriter<'a>(&'a Mutex<State>);
-
-impl<'a> TableWriter<'a> {
-    fn register(shared: &'a Mutex<State>) -> Self {
-        let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
-        state.table_writers += 1;
-        state.ingress.iter().for_each(|ingress| ingress.set_table_expiry(None));
-        Self(shared)
-    }
-}
-
-impl Drop for TableWriter<'_> {
-    fn drop(&mut self) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        state.table_writers -= 1;
-        if let Some(ingress) = state.ingress.as_ref().filter(|_| state.table_writers == 0) {
-            ingress.set_table_expiry(Some(Instant::now() + TABLE_LIFETIME));
-        }
-    }
 }
 
 /// The wait for the end of the daemon, after which the files of its sockets are hidden.
@@ -257,10 +233,9 @@ fn serve_connection(
     end: &mpsc::Sender<ExitReason>,
 ) -> io::Result<()> {
     frame::send(stream, hello)?;
-    let mut writer = None;
     while let Some((request, sockets)) = frame::receive_with(stream)? {
-        if matches!(request, Request::Replace(_)) {
-            writer.get_or_insert_with(|| TableWriter::register(shared));
+        if matches!(request, Request::Replace(_) | Request::Heartbeat) {
+            renew_table(shared);
         }
         match execute(request, sockets, stream, shared)? {
             NextStep::Reply(reply) => frame::send(stream, &reply)?,
@@ -278,6 +253,12 @@ fn serve_connection(
         }
     }
     Ok(())
+}
+
+fn renew_table(shared: &Mutex<State>) {
+    if let Some(ingress) = &shared.lock().unwrap_or_else(PoisonError::into_inner).ingress {
+        ingress.set_table_expiry(Instant::now() + TABLE_LIFETIME);
+    }
 }
 
 /// What a control connection does after a request, when the state is unlocked again.
@@ -298,14 +279,14 @@ fn execute(
     shared: &Arc<Mutex<State>>,
 ) -> io::Result<NextStep> {
     let mut state = shared.lock().unwrap_or_else(PoisonError::into_inner);
-    let State { ingress, table, table_writers: _, stored_sockets, daemon_monitor, set_log_level, redirect } =
-        &mut *state;
+    let State { ingress, table, stored_sockets, daemon_monitor, set_log_level, redirect } = &mut *state;
     let Some(ingress) = ingress else { return Ok(NextStep::Close) };
     let problems = match request {
         Request::Replace(new_table) => {
             *table = new_table;
             ingress.apply(table.clone())
         }
+        Request::Heartbeat => Vec::new(),
         Request::Change(change) => {
             change.apply(table);
             ingress.apply(table.clone())

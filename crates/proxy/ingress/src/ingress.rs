@@ -342,9 +342,9 @@ impl Ingress {
         self.ports.registry.mark_lost(tasks);
     }
 
-    /// Sets the time from which health checks fail, since nothing updates the table any more.
-    pub fn set_table_expiry(&self, expiry: Option<std::time::Instant>) {
-        *self.shared.routes.health.expiry() = expiry;
+    /// Sets the time from which health checks fail, unless it is set again.
+    pub fn set_table_expiry(&self, expiry: std::time::Instant) {
+        *self.shared.routes.health.expiry() = Some(expiry);
     }
 
     /// Serves the new IPv4 connections to a TCP port of the table that another program holds, until the port can be opened

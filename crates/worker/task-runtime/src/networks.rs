@@ -48,6 +48,9 @@ const SERVICE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The interval at which ports that could not be opened are checked.
 const PORT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The interval of heartbeats to the proxy, a fraction of the time after which it fails health checks without them.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+
 /// The networks and published ports of this node.
 #[derive(Clone)]
 pub struct Networks {
@@ -148,6 +151,17 @@ impl Networks {
         }
         .run()
         .await
+    }
+
+    /// Tells the proxy that this daemon keeps its table current, forever.
+    pub async fn send_heartbeats_forever(&self) -> Infallible {
+        loop {
+            tokio::time::sleep(HEARTBEAT_INTERVAL).await;
+            let dataplane = self.dataplane.clone();
+            if let Ok(Err(error)) = spawn_blocking(move || dataplane.send_heartbeat()).await {
+                tracing::debug!(error = format::error_chain(&error), "cannot send a heartbeat to the proxy");
+            }
+        }
     }
 
     /// Resets the connections to endpoints that are gone, forever.

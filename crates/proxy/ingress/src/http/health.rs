@@ -20,7 +20,7 @@ use crate::worker_state::WorkerState;
 pub(crate) struct Health {
     is_drained: AtomicBool,
     ends_keep_alive: AtomicBool,
-    /// The time from which the table counts as outdated, while nothing updates it.
+    /// The time from which the table counts as outdated.
     expiry: Mutex<Option<Instant>>,
 }
 
