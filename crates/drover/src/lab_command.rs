@@ -33,9 +33,9 @@ pub enum Command {
         /// The number of workers.
         #[arg(long, default_value_t = 2)]
         workers: u8,
-        /// Initialize the cluster with `swarm init --production`.
-        #[arg(long, conflicts_with_all = ["no_init", "no_daemons"])]
-        production: bool,
+        /// Has no effect: every new cluster has these settings.
+        #[arg(long = "production", hide = true)]
+        _production: bool,
         /// Only start the daemons, and do not initialize a cluster.
         #[arg(long)]
         no_init: bool,
@@ -191,7 +191,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
         Command::Up {
             managers,
             workers,
-            production,
+            _production: _,
             no_init,
             no_daemons,
             egress,
@@ -202,9 +202,6 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             which,
         } => {
             let mut flags = vec!["--log-level".to_owned(), log_level];
-            if production {
-                flags.push(format!("--{}", provision_cli::preset::DAEMON_FLAG));
-            }
             for registry in insecure_registries {
                 flags.extend(["--insecure-registry".to_owned(), registry]);
             }
@@ -215,9 +212,7 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             if no_daemons {
                 return Ok(Lab::create(&spec, &mut |progress| println!("{progress}")).map(drop)?);
             }
-            let init_flags: &[&str] = if production { &["--production"] } else { &[] };
-            let init_flags = if no_init { None } else { Some(init_flags) };
-            up(&spec, init_flags, &binary, &flags)
+            up(&spec, if no_init { Daemons::Separate } else { Daemons::Cluster }, &binary, &flags)
         }
         Command::Down { which } => {
             Ok(lab::down(&which.name, &which.directory(), &mut |progress| println!("{progress}"))?)
@@ -268,8 +263,15 @@ fn for_each_host(
     hosts.iter().try_for_each(|host| action(&lab, host)).map_err(Into::into)
 }
 
-/// Starts the daemons with `flags`. With `init_flags`, which are those of `swarm init`, they form a cluster.
-fn up(spec: &LabSpec, init_flags: Option<&[&str]>, binary: &Path, flags: &[String]) -> anyhow::Result<()> {
+/// What the daemons of a new lab form.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Daemons {
+    Cluster,
+    Separate,
+}
+
+/// Starts the daemons with `flags`.
+fn up(spec: &LabSpec, daemons: Daemons, binary: &Path, flags: &[String]) -> anyhow::Result<()> {
     if !nix::unistd::geteuid().is_root() {
         bail!("a lab creates network namespaces, which needs root privileges: run it as root");
     }
@@ -313,8 +315,8 @@ fn up(spec: &LabSpec, init_flags: Option<&[&str]>, binary: &Path, flags: &[Strin
     for host in lab.hosts() {
         wait_until_ready(host)?;
     }
-    if let Some(init_flags) = init_flags {
-        init_cluster(&lab, init_flags)?;
+    if daemons == Daemons::Cluster {
+        init_cluster(&lab)?;
     }
     println!(
         "lab {} is up after {:.1} s: {} hosts",
@@ -332,12 +334,10 @@ fn install(binary: &Path, path: &Path) -> std::io::Result<()> {
 }
 
 /// Initializes a cluster on the first host, and joins the other hosts with join tokens.
-fn init_cluster(lab: &Lab, init_flags: &[&str]) -> anyhow::Result<()> {
+fn init_cluster(lab: &Lab) -> anyhow::Result<()> {
     let Some((first, others)) = lab.hosts().split_first() else { return Ok(()) };
     let address = first.address.to_string();
-    let mut init = vec!["swarm", "init", "--advertise-addr", &address];
-    init.extend_from_slice(init_flags);
-    run_client(first, &init)?;
+    run_client(first, &["swarm", "init", "--advertise-addr", &address])?;
     println!("{} initialized the cluster", first.name);
     let token = |role: &str| {
         run_client(first, &["swarm", "join-token", "-q", role]).map(|token| token.trim().to_owned())

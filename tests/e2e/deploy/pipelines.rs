@@ -74,8 +74,6 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
 fn prepare(lab: &Lab, project: &Path) {
     let [drover, _] = Client::both(lab, "m1");
     drover.run("swarm update --acme-directory none").success();
-    // One of the compose examples needs it.
-    drover.run("swarm update --data-path-encryption").success();
     for (image, name, file) in
         [("python", "python:3.13-slim", "Dockerfile"), ("postgres", "postgres:17", "compose.yaml")]
     {

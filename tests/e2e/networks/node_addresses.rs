@@ -13,7 +13,8 @@ fn ipv6_needs_only_the_advertised_address() {
     for (host, address) in [("m1", "fd00::1"), ("w1", "fd00::2")] {
         lab.sh(host, &format!("ip address add {address}/64 dev eth0 nodad")).success();
     }
-    lab.drover("m1", "swarm init --advertise-addr fd00::1").prints(&["[fd00::1]:2377"]);
+    lab.drover("m1", "swarm init --advertise-addr fd00::1 --data-path-encryption=false")
+        .prints(&["[fd00::1]:2377"]);
     lab.slow_down_failure_detection();
 
     let over_ipv4 = lab.address("m1");
@@ -37,7 +38,7 @@ fn ipv6_needs_only_the_advertised_address() {
 fn nodes_behind_nat_connect_or_are_named() {
     let lab = separate_hosts("nat", 2);
     let router = Router::start(&lab);
-    lab.drover("m1", "swarm init --advertise-addr 203.0.113.1").success();
+    lab.drover("m1", "swarm init --advertise-addr 203.0.113.1 --data-path-encryption=false").success();
     lab.slow_down_failure_detection();
     join(&lab, "w1", "worker", "--data-path-addr 203.0.113.2 203.0.113.1").success();
     let web = Service::create(&lab, "m1", "web", WEB);

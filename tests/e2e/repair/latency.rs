@@ -7,7 +7,6 @@ fn distant_nodes_join_serve_update_and_fail_over() {
     let lab = Lab::start_for_faults("far", 3, 1);
     lab.drover("w1", "swarm leave").success();
     lab.drover("m1", "node rm --force w1").success();
-    lab.drover("m1", "swarm update --data-path-encryption").success();
     let token = lab.drover("m1", "swarm join-token -q worker").success();
     let flags = "--constraint node.hostname==w1 --publish 8080:8080 --update-monitor 1s drover/whoami";
     let web = Service::create(&lab, "m2", "web", flags);

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use crate::support::transcript::{self, Step};
 use crate::support::{Client, Lab, eventually, tests_dir};
 
-const LAB_UP: &str = "drover lab up --production --managers 1 --workers 2 --egress --private-dir ~/notes";
+const LAB_UP: &str = "drover lab up --managers 1 --workers 2 --egress --private-dir ~/notes";
 const SPARE_UP: &str =
     "drover lab up --name spare --managers 1 --workers 0 --no-init --egress --private-dir ~/notes";
 /// The name of the second lab, and the prompt of its only host.

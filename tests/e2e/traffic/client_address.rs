@@ -3,7 +3,7 @@
 use crate::support::{Lab, Service, eventually};
 
 /// The start of the addresses of the proxies.
-const PROXY: &str = "198.18.";
+const PROXY: &str = "10.254.";
 /// A server that answers each datagram with the address of its sender.
 const UDP_SERVER: &str = "cron perl -e 'use IO::Socket::INET; \
     my $s = IO::Socket::INET->new(LocalPort => 9000, Proto => q(udp)) || die; \
@@ -87,16 +87,16 @@ fn server_on_its_host_name_is_served_from_the_proxy_subnet() {
     assert!(!get(on_bridge, 3001).is_success());
 
     lab.drover("m1", "swarm update --proxy-subnet 10.77.0.0/16").fails_with(&["network back"]);
-    lab.drover("m1", "swarm update --proxy-subnet 10.254.0.0/16").success();
-    lab.drover("m1", "network create --driver overlay --subnet 10.254.1.0/24 other")
+    lab.drover("m1", "swarm update --proxy-subnet 10.200.0.0/16").success();
+    lab.drover("m1", "network create --driver overlay --subnet 10.200.1.0/24 other")
         .fails_with(&["proxy subnet"]);
-    expect(80, "10.254.");
+    expect(80, "10.200.");
     expect(3000, &node);
     eventually("the networks are as desired", || {
         lab.drover("m1", "network doctor --exit-code").into_result()
     });
 
     lab.drover("m1", "swarm update --proxy-subnet=").success();
-    expect(80, PROXY);
+    expect(80, "198.18.");
     assert_eq!(lab.drover("m1", "ps --quiet").success(), container);
 }

@@ -38,7 +38,6 @@ summarize() {
 
 test_both_paths_use_the_wireguard_of_the_kernel() {
     start_lab 1
-    on m1 drover swarm update --data-path-encryption
     expect_eq "$(implementations m1 w1)" "kernel kernel"
 
     ip link add plain up type bridge

@@ -3,7 +3,7 @@ source /mnt/lab.sh
 
 # sees_client ADDRESS: succeeds if the replica behind a host sees another address than that of a proxy.
 sees_client() {
-    curl -sS --max-time 10 "http://$1:8080" | grep '^client:' | grep -v 198.18.
+    curl -sS --max-time 10 "http://$1:8080" | grep '^client:' | grep -v ' 10.254.'
 }
 
 # Opens a connection through each host, while all proxies have only one source port.
@@ -19,7 +19,7 @@ connections_with_one_source_port_keep_the_client_address() (
     done
     for connection in "${connections[@]}"; do
         printf 'GET / HTTP/1.0\r\n\r\n' >&"$connection"
-        timeout 30 grep '^client:' <&"$connection" | grep -v 198.18. || return
+        timeout 30 grep '^client:' <&"$connection" | grep -v ' 10.254.' || return
     done
 )
 

@@ -46,6 +46,7 @@ has_tunnel() {
 
 test_overlay_connects_three_hosts() {
     start_lab 2
+    on m1 drover swarm update --data-path-encryption=false
     open_connections
 
     expect_open_connections
@@ -123,7 +124,7 @@ test_removed_node_loses_its_tunnel() {
 }
 
 test_new_cluster_is_encrypted_under_systemd() {
-    drover swarm init --advertise-addr 192.0.2.10 --data-path-encryption --data-path-encryption-port 7790
+    drover swarm init --advertise-addr 192.0.2.10 --data-path-encryption-port 7790
 
     wait_for has_tunnel
     wg show dwg0 public-key >public-key

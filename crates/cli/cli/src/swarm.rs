@@ -14,7 +14,6 @@ mod leave;
 mod node_options;
 pub(crate) mod passphrase;
 pub(crate) mod patch;
-mod production;
 mod restore;
 mod settings;
 mod show_settings;

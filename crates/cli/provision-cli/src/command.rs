@@ -8,13 +8,14 @@ use clap::Args;
 use client::context_store::{self, ContextStore, StoredContext};
 use client::{Context, DaemonHost, EngineClient, SshHost};
 use engine_json::{ClusterLabels, InitRequest, StateRestoreRequest, SwarmSpec};
+use model::Subnet;
 use provision::{Api, Host, Membership, NamedContext, Operation, PlanRequest, Planner, Role};
 
 use crate::binaries::Binaries;
 use crate::execution::{Execution, UNCHANGED, refusal};
 use crate::readiness::{self, Readiness};
 use crate::session::Session;
-use crate::{cluster, dns_records, login, preset};
+use crate::{cluster, dns_records, login};
 
 const TUNNEL_PORT_DEFAULT: u16 = 4790;
 
@@ -132,13 +133,10 @@ pub async fn create(context: &mut Context, name: &str, origin: Origin, options: 
     });
     let operation = Operation::Create { name: name.to_owned(), context: named, tunnel_port };
     let (planner, sessions) = check(operation, options, logins)?;
-    if restore.is_none() {
-        preset::apply(&mut spec.labels, &planner.host_networks())?;
-    }
-    if init.default_addr_pool.is_empty() {
-        init.default_addr_pool.extend(preset::address_pool(&planner.host_networks()));
-    }
     init.spec = spec;
+    if restore.is_none() {
+        choose_subnets(&mut init, &planner.host_networks())?;
+    }
     if has_settings && planner.hosts().iter().any(|host| host.facts.cluster.is_some()) {
         console.write_error_line(
             "warning: the cluster exists and keeps its settings; `drover swarm update` changes them",
@@ -178,11 +176,26 @@ fn add_name(spec: &mut SwarmSpec, name: &str) -> Result<()> {
     Ok(())
 }
 
+/// Decides as the first manager would, but from the addresses of all hosts, which it does not know yet.
+fn choose_subnets(init: &mut InitRequest, addresses: &[(IpAddr, u8)]) -> Result<()> {
+    let networks = addresses.iter().filter_map(|&(address, prefix)| match address {
+        IpAddr::V4(address) => Subnet::containing(address, prefix),
+        IpAddr::V6(_) => None,
+    });
+    let networks: Vec<Subnet> = networks.collect();
+    if init.default_addr_pool.is_empty() {
+        init.default_addr_pool.push(model::default_address_pool(&networks).to_string());
+    }
+    let mut labels = ClusterLabels::from(init.spec.labels.clone());
+    labels.add_network_defaults(&networks, &init.address_pools()?)?;
+    init.spec.labels = labels.to_map();
+    Ok(())
+}
+
 /// Validates the settings before any login. Returns the port of tunnels, unless a flag turns encryption off.
 fn tunnel_port(spec: &SwarmSpec) -> Result<Option<u16>> {
-    let mut labels = spec.labels.clone();
-    preset::apply(&mut labels, &[])?;
-    let labels = ClusterLabels::from(labels);
+    let mut labels = ClusterLabels::from(spec.labels.clone());
+    labels.add_network_defaults(&[], &[])?;
     labels.validate()?;
     let settings = labels.extensions();
     Ok(settings.encrypts_data_path.then_some(settings.tunnel_port.unwrap_or(TUNNEL_PORT_DEFAULT)))
@@ -308,6 +321,17 @@ mod tests {
         spec.labels.insert(label::DATA_PATH_ENCRYPTION.name.to_owned(), "false".to_owned());
 
         assert_eq!(tunnel_port(&spec).unwrap(), None);
+    }
+
+    #[test]
+    fn subnets_avoid_the_networks_of_all_hosts() {
+        let addresses = ["10.0.0.5", "10.254.3.1", "fd00::1"].map(|address| (address.parse().unwrap(), 24));
+        let mut init = InitRequest::default();
+
+        choose_subnets(&mut init, &addresses).unwrap();
+
+        assert_eq!(init.default_addr_pool, ["10.64.0.0/10"]);
+        assert_eq!(init.spec.labels[label::PROXY_SUBNET.name], "10.253.0.0/16");
     }
 
     #[test]

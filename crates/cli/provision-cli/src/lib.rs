@@ -1,11 +1,9 @@
 //! `cluster create` and `node add`: [`create`] and [`add`] log in to each host once, upload the binary, and apply the
-//! plan of the crate `provision`. [`host::serve`] is the other end of that login. [`preset`] has the settings of a
-//! new cluster.
+//! plan of the crate `provision`. [`host::serve`] is the other end of that login.
 //!
 //! The crate keeps no state on the client but the context, and never replaces an installed binary.
 
 pub mod host;
-pub mod preset;
 pub mod retirement;
 
 mod binaries;

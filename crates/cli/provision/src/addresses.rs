@@ -1,6 +1,6 @@
-//! The addresses that hosts may advertise, and the subnets of proxies and overlays.
+//! The addresses that hosts may advertise.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 
 use crate::{Host, Planner};
 
@@ -71,37 +71,4 @@ impl Planner {
     pub fn host_networks(&self) -> Vec<(IpAddr, u8)> {
         self.hosts.iter().flat_map(|host| &host.facts.system.addresses).copied().collect()
     }
-}
-
-/// Returns the largest free part of the default pool of overlays, if a host uses the start of that pool.
-/// The first manager allocates `ingress` there before it knows the other hosts.
-pub fn address_pool(used: &[(IpAddr, u8)]) -> Option<String> {
-    if is_free(used, Ipv4Addr::new(10, 0, 0, 0), 16) {
-        return None;
-    }
-    // Each part is larger than the proxy subnet, which it may contain.
-    (9..=15_u8).find_map(|length| {
-        let mut parts =
-            (0..=u8::MAX).step_by(1_usize << (16 - length)).map(|second| Ipv4Addr::new(10, second, 0, 0));
-        parts.find(|part| is_free(used, *part, length)).map(|part| format!("{part}/{length}"))
-    })
-}
-
-/// Returns a private subnet that overlaps with none of these networks.
-pub fn proxy_subnet(used: &[(IpAddr, u8)]) -> Option<String> {
-    let subnets = (128..=254).rev().map(|second| Ipv4Addr::new(10, second, 0, 0));
-    // Bridges take their subnets from 172.17.0.0 upwards.
-    subnets
-        .chain([Ipv4Addr::new(172, 16, 0, 0)])
-        .find(|subnet| is_free(used, *subnet, 16))
-        .map(|subnet| format!("{subnet}/16"))
-}
-
-fn is_free(used: &[(IpAddr, u8)], subnet: Ipv4Addr, length: u8) -> bool {
-    used.iter().all(|(address, prefix)| match address {
-        IpAddr::V4(address) => {
-            (address.to_bits() ^ subnet.to_bits()).leading_zeros() < u32::from(length.min(*prefix))
-        }
-        IpAddr::V6(_) => true,
-    })
 }

@@ -16,7 +16,7 @@ mod probe;
 mod restart;
 mod retirement;
 
-pub use addresses::{address_pool, is_private, proxy_subnet};
+pub use addresses::is_private;
 pub use facts::{Api, Cluster, Daemon, Facts, Host, Membership, Node, Role, System};
 pub use finding::{Finding, Reason};
 pub use firewall::{BRIDGE_ZONE, Firewall, FirewallRules};

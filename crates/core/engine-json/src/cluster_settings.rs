@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use label::Type;
-use model::{ClusterSpec, Invalid, LabelUpdate, is_confidential_label};
+use model::{ClusterSpec, Invalid, LabelUpdate, Subnet, is_confidential_label};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -41,6 +41,15 @@ impl ClusterSettings {
             settings.insert_label(name, Some(mask(name, text)));
         }
         settings
+    }
+
+    /// Returns the same, with the values in effect instead of `null`. That remains for a setting without any value.
+    pub fn masked_with_defaults(spec: &ClusterSpec, data_path_port: u16) -> Self {
+        let mut complete = SwarmSpec::from(spec);
+        for (name, text) in default_labels(spec.tunnel_port(data_path_port)) {
+            complete.labels.entry(name.to_owned()).or_insert(text);
+        }
+        Self::masked(&complete)
     }
 
     /// Returns the patch that leads from the settings of one spec to those of another.
@@ -138,6 +147,20 @@ fn labeled_settings() -> impl Iterator<Item = (&'static str, Type)> {
         })
         .map(|entry| (entry.name, entry.value))
         .chain([(label::HOLD_FORMAT, Type::Boolean)])
+}
+
+/// Returns the labels whose values mean the same as their absence.
+fn default_labels(tunnel_port: u16) -> impl Iterator<Item = (&'static str, String)> {
+    let switches = labeled_settings().filter(|(_, kind)| matches!(kind, Type::Boolean));
+    switches.map(|(name, _)| (name, false.to_string())).chain([
+        (label::ACME_DIRECTORY.name, "letsencrypt".to_owned()),
+        (label::DATA_PATH_ENCRYPTION_PORT.name, tunnel_port.to_string()),
+        (label::PROXY_SUBNET.name, Subnet::PROXIES.to_string()),
+        (label::RELEASE_FAILURE_ACTION.name, "pause".to_owned()),
+        (label::TRUSTED_PROXY_HEADER.name, "x-forwarded-for".to_owned()),
+        (label::WEBHOOK_FORMAT.name, "json".to_owned()),
+        (label::WEBHOOK_SEVERITY.name, "warning".to_owned()),
+    ])
 }
 
 /// Returns the name of a label in Pascal case, without its prefix.
@@ -241,6 +264,25 @@ mod tests {
             "OptionSets": {"a": null},
         });
         assert_eq!(patched(&spec, &reset), Ok(ClusterSpec::default()));
+    }
+
+    #[test]
+    fn defaults_are_shown_as_the_values_that_are_in_effect() {
+        let (empty, effect) = (ClusterSpec::default(), |spec: &ClusterSpec| {
+            let it = spec.labels.extensions();
+            let network =
+                (it.encrypts_data_path, spec.tunnel_port(7789), it.proxy_subnet, &it.trusted_proxies);
+            let webhook = (&it.webhook_format, it.notifies_only_critical);
+            format!("{network:?} {webhook:?} {:?} {:?}", it.acme, it.release_failure_action)
+        });
+
+        let shown = ClusterSettings::masked_with_defaults(&empty, 7789);
+
+        let explicit = shown.apply_to(empty.clone()).unwrap();
+        assert_eq!(explicit.validate(), Ok(()));
+        assert_eq!(effect(&explicit), effect(&empty));
+        let values = ["DataPathEncryption", "ReleaseFailureAction", "Name"].map(|key| shown.0[key].clone());
+        assert_eq!(values, [json!(false), json!("pause"), Value::Null]);
     }
 
     #[test]

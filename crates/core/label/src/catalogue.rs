@@ -430,7 +430,7 @@ catalogue! {
         Type::Choice(&["x-forwarded-for", "forwarded"]), "forwarded",
         "the header in which they do so");
     PROXY_SUBNET = cluster_setting!("drover.proxy_subnet", "--proxy-subnet", V5,
-        Type::Text("a private subnet (RFC 1918) with a prefix length from 16 to 24"), "10.254.0.0/16",
+        Type::Text("a private subnet (RFC 1918) with a prefix length from 16 to 24, or 198.18.0.0/16"), "10.254.0.0/16",
         "the [addresses of the proxies](../traffic/networks.md#proxy-subnet), as replicas see them");
     HEALTH_PORT = cluster_setting!("drover.health_port", "--health-port", V5,
         Type::Port, "8099",

@@ -40,6 +40,7 @@ mod middleware_binding;
 mod mount;
 mod name;
 mod network;
+mod network_defaults;
 mod node;
 pub mod node_attribute;
 mod one_off;
@@ -159,6 +160,7 @@ pub use mount::{
 };
 pub use name::check_name;
 pub use network::{Ipam, IpamPool, Network, NetworkSpec, PredefinedNetwork, Subnet};
+pub use network_defaults::default_address_pool;
 pub use node::{
     Availability, DrainMode, EngineDescription, Node, NodeDescription, NodeSpec, NodeState, NodeStatus,
     Platform, Plugin, PortFailure, Role, TlsInfo,

@@ -41,6 +41,7 @@ impl Problem {
         [
             Kind::Risk,
             Kind::RecurringCrash,
+            Kind::NetworkDefaultsMissing,
             Kind::NoBackup,
             Kind::RegistryWritable,
             Kind::RouteWithoutBackend,

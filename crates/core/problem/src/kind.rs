@@ -62,6 +62,7 @@ kinds! {
     ManagerUnreachable = "manager-unreachable",
     MtuTooLarge = "mtu-too-large",
     NameUnresolved = "name-unresolved",
+    NetworkDefaultsMissing = "network-defaults-missing",
     NoBackup = "no-backup",
     NodeCertificateExpiring = "node-certificate-expiring",
     NodeDown = "node-down",

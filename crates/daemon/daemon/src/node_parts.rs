@@ -1,5 +1,6 @@
 //! The [`NodeEnvironment`] of the daemon: its real containers, images and networks.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -158,6 +159,13 @@ impl WorkerEnvironment for WorkerParts {
                 never = exchange_content(exchange, runtime.clone(), peers) => never,
             }
         })
+    }
+
+    async fn check_tunnel(
+        &self,
+        managers: watch::Receiver<BTreeMap<NodeId, String>>,
+    ) -> Result<(), EnvironmentError> {
+        Ok(self.runtime.networks.check_tunnel(managers).await?)
     }
 
     fn disconnect(&self, reason: Disconnect) {

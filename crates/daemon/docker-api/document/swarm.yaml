@@ -39,6 +39,8 @@ paths:
       operationId: inspectSettings
       summary: Read the settings of the cluster
       x-drover-extension: true
+      parameters:
+        - {name: defaults, in: query, schema: {type: boolean}, description: Returns the value in effect for a setting that is not stored.}
       responses:
         '200':
           description: All settings, with credentials masked.
@@ -50,6 +52,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: version, in: query, schema: {type: integer}, description: Fails unless the cluster has this version.}
+        - {name: production, in: query, schema: {type: boolean}, description: Turns encryption on and chooses a private proxy subnet where these have no value.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: refuseRisks, in: query, schema: {type: boolean}, description: Fails if a change of option sets adds another risk.}
       requestBody:

@@ -6,10 +6,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use agent::Agent;
+use dispatcher::ManagerAddresses;
 use docker_host::SwarmPorts;
 use identity::{GrpcStream, Tls};
 use model::{NodeDescription, NodeId};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use super::addresses::DataPathAddress;
 
@@ -49,7 +50,11 @@ pub trait WorkerEnvironment: Send + Sync {
     /// Connects the other components of the host to the cluster. Returns their work, which runs beside the agent.
     async fn connect(&self, agent: &mut Agent, tls: &Tls, data_path: DataPathAddress) -> BackgroundWork;
 
-    /// Disconnects them, before the agent stops.
+    /// Waits until one of the managers answers through the tunnel, if the cluster is encrypted. The agent has to run.
+    async fn check_tunnel(&self, managers: watch::Receiver<ManagerAddresses>)
+    -> Result<(), EnvironmentError>;
+
+    /// Disconnects the other components, before the agent stops.
     fn disconnect(&self, reason: Disconnect);
 
     /// Removes the networks of the cluster, after the last task.

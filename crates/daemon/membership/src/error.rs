@@ -249,6 +249,8 @@ pub enum NodeError {
     Describe(#[source] EnvironmentError),
     #[error("give this host's network the node's address")]
     Underlay(#[source] EnvironmentError),
+    #[error(transparent)]
+    Tunnel(EnvironmentError),
     #[error("start the agent")]
     Agent(#[source] agent::OpenError),
     #[error("start the cluster's log")]

@@ -19,8 +19,6 @@ use super::{ActiveNode, Member, MemberStatus, StartMode, listen};
 
 /// The ports that are neither privileged nor dynamic (RFC 6335), as in Docker.
 const DATA_PATH_PORTS: RangeInclusive<u16> = 1024..=49151;
-/// The default pool from which subnets are allocated, as in Swarm.
-const POOL_DEFAULT: &str = "10.0.0.0/8";
 const SUBNET_PREFIX_DEFAULT: u32 = 24;
 
 impl Member {
@@ -41,11 +39,8 @@ impl Member {
             return self.force_new_cluster(&mut active, &request).await;
         }
         self.check_not_in_cluster(active.as_ref())?;
-        let request = ValidatedInit::validate(request, self.host.swarm_ports().as_ref())?;
-        if request.spec.labels.extensions().proxy_subnet.is_some() {
-            let description = self.host.describe().await.map_err(NodeError::Describe)?;
-            control::check_proxy_subnet(&request.spec, description.host_networks.iter().copied())?;
-        }
+        let host_networks = self.host.describe().await.map_err(NodeError::Describe)?.host_networks;
+        let request = ValidatedInit::validate(request, self.host.swarm_ports().as_ref(), &host_networks)?;
         let node = NodeId::from_bits(rand::random());
         let started = self.create_cluster(node, request, held_format).await.map_err(Error::from);
         self.activate_or_discard(&mut active, started)
@@ -89,6 +84,7 @@ impl Member {
             start: Start::Bootstrap,
             listener: Some(listener),
             initial_cluster: Some(initial_cluster),
+            is_joining: false,
         };
         self.start_first_manager(identity, record, mode).await
     }
@@ -238,7 +234,11 @@ pub struct ValidatedInit {
 
 impl ValidatedInit {
     /// Validates a request, and sets the defaults.
-    pub fn validate(request: InitRequest, swarm: Option<&SwarmPorts>) -> Result<Self, Error> {
+    pub fn validate(
+        request: InitRequest,
+        swarm: Option<&SwarmPorts>,
+        host_networks: &[Subnet],
+    ) -> Result<Self, Error> {
         let options = AddressOptions {
             listen: &request.listen_addr,
             advertise: &request.advertise_addr,
@@ -249,7 +249,7 @@ impl ValidatedInit {
         let availability = request.availability()?;
         let mut address_pools = request.address_pools()?;
         if address_pools.is_empty() {
-            address_pools.push(POOL_DEFAULT.parse()?);
+            address_pools.push(model::default_address_pool(host_networks));
         }
         let subnet_prefix = match request.subnet_size {
             0 => SUBNET_PREFIX_DEFAULT,
@@ -260,7 +260,9 @@ impl ValidatedInit {
         check_data_path_port(data_path_port, swarm)?;
         let mut spec = request.spec.apply_to(ClusterSpec::default())?;
         spec.autolock |= request.auto_lock_managers;
+        spec.labels.add_network_defaults(host_networks, &address_pools)?;
         spec.validate()?;
+        control::check_proxy_subnet(&spec, host_networks.iter().copied())?;
         spec.validate_tunnel_port(data_path_port)?;
         Ok(Self { addresses, spec, availability, address_pools, subnet_prefix, data_path_port })
     }
@@ -272,5 +274,22 @@ fn data_path_port(requested: u32, swarm: Option<&SwarmPorts>) -> Result<u16, Err
         Ok(0) => Ok(swarm.map_or(Cluster::DATA_PATH_PORT_DEFAULT, SwarmPorts::free_data_path_port)),
         Ok(port) if DATA_PATH_PORTS.contains(&port) => Ok(port),
         Ok(_) | Err(_) => Err(Error::DataPathPort { requested, allowed: DATA_PATH_PORTS }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn request_without_settings_gets_encryption_and_subnets_beside_those_of_the_host() {
+        let request = InitRequest { listen_addr: "127.0.0.1:2377".into(), ..InitRequest::default() };
+        let host_networks = ["10.0.3.0/24", "10.254.0.0/20"].map(|subnet| subnet.parse().unwrap());
+
+        let validated = ValidatedInit::validate(request, None, &host_networks).unwrap();
+
+        assert!(validated.spec.requests_encryption());
+        assert_eq!(validated.spec.labels.extensions().proxy_subnet, "10.253.0.0/16".parse().ok());
+        assert_eq!(validated.address_pools, ["10.64.0.0/10".parse().unwrap()]);
     }
 }

@@ -95,7 +95,8 @@ impl Member {
         let record = NodeRecord::new(addresses, remotes);
         self.state_dir.write(&record).map_err(StateError::WriteRecord)?;
         self.state_dir.mark_complete().map_err(StateError::MarkComplete)?;
-        let joined = self.start(identity, record, StartMode::new(Start::Resume)).await?;
+        let mode = StartMode { is_joining: true, ..StartMode::new(Start::Resume) };
+        let joined = self.start(identity, record, mode).await?;
         if let Err(error) = has_role(joined.role_controller.watch_status()).await {
             joined.leave().await;
             return Err(error);

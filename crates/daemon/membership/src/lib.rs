@@ -89,11 +89,13 @@ struct StartMode {
     listener: Option<Box<dyn Listener>>,
     /// The first log entry of a new cluster, which contains this node.
     initial_cluster: Option<control::InitialCluster>,
+    /// Set if the node starts only with a working tunnel.
+    is_joining: bool,
 }
 
 impl StartMode {
     fn new(start: Start) -> Self {
-        Self { start, listener: None, initial_cluster: None }
+        Self { start, listener: None, initial_cluster: None, is_joining: false }
     }
 }
 
@@ -327,6 +329,7 @@ impl Member {
             Tls::new(identity).with_own_address(record.addresses.advertise, record.addresses.own_manager());
         // Comes first: other nodes would send traffic to a node whose network lacks its address.
         self.host.set_underlay(record.addresses.data_path).await.map_err(NodeError::Underlay)?;
+        let is_joining = mode.is_joining;
         let manager = match tls.identity().role() {
             Role::Worker => Ok(None),
             // The worker does not depend on the log of this host, and the role controller tries again.
@@ -346,6 +349,11 @@ impl Member {
                 return Err(error);
             }
         };
+        // Comes before the role controller: a member of the Raft group cannot cancel its join.
+        if is_joining && let Err(error) = worker.check_tunnel().await {
+            worker.leave().await;
+            return Err(error);
+        }
         let addresses = record.addresses.clone();
         if let Err(error) = self.state_dir.save_link(addresses.link().as_deref()) {
             tracing::warn!(%error, "the link of this node's address is not kept: the node will not follow another address");
@@ -372,7 +380,7 @@ impl Member {
         record: &NodeRecord,
         mode: StartMode,
     ) -> Result<Option<Manager>, NodeError> {
-        let StartMode { start, listener, initial_cluster } = mode;
+        let StartMode { start, listener, initial_cluster, is_joining: _ } = mode;
         if matches!(start, Start::Resume)
             && !consensus::has_joined(self.state_dir.file_system(), &self.state_dir.log_dir(record))?
         {

@@ -127,7 +127,7 @@ fn addresses() -> Addresses {
 async fn create_cluster() -> (TestNode, Manager) {
     let request = InitRequest { listen_addr: format!("127.0.0.1:{}", free_port()), ..InitRequest::default() };
     let NewCluster { identity, record, initial_cluster } =
-        NewCluster::generate(FIRST, ValidatedInit::validate(request, None).unwrap()).unwrap();
+        NewCluster::generate(FIRST, ValidatedInit::validate(request, None, &[]).unwrap()).unwrap();
     let test_node = TestNode::new(record);
     let manager = test_node.manager(FIRST, &Tls::new(identity), Start::Bootstrap).await;
     manager.handle.control.proposer().propose(control::initial_changes(initial_cluster)).await.unwrap();

@@ -104,6 +104,11 @@ impl Worker {
         }
     }
 
+    /// Waits until the tunnel works, if the cluster is encrypted.
+    pub async fn check_tunnel(&self) -> Result<(), NodeError> {
+        self.host.check_tunnel(self.manager_nodes.clone()).await.map_err(NodeError::Tunnel)
+    }
+
     /// Stops the agent; containers keep running.
     pub async fn stop(self) {
         self.stop_agent(Disconnect::Stop).await;

@@ -97,10 +97,7 @@ impl Lab {
         let lab = Self { hosts };
         let address = lab.hosts.address("m1")?;
         let address_pool = ["--default-addr-pool", "10.0.0.0/10", "--default-addr-pool-mask-length", "16"];
-        lab.hosts.run_on(
-            "m1",
-            &[&["swarm", "init", "--advertise-addr", &address], lab.hosts.preset, &address_pool].concat(),
-        )?;
+        lab.hosts.run_on("m1", &[["swarm", "init", "--advertise-addr", &address], address_pool].concat())?;
         let token = lab.token()?;
         for host in lab.hosts.workers() {
             lab.hosts.run_on(host, &["swarm", "join", "--token", &token, &format!("{address}:2377")])?;

@@ -162,8 +162,7 @@ impl Lab {
     /// Removes the image from the workers, and makes all hosts a cluster.
     fn form_cluster(&self) -> Result<()> {
         let address = self.hosts.address("m1")?;
-        self.hosts
-            .run_on("m1", &[&["swarm", "init", "--advertise-addr", &address], self.hosts.preset].concat())?;
+        self.hosts.run_on("m1", &["swarm", "init", "--advertise-addr", &address])?;
         let token = self.hosts.run_on("m1", &["swarm", "join-token", "--quiet", "worker"])?;
         for host in self.hosts.workers() {
             self.hosts.run_on(host, &["system", "prune", "--all", "--force"])?;

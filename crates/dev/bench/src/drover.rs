@@ -5,7 +5,6 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-use crate::preset;
 use crate::side::{Side, SideConfig};
 use crate::work_dir::WorkDir;
 
@@ -24,8 +23,7 @@ pub fn start(work_dir: &WorkDir, program: &Path) -> Result<Side> {
     let daemon = [program.display().to_string(), "daemon".to_owned()].into_iter();
     let daemon = daemon.chain(flags.into_iter().flat_map(|(flag, value)| [flag.to_owned(), value])).collect();
     let (client, host) = (program.display().to_string(), format!("--host=unix://{}", socket.display()));
-    let init = [&[&client, &host, "swarm", "init"], preset::flags(program)?].concat();
-    let init = init.into_iter().map(str::to_owned).collect();
+    let init = vec![client, host, "swarm".to_owned(), "init".to_owned()];
     let programs = vec![program.to_owned()];
     Side::start(
         SideConfig {

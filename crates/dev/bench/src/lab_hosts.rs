@@ -9,13 +9,9 @@ use anyhow::{Context, Result};
 use xtask::demo::cluster::Cluster;
 use xtask::program;
 
-use crate::preset;
-
 /// The hosts of a lab.
 pub struct LabHosts {
     pub cluster: Cluster,
-    /// The flags of `swarm init` for the production preset.
-    pub preset: &'static [&'static str],
 }
 
 impl Drop for LabHosts {
@@ -36,23 +32,14 @@ impl Drop for LabHosts {
 
 impl LabHosts {
     /// Starts a lab, instead of one that an interrupted benchmark has left. `flags` are those of `lab up`.
-    /// Its cluster, if it has one, has the production preset.
     pub fn up(drover: PathBuf, name: &str, flags: &[&str]) -> Result<Self> {
-        let preset = preset::flags(&drover)?;
         let mut cluster = Cluster::new(drover, name.to_owned());
         if program::output(&mut cluster.lab_command("ps")).is_ok() {
             program::output(&mut cluster.lab_command("down"))?;
         }
-        let has_cluster = !flags.contains(&"--no-init");
-        // Of the flags for the preset, `lab up` knows only this one.
-        let lab_flag = (has_cluster && preset == [preset::FLAG]).then_some(preset::FLAG);
-        program::output(cluster.lab_command("up").args(["--log-level", "warn"]).args(lab_flag).args(flags))?;
+        program::output(cluster.lab_command("up").args(["--log-level", "warn"]).args(flags))?;
         cluster.find_hosts()?;
-        let hosts = Self { cluster, preset };
-        if has_cluster && lab_flag.is_none() {
-            hosts.run_on("m1", &[&["swarm", "update"], preset].concat())?;
-        }
-        Ok(hosts)
+        Ok(Self { cluster })
     }
 
     /// Returns the directory of the lab, which is removed with it.

@@ -24,7 +24,6 @@ mod memory;
 mod monitoring;
 mod net;
 mod nomad;
-mod preset;
 mod raft;
 mod remote;
 mod report;

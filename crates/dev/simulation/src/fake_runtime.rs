@@ -413,6 +413,14 @@ impl WorkerEnvironment for FakeHost {
         })
     }
 
+    /// Simulated tunnels carry no packets.
+    async fn check_tunnel(
+        &self,
+        _managers: watch::Receiver<BTreeMap<NodeId, String>>,
+    ) -> Result<(), EnvironmentError> {
+        Ok(())
+    }
+
     fn disconnect(&self, _reason: Disconnect) {}
 
     async fn remove_networks(&self) {

@@ -143,11 +143,15 @@ enum ServiceState {
     Removed,
 }
 
+/// Has clear text and no proxy subnet by choice, so that nothing advises them.
 fn default_cluster() -> Cluster {
+    let mut spec = ClusterSpec::default();
+    spec.labels.insert(label::DATA_PATH_ENCRYPTION.name.into(), "false".into());
+    spec.labels.insert(label::PROXY_SUBNET.name.into(), Subnet::PROXIES.to_string());
     Cluster {
         id: ClusterId::from_bits(id_bits("cluster")),
         meta: old_meta(),
-        spec: ClusterSpec::default(),
+        spec,
         root_ca: RootCa { certificate_pem: String::new(), key_pem: String::new() },
         root_rotation: None,
         join_tokens: JoinTokens { worker: String::new(), manager: String::new() },

@@ -41,7 +41,7 @@ struct Step {
 
 const STEPS: &[Step] = &[
     Step {
-        title: "Five hosts: 3 managers and 2 workers, with the settings for production",
+        title: "Five hosts: 3 managers and 2 workers",
         hint: "the daemons' logs are /var/lib/drover-lab/LAB/hosts/HOST/daemon.log",
         run: steps::bring_up,
     },

@@ -55,6 +55,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         format,
     } = initial;
     traefik::default_to_strict(&mut spec.labels);
+    crate::proxy_subnet::adapt_to_format(format, &mut spec.labels);
     // There is no traffic to keep, so that the earlier phases are not needed.
     let encryption = spec
         .requests_encryption()
@@ -175,6 +176,7 @@ impl Control {
         next.spec = spec;
         data_path::check_settings(&view, cluster, &next)?;
         crate::reserved_ports::check_health_port(&view, &cluster.spec, &next.spec)?;
+        crate::proxy_subnet::adapt_to_format(view.format(), &mut next.spec.labels);
         crate::proxy_subnet::check_update(&view, &cluster.spec, &next.spec)?;
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
         if next.spec.labels.extensions().refuses_risks {

@@ -122,7 +122,7 @@ pub use network::is_used;
 pub use node_drain::Quorum;
 pub use node_retirement::{Retirement, RetirementOptions};
 pub use one_off::{OneOffAction, OneOffCommand};
-pub use proxy_subnet::check_proxy_subnet;
+pub use proxy_subnet::{add_network_defaults, check_proxy_subnet};
 pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestored_volumes};
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;

@@ -57,6 +57,7 @@ const VIEW_RULES: &[ViewRule] = &[
     volume::duplicates,
     |view| Vec::from_iter(network::ip_version::problem(view)),
     |view| Vec::from_iter(network::tunnel::problem(view)),
+    |view| Vec::from_iter(network::defaults::advice(view)),
     network::subnet::problems,
     network::dns_name::problems,
 ];

@@ -3,6 +3,7 @@
 pub(crate) mod ambiguous_name;
 pub(crate) mod certificate;
 mod data_path;
+pub(crate) mod defaults;
 pub(crate) mod dns_name;
 mod firewall;
 pub(crate) mod ip_version;

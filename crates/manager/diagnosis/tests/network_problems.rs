@@ -8,13 +8,14 @@ mod audit;
 use std::net::IpAddr;
 
 use model::{
-    Certificate, EncryptionPhase, IssuedCertificate, LabelFormat, NodeId, OrderFailure, SecretData, Timestamp,
+    Certificate, EncryptionPhase, FormatVersion, IssuedCertificate, LabelFormat, NodeId, OrderFailure,
+    SecretData, Timestamp,
 };
 use problem::node_report::Reports;
 use problem::node_report::network::{FailedLookup, FirewallDrop, MtuMismatch, NetworkReport, Traffic};
 use problem::{Kind, Problem, Severity};
 use store::{Change, Object, View};
-use testkit::encryption::{cluster_in, report};
+use testkit::encryption::{change_cluster, cluster_in, report};
 use testkit::notation::{NOW, id_bits, parse};
 
 struct Cluster {
@@ -406,5 +407,53 @@ fn detector_follows_changes_of_the_view() {
         let found = detector.problems(&diagnosis::Input::new(&cluster.view, &cluster.reports, NOW));
 
         assert_eq!(found, diagnosis::problems(&cluster.view, &cluster.reports, NOW));
+    }
+}
+
+#[test]
+fn network_settings_without_a_value_are_advised_after_the_upgrade() {
+    let (encryption, subnet) = (label::DATA_PATH_ENCRYPTION.name, label::PROXY_SUBNET.name);
+    for (format, removed, cause) in [
+        (
+            FormatVersion::V7,
+            &[encryption, subnet][..],
+            "not encrypted, and replicas see the proxy in 198.18.0.0/16",
+        ),
+        (FormatVersion::V7, &[encryption], "not encrypted"),
+        (FormatVersion::V7, &[subnet], "not private"),
+        (FormatVersion::V7, &[], ""),
+        (FormatVersion::V6, &[encryption, subnet], ""),
+    ] {
+        let mut view = parse("node a");
+        change_cluster(&mut view, |cluster| {
+            cluster.format = format;
+            cluster.spec.labels.edit(|labels| labels.retain(|name, _| !removed.contains(&name.as_str())));
+        });
+
+        let found = Cluster { view, reports: Reports::new() }.problems();
+
+        assert_eq!(found.len(), usize::from(!cause.is_empty()), "{found:?}");
+        for problem in found {
+            assert!(problem.is_advisory() && problem.cause.contains(cause), "{problem:?}");
+            assert!(problem.remedy.text.contains("swarm update --production"), "{problem:?}");
+        }
+    }
+}
+
+#[test]
+fn node_that_joins_with_a_network_in_the_proxy_subnet_is_named() {
+    for (network, is_reported) in [("10.254.3.0/24", true), ("10.253.3.0/24", false), ("10.128.0.0/9", false)]
+    {
+        let mut cluster = Cluster { view: parse("node a"), reports: Reports::new() };
+        change_cluster(&mut cluster.view, |it| {
+            it.spec.labels.insert(label::PROXY_SUBNET.name.into(), "10.254.0.0/16".into());
+        });
+        let mut node = testkit::notation::node("b");
+        node.description.as_mut().unwrap().host_networks = vec![network.parse().unwrap()];
+        cluster.put(node);
+
+        let found = cluster.problems();
+
+        assert_eq!(found.iter().any(|it| it.is(Kind::SubnetOverlap)), is_reported, "{network}: {found:?}");
     }
 }

@@ -71,6 +71,7 @@ pub use engine_json::container::TASK_LABEL;
 pub use evidence::TaskEvidence;
 pub use network_error::NetworkError;
 pub use networks::Networks;
+pub use node_tunnel::TunnelCheckError;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
 pub use port_takeover::PortTakeoverError;
 pub use proxied_services::send_container_listeners_forever;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use agent::{DrainScope, NetworkState};
 use blocking_task::spawn_blocking;
 use dataplane::{Dataplane, ListenFailure};
-use model::{AttachmentId, NetworkId, PortFailure, ServiceId, Subnet, TaskId};
+use model::{AttachmentId, NetworkId, NodeId, PortFailure, ServiceId, Subnet, TaskId};
 use network::{
     Attachment, AttachmentStatus, Bridge, Ipv4Net, Network, Overlay, Peer, Resolver, VirtualIp, mac_of,
 };
@@ -24,7 +24,7 @@ use crate::drain_progress::DrainProgress;
 use crate::ingress_table::{self, service_ports};
 use crate::lost_endpoints::LostEndpoints;
 use crate::network_monitor::{DataPathHealth, NetworkMonitor, ProbeTargets};
-use crate::node_tunnel::NodeTunnel;
+use crate::node_tunnel::{NodeTunnel, TunnelCheckError};
 use crate::proxied_services::{self, VirtualIps};
 use crate::proxy_subnets::ProxySubnets;
 use crate::reserved_ports::ReservedPorts;
@@ -151,6 +151,14 @@ impl Networks {
         }
         .run()
         .await
+    }
+
+    /// Waits until one of the managers answers through the tunnel of this joining node, if the cluster is encrypted.
+    pub async fn check_tunnel(
+        &self,
+        managers: watch::Receiver<BTreeMap<NodeId, String>>,
+    ) -> Result<(), TunnelCheckError> {
+        self.tunnel.check_join(managers).await
     }
 
     /// Tells the proxy that this daemon keeps its table current, forever.

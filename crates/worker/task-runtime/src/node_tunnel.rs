@@ -1,5 +1,7 @@
 //! The tunnel that managers assign to this node, and the status that it reports to them.
 
+mod join_check;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
@@ -18,6 +20,8 @@ use crate::NetworkError;
 use crate::networks::node_address;
 use crate::switch_probes::{Answer, SwitchProbes};
 
+pub use join_check::TunnelCheckError;
+
 /// The pause between two updates of the status.
 const INTERVAL: Duration = Duration::from_secs(1);
 
@@ -26,11 +30,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct NodeTunnel {
     network: Network,
     applied: watch::Sender<Option<Applied>>,
+    /// Set once `applied` is what managers have assigned.
+    is_assigned: watch::Sender<bool>,
     pub(crate) status: watch::Sender<Option<TunnelStatus>>,
 }
 
 struct Applied {
     settings: TunnelSettings,
+    data_path_port: u16,
     number: u32,
     peers: BTreeMap<NodeId, TunnelPeer>,
     /// The id of the ingress network, in which every node has an address.
@@ -41,7 +48,12 @@ struct Applied {
 
 impl NodeTunnel {
     pub(crate) fn new(network: Network) -> Self {
-        Self { network, applied: watch::Sender::default(), status: watch::Sender::default() }
+        Self {
+            network,
+            applied: watch::Sender::default(),
+            is_assigned: watch::Sender::default(),
+            status: watch::Sender::default(),
+        }
     }
 
     /// Returns the UDP port of the tunnel, if there is one.
@@ -67,11 +79,13 @@ impl NodeTunnel {
         let result = self.network.apply_over(transport, overlays).await;
         self.applied.send_replace(state.tunnel.as_ref().map(|tunnel| Applied {
             settings: tunnel.settings,
+            data_path_port: tunnel.data_path_port,
             number: tunnel.number.unwrap_or(0),
             peers: tunnel.peers.iter().map(|peer| (peer.node, *peer)).collect(),
             ingress: state.overlays.iter().find(|it| it.ingress_number.is_some()).map(|it| it.id.to_string()),
             failure: result.as_ref().err().map(|error| format::error_chain(error)),
         }));
+        self.is_assigned.send_replace(state.log_index > 0);
         Ok(result?)
     }
 

@@ -15,7 +15,7 @@ while True: print(server.recv(100).decode(), flush=True)"#;
 fn only_nodes_send_into_overlays() {
     let lab = &Lab::start_with("encryption-access", 1, 2, &["--no-init"]);
     let [m1, w1] = ["m1", "w1"].map(|host| lab.address(host).to_string());
-    lab.drover("m1", &format!("swarm init --advertise-addr {m1} --data-path-encryption")).success();
+    lab.drover("m1", &format!("swarm init --advertise-addr {m1}")).success();
     lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     join(lab, "w1");
     let receiver = Receiver::start(lab);

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::capture::Capture;
 use super::connection::Connection;
-use super::{DISABLE, ENABLE, enter_container};
+use super::{DISABLE, ENABLE, block_port, enter_container};
 use crate::operate::upgrade::{OtherBuild, start_lab, upgrade, wait_until_ready};
 use crate::support::{Lab, Service, drover, eventually, format_duration, image_archive};
 use crate::traffic::routes::wait_for;
@@ -23,6 +23,7 @@ networks: {cards: {driver_opts: {encrypted: ''}}}";
 #[test]
 fn connections_survive_and_no_clear_text_leaves_an_encrypted_node() {
     let lab = &start_lab("encryption", 1, 1, &drover());
+    lab.drover("m1", DISABLE).success();
     let mut traffic = Traffic::start(lab);
     let containers = lab.all_containers().into_keys();
     // With this link, m1 runs WireGuard in user space on any kernel.
@@ -54,14 +55,8 @@ fn connections_survive_and_no_clear_text_leaves_an_encrypted_node() {
     }
 }
 
-/// Drops a UDP port in front of `w1`, as the firewall of a provider does.
-fn block_port(lab: &Lab, port: u16) {
-    let chain = format!("type filter hook ingress device eth0 priority 0; udp dport {port} drop;");
-    lab.sh("w1", &format!("nft 'table netdev provider {{ chain filter {{ {chain} }}; }}'")).success();
-}
-
 fn blocked_port_stops_the_switch(lab: &Lab, traffic: &mut Traffic<'_>) {
-    block_port(lab, 4790);
+    block_port(lab, "w1", 4790);
 
     lab.drover("m1", ENABLE).fails_with(&["m1 cannot reach w1 on port 4790/udp", DISABLE]);
 
@@ -81,7 +76,7 @@ fn blocked_port_stops_the_switch(lab: &Lab, traffic: &mut Traffic<'_>) {
 }
 
 fn blocked_port_stops_switching_off(lab: &Lab, traffic: &mut Traffic<'_>) {
-    block_port(lab, 4789);
+    block_port(lab, "w1", 4789);
 
     lab.drover("m1", DISABLE).fails_with(&["cannot reach", "m1", "w1", "on port 4789/udp", ENABLE]);
 

@@ -16,9 +16,9 @@ fn failures_of_the_data_path_are_named_and_remedied() {
     let own = |rule| nft_table("inet own", "input", rule);
 
     table.check(&[
-        cluster_failure("4789/udp dropped before the node's firewall", "data-path-blocked", "")
-            .induce_on("w1", &outside("udp dport 4789 drop"))
-            .says(&["4789/udp", "between w1 and m1, w2"])
+        cluster_failure("4790/udp dropped before the node's firewall", "data-path-blocked", "")
+            .induce_on("w1", &outside("udp dport 4790 drop"))
+            .says(&["4790/udp", "between w1 and m1, w2"])
             .repair("security groups", || {
                 other_commands_name_the_blocked_path(lab);
                 lab.sh("w1", "nft delete table netdev outside").success();
@@ -40,13 +40,13 @@ fn failures_of_the_data_path_are_named_and_remedied() {
             }),
     ]);
     table.check(&[
-        cluster_failure("4789/udp dropped by the node's firewall", "firewall-drop", "")
-            .induce_on("w1", &own("udp dport 4789 drop"))
-            .says(&["the firewall of w1", "4789/udp"])
-            .remedy_on("w1", "udp dport 4789 accept"),
+        cluster_failure("4790/udp dropped by the node's firewall", "firewall-drop", "")
+            .induce_on("w1", &own("udp dport 4790 drop"))
+            .says(&["the firewall of w1", "4790/udp"])
+            .remedy_on("w1", "udp dport 4790 accept"),
         cluster_failure("path that is too small to adapt to", "mtu-too-large", "")
             .induce_on("w2", &outside("ip protocol != tcp ip length > 1100 drop"))
-            .says(&["at most 1050 fits", "ingress (1450)"])
+            .says(&["at most 9", "ingress (1390)"])
             .repair("repair the path", || {
                 lab.sh("w2", "nft delete table netdev outside").success();
                 lab.sh("w2", &outside("ip protocol != tcp ip length > 1380 drop")).success();
@@ -54,7 +54,7 @@ fn failures_of_the_data_path_are_named_and_remedied() {
     ]);
     eventually("the running container has adapted to the path", || {
         let pid = "$(drover inspect --format '{{.State.Pid}}' $(drover ps --quiet))";
-        lab.sh("w1", &format!("grep -x 1330 /proc/{pid}/root/sys/class/net/eth0/mtu")).into_result()
+        lab.sh("w1", &format!("grep -x 1262 /proc/{pid}/root/sys/class/net/eth0/mtu")).into_result()
     });
     eventually("all nodes have the new MTU", || lab.drover("m1", "network doctor --exit-code").into_result());
     lab.drover("m1", "route ls --exit-code").prints(&["ready"]);
@@ -62,7 +62,7 @@ fn failures_of_the_data_path_are_named_and_remedied() {
 
 fn other_commands_name_the_blocked_path(lab: &Lab) {
     for command in ["network doctor", "route ls", "service why db"] {
-        eventually_prints(&["(4789/udp) do not pass between w1"], || lab.drover("m1", command));
+        eventually_prints(&["(4790/udp) do not pass between w1"], || lab.drover("m1", command));
         assert_eq!(lab.drover("m1", &format!("{command} --exit-code")).code, Some(1), "{command}");
     }
     lab.drover("m1", "network doctor --format '{{.Node}} {{.Name}} {{.State}}'")

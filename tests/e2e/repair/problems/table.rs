@@ -14,7 +14,8 @@ use crate::support::{BackgroundProcess, Browser, Lab, WAIT_SECONDS_MAX, eventual
 pub const MANAGER: &str = "m1";
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The kinds that change no exit status.
-const ADVICE: [&str; 4] = ["risk", "two-managers", "no-backup", "route-without-backend"];
+const ADVICE: [&str; 5] =
+    ["risk", "two-managers", "network-defaults-missing", "no-backup", "route-without-backend"];
 
 /// What the interfaces show at one time.
 pub struct Shown {

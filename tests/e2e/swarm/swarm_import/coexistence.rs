@@ -18,7 +18,7 @@ fn both_clusters_work_after_a_reboot_in_either_order_of_the_daemons() {
     let lab = &swarm.lab;
     ports_of_the_swarm_are_refused(&swarm);
     let init = format!("drover swarm init --advertise-addr {} 2>&1", lab.address("m1"));
-    lab.sh("m1", &init).prints(&[":2378", "7947/tcp and 7789/udp"]);
+    lab.sh("m1", &init).prints(&[":2378", "7947/tcp and 7790/udp"]);
     lab.drover("w1", &join_command(lab, "m1", 2378)).success();
     create_services(&swarm);
     services_answer(&swarm);

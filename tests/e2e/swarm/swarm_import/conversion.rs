@@ -52,6 +52,8 @@ fn switched_stack_differs_only_as_planned_and_its_file_keeps_its_objects() {
     fs::write(file.with_file_name("key"), b"hunter2\0\xff\n").unwrap();
     let deploy = format!("stack deploy --resolve-image never -c {} shop", file.display());
     swarm.load("busybox");
+    // Only a cluster without encryption refuses the network `private`.
+    sh("drover swarm update --data-path-encryption=false").success();
     sh(&format!("docker node update --label-add disk=ssd m1; docker {deploy}")).success();
     sh("docker service update -d --constraint-add \"node.id == $(docker node ls -q)\" shop_idle
         docker network create -d overlay -o encrypted private

@@ -13,19 +13,16 @@ use super::{trusted_proxies, unlock_key};
 use crate::ConnectionFlags;
 use crate::backups;
 
-const PROXY_SUBNET_HELP: &str = "Private subnet from which replicas see the proxy connect [default: 10.254.0.0/16, unless a host uses it]";
-
 /// Commands that set up clusters.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Install Drover on hosts over SSH, and create an encrypted cluster that refuses risks and checks requests
+    /// Install Drover on hosts over SSH, and create a cluster of them
     Create(Box<Arguments>),
 }
 
 /// Arguments of `cluster create`.
 #[derive(Debug, Args)]
 #[command(mut_arg("autolock", |flag| flag.hide(true)), mut_arg("name", |flag| flag.hide(true)))]
-#[command(mut_arg("proxy_subnet", |flag| flag.help(PROXY_SUBNET_HELP)))]
 pub struct Arguments {
     /// The name of the cluster, and of its context
     #[arg(value_name = "NAME")]

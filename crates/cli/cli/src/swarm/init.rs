@@ -12,7 +12,7 @@ use super::encryption::{self, DesiredState, Output};
 use super::node_options::NodeOptions;
 use super::restore::RestoreOptions;
 use super::settings::Settings;
-use super::{advertised_address, join_token, patch, production, restore, trusted_proxies, unlock_key};
+use super::{advertised_address, join_token, patch, restore, trusted_proxies, unlock_key};
 
 /// Returns the flags for what a backup determines. The group that clap derives for [`Settings`] cannot stand for its
 /// flags: it is empty for a struct with a flattened field.
@@ -36,7 +36,7 @@ pub struct Arguments {
     /// UDP port for data path traffic, 1024 to 49151; 0 selects 4789, or 7789 beside Docker Swarm
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     data_path_port: u32,
-    /// Default address pool for networks, such as 10.0.0.0/8
+    /// Default address pool for networks [default: 10.0.0.0/8, or a part of it that this host does not use]
     #[arg(long, value_name = "SUBNET", value_delimiter = ',')]
     default_addr_pool: Vec<String>,
     /// Prefix length of subnets from the default address pool
@@ -45,8 +45,9 @@ pub struct Arguments {
     /// Create a new single-node cluster from the state of this node, keeping every object
     #[arg(long, conflicts_with_all = ["data_path_encryption", "data_path_encryption_port", "hold_format"])]
     force_new_cluster: bool,
-    #[arg(long, help = production::HELP, conflicts_with = "force_new_cluster")]
-    production: bool,
+    /// Has no effect: every new cluster has these settings
+    #[arg(id = "production", long = "production", hide = true)]
+    _production: bool,
     /// Restore the swarm and its settings from a target (`s3://BUCKET/PREFIX`, `/DIRECTORY/`), a file of `swarm backup`, or standard input (`-`)
     #[arg(long, value_name = "FILE", conflicts_with_all = not_with_restore())]
     restore: Option<PathBuf>,
@@ -62,14 +63,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     arguments.restore_options.check_unused()?;
     let mut spec = SwarmSpec::default();
-    let mut pools = arguments.default_addr_pool;
-    if arguments.production {
-        let used_networks = production::named_addresses(&arguments.membership);
-        spec.labels = production::additions(&spec, &arguments.settings, &used_networks)?;
-        if pools.is_empty() {
-            pools.extend(provision_cli::preset::address_pool(&used_networks));
-        }
-    }
     arguments.settings.apply(&mut spec);
     patch::check_supported(context, &spec.labels).await?;
     let is_locking = arguments.settings.autolock.unwrap_or(false);
@@ -82,7 +75,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         spec,
         auto_lock_managers: is_locking,
         availability: arguments.membership.availability,
-        default_addr_pool: pools,
+        default_addr_pool: arguments.default_addr_pool,
         subnet_size: arguments.default_addr_pool_mask_length,
     };
     let node: String = context.engine.post(Route::new("/swarm/init"), &request).await?;
@@ -91,52 +84,35 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     context.console.write_line(
         "To add a manager to this swarm, run 'drover swarm join-token manager' and follow the instructions.",
     )?;
-    if request.data_path_port == 0 && !request.force_new_cluster {
-        report_chosen_ports(context).await?;
-    }
     advertised_address::warn(context, &request.advertise_addr, &request.data_path_addr).await;
     trusted_proxies::warn(context, arguments.settings.trusted_proxies.as_deref()).await;
     if is_locking {
         unlock_key::print_unlock_instructions(context).await?;
     }
     arguments.settings.webhook.send_trial(context, &request.spec).await;
-    if production::has_encryption(&request.spec) {
-        encryption::wait(context, DesiredState::Enabled, Output::Quiet).await?;
-        let port = tunnel_port(context, &arguments.settings).await?;
-        context.console.write_error_line(&format!("Encryption needs {port}/udp between the nodes."));
-    } else if arguments.settings.data_path_encryption.is_none() && !arguments.force_new_cluster {
-        recommend_encryption(context, &arguments.settings).await?;
-    }
-    if arguments.production {
-        production::print_host_step(&mut context.console);
+    if !request.force_new_cluster {
+        report_ports(context, request.data_path_port).await?;
     }
     Ok(())
 }
 
-/// Names the ports if the daemon has not chosen the usual ones.
-async fn report_chosen_ports(context: &mut Context) -> Result<()> {
-    let Swarm { data_path_port, .. } = context.engine.get(Route::new("/swarm")).await?;
-    if data_path_port >= SwarmPorts::DATA_PATH_ALTERNATIVE.into() {
+/// Waits for the tunnel and names its port. Also names the other ports if the daemon has not chosen the usual ones.
+async fn report_ports(context: &mut Context, requested_port: u32) -> Result<()> {
+    let Swarm { data_path_port, data_path_encryption, .. } = context.engine.get(Route::new("/swarm")).await?;
+    let tunnel_port = data_path_encryption.map(|encryption| u32::from(encryption.port));
+    if tunnel_port.is_some() {
+        encryption::wait(context, DesiredState::Enabled, Output::Quiet).await?;
+    }
+    if requested_port == 0 && data_path_port >= SwarmPorts::DATA_PATH_ALTERNATIVE.into() {
         context.console.write_error_line(&format!(
             "Docker Swarm runs on this host too, and keeps its ports. Between the nodes, open the TCP port of the \
-             command above, {}/tcp and {data_path_port}/udp.",
-            SwarmPorts::CONTENT_ALTERNATIVE
+             command above, {}/tcp and {}/udp.",
+            SwarmPorts::CONTENT_ALTERNATIVE,
+            tunnel_port.unwrap_or(data_path_port)
         ));
+    } else if let Some(port) = tunnel_port {
+        context.console.write_error_line(&format!("Encryption needs {port}/udp between the nodes."));
     }
-    Ok(())
-}
-
-async fn tunnel_port(context: &Context, settings: &Settings) -> Result<u32> {
-    let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-    Ok(settings.data_path_encryption_port.map_or(swarm.data_path_port + 1, u32::from))
-}
-
-async fn recommend_encryption(context: &mut Context, settings: &Settings) -> Result<()> {
-    let port = tunnel_port(context, settings).await?;
-    context.console.write_error_line(&format!(
-        "Traffic between nodes is not encrypted. To encrypt it, open {port}/udp between them and run \
-         'drover swarm update --data-path-encryption'."
-    ));
     Ok(())
 }
 

@@ -3,6 +3,7 @@
 use clap::Args;
 use engine_json::SwarmSpec;
 use format::duration;
+use model::Subnet;
 
 /// Settings of the cluster.
 #[derive(Debug, Default, PartialEq, Eq, Args)]
@@ -34,12 +35,12 @@ pub struct Settings {
     /// Validity period of node certificates [default: 2160h]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     cert_expiry: Option<i64>,
-    /// Encrypt overlay and ingress traffic between nodes with WireGuard
+    /// Encrypt overlay and ingress traffic between nodes with WireGuard [default: true]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     pub data_path_encryption: Option<bool>,
     /// UDP port for encrypted traffic [default: the data path port + 1]
     #[arg(long, value_name = "PORT")]
-    pub data_path_encryption_port: Option<u16>,
+    data_path_encryption_port: Option<u16>,
     /// Heartbeat period of nodes
     #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
     dispatcher_heartbeat: Option<i64>,
@@ -68,9 +69,10 @@ pub struct Settings {
     /// [default: true, once Traefik's labels are enabled]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_strict: Option<bool>,
-    /// Private subnet from which replicas see the proxy connect, such as 10.254.0.0/16; empty for 198.18.0.0/16
-    #[arg(long, value_name = "SUBNET")]
-    proxy_subnet: Option<String>,
+    /// Private subnet from which replicas see the proxy connect; empty for 198.18.0.0/16 [default: 10.254.0.0/16, unless a
+    /// host uses it]
+    #[arg(long, value_name = "SUBNET", value_parser = parse_proxy_subnet)]
+    proxy_subnet: Option<Subnet>,
     /// Addresses and ranges of the load balancers that may name the client of a request, separated by commas; empty for none
     #[arg(long, value_name = "RANGES")]
     pub trusted_proxies: Option<String>,
@@ -147,7 +149,7 @@ impl Settings {
             (label::CLUSTER_NAME.name, name),
             (label::DATA_PATH_ENCRYPTION_PORT.name, &data_path_encryption_port.map(|port| port.to_string())),
             (label::HEALTH_PORT.name, health_port),
-            (label::PROXY_SUBNET.name, proxy_subnet),
+            (label::PROXY_SUBNET.name, &proxy_subnet.map(|subnet| subnet.to_string())),
             (label::RELEASE_FAILURE_ACTION.name, release_failure_action),
             (label::TRUSTED_PROXIES.name, trusted_proxies),
             (label::TRUSTED_PROXY_HEADER.name, trusted_proxy_header),
@@ -179,6 +181,11 @@ impl Settings {
     pub(super) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+}
+
+/// An empty value is a choice too, which must not be replaced by the default.
+fn parse_proxy_subnet(text: &str) -> Result<Subnet, model::Invalid> {
+    if text.is_empty() { Ok(Subnet::PROXIES) } else { text.trim().parse() }
 }
 
 /// Reads a file of certificates, without the byte order mark that some editors write.

@@ -18,7 +18,11 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let settings = match context.engine.get::<ClusterSettings>(Route::new(super::patch::PATH)).await {
+    let settings = match context
+        .engine
+        .get::<ClusterSettings>(Route::new(super::patch::PATH).with("defaults", "true"))
+        .await
+    {
         Err(error) if error.is_not_found() => {
             ClusterSettings::masked(&context.engine.get::<Swarm>(Route::new("/swarm")).await?.spec)
         }
@@ -33,7 +37,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 /// Writes a value as its flag takes it, on one line.
 fn text(key: &str, value: &Value) -> String {
     match value {
-        Value::Null => "(default)".to_owned(),
+        Value::Null => "(none)".to_owned(),
         Value::String(text) => text.replace(char::is_control, " "),
         Value::Array(items) => items.iter().map(|item| text(key, item)).collect::<Vec<_>>().join(","),
         Value::Number(number) if matches!(key, "CertExpiry" | "DispatcherHeartbeat") => {

@@ -1,20 +1,21 @@
 //! `swarm update`
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{Labels, Risk, Swarm, SwarmSpec};
+use engine_json::{ClusterLabels, ClusterSettings, Risk, Swarm, SwarmSpec};
 
 use super::encryption::{self, DesiredState, Output};
 use super::settings::Settings;
-use super::{Rotate, active_format, patch, production, trusted_proxies, unlock_key};
+use super::{Rotate, active_format, patch, trusted_proxies, unlock_key};
 
 /// Arguments of `swarm update`.
 #[derive(Debug, Args)]
 pub struct Arguments {
     #[command(flatten)]
     settings: Settings,
-    #[arg(long, help = production::HELP, conflicts_with = "rotate_data_path_keys")]
+    /// Encrypt traffic and choose a private proxy subnet, as in a new cluster, where these settings have no value
+    #[arg(long, conflicts_with = "rotate_data_path_keys")]
     production: bool,
     /// Accept these comma-separated risks for this change
     #[arg(long, value_name = "RISK", value_delimiter = ',', conflicts_with = "rotate_data_path_keys")]
@@ -33,12 +34,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     }
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
     let was_locking = swarm.spec.has_autolock();
-    let mut additions = Labels::new();
-    if arguments.production {
-        let used_networks = production::used_networks(context).await?;
-        additions = production::additions(&swarm.spec, &arguments.settings, &used_networks)?;
-    }
-    let spec = if arguments.rotate_data_path_keys {
+    let mut spec = if arguments.rotate_data_path_keys {
         // One request, so that a refused rotation changes no setting.
         let mut named = SwarmSpec::default();
         arguments.settings.apply(&mut named);
@@ -48,9 +44,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     } else {
         let risks = patch::RiskOptions { accept_risk: arguments.accept_risk.clone(), refuse_risks: false };
         let (spec, warnings) = patch::store_with(context, &risks, |spec| {
-            for (name, value) in &additions {
-                spec.labels.entry(name.clone()).or_insert_with(|| value.clone());
-            }
             arguments.settings.apply(spec);
             Ok(())
         })
@@ -73,7 +66,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             .write_error_line("WARNING: --trusted-proxy-header has no effect without --trusted-proxies");
     }
     if arguments.production {
-        production::report(&mut context.console, &additions, &spec)?;
+        spec = add_network_defaults(context, &spec).await?;
     }
     context.console.write_line("Swarm updated.")?;
     if spec.has_autolock() && !was_locking {
@@ -89,12 +82,43 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     Ok(())
 }
 
+/// Lets the managers, which know the networks of all hosts, choose the settings that `before` lacks. Prints them, and
+/// returns the new spec.
+async fn add_network_defaults(context: &mut Context, before: &SwarmSpec) -> Result<SwarmSpec> {
+    let route = Route::new(patch::PATH).with("production", "true");
+    context.engine.post_raw(route, &ClusterSettings::default()).await?;
+    let Swarm { spec, .. } = context.engine.get(Route::new("/swarm")).await?;
+    let settings = [&label::DATA_PATH_ENCRYPTION, &label::PROXY_SUBNET];
+    ensure!(
+        settings.iter().all(|setting| spec.labels.contains_key(setting.name)),
+        "this daemon has ignored --production: upgrade it first"
+    );
+    for setting in settings {
+        if !before.labels.contains_key(setting.name)
+            && let Some(value) = spec.labels.get(setting.name)
+        {
+            context.console.write_line(&format!("Set {}={value}", setting.flag.unwrap_or(setting.name)))?;
+        }
+    }
+    if !is_encrypted(&spec) {
+        context.console.write_error_line(
+            "WARNING: --production keeps --data-path-encryption=false; 'drover swarm update --data-path-encryption' \
+             turns it on",
+        );
+    }
+    Ok(spec)
+}
+
+fn is_encrypted(spec: &SwarmSpec) -> bool {
+    ClusterLabels::from(spec.labels.clone()).extensions().encrypts_data_path
+}
+
 /// Waits for the switch of encryption and for the new keys, if the command has asked for them.
 async fn wait_for_encryption(context: &mut Context, arguments: &Arguments, spec: &SwarmSpec) -> Result<()> {
     let switch = match arguments.settings.data_path_encryption {
         Some(true) => Some(DesiredState::Enabled),
         Some(false) => Some(DesiredState::Disabled),
-        None if arguments.production && production::has_encryption(spec) => Some(DesiredState::Enabled),
+        None if arguments.production && is_encrypted(spec) => Some(DesiredState::Enabled),
         None => None,
     };
     let rotation = arguments.rotate_data_path_keys.then_some(DesiredState::KeysReplaced);

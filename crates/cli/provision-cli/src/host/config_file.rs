@@ -12,7 +12,7 @@ pub const PATH: &str = "/etc/drover/daemon.json";
 const DOCKERD_KEYS: [&str; 3] = ["data-root", "exec-root", "hosts"];
 /// The keys of that file that apply only on a host without dockerd.
 const ADDRESS_KEYS: [&str; 3] = ["bip", "fixed-cidr-v6", "metrics-addr"];
-const READ_ONLY_KEY: &str = crate::preset::DAEMON_FLAG;
+const READ_ONLY_KEY: &str = "registry-port-read-only";
 
 /// Returns the new content of [`PATH`] from the keys of the file in effect, or `None` if they suffice.
 pub fn edit(

@@ -265,21 +265,6 @@ fn firewalld_is_reloaded_for_the_zone_of_bridges_only_on_new_hosts() {
 }
 
 #[test]
-fn proxy_subnet_avoids_the_networks_of_all_hosts() {
-    for (address, prefix, expected) in [
-        ("10.1.0.1", 16, "10.254.0.0/16"),
-        ("10.254.3.1", 24, "10.253.0.0/16"),
-        ("10.1.0.1", 8, "172.16.0.0/16"),
-    ] {
-        let mut fixture = Fixture::new(2);
-        fixture.hosts[1].facts.system.addresses.push((address.parse().unwrap(), prefix));
-
-        let used = fixture.planner().unwrap().host_networks();
-        assert_eq!(provision::proxy_subnet(&used).unwrap(), expected);
-    }
-}
-
-#[test]
 fn restart_is_named_and_ends_when_the_manager_is_reachable() {
     let mut fixture = Fixture::new(3);
     let mut cluster = add_api(&mut fixture).clone();
@@ -323,22 +308,5 @@ fn plan_warns_of_what_it_cannot_ensure() {
         let warnings = planner.plan(&fixture.probe(&planner), Phase::BeforeFirewalls).unwrap().warnings;
 
         assert!(warnings.len() == 1 && warnings[0].to_string().starts_with(expected), "{warnings:?}");
-    }
-}
-
-#[test]
-fn pool_of_ingress_avoids_the_networks_of_all_hosts() {
-    for (addresses, expected) in [
-        (["10.99.0.1", "192.168.0.1"], None),
-        (["10.0.1.1", "10.0.0.1"], Some("10.128.0.0/9")),
-        (["10.200.0.1", "10.0.0.1"], Some("10.64.0.0/10")),
-    ] {
-        let mut fixture = Fixture::new(2);
-        for (host, address) in fixture.hosts.iter_mut().zip(addresses) {
-            host.facts.system.addresses = vec![(address.parse().unwrap(), 24)];
-        }
-
-        let networks = fixture.planner().unwrap().host_networks();
-        assert_eq!(provision::address_pool(&networks).as_deref(), expected);
     }
 }

@@ -38,7 +38,7 @@ pub struct ClusterExtensions {
     /// The action of releases that name none.
     pub release_failure_action: ReleaseFailureAction,
     pub trusted_proxies: TrustedProxies,
-    /// The subnet in which tasks see the ingress proxies, if the user has chosen one.
+    /// The subnet in which tasks see the ingress proxies, unless that is [`Subnet::PROXIES`].
     pub proxy_subnet: Option<Subnet>,
     pub option_sets: Definitions,
     /// Those of them that are bound to hosts, in the order in which they apply.
@@ -68,7 +68,9 @@ impl Extensions for ClusterExtensions {
                 header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),
                 ..reader.value(&label::TRUSTED_PROXIES, TrustedProxies::parse).unwrap_or_default()
             },
-            proxy_subnet: reader.value(&label::PROXY_SUBNET, proxy_subnet),
+            proxy_subnet: reader
+                .value(&label::PROXY_SUBNET, proxy_subnet)
+                .filter(|it| *it != Subnet::PROXIES),
             bound_sets: definitions::read_bound_sets(reader, &option_sets),
             option_sets,
             encrypts_data_path: reader.boolean(&label::DATA_PATH_ENCRYPTION),
@@ -111,7 +113,8 @@ fn unprivileged_port(text: &str) -> Option<u16> {
 
 fn proxy_subnet(text: &str) -> Option<Subnet> {
     let subnet: Subnet = text.trim().parse().ok()?;
-    (subnet.base.is_private() && (16..=24).contains(&subnet.prefix)).then_some(subnet)
+    let is_private = subnet.base.is_private() && (16..=24).contains(&subnet.prefix);
+    (is_private || subnet == Subnet::PROXIES).then_some(subnet)
 }
 
 fn http_url(text: &str) -> Option<String> {

@@ -77,8 +77,14 @@ pub(super) fn with_details(
     response
 }
 
-async fn inspect(app: App) -> RouteResult {
+async fn inspect(app: App, query: Query) -> RouteResult {
     let cluster = read(&app.control()?).await?;
+    if query.strict_flag("defaults")? {
+        return Ok(respond::ok(&ClusterSettings::masked_with_defaults(
+            &cluster.spec,
+            cluster.data_path_port,
+        )));
+    }
     Ok(respond::ok(&ClusterSettings::masked(&SwarmSpec::from(&cluster.spec))))
 }
 
@@ -95,9 +101,13 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
     let patch: ClusterSettings = serde_json::from_slice(&read_json_body(body).await?)
         .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))?;
     let refuses_risks = query.strict_flag("refuseRisks")?;
+    let adds_network_defaults = query.strict_flag("production")?;
     let (mut details, mut updated) = (None, SettingsUpdated { warnings: Vec::new() });
     let result = modify(&control, version, |before, cluster| {
-        let spec = patch.apply_to(cluster.spec.clone())?;
+        let mut spec = patch.apply_to(cluster.spec.clone())?;
+        if adds_network_defaults {
+            control::add_network_defaults(before, &mut spec.labels)?;
+        }
         let unlock_key = (spec.autolock && !cluster.spec.autolock).then(|| app.backend.new_unlock_key());
         let rotate = Rotation { unlock_key, ..Rotation::default() };
         let next = Cluster { spec: spec.clone(), ..cluster.clone() };

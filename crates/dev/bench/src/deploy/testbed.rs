@@ -54,11 +54,11 @@ impl Testbed {
         if orchestrator == Orchestrator::Swarm {
             testbed.start_docker()?;
         }
-        let preset = match orchestrator {
-            Orchestrator::Swarm => String::new(),
-            Orchestrator::Drover => format!("{} --acme-directory none", testbed.lab.preset.join(" ")),
+        let settings = match orchestrator {
+            Orchestrator::Swarm => "",
+            Orchestrator::Drover => "--acme-directory none",
         };
-        testbed.sh(MANAGER, &format!("$CLI swarm init {preset} --advertise-addr $MANAGER"))?;
+        testbed.sh(MANAGER, &format!("$CLI swarm init {settings} --advertise-addr $MANAGER"))?;
         testbed.sh(MANAGER, "$CLI swarm join-token -q worker >token")?;
         for worker in WORKERS.into_iter().chain([SPARE]) {
             let address = testbed.lab.address(worker)?;

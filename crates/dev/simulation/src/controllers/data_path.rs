@@ -28,8 +28,9 @@ pub fn start_operation(cluster: &mut Cluster) {
     start(cluster, operation);
 }
 
-/// Cancels a switch that a firewall stops, switches on, and switches off while a node is slow.
+/// Switches off, cancels a switch that a firewall stops, switches on, and switches off while a node is slow.
 pub fn switch_with_obstacles(cluster: &mut Cluster) {
+    complete(cluster, Operation::Disable);
     history::with(|history| history.blocked_tunnel = history.latest_view().node_ids().next());
     start(cluster, Operation::Enable);
     cluster.run_for(Duration::from_secs(1));

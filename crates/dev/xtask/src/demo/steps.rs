@@ -24,7 +24,7 @@ pub fn bring_up(cluster: &mut Cluster) -> Result<()> {
         println!("a lab called {} exists; taking it down first", cluster.name());
         program::output(&mut cluster.lab_command("down"))?;
     }
-    let mut flags = vec!["--production", "--managers", "3", "--workers", "2"];
+    let mut flags = vec!["--managers", "3", "--workers", "2"];
     if cluster.has_egress {
         flags.push("--egress");
     }

@@ -101,7 +101,6 @@ pub(super) const EXAMPLES: &[Examples] = &[
         commands: &["swarm init"],
         lines: &[
             ("Make this host the first manager of a new cluster", "drover swarm init"),
-            ("Do the same with the settings for production", "drover swarm init --production"),
             (
                 "Choose the address for other nodes, on a host that has several",
                 "drover swarm init --advertise-addr 192.0.2.10",
