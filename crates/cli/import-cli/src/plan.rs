@@ -30,9 +30,7 @@ pub struct Arguments {
 pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let source = Source::open(&arguments.source).await?;
     let state = source.read().await?;
-    let mut plan =
-        load(context, &state, Options { completed_jobs: arguments.completed_jobs, refuses_risks: false })
-            .await?;
+    let mut plan = load(context, &state, Options { completed_jobs: arguments.completed_jobs }).await?;
     validation::check(context, &mut plan, None).await?;
     for change in state.unconfirmed.iter().filter(|_| source.docker.is_none()) {
         let message = format!("this change is included, although Swarm may not have committed it: {change}");

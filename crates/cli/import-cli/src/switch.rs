@@ -53,8 +53,7 @@ pub async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
 }
 
 async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -> Result<()> {
-    let options =
-        Options { completed_jobs: arguments.completed_jobs, refuses_risks: arguments.transfer.refuse_risks };
+    let options = Options { completed_jobs: arguments.completed_jobs };
     let transfer_mode = if arguments.overlap { TransferMode::Overlap } else { TransferMode::Switch };
     let mut prepared = None;
     // Copying images may take minutes, in which Swarm can move tasks or be deployed to.

@@ -37,9 +37,9 @@ pub struct TransferArguments {
     /// Maximum time to wait for tasks to stop, and again for tasks to start
     #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = format::duration::parse_unsigned)]
     timeout: Duration,
-    /// Change nothing if there is a risk that is not accepted; only firewall-rules and traefik-settings need this flag
-    #[arg(long)]
-    pub refuse_risks: bool,
+    /// Has no effect: a risk that is not accepted always blocks
+    #[arg(long = "refuse-risks", hide = true)]
+    _refuse_risks: bool,
     #[command(flatten)]
     pub source: SourceArguments,
 }

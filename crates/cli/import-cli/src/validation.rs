@@ -122,7 +122,9 @@ fn accepted(objects: &[Value], outcomes: &[Outcome]) -> Vec<Value> {
 
 /// Returns the forecasts for the names in a request, or the reason for which the manager refuses it.
 async fn dry_run(context: &Context, request: &Request) -> Result<Result<Vec<DryRunResult>, String>> {
-    match context.engine.post(Route::new("/drover/forecast"), request).await {
+    // An import checks its own risks. The cluster exempts its services only after `prepare` has labelled the nodes.
+    let route = Route::new("/drover/forecast").with("ignoreRisks", "1");
+    match context.engine.post(route, request).await {
         Ok(forecasts) => Ok(Ok(forecasts)),
         Err(Error::ErrorResponse { status, message, .. }) if status.as_u16() != 503 => {
             Ok(Err(message.split_once(" desc = ").map_or(&*message, |(_, text)| text).into()))

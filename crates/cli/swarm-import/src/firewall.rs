@@ -1,10 +1,10 @@
 //! Restrictions of published ports that apply only to Docker.
 
 use crate::view::View;
-use crate::{Cluster, Level, Options, Plan, Risk, Service, risk};
+use crate::{Level, Plan, Risk, Service};
 
 /// Reports the rules of `DOCKER-USER` for a service that publishes ports.
-pub(crate) fn check(plan: &Plan, cluster: &Cluster, options: Options, service: &mut Service) {
+pub(crate) fn check(plan: &Plan, service: &mut Service) {
     if service.spec.spec_view().endpoint_spec().ports().is_empty() {
         return;
     }
@@ -33,5 +33,5 @@ pub(crate) fn check(plan: &Plan, cluster: &Cluster, options: Options, service: &
          repeat the restrictions for input",
         hosts.join(", ")
     );
-    risk::add_optional(Risk::FirewallRules, &message, cluster, options, service);
+    service.findings.add(Level::Risk(Risk::FirewallRules), &message);
 }

@@ -68,8 +68,6 @@ pub struct Cluster {
 pub struct Options {
     /// Imports completed jobs too, which runs them again.
     pub completed_jobs: bool,
-    /// Blocks a group also for the risks that are warnings by default.
-    pub refuses_risks: bool,
 }
 
 /// What an import does. It has no `Debug`, since it holds secrets.

@@ -2,7 +2,7 @@
 
 use crate::edit;
 use crate::view::View;
-use crate::{Cluster, Level, Options, Risk, Service};
+use crate::{Level, Risk, Service};
 
 /// Turns the risks that a refusal would not avert into warnings, so that an interrupted switch can continue.
 pub(crate) fn downgrade_unavoidable(service: &mut Service) {
@@ -13,24 +13,6 @@ pub(crate) fn downgrade_unavoidable(service: &mut Service) {
         if has_started || service.is_stopped || service.is_skipped {
             finding.level = Level::Warning;
         }
-    }
-}
-
-/// Adds a risk that is only a warning unless the command or the cluster refuses risks.
-pub(crate) fn add_optional(
-    risk: Risk,
-    message: &str,
-    cluster: &Cluster,
-    options: Options,
-    service: &mut Service,
-) {
-    let setting = &cluster.settings.object_view().spec().labels()[label::REFUSE_RISKS.name];
-    if options.refuses_risks
-        || setting.as_str().and_then(|text| format::boolean::parse(text).ok()) == Some(true)
-    {
-        service.findings.add(Level::Risk(risk), message);
-    } else {
-        service.findings.add(Level::Warning, &format!("[{risk}] {message}"));
     }
 }
 

@@ -151,7 +151,7 @@ impl Converter<'_> {
         };
         edit::Spec(&mut service.spec).remove_label(label::IMPORT_STATE.name);
         advice::check(&source.json, tasks, self.cluster, &mut service);
-        crate::traefik::check(self.cluster, self.options, &mut service);
+        crate::traefik::check(&mut service);
         edit::Spec(&mut service.spec).set_label(label::IMPORT_ID.name, &source.id);
         match self.existing.get(source.name()) {
             Some(it) if service.is_origin_of(it.object_view().spec().json()) => {
@@ -169,7 +169,7 @@ impl Converter<'_> {
         keep_assigned_ports(&source.json, &mut service);
         replace_docker_socket(&mut service);
         time_zone::keep(&self.time_zones, &mut service);
-        firewall::check(self.plan, self.cluster, self.options, &mut service);
+        firewall::check(self.plan, &mut service);
         let spec = validate(&mut service);
         if service.is_skipped {
             report_skipped(&source.json, tasks, &mut service);

@@ -262,7 +262,7 @@ fn completed_job_is_skipped_unless_asked_for() {
     sides.service("migrate", json!({"Mode": {"ReplicatedJob": {}}}));
     sides.tasks("migrate", "0:a:complete");
 
-    let asked = plan(&sides.state, &sides.cluster, Options { completed_jobs: true, refuses_risks: false });
+    let asked = plan(&sides.state, &sides.cluster, Options { completed_jobs: true });
 
     assert!(sides.plan().groups[0].services[0].is_skipped && !asked.groups[0].services[0].is_skipped);
 }

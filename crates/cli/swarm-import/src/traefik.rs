@@ -2,11 +2,11 @@
 
 use crate::advice::program;
 use crate::view::{ContainerSpec, Reference, View, text};
-use crate::{Cluster, Options, Risk, Service, risk};
+use crate::{Level, Risk, Service};
 
 /// Reports the middlewares of entry points and the constraints of providers in arguments and variables, and a
 /// configuration file, which may have them.
-pub(crate) fn check(cluster: &Cluster, options: Options, service: &mut Service) {
+pub(crate) fn check(service: &mut Service) {
     if program(&service.image) != Some("traefik") {
         return;
     }
@@ -25,7 +25,7 @@ pub(crate) fn check(cluster: &Cluster, options: Options, service: &mut Service) 
          their hosts before you use --traefik-labels",
         ignored.join(", ")
     );
-    risk::add_optional(Risk::TraefikSettings, &message, cluster, options, service);
+    service.findings.add(Level::Risk(Risk::TraefikSettings), &message);
 }
 
 /// Returns `true` if a configuration file is named or mounted, or if only such a file can configure Traefik.

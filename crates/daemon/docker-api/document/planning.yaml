@@ -136,6 +136,8 @@ paths:
       operationId: dryRun
       summary: Compute where tasks would run after a change, without making it
       x-drover-extension: true
+      parameters:
+        - {name: ignoreRisks, in: query, schema: {type: boolean}, description: Also computes a change that its risks would prevent.}
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/DryRunRequest'}}}}
       responses:
         '200':

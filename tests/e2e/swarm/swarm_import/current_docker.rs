@@ -33,8 +33,8 @@ pub fn switch_and_revert(test: &str, flags: &str) {
     sh("docker service rm lost").success();
 
     sh("iptables -I DOCKER-USER -s 192.0.2.99 -j DROP").success();
-    sh("drover swarm import switch --refuse-risks db").fails_with(&["--accept-risk firewall-rules"]);
-    sh("drover swarm import switch db").prints(&["db runs in Drover"]);
+    sh("drover swarm import switch db").fails_with(&["--accept-risk firewall-rules"]);
+    sh("drover swarm import switch --accept-risk firewall-rules db").prints(&["db runs in Drover"]);
     sh("drover exec $(drover ps -qf name=^db) ls /data").prints(&["kept"]);
     sh("drover swarm import finish").prints(&["hand over the socket"]);
 

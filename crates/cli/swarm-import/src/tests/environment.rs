@@ -25,8 +25,6 @@ fn firewall_rules_block_only_groups_with_published_ports() {
     sides.service("worker", json!({}));
     sides.dockerd("a").firewall_unreadable = true;
     sides.assert_prints(&["[firewall-rules]", "has rules on b,", "could not be read on a:"]);
-    assert!(sides.plan().group("web").unwrap().risks().is_empty());
-    sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
 
     let plan = sides.plan();
 
@@ -50,24 +48,22 @@ fn builds_with_the_same_content_are_one_image() {
 
 #[test]
 fn mounted_configuration_file_of_traefik_is_a_risk() {
-    for (target, is_advisory) in [("/etc/traefik/", true), ("/traefik.toml", true), ("/certificates", false)]
-    {
+    for (target, is_blocked) in [("/etc/traefik/", true), ("/traefik.toml", true), ("/certificates", false)] {
         let mut sides = Sides::new();
         let container = &mut sides.service("edge", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"];
         container["Image"] = "traefik:3".into();
         container["Args"] = json!(["--providers.swarm"]);
         container["Mounts"] = json!([{"Type": "bind", "Source": "/srv/edge", "Target": target}]);
-        sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
 
         let risks = sides.plan().group("edge").unwrap().risks();
 
-        assert_eq!(risks.contains(&Risk::TraefikSettings), is_advisory, "{target}");
+        assert_eq!(risks.contains(&Risk::TraefikSettings), is_blocked, "{target}");
     }
 }
 
 #[test]
-fn restrictions_in_the_settings_of_traefik_block_only_if_risks_are_refused() {
-    for (image, field, setting, is_advisory) in [
+fn restrictions_in_the_settings_of_traefik_block_a_switch() {
+    for (image, field, setting, is_blocked) in [
         ("traefik:3", "Args", "--entryPoints.web.http.middlewares=sso@file", true),
         ("traefik:3", "Command", "--providers.docker.constraints", true),
         ("traefik:3", "Env", "TRAEFIK_PROVIDERS_SWARM_CONSTRAINTS=Label(`a`,`b`)", true),
@@ -80,14 +76,12 @@ fn restrictions_in_the_settings_of_traefik_block_only_if_risks_are_refused() {
         let container = &mut sides.service("edge", json!({}))["Spec"]["TaskTemplate"]["ContainerSpec"];
         container["Image"] = image.into();
         container[field] = json!([setting]);
-        assert!(!sides.plan().group("edge").unwrap().risks().contains(&Risk::TraefikSettings));
-        sides.cluster.settings["Spec"]["Labels"][label::REFUSE_RISKS.name] = "true".into();
 
         let plan = sides.plan();
 
         assert_eq!(
             plan.group("edge").unwrap().risks().contains(&Risk::TraefikSettings),
-            is_advisory,
+            is_blocked,
             "{setting}"
         );
     }

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::route_table::Routes;
 use super::{drain_forecast, dry_run_pool, network, risk, service};
 use crate::permission::Permission;
-use crate::request::{App, RouteResult, StackJson, Version};
+use crate::request::{App, Query, RouteResult, StackJson, Version};
 use crate::{ApiError, respond};
 
 pub(super) fn routes() -> Routes {
@@ -23,10 +23,14 @@ pub(super) fn routes() -> Routes {
 
 async fn dry_run(
     app: App,
+    query: Query,
     version: Version,
     StackJson(request): StackJson<json::DryRunRequest>,
 ) -> RouteResult {
-    let trial = app.control()?.dry_run().await?;
+    let mut trial = app.control()?.dry_run().await?;
+    if query.strict_flag("ignoreRisks")? {
+        trial = trial.without_refusal_of_risks();
+    }
     let applied = dry_run_pool::validate(move |token| apply(trial, request, version, &token)).await??;
     // A request without services to return only validates, which needs no simulation of the whole cluster.
     if applied.names.is_empty() && applied.affected.is_empty() {
