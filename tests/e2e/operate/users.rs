@@ -228,13 +228,14 @@ fn check_bundle(lab: &Lab) {
     run(&first, "service ls").fails_with(&["certificate was replaced"]);
     run(&second, create).success();
     issue("service create -d --name other --replicas 0 --no-resolve-image busybox echo marker");
-    run(&second, "service inspect other").prints(&["marker"]);
-    issue("user update job --restrict-reads");
     assert!(!run(&second, "service inspect other").success().contains("marker"));
     run(&second, "service logs other").fails_with(&["only in the stacks job"]);
     run(&second, "service logs job_a").success();
-    issue("service rm other");
     lab.drover("m1", "user ls -f name=job").prints(&["RESTRICT READS", "true"]);
+    let open = issue("user create open --role deploy --stack job --restrict-reads=false --bundle");
+    run(&open, "service inspect other").prints(&["marker"]);
+    run(&open, "service logs other").success();
+    issue("service rm other");
     issue("user renew job --bundle --address m1.test");
     lab.sh("m1", "drover user renew job --bundle 2>&1").prints(&["connect to m1.test:2376,"]);
     lab.drover("m1", "user renew job --bundle --days 0").fails_with(&["--days"]);

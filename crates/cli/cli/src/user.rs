@@ -49,15 +49,15 @@ pub struct Create {
     /// What the user may do
     #[arg(long, value_enum)]
     role: Role,
-    /// A stack that a user with the role `deploy` may change, such as `shop*`; repeatable [default: all]
+    /// A stack that a user with the role `deploy` may change and read, such as `shop*`; repeatable [default: all]
     #[arg(long = "stack", value_name = "PATTERN")]
     stacks: Vec<String>,
     /// Allow the role `deploy` a path, host, secret, config, network, alias or auth, such as `secret=db`; repeatable
     #[arg(long = "grant", value_name = "KIND=VALUE")]
     grants: Vec<String>,
-    /// Withhold the logs and commands of other stacks
-    #[arg(long, requires = "stacks")]
-    restrict_reads: bool,
+    /// Withhold the logs and commands of other stacks [default: true]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", requires = "stacks")]
+    restrict_reads: Option<bool>,
     #[command(flatten)]
     credentials: CredentialFlags,
 }
@@ -153,11 +153,7 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
     };
     let user: UserCreated = context.engine.post(Route::new("/drover/users/create"), &body).await?;
     // An older daemon refuses this request, whereas it would ignore a field of the first.
-    let body = UserUpdate {
-        add_grants: grants,
-        restrict_reads: restrict_reads.then_some(true),
-        ..UserUpdate::default()
-    };
+    let body = UserUpdate { add_grants: grants, restrict_reads, ..UserUpdate::default() };
     if body != UserUpdate::default()
         && let Err(error) = context.engine.post_raw(route(&user.name, "/update"), &body).await
     {

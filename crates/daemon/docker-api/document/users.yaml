@@ -67,7 +67,7 @@ components:
         Stacks:
           type: array
           items: {type: string}
-          description: The stacks that the user may change, as patterns with `*`; empty means all.
+          description: The stacks that the user may change, as patterns with `*`; empty means all. A user with stacks starts with `RestrictReads`.
         Addresses: {type: array, items: {type: string}, description: The addresses to store for later bundles; empty changes nothing.}
         ValiditySeconds:
           type: integer

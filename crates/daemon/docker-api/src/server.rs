@@ -5,7 +5,7 @@ mod cross_origin;
 mod disconnect;
 mod event_format;
 mod long_query;
-mod restricted_reads;
+pub(crate) mod restricted_reads;
 mod revocation;
 mod task_inspect;
 mod volume_status;

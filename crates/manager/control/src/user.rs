@@ -29,7 +29,7 @@ pub enum UserRenewal {
 }
 
 impl Control {
-    /// Creates a user, and issues a certificate that is valid for some time.
+    /// Creates a user, and issues a certificate that is valid for some time. A user with stacks has restricted reads.
     pub async fn create_user(
         &self,
         name: &str,
@@ -46,9 +46,9 @@ impl Control {
         let credentials = issue(cluster, name, validity, now)?;
         let mut user = User {
             role,
+            has_restricted_reads: !stacks.is_empty(),
             stacks,
             grants: Vec::new(),
-            has_restricted_reads: false,
             addresses: Vec::new(),
             certificate_digest: credentials.digest.to_vec(),
             previous_certificates: Vec::new(),

@@ -24,6 +24,7 @@ use crate::backend::{LogLine, LogsRequest};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Name, Query, RouteResult, Version};
 use crate::respond;
+use crate::server::restricted_reads;
 use archived::{Excerpt, Gap, Listing};
 use producer::Producer;
 
@@ -59,15 +60,21 @@ async fn of_service(app: App, Name(id): Name, query: Query, version: Version) ->
 async fn of_task(app: App, Name(id): Name, query: Query, version: Version) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    let task = match find::task(&view, &id) {
-        Ok(task) => task,
+    let (source, service) = match find::task(&view, &id) {
+        Ok(task) => {
+            let tty = view.template(task.template_id()).is_some_and(|spec| spec.task.container.tty);
+            (LogSource::Task { task: task.id, tty }, restricted_reads::source_service(&view, task))
+        }
         Err(error) => {
             let producer = find_deleted_task(&app, &view, &id).await.ok_or(error)?;
-            return logs(&app, &control, LogSource::DeletedTask(producer), &query, version).await;
+            let service = producer.service;
+            (LogSource::DeletedTask(producer), service)
         }
     };
-    let tty = view.template(task.template_id()).is_some_and(|spec| spec.task.container.tty);
-    logs(&app, &control, LogSource::Task { task: task.id, tty }, &query, version).await
+    if let Some(principal) = &app.principal {
+        restricted_reads::authorize_task_log(&view, principal.find(&view)?, service)?;
+    }
+    logs(&app, &control, source, &query, version).await
 }
 
 /// The source of the logs, and whether it has a terminal.

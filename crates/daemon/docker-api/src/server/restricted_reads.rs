@@ -3,7 +3,7 @@
 use axum::extract::Request;
 use control::find;
 use engine_json::container_id;
-use model::{STACK_LABEL, Task, User};
+use model::{STACK_LABEL, ServiceId, Task, User};
 use store::View;
 
 use crate::forward::{find_task, set_path};
@@ -28,26 +28,49 @@ pub(super) fn authorize(
             let service = find::service(view, name)?;
             (service.spec.labels.get(STACK_LABEL), Some(service.id.to_string()))
         }
-        "/tasks/{id}/logs" => {
-            let task = find::task(view, name)?;
-            (stack_of(view, task), Some(task.id.to_string()))
-        }
         "/containers/{id}/logs" | "/containers/{id}/top" => find_task(view, name)
-            .map_or((None, None), |task| (stack_of(view, task), Some(container_id(task.id)))),
+            .map_or((None, None), |task| {
+                (stack_of(view, source_service(view, task)), Some(container_id(task.id)))
+            }),
         _ => return Ok(request),
     };
-    if !user.may_change(stack.map(String::as_str)) {
-        let message = format!("the user may read this only in the stacks {}", user.stacks.join(", "));
-        return Err(ApiError::new(Status::Forbidden, message));
-    }
+    check_stack(user, stack)?;
     if let Some(id) = id {
         set_path(&mut request, &route.pattern.replace("{id}", &id))?;
     }
     Ok(request)
 }
 
-fn stack_of<'a>(view: &'a View, task: &Task) -> Option<&'a String> {
-    let service =
-        view.template(task.template_id()).map_or(task.service, |template| template.source_service());
-    view.service(service)?.spec.labels.get(STACK_LABEL)
+/// Refuses the log of a task of another stack. Its route calls this, since only nodes know the service of a deleted task.
+pub(crate) fn authorize_task_log(view: &View, user: &User, service: ServiceId) -> Result<(), ApiError> {
+    if !user.has_restricted_reads {
+        return Ok(());
+    }
+    check_stack(user, stack_of(view, service))
+}
+
+/// Returns the service of a task, or that from which a one-off task was made.
+pub(crate) fn source_service(view: &View, task: &Task) -> ServiceId {
+    view.template(task.template_id()).map_or(task.service, |template| template.source_service())
+}
+
+fn check_stack(user: &User, stack: Option<&String>) -> Result<(), ApiError> {
+    if user.may_change(stack.map(String::as_str)) {
+        return Ok(());
+    }
+    let message = format!(
+        "the user may read this only in the stacks {}; an administrator changes that with `drover user update \
+         --restrict-reads=false`",
+        user.stacks.join(", ")
+    );
+    Err(ApiError::new(Status::Forbidden, message))
+}
+
+/// Returns the stack of a service, also after its removal.
+fn stack_of(view: &View, service: ServiceId) -> Option<&String> {
+    let spec = match view.service(service) {
+        Some(service) => &service.spec,
+        None => &view.latest_revision(service)?.spec,
+    };
+    spec.labels.get(STACK_LABEL)
 }

@@ -17,6 +17,23 @@ pub async fn deployer(cluster: &Cluster) -> Control {
 }
 
 #[tokio::test]
+async fn new_user_with_stacks_has_restricted_reads_until_they_are_opened() {
+    let (cluster, day) = (Cluster::new().await, Duration::from_secs(86_400));
+    let is_restricted = |name: &str| cluster.view().cluster().unwrap().users[name].has_restricted_reads;
+
+    deployer(&cluster).await;
+    cluster.control.create_user("all", UserRole::Deploy, Vec::new(), day, &[]).await.unwrap();
+
+    assert_eq!([is_restricted("ci"), is_restricted("all")], [true, false]);
+    let open = UserEdit { restrict_reads: Some(false), ..UserEdit::default() };
+    let add_stack = UserEdit { add_stacks: vec!["blog".into()], ..UserEdit::default() };
+    for edit in [open, add_stack] {
+        cluster.control.update_user("ci", &edit).await.unwrap();
+        assert!(!is_restricted("ci"), "{edit:?}");
+    }
+}
+
+#[tokio::test]
 async fn operations_without_a_rule_and_those_of_removed_users_are_refused() {
     let cluster = Cluster::new().await;
     let user = deployer(&cluster).await;
