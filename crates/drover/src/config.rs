@@ -69,7 +69,7 @@ pub struct Args {
     /// The port of localhost at which this host serves an image registry; 0 disables it [default: 5000].
     #[arg(long, value_name = "PORT")]
     registry_port: Option<u16>,
-    /// Refuses writes at the port of the registry, so that a push needs access to the daemon.
+    /// Refuses writes at the port of the registry even for root, so that only the daemon pushes.
     #[arg(long)]
     registry_port_read_only: bool,
     /// Removes unused images, least recently used first, once the disk is fuller than this; 100 disables it [default: 85].

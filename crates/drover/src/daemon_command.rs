@@ -178,9 +178,6 @@ impl Tasks {
         if config.backups.is_some() {
             self.spawn_until_stopped(daemon::report_backups(daemon.reporter.clone(), daemon.member.clone()));
         }
-        if let Some(port) = config.registry_port.filter(|_| !config.is_registry_port_read_only) {
-            self.spawn_until_stopped(daemon::report_writable_registry(daemon.reporter.clone(), port));
-        }
         let (metrics, reporter) = (daemon.node_metrics.clone(), daemon.reporter.clone());
         self.spawn_until_stopped(async move { metrics.sample(&reporter).await });
         if let Some(traces) = &config.monitoring.traces {
@@ -198,7 +195,7 @@ impl Tasks {
         let network = daemon.engine.network().clone();
         self.spawn_until_stopped(task_runtime::send_container_listeners_forever(network, dataplane));
         if let Some(server) =
-            registry::listen(registry, daemon.engine.network().clone(), daemon.clone()).await
+            registry::listen(registry, daemon.engine.network().clone(), daemon.clone(), &config.api).await
         {
             self.running.spawn(server.run(self.stop.subscribe()));
         }

@@ -79,6 +79,16 @@ fn index_selects_the_image_of_the_platform(lab: &Lab, dir: &Path) {
 
 fn deleted_images_are_gone_on_every_node(lab: &Lab) {
     let delete = "curl -sSf -X DELETE http://localhost:5000/v2/copied/manifests/2";
+    let as_user = |groups: &str| {
+        let ids = format!("--reuid 4241 --regid 4241 {groups}");
+        lab.sh(
+            "w1",
+            &format!("setpriv {ids} curl -sS -X DELETE http://localhost:5000/v2/copied/manifests/absent"),
+        )
+    };
+    lab.sh("w1", &format!("chgrp 4242 {}", lab.socket("w1").display())).success();
+    as_user("--clear-groups").prints(&["DENIED", "user 4241", "the group of that socket"]);
+    as_user("--groups 4242").prints(&["MANIFEST_UNKNOWN"]);
     lab.sh("w1", delete).success();
     lab.sh("w2", "curl -sS http://localhost:5000/v2/copied/manifests/2").prints(&["MANIFEST_UNKNOWN"]);
     lab.drover("w1", "audit").prints(&["registry push", "team/shop:1", "registry remove", "copied:2"]);

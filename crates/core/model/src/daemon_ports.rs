@@ -8,7 +8,6 @@ use crate::{Node, Plugin};
 const RESERVED_PLUGIN: &str = "DaemonPort";
 const REGISTRY_PLUGIN: &str = "RegistryPort";
 const MIRROR_PLUGIN: &str = "RegistryMirror";
-const WRITABLE_REGISTRY_PLUGIN: &str = "WritableRegistryPort";
 
 /// The TCP ports of a daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,8 +16,6 @@ pub struct DaemonPorts {
     pub reserved: BTreeSet<u16>,
     /// The port of localhost with the registry, which yields to other programs.
     pub registry: Option<u16>,
-    /// The same port, if it is known to accept writes.
-    pub writable_registry: Option<u16>,
     /// The registry mirrors and proxies of the daemon, as `host[:port]`.
     pub mirrors: BTreeSet<String>,
 }
@@ -33,12 +30,7 @@ impl DaemonPorts {
     /// Returns the ports of a daemon that listens on `configured` beside those that every daemon reserves.
     pub fn new(configured: impl IntoIterator<Item = u16>, registry: Option<u16>) -> Self {
         let reserved = configured.into_iter().chain([Self::MANAGER_DEFAULT, Self::CONTENT]);
-        Self {
-            reserved: reserved.filter(|port| *port != 0).collect(),
-            registry,
-            writable_registry: None,
-            mirrors: BTreeSet::new(),
-        }
+        Self { reserved: reserved.filter(|port| *port != 0).collect(), registry, mirrors: BTreeSet::new() }
     }
 
     /// Returns the ports that a node has announced, or the defaults if it has announced none.
@@ -54,8 +46,7 @@ impl DaemonPorts {
         let registry = self.registry.iter().map(|port| plugin(REGISTRY_PLUGIN, port));
         let mirrors =
             self.mirrors.iter().map(|name| Plugin { kind: MIRROR_PLUGIN.to_owned(), name: name.clone() });
-        let writable = self.writable_registry.iter().map(|port| plugin(WRITABLE_REGISTRY_PLUGIN, port));
-        reserved.chain(registry).chain(writable).chain(mirrors).collect()
+        reserved.chain(registry).chain(mirrors).collect()
     }
 
     fn from_plugins(plugins: &[Plugin]) -> Self {
@@ -68,11 +59,7 @@ impl DaemonPorts {
             None => Self::default(),
         };
         let mirrors = plugins.iter().filter(|plugin| plugin.kind == MIRROR_PLUGIN);
-        Self {
-            mirrors: mirrors.map(|plugin| plugin.name.clone()).collect(),
-            writable_registry: ports(WRITABLE_REGISTRY_PLUGIN).next(),
-            ..own
-        }
+        Self { mirrors: mirrors.map(|plugin| plugin.name.clone()).collect(), ..own }
     }
 }
 
@@ -102,12 +89,7 @@ mod tests {
 
         assert_eq!(
             ports,
-            DaemonPorts {
-                reserved: [2377, 7946].into(),
-                registry: Some(5000),
-                writable_registry: None,
-                mirrors: [].into()
-            }
+            DaemonPorts { reserved: [2377, 7946].into(), registry: Some(5000), mirrors: [].into() }
         );
     }
 }

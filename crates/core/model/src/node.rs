@@ -307,7 +307,7 @@ pub struct EngineDescription {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plugin {
     /// `Network`, `Volume`, `Log`, `Registry`, `Ingress`, `Ports`, `Format`, `Condition`, `DaemonPort`, `RegistryPort`,
-    /// `WritableRegistryPort`, `RegistryMirror`, `DockerPaths` or `DataPath`.
+    /// `RegistryMirror`, `DockerPaths` or `DataPath`.
     pub kind: String,
     pub name: String,
 }

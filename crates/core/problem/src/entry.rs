@@ -43,7 +43,6 @@ impl Problem {
             Kind::RecurringCrash,
             Kind::NetworkDefaultsMissing,
             Kind::NoBackup,
-            Kind::RegistryWritable,
             Kind::RouteWithoutBackend,
             Kind::TwoManagers,
             Kind::VolumeOperation,

@@ -75,7 +75,6 @@ kinds! {
     PortUnavailable = "port-unavailable",
     QuorumLost = "quorum-lost",
     RecurringCrash = "recurring-crash",
-    RegistryWritable = "registry-writable",
     ReleaseBlocked = "release-blocked",
     ReleaseIncomplete = "release-incomplete",
     RequestsFailing = "requests-failing",

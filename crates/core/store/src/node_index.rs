@@ -46,7 +46,7 @@ impl NodeIndex {
 }
 
 fn entries(node: &Node) -> BTreeSet<(Attribute, NodeId)> {
-    let DaemonPorts { reserved, registry, writable_registry: _, mirrors } = DaemonPorts::of_node(node);
+    let DaemonPorts { reserved, registry, mirrors } = DaemonPorts::of_node(node);
     let host_networks = node.description.iter().flat_map(|description| &description.host_networks);
     let mut attributes: Vec<_> = host_networks.copied().map(Attribute::HostNetwork).collect();
     attributes.extend([node.role, node.spec.role].contains(&Role::Manager).then_some(Attribute::Manager));

@@ -59,15 +59,6 @@ pub async fn report_backups(reporter: Reporter, member: Arc<Member>) -> Infallib
     }
 }
 
-/// Reports that the port of the registry accepts writes.
-pub async fn report_writable_registry(reporter: Reporter, port: u16) -> Infallible {
-    /// A host that is only tried out needs no advice.
-    const DELAY: Duration = Duration::from_secs(3600);
-    tokio::time::sleep(DELAY).await;
-    reporter.update(|report| report.host.writable_registry_port = Some(port));
-    std::future::pending().await
-}
-
 fn low_disk(disk: &PressureMonitor) -> Option<LowDisk> {
     let (bytes, inodes) = disk.low_space()?;
     Some(LowDisk {

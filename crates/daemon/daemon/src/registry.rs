@@ -23,8 +23,10 @@ use task_runtime::image_gc::ClusterServices;
 use tokio::net::{TcpListener, UnixListener};
 use tokio::sync::watch;
 
+use crate::api_config::{ApiConfig, Listen};
 use crate::error::{ListenError, RegistryError};
 use crate::registry_audit::RegistryAudit;
+use crate::registry_writers::PortWriters;
 
 const GARBAGE_COLLECTION_INTERVAL: Duration = Duration::from_secs(60 * 60);
 
@@ -137,6 +139,7 @@ pub async fn listen(
     registry: Option<NodeRegistry>,
     network: Network,
     audit_log: Arc<dyn AuditLog>,
+    api: &ApiConfig,
 ) -> Option<RegistryServer> {
     let Some(NodeRegistry { blobs: _, tags, registry, served: Some((local, socket)) }) = registry else {
         release_port(&network).await;
@@ -146,8 +149,17 @@ pub async fn listen(
         tracing::error!(error = error_chain(error), port = local.port, "the registry is not served");
     };
     let port = listen_on_port(local.port, &network).await.inspect_err(log).ok();
-    let registry = registry.with_audit(Arc::new(RegistryAudit(audit_log)));
-    let registry = if local.is_port_read_only { registry.with_read_only_port() } else { registry };
+    let api_sockets = api.listen.iter().filter_map(|address| match address {
+        Listen::Unix(path) => Some(path.clone()),
+        Listen::Tcp(_) => None,
+    });
+    let writers = if local.is_port_read_only {
+        PortWriters::Nobody
+    } else {
+        PortWriters::UsersOf(api_sockets.collect())
+    };
+    let registry =
+        registry.with_audit(Arc::new(RegistryAudit(audit_log))).with_write_guard(Arc::new(writers));
     Some(RegistryServer { registry, tags, socket: (local.socket, socket), port, network })
 }
 

@@ -15,7 +15,6 @@ impl Config {
         let addresses = api.chain(&self.monitoring.metrics_addr);
         let ports = addresses.filter_map(|address| address.rsplit_once(':')?.1.parse().ok());
         DaemonPorts {
-            writable_registry: self.registry_port.filter(|_| !self.is_registry_port_read_only),
             mirrors: self.registries.mirror_and_proxy_hosts(),
             ..DaemonPorts::new(ports, self.registry_port)
         }

@@ -18,6 +18,7 @@ use crate::manifest::MANIFEST_BYTES_MAX;
 use crate::peers::{BlobContent, ByteStream, Peers};
 use crate::tags::Tags;
 use crate::upload::Upload;
+use crate::write_guard::WriteGuard;
 
 const READ_BUFFER_BYTES: usize = 256 << 10;
 
@@ -37,7 +38,7 @@ pub struct Registry {
     /// Held from counting the uploads until a new one has started.
     pub(crate) upload_admission: Arc<Mutex<()>>,
     pub(crate) audit: Option<Arc<dyn Audit>>,
-    pub(crate) is_port_read_only: bool,
+    pub(crate) write_guard: Option<Arc<dyn WriteGuard>>,
 }
 
 thread_safe::declare!(Registry {
@@ -50,7 +51,7 @@ thread_safe::declare!(Registry {
     limits,
     upload_admission,
     audit,
-    is_port_read_only
+    write_guard
 });
 
 /// A blob or manifest, on this node or another.
@@ -73,7 +74,7 @@ impl Registry {
             limits: Limits::default(),
             upload_admission,
             audit: None,
-            is_port_read_only: false,
+            write_guard: None,
         }
     }
 
@@ -82,9 +83,9 @@ impl Registry {
         Self { limits, ..self }
     }
 
-    /// Accepts writes only through a Unix socket.
-    pub fn with_read_only_port(self) -> Self {
-        Self { is_port_read_only: true, ..self }
+    /// Accepts only those writes over TCP that a guard allows.
+    pub fn with_write_guard(self, guard: Arc<dyn WriteGuard>) -> Self {
+        Self { write_guard: Some(guard), ..self }
     }
 
     /// Records pushes and deletions there.

@@ -9,8 +9,8 @@
 //! * [`Limits`] bounds uploads, and [`Audit`] receives records of pushes and deletions.
 //!
 //! All repositories share their blobs, so that a blob can be read through any of them. There is no authentication:
-//! whoever can connect may read, push and delete. The crate does not bind sockets, and runs nothing periodically;
-//! the caller does that with [`Registry::collect_garbage`].
+//! whoever can connect may read, and a [`WriteGuard`] decides who may push and delete. The crate does not bind
+//! sockets, and runs nothing periodically; the caller does that with [`Registry::collect_garbage`].
 
 mod audit;
 mod backup;
@@ -34,6 +34,7 @@ mod routes;
 mod server;
 mod tags;
 mod upload;
+mod write_guard;
 
 pub use audit::{Action, Audit, Operation, Outcome};
 pub use blob_store::{BlobError, BlobStore};
@@ -47,3 +48,4 @@ pub use peers::{BlobContent, ByteStream, NoPeers, Peers};
 pub use retention::{Catalog, ManifestState, RepositoryState, Retention};
 pub use server::{Listener, serve};
 pub use tags::{ManifestRecord, NewManifest, Tags, TagsError};
+pub use write_guard::{Connection, Refusal, WriteGuard};

@@ -2,7 +2,6 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -22,6 +21,7 @@ use crate::audit::{Operation, Outcome};
 use crate::content::Registry;
 use crate::error::{ApiError, ErrorCode};
 use crate::routes;
+use crate::write_guard::Connection;
 
 /// The backoff after a failed `accept`, as when no file descriptor is left.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
@@ -46,14 +46,15 @@ trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 
 impl Listener {
-    /// Returns the next connection, and the address of its client if it has one.
-    async fn accept(&self) -> io::Result<(Box<dyn Stream>, Option<SocketAddr>)> {
+    /// Returns the next connection, and its addresses if it has some.
+    async fn accept(&self) -> io::Result<(Box<dyn Stream>, Option<Connection>)> {
         match self {
             Self::Tcp(listener) => {
                 let (stream, client) = listener.accept().await?;
                 // Without it, small responses wait for the client's acknowledgement.
                 let _ = stream.set_nodelay(true);
-                Ok((Box::new(stream), Some(client)))
+                let connection = Connection { client, server: stream.local_addr()? };
+                Ok((Box::new(stream), Some(connection)))
             }
             Self::Unix(listener) => Ok((Box::new(listener.accept().await?.0), None)),
         }
@@ -72,8 +73,8 @@ pub async fn serve(listener: Listener, registry: Registry, mut stop: watch::Rece
             _ = stop.wait_for(|stop| *stop) => break,
         };
         match accepted {
-            Ok((stream, client)) => {
-                connections.spawn(serve_connection(stream, client, registry.clone(), stop.clone()));
+            Ok((stream, tcp)) => {
+                connections.spawn(serve_connection(stream, tcp, registry.clone(), stop.clone()));
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection to the registry");
@@ -87,13 +88,13 @@ pub async fn serve(listener: Listener, registry: Registry, mut stop: watch::Rece
 
 async fn serve_connection(
     stream: Box<dyn Stream>,
-    client: Option<SocketAddr>,
+    tcp: Option<Connection>,
     registry: Registry,
     mut stop: watch::Receiver<bool>,
 ) {
     let service = service_fn(move |request| {
         let registry = registry.clone();
-        async move { Ok::<_, Infallible>(handle_request(&registry, client, request).await) }
+        async move { Ok::<_, Infallible>(handle_request(&registry, tcp, request).await) }
     });
     let mut server = http1::Builder::new();
     server.max_buf_size(READ_BUFFER_BYTES_MAX);
@@ -113,18 +114,17 @@ async fn serve_connection(
 
 async fn handle_request(
     registry: &Registry,
-    client: Option<SocketAddr>,
+    tcp: Option<Connection>,
     request: Request<Incoming>,
 ) -> Response<Body> {
     let (parts, mut body) = request.into_parts();
+    let client = tcp.map(|connection| connection.client);
     let audited = registry.audit.as_ref().zip(routes::audited(&parts));
     let record_end =
         audited.map(|(audit, (action, object))| audit.record(Operation { client, action, object }));
-    let is_write = !matches!(parts.method, Method::GET | Method::HEAD);
-    let handled = if is_write && client.is_some() && registry.is_port_read_only {
-        Err(ApiError::new(ErrorCode::Denied, "this port is read-only: push with `drover push`"))
-    } else {
-        routes::handle(registry, &parts, &mut body).await
+    let handled = match authorize(registry, tcp, &parts.method).await {
+        Ok(()) => routes::handle(registry, &parts, &mut body).await,
+        Err(refusal) => Err(refusal),
     };
     if let Some(record_end) = record_end {
         record_end(match &handled {
@@ -143,4 +143,12 @@ async fn handle_request(
         let _continues_in_background = tokio::time::timeout(RESPONSE_DELAY_MAX, drain).await;
     }
     response
+}
+
+async fn authorize(registry: &Registry, tcp: Option<Connection>, method: &Method) -> Result<(), ApiError> {
+    let (Some(guard), Some(connection)) = (&registry.write_guard, tcp) else { return Ok(()) };
+    if matches!(*method, Method::GET | Method::HEAD) {
+        return Ok(());
+    }
+    guard.check(connection).await.map_err(|refusal| ApiError::new(ErrorCode::Denied, refusal.to_string()))
 }

@@ -40,7 +40,6 @@ const RULES: &[Rule] = &[
     cluster::problems,
     |input| crate::backup::problems(input.view, input.now),
     |input| crate::volume_operation::problems(input.view, input.now),
-    |input| Vec::from_iter(crate::registry::advice(input)),
     network::problems,
     crate::observations::problems,
 ];

@@ -28,7 +28,6 @@ mod observations;
 mod placement;
 mod port;
 mod rebalance;
-mod registry;
 mod release;
 mod replicas;
 mod requests;

@@ -76,41 +76,6 @@ fn manual_has_a_row_for_each_kind() {
 }
 
 #[test]
-fn writable_registry_is_named_if_a_service_uses_it() {
-    for (image, port, is_named) in [
-        ("localhost:5000/web:1", Some(5000), true),
-        ("127.0.0.1:5000/web", Some(5000), true),
-        ("localhost:5000/web:1", None, false),
-        ("localhost:5001/web:1", Some(5000), false),
-        ("web:1", Some(5000), false),
-    ] {
-        let mut view = parse("node a | web x0");
-        let (mut web, mut report) = (service(&view, "web"), NodeReport::default());
-        web.spec.task.container.image = image.into();
-        put(&mut view, web);
-        report.host.writable_registry_port = port;
-
-        let found = find_at(&view, &[(node("a").id, report)].into(), NOW, Kind::RegistryWritable);
-
-        assert_eq!(found.map(|it| it.is_advisory()), is_named.then_some(true), "{image} {port:?}");
-    }
-}
-
-#[test]
-fn writable_registry_is_not_named_once_its_risk_is_accepted() {
-    let mut view = parse("node a | web x0");
-    let (mut web, mut report) = (service(&view, "web"), NodeReport::default());
-    web.spec.task.container.image = "localhost:5000/web:1".into();
-    web.spec.labels.edit(|labels| model::Risk::RegistryWritable.accept_in(labels));
-    put(&mut view, web);
-    report.host.writable_registry_port = Some(5000);
-
-    let found = find_at(&view, &[(node("a").id, report)].into(), NOW, Kind::RegistryWritable);
-
-    assert!(found.is_none());
-}
-
-#[test]
 fn each_start_error_has_its_own_step() {
     let script = |has_crlf| ErrorDetail::MissingInterpreter { interpreter: "/bin/bash".into(), has_crlf };
     for (detail, step) in [

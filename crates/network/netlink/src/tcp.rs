@@ -3,7 +3,7 @@
 mod closed;
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::time::Duration;
 
 use crate::reader::{Attributes, u16_at, u32_at};
@@ -29,7 +29,8 @@ const RETRANSMISSIONS_AT: usize = 3;
 /// The offsets of `idiag_src` and `idiag_dst`.
 const LOCAL_ADDRESS_AT: usize = 8;
 const PEER_ADDRESS_AT: usize = 24;
-/// The offset of `idiag_inode`.
+/// The offsets of `idiag_uid` and `idiag_inode`.
+const UID_AT: usize = 64;
 const INODE_AT: usize = 68;
 /// The offsets of `tcpi_last_data_sent` and `tcpi_last_data_recv`, in milliseconds.
 const LAST_DATA_SENT_AT: usize = 44;
@@ -104,6 +105,32 @@ pub struct Connection {
     family: u8,
     /// It includes the socket's cookie, so that it never matches a later connection with the same addresses.
     id: [u8; ID_BYTES],
+}
+
+/// The owner of a socket that a process has open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Owner {
+    /// The user that has created the socket, in the user namespace of the caller.
+    pub uid: u32,
+    pub inode: u64,
+}
+
+/// Returns the owner of the end `local` of a connection, or `None` if no process of this namespace has that end.
+pub fn owner(socket: &Socket, local: SocketAddrV4, peer: SocketAddrV4) -> io::Result<Option<Owner>> {
+    let mut id = [0; ID_BYTES];
+    id[0..2].copy_from_slice(&local.port().to_be_bytes());
+    id[2..4].copy_from_slice(&peer.port().to_be_bytes());
+    id[4..8].copy_from_slice(&local.ip().octets());
+    id[20..24].copy_from_slice(&peer.ip().octets());
+    // `INET_DIAG_NOCOOKIE`
+    id[40..].fill(u8::MAX);
+    let kind = (SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST_AND_ACK);
+    let lookup = |sequence| request(kind, sequence, libc::AF_INET as u8, 0, &id);
+    let mut found = None;
+    match socket.list(lookup, |_, payload| found = read_owner(payload)) {
+        Err(error) if error.raw_os_error() == Some(libc::ENOENT) => Ok(None),
+        result => result.map(|()| found),
+    }
 }
 
 /// Lists the connections of the namespace that `socket` was opened in.
@@ -216,6 +243,15 @@ fn read_connection(payload: &[u8]) -> Option<Connection> {
     })
 }
 
+fn read_owner(payload: &[u8]) -> Option<Owner> {
+    let (state, inode) = (*payload.get(1)?, u32_at(payload, INODE_AT)?);
+    // Without the connection, the kernel answers with a listener on its port. For a closed socket, it reports root.
+    if state == LISTEN || inode == 0 {
+        return None;
+    }
+    Some(Owner { uid: u32_at(payload, UID_AT)?, inode: inode.into() })
+}
+
 fn address_at(payload: &[u8], offset: usize) -> Option<IpAddr> {
     let bytes = payload.get(offset..)?;
     Some(match i32::from(*payload.first()?) {
@@ -228,4 +264,34 @@ fn address_at(payload: &[u8], offset: usize) -> Option<IpAddr> {
 fn count_at(info: &[u8], offset: usize) -> u64 {
     let bytes = info.get(offset..offset + 8).and_then(|bytes| bytes.try_into().ok());
     bytes.map_or(u64::MAX, u64::from_ne_bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::{Ipv4Addr, TcpListener, TcpStream};
+    use std::os::fd::OwnedFd;
+    use std::os::unix::fs::MetadataExt;
+
+    use super::*;
+    use crate::Protocol;
+
+    #[test]
+    #[ignore = "needs root"]
+    fn only_an_open_end_of_a_connection_has_an_owner() {
+        let socket = Socket::open(Protocol::SockDiag).unwrap();
+        let loopback = |address: SocketAddr| SocketAddrV4::new(Ipv4Addr::LOCALHOST, address.port());
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let server = loopback(listener.local_addr().unwrap());
+        let stream = TcpStream::connect(server).unwrap();
+        let client = loopback(stream.local_addr().unwrap());
+        let file = std::fs::File::from(OwnedFd::from(stream));
+        std::os::unix::fs::fchown(&file, Some(1234), None).unwrap();
+        let inode = file.metadata().unwrap().ino();
+
+        assert_eq!(owner(&socket, client, server).unwrap(), Some(Owner { uid: 1234, inode }));
+        assert_eq!(owner(&socket, server, server).unwrap(), None, "a listener");
+        assert_eq!(owner(&socket, client, client).unwrap(), None, "no socket");
+        drop(file);
+        assert_eq!(owner(&socket, client, server).unwrap(), None, "a closed socket");
+    }
 }

@@ -16,9 +16,6 @@ pub struct HostReport {
     /// Some of the tags that commands have assigned on this node, but not in the cluster.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unpublished_tags: Vec<String>,
-    /// The port of localhost at which every local user can write to the cluster's registry.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub writable_registry_port: Option<u16>,
 }
 
 /// The file system of the data root, while it has little room.

@@ -1,8 +1,10 @@
 //! The daemon's client, while another registry has the port of the daemon's own.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use registry_client::{Access, Config, LocalRegistry, Repository};
-use registry_server::{Listener, serve};
+use registry_server::{Connection, Listener, Refusal, WriteGuard, serve};
 use tokio::net::UnixListener;
 
 use crate::support::TestRegistry;
@@ -46,9 +48,18 @@ async fn program_on_the_port_gets_only_the_repositories_that_the_daemon_lacks() 
     assert_eq!(resolve("bank:1").await, None, "the port is no substitute for a registry that fails");
 }
 
+struct NoWriters;
+
+#[async_trait::async_trait]
+impl WriteGuard for NoWriters {
+    async fn check(&self, _connection: Connection) -> Result<(), Refusal> {
+        Err("read-only".into())
+    }
+}
+
 #[tokio::test]
 async fn only_the_daemon_writes_if_the_port_is_read_only() {
-    let own = TestRegistry::start_with(registry_server::Registry::with_read_only_port).await;
+    let own = TestRegistry::start_with(|registry| registry.with_write_guard(Arc::new(NoWriters))).await;
     let directory = tempfile::tempdir().unwrap();
     let socket = directory.path().join("registry.sock");
     let listener = Listener::Unix(UnixListener::bind(&socket).unwrap());
