@@ -1,6 +1,6 @@
 //! What follows a deployment that has failed.
 
-use crate::support::{Client, Lab};
+use crate::support::{Client, Lab, eventually};
 
 const SERVICE: &str =
     "{replicas: 2, update_config: {order: start-first, monitor: 100ms}, rollback_config: {monitor: 100ms}}";
@@ -52,4 +52,31 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
 
     drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Args}} web_a").prints(&["sleep 999"]);
     drover.run("service ls").prints(&["5/5"]);
+}
+
+#[test]
+fn failure_is_quoted_without_its_secrets() {
+    let lab = Lab::start("failed-secrets", 1, 0);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let text = format!(
+        "services: {{a: {{image: busybox, deploy: {JOB}, secrets: [key], environment: [DB_PASSWORD=hunter3], \
+         command: [sh, -c, 'cat /run/secrets/key; echo refused $$DB_PASSWORD; exit 1']}}}}\n\
+         secrets: {{key: {{content: \"hunter1\\nhunter2\\n\"}}}}"
+    );
+    std::fs::write(file.path(), text).unwrap();
+
+    let deployment = drover
+        .run(&format!("stack deploy --detach=false --resolve-image never -c {} s", file.path().display()));
+
+    let explanation = eventually("the explanation quotes the log", || {
+        let text = drover.run("service why s_a").stdout;
+        if text.contains("refused ***") { Ok(text) } else { Err(text) }
+    });
+    assert!(deployment.stderr.contains("refused ***"), "{}", deployment.stderr);
+    for text in [&deployment.stderr, &explanation] {
+        assert!(!text.contains("hunter"), "{text}");
+    }
+    drover.run("service logs s_a").prints(&["hunter1", "hunter2", "refused hunter3"]);
 }

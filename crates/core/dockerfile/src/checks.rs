@@ -152,14 +152,9 @@ fn is_legacy_pair(instruction: &Instruction) -> bool {
 }
 
 fn declares_secret(instruction: &Instruction) -> bool {
-    let is_secret = |name: &str| {
-        let has = |words: &[&str]| name.to_ascii_lowercase().split('_').any(|part| words.contains(&part));
-        has(&["secret", "token", "password", "passwd", "key", "apikey", "auth", "credential", "credentials"])
-            && !has(&["public", "file", "version"])
-    };
     match &instruction.kind {
-        InstructionKind::Arg(args) => args.iter().any(|arg| is_secret(&arg.name)),
-        InstructionKind::Env(pairs) => pairs.iter().any(|(name, _)| is_secret(name)),
+        InstructionKind::Arg(args) => args.iter().any(|arg| format::is_secret_name(&arg.name)),
+        InstructionKind::Env(pairs) => pairs.iter().any(|(name, _)| format::is_secret_name(name)),
         _ => false,
     }
 }

@@ -2,7 +2,7 @@
 
 /// The number of last lines that callers read for [`log_excerpt`].
 pub const EXCERPT_INPUT_LINES: usize = 200;
-const LINE_BYTES_MAX: usize = 240;
+pub(crate) const LINE_BYTES_MAX: usize = 240;
 
 /// Returns the last `count` lines. If there are more, only the innermost frame of each stack trace counts.
 pub fn log_excerpt<T: AsRef<str>>(lines: &[T], count: usize) -> Vec<&str> {

@@ -36,6 +36,7 @@ mod referential_integrity;
 mod releases;
 mod replaced_services;
 mod revisions;
+mod secret_mask;
 mod secrets;
 mod service_index;
 mod table;

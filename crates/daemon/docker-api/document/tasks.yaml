@@ -39,6 +39,7 @@ paths:
         - {$ref: '#/components/parameters/timestamps'}
         - {$ref: '#/components/parameters/details'}
         - {$ref: '#/components/parameters/text'}
+        - {name: maskSecrets, in: query, schema: {type: boolean}, description: Replaces the secrets of the task with `***`. Docker lacks this parameter.}
       responses:
         '200':
           description: The lines; in frames unless the container has a terminal.

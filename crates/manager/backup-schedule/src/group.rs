@@ -9,7 +9,7 @@ use store::{BackupGroup, CoveredCopy, View};
 
 use crate::attempt::Attempt;
 use crate::retention::Rule;
-use crate::{Content, Error, Manifest, SavedMode, SavedVolume};
+use crate::{Content, Error, Manifest, SavedMode, SavedVolume, dump_error};
 
 /// Makes a pipeline fail with any of its programs. A shell without the option would exit, so a subshell tries it first.
 const ENABLE_PIPEFAIL: &str = "(set -o pipefail) 2>/dev/null && set -o pipefail";
@@ -45,7 +45,14 @@ impl Attempt<'_> {
         host: &str,
         repositories: &[backup_repository::Repository],
     ) -> Result<Manifest, Error> {
+        let dump_task = |volume: &SaveVolume| match &volume.method {
+            SaveMethod::Dump(command) => command.task.parse().ok(),
+            SaveMethod::StagingCopy | SaveMethod::Live => None,
+        };
+        let (view, tasks) =
+            (self.control.view(), Vec::from_iter(request.volumes.iter().filter_map(dump_task)));
         let saved = self.nodes.save_group(group.node, request, &|step| self.report(step)).await;
+        let saved = saved.map_err(|error| dump_error::mask(error, &view, &tasks));
         let saved = saved.map_err(|source| Error::Node { host: host.to_owned(), source })?;
         let keep = (group.keep() != self.target.keep).then(|| group.keep().to_string());
         let mut volumes = Vec::new();

@@ -10,6 +10,7 @@
 mod attempt;
 mod controller;
 mod damage;
+mod dump_error;
 mod encryption;
 mod error;
 mod files;

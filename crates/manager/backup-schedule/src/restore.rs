@@ -101,6 +101,7 @@ impl BackupSource for RestoreSource {
         };
         let report = |step: Step| progress(to_step(Step { subject: name.clone(), ..step }));
         let result = self.nodes.0.restore_dump(copy.node, dump, &report).await;
+        let result = result.map_err(|error| crate::dump_error::mask(error, &view, &[task]));
         let result = self.finish(copy, (&target, &saved.repository), result).await;
         result
             .map_err(|error| control::Error::new(error.kind, format!("load the dump with {origin}: {error}")))

@@ -144,7 +144,7 @@ impl<'a> Failure<'a> {
     pub fn add_evidence(&self, problem: Detected, reports: &Reports) -> Detected {
         let mut problem = problem.evidence([self.last_error()]);
         let Some(LastOutput { log, failed_check }) = self.last_output(reports) else { return problem };
-        problem = problem.output(log);
+        problem = problem.output(self.masked(log));
         match failed_check {
             Some(check) if self.cause == EndCause::Unhealthy => self.add_check(problem, check),
             _ => problem,
@@ -163,7 +163,12 @@ impl<'a> Failure<'a> {
             [_, line] => format!("health check `{line}`:"),
             [_, words @ ..] => format!("health check `{}`:", command_line(words)),
         };
-        problem.evidence([end]).output([command]).output(&check.output)
+        problem.evidence([end]).output(self.masked([&command].into_iter().chain(&check.output)))
+    }
+
+    fn masked<'l>(&self, lines: impl IntoIterator<Item = &'l String>) -> Vec<String> {
+        let mask = self.replicas.view.secret_mask(self.task);
+        lines.into_iter().map(|line| mask.apply(line)).collect()
     }
 
     /// Returns the newest output of a task that has failed in the same way. The report arrives later than the status.

@@ -142,8 +142,13 @@ fn reported(failures: &Failures<'_>, traffic: &Traffic) -> Detected {
     };
     let since = change.map(|change| format!(" since {change}")).unwrap_or_default();
     let cause = format!("requests fail{since}: {}", failures.cause());
-    let log = failures.example().and_then(|task| traffic.logs.get(&task.id));
-    let mut lines = Vec::from_iter(log.into_iter().flatten());
+    let mut lines = Vec::new();
+    if let Some(task) = failures.example()
+        && let Some(log) = traffic.logs.get(&task.id)
+    {
+        let mask = replicas.view.secret_mask(task);
+        lines.extend(log.iter().map(|line| mask.apply(line)));
+    }
     lines.dedup();
     replicas
         .problem(Kind::RequestsFailing, failures.severity(), cause, remedy)

@@ -180,6 +180,41 @@ fn output_counts_only_from_the_node_of_the_task() {
     assert_eq!(Problem { output: Vec::new(), ..own }, foreign);
 }
 
+#[test]
+fn output_has_no_secrets_and_is_withheld_once_one_is_removed() {
+    let mut view = cluster("node a | web : 1→a failed");
+    let (id, kind, name) = (model::SecretId::from_bits(1), model::SecretKind::Secret, "key".to_owned());
+    let mut template = model::TaskTemplate::clone(view.templates().next().unwrap());
+    let container = &mut template.task.container;
+    container.env = vec!["API_TOKEN=t0ken".into(), "HOST=database".into()];
+    container.secrets = vec![model::SecretMount {
+        kind,
+        id,
+        name: name.clone(),
+        target: name.clone(),
+        uid: 0,
+        gid: 0,
+        mode: 0,
+    }];
+    view.apply_unchecked(&Change::Put(template.into()));
+    let mut report = NodeReport::default();
+    let log = vec!["database refuses t0ken".into(), "key: line one".into(), "line two".into()];
+    report
+        .tasks
+        .failures
+        .insert(view.tasks().next().unwrap().id.to_string(), LastOutput { log, failed_check: None });
+    let reports = Reports::from([(NodeId::from_bits(id_bits("a")), report)]);
+    let without_secret = view.clone();
+    let data = model::SecretData("line one\nline two\n".into());
+    let spec = model::SecretSpec { name, labels: model::Labels::new(), data, is_template: false };
+    view.apply_unchecked(&Change::Put(model::Secret { id, meta: model::Meta::default(), kind, spec }.into()));
+
+    let [masked, withheld] = [view, without_secret].map(|view| problems(&view, &reports).remove(0).output);
+
+    assert_eq!(masked, ["database refuses ***", "key: ***", "***"]);
+    assert!(withheld.len() == 3 && withheld.iter().all(|line| line.contains("withheld")), "{withheld:?}");
+}
+
 /// Returns the problem of a service whose task has opened these ports, and has these sockets now.
 fn listening(service: &str, opened: &[u16], sockets: Option<Sockets>) -> Option<Problem> {
     let mut view = cluster(&format!("node a | web {service}"));

@@ -39,7 +39,7 @@ fn exits(lab: &Lab) -> Vec<Failure<'_>> {
             "--user 1000 --secret source=key,mode=0400",
             "cat /run/secrets/key",
         )
-        .prepare("echo secret | drover secret create key -")
+        .prepare("echo hunter2 | drover secret create key -")
         .says(&["/run/secrets/key", "Permission denied"])
         .repair(
             "its output",

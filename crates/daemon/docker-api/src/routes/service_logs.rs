@@ -12,6 +12,7 @@ use bytes::Bytes;
 use control::{Control, find};
 use engine_json as json;
 use engine_json::extension::ArchiveFilter;
+use format::SecretMask;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream, SelectAll};
 use model::{NodeId, ServiceId, Task, TaskId, TaskState};
@@ -96,6 +97,16 @@ impl LogSource {
         }
     }
 
+    fn secret_mask(&self, view: &View) -> Result<SecretMask, ApiError> {
+        match self {
+            Self::Task { task, .. } => Ok(view.secret_mask(find::task(view, &task.to_string())?)),
+            Self::DeletedTask(producer) => Ok(view.secret_mask_of_service(producer.service)),
+            Self::Stack(_) | Self::Service { .. } => {
+                Err(ApiError::bad_request("maskSecrets needs the log of one task"))
+            }
+        }
+    }
+
     async fn archived_logs(&self, app: &App, view: &View, request: &LogsRequest) -> Listing {
         if let Self::DeletedTask(producer) = self {
             return Listing { tasks: vec![producer.clone()], gaps: BTreeMap::new() };
@@ -136,6 +147,10 @@ async fn logs(
     let line_format =
         LineFormat { frames: !tty, timestamps: query.flag("timestamps"), details: query.flag("details") };
     let content_type = respond::output_type(tty, version);
+    let mask = match query.strict_flag("maskSecrets")? {
+        true => Some(source.secret_mask(&control.view())?),
+        false => None,
+    };
     let archived = source.archived_logs(app, &control.view(), &request).await;
     let reader = LogReader {
         app: app.clone(),
@@ -143,6 +158,7 @@ async fn logs(
         source,
         request,
         line_format,
+        mask,
         view_index: None,
         archived,
         producers: BTreeMap::new(),
@@ -185,6 +201,7 @@ struct LogReader {
     source: LogSource,
     request: LogsRequest,
     line_format: LineFormat,
+    mask: Option<SecretMask>,
     /// The index of the last view that was searched for new tasks.
     view_index: Option<u64>,
     /// The archived logs, which are read before the first tasks.
@@ -203,9 +220,12 @@ async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
             return None;
         }
         tokio::select! {
-            Some(line) = reader.lines.next() => {
+            Some(mut line) = reader.lines.next() => {
                 if is_error_without_container(&view, &line) {
                     continue;
+                }
+                if let Some(mask) = &reader.mask {
+                    line.line = masked(&line.line, mask);
                 }
                 let bytes = reader.encode(&line);
                 return Some((bytes, reader));
@@ -214,6 +234,13 @@ async fn next(mut reader: LogReader) -> Option<(Bytes, LogReader)> {
             else => return None,
         }
     }
+}
+
+/// Masks a line, and keeps its line break.
+fn masked(line: &[u8], mask: &SecretMask) -> Bytes {
+    let line = String::from_utf8_lossy(line);
+    let text = line.trim_end_matches(['\r', '\n']);
+    (mask.apply(text) + &line[text.len()..]).into()
 }
 
 /// Returns `true` if a node cannot read the log of a task that has ended before it had a container.

@@ -90,7 +90,8 @@ async fn find_cause(context: &Context, service: &Service) -> Result<Option<Task>
 
 async fn read(context: &Context, task: &Task, output: &mut Vec<u8>) -> Result<(), Error> {
     let route = Route::new(format!("/tasks/{}/logs", task.id)).with("stdout", "1").with("stderr", "1");
-    let mut stream = context.engine.get_stream(route.with("tail", EXCERPT_INPUT_LINES.to_string())).await?;
+    let route = route.with("tail", EXCERPT_INPUT_LINES.to_string()).with("maskSecrets", "1");
+    let mut stream = context.engine.get_stream(route).await?;
     let has_terminal = task.spec.container_spec.as_ref().is_some_and(|container| container.tty);
     while output.len() < READ_BYTES_MAX {
         let next = match has_terminal {
