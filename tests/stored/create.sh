@@ -1,10 +1,11 @@
 #!/bin/bash
 # Creates the data root of a release, and records what that release reports about it. See README.md.
-# Usage, as root: tests/stored/create.sh BINARY FORMAT_VERSION
+# Usage, as root: tests/stored/create.sh BINARY FORMAT_VERSION [preset]
+# `preset` selects the production preset of format 6.
 set -euo pipefail
 
 version=$2
-output=$(dirname "$(realpath "$0")")/format-$version
+output=$(dirname "$(realpath "$0")")/format-$version${3:+-preset}
 work=$(mktemp -d)
 # Hosts of a lab find the binary by this name.
 install "$1" "$work/drover"
@@ -21,7 +22,8 @@ on m1 "$(dirname "$output")/mount-busybox.sh"
 # The subnet of a lab varies, so that the manager gets a second, fixed address.
 on m1 ip address add 192.0.2.1/24 dev eth0
 on w1 ip address add 192.0.2.2/24 dev eth0
-drover swarm init --advertise-addr 192.0.2.1 --cert-expiry 175000h --snapshot-interval 10 --task-history-limit 7
+drover swarm init --advertise-addr 192.0.2.1 --cert-expiry 175000h --snapshot-interval 10 --task-history-limit 7 \
+    ${3:+--production}
 on w1 drover swarm join --availability drain --token "$(drover swarm join-token -q worker)" 192.0.2.1:2377
 wait_for 'w1 .*Ready' node ls
 drover node update --label-add zone=b w1
@@ -93,6 +95,17 @@ if ((version >= 5)); then
     # With this schedule, a backup is due whenever the data is opened, so that tests do not depend on the date.
     drover backup target set /run/backups --schedule '* * * * *' --passphrase-file "$work/passphrase"
     drover backup run
+fi
+
+if ((version >= 6)); then
+    service --name db --mount type=volume,source=tables,target=/tables stored/tiny:1 /busybox sh -c \
+        '[ -e /tables/PG_VERSION ] || echo 17 >/tables/PG_VERSION; /busybox sleep 1000000'
+    wait_for 'Running  *Running' service ps db
+    drover node update --label-add drover.public_addresses=192.0.2.2 w1
+    drover service update --detach --no-resolve-image --update-monitor 1s --force db
+    wait_for completed service inspect --format '{{.UpdateStatus.State}}' db
+    drover service scale --detach db=0
+    wait_for '0/0' service ls --filter name=db
 fi
 
 # What follows is only in the log, behind the last snapshot.
