@@ -1,10 +1,9 @@
-//! The lab that scenarios share: the production preset, stand-in images, and a target for backups.
+//! The lab that scenarios share: a cluster without settings, stand-in images, and a target for backups.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, RwLock};
 
@@ -157,28 +156,8 @@ impl Cluster {
 }
 
 fn start_lab(hosts: u8, projects: &Path) -> Lab {
-    let help = CommandOutput::run(Command::new(drover()).args(["lab", "up", "--help"])).success();
-    let has_preset = help.contains("--production");
-    let mut flags = vec!["--private-dir", projects.to_str().unwrap()];
-    flags.extend(has_preset.then_some("--production"));
     let name = format!("app{}", NEXT_NUMBER.fetch_add(1, Ordering::Relaxed));
-    let lab = Lab::start_with(&name, 1, hosts - 1, &flags);
-    if !has_preset {
-        apply_preset(&lab);
-    }
-    lab
-}
-
-/// Makes the settings of `cluster create` with a binary that has no `--production`.
-fn apply_preset(lab: &Lab) {
-    for host in lab.hosts() {
-        lab.run_lab("kill", &["--daemon", host]).success();
-        fs::write(lab.host_dir(host).join("daemon.json"), r#"{"registry-port-read-only": true}"#).unwrap();
-        lab.run_lab("start", &[host]).success();
-    }
-    let update =
-        "swarm update --refuse-risks --check-requests --data-path-encryption --proxy-subnet 10.254.0.0/16";
-    eventually("the cluster has the preset", || run_on_manager(lab, update).into_result());
+    Lab::start_with(&name, 1, hosts - 1, &["--private-dir", projects.to_str().unwrap()])
 }
 
 /// Runs the binary by its path, since its name need not be `drover`.

@@ -63,7 +63,7 @@ impl OldServer {
     fn start() -> Self {
         let programs =
             std::env::var("DROVER_CURRENT_DOCKERD").expect("tests/scripts/current-dockerd.sh runs this test");
-        let server = Self(Project::on(Lab::start_with("from-compose", 1, 1, &["--production"])));
+        let server = Self(Project::on(Lab::start("from-compose", 1, 1)));
         let (lab, dockerd) = (&server.0.lab, tests_dir().join("e2e/swarm/swarm_import/dockerd.sh"));
         lab.prepare_for_dockerd("m1");
         lab.sh("m1", &format!("PATH={programs}:$PATH {}", dockerd.display())).success();

@@ -57,7 +57,6 @@ fn edits_arrive_and_written_files_stay() {
     let lab = Lab::start_hiding("project-delivery", 1, 1, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
-    drover.run("swarm update --refuse-risks").success();
     let shop = Shop { lab: &lab, project: &project };
 
     shop.sh(&format!("git init -q && mkdir conf data uploads && echo 1 | tee conf/a conf/b && {COMMIT}"))
@@ -148,7 +147,6 @@ fn working_copy_is_deployed_without_needless_refusals() {
     let lab = Lab::start_hiding("working-copy", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
     drover.load("busybox");
-    drover.run("swarm update --refuse-risks").success();
     let shop = Shop { lab: &lab, project: &project };
     let files =
         "mkdir -p src/.venv conf && echo 1 | tee src/main src/env conf/a && ln -s /bin/sh src/.venv/sh";

@@ -210,8 +210,7 @@ fn write_release(dir: &Path, release: u32) {
             (SERVE, format!("{code}\n{SERVE}")),
         ],
     );
-    // These labs lack the production preset, which checks requests.
-    let updates = format!("monitor: {monitor}, x-drover-check_requests: true");
+    let updates = format!("monitor: {monitor}");
     edit("compose.yaml", &[("monitor: 2s", updates)]);
 }
 

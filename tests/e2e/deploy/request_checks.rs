@@ -5,7 +5,7 @@ use crate::support::{Lab, Service, eventually, fetch};
 #[test]
 fn version_that_answers_503_is_rolled_back_unless_the_update_opts_out() {
     let lab = Lab::start("verdict", 1, 0);
-    let flags = "--publish published=8080,target=8080,app_protocol=http --update-check-requests --update-probes / \
+    let flags = "--publish published=8080,target=8080,app_protocol=http --update-probes / \
                  --update-monitor 60s --update-failure-action rollback --rollback-monitor 1ms drover/whoami";
     Service::create(&lab, "m1", "web", flags).wait_until_running(1);
     let request = || fetch(lab.address("m1"), 8080);

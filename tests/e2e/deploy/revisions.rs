@@ -72,10 +72,8 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
         let advice = project.sh("drover service why s_migrate").stdout;
         if advice.contains("rolled back") && !advice.contains("--force") { Ok(()) } else { Err(advice) }
     });
-    project
-        .sh("drover stack rollback --refuse-risks --dry-run --to 1 s 2>&1")
-        .prints(&["may have been revoked"]);
-    project.sh("drover stack rollback --refuse-risks --images-only --dry-run --to 1 s").success();
+    project.sh("drover stack rollback --dry-run --to 1 s 2>&1").prints(&["may have been revoked"]);
+    project.sh("drover stack rollback --images-only --dry-run --to 1 s").success();
     project.sh("drover stack rollback s").prints(&["skip   service s_migrate", "Nothing to restore"]);
     project.sh("drover stack rollback --dry-run --to 5 s").prints(&["s_migrate has not completed"]);
     assert_eq!(key(), "key3");
@@ -177,7 +175,7 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
     service("scale -d web=1").success();
     service("scale -d web=2").success();
     project
-        .sh("script -qec 'drover service rollback -d --refuse-risks web' /dev/null")
+        .sh("script -qec 'drover service rollback -d web' /dev/null")
         .prints(&["to revision 2", "BAD=<present>"]);
 
     let fields = "{{.Spec.Mode.Replicated.Replicas}} {{json .Spec.TaskTemplate.ContainerSpec.Env}}";

@@ -75,8 +75,11 @@ fn stacks_are_deployed_updated_and_removed() {
 
     let names: Vec<&str> = STACKS.iter().map(|(name, _)| *name).collect();
     lab.docker("m1", "stack rm echo jobs").prints(&["Removing network echo_inner"]);
-    lab.drover("m1", &format!("stack rm shop {}", names_except(&names, &["echo", "jobs"])))
-        .prints(&["Removing secret shop_db-password.2"]);
+    lab.drover(
+        "m1",
+        &format!("stack rm --accept-risk owned-secret shop {}", names_except(&names, &["echo", "jobs"])),
+    )
+    .prints(&["Removing secret shop_db-password.2"]);
     assert_eq!(lab.drover("m1", "stack ls -q").code, Some(125));
     assert_eq!(lab.drover("m1", "secret ls -q").success() + &lab.drover("m1", "config ls -q").success(), "");
     lab.wait_until_clean();

@@ -264,7 +264,6 @@ fn edit_keeps_the_settings_and_files_of_a_stack_and_dialogs_accept_risks() {
     let dir = tempfile::tempdir().unwrap();
     let page = Session::of(Lab::start_hiding("web-edit", 1, 0, &[dir.path()]));
     Client { lab: &page.lab, host: "m1", program: "drover" }.load("busybox");
-    page.drover("swarm update --refuse-risks");
     std::fs::write(dir.path().join("compose.yaml"), PROJECT).unwrap();
     let deploy = |edit: &str| {
         let line = format!("{edit}; drover stack deploy --detach=false --message 'by {edit}' shop");

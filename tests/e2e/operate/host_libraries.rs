@@ -48,7 +48,7 @@ fn check_host(image: &str) {
     host.drover(&format!("tag busybox {IMAGE}")).success();
     host.drover(&format!("push {IMAGE}")).success();
     host.drover(&format!("rmi busybox {IMAGE}")).success();
-    let init = host.drover(&format!("swarm init --production --advertise-addr {address}"));
+    let init = host.drover(&format!("swarm init --advertise-addr {address}"));
     assert!(init.is_success() && init.stderr.contains("4790/udp"), "{init:?}");
 
     host.drover("stack deploy --detach=false -c /compose.yaml shop").success();

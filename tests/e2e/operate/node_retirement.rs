@@ -10,7 +10,7 @@ const PROGRAM: &str = "test/box:1 sleep 1000";
 
 #[test]
 fn data_follows_the_retirement_of_a_worker_and_of_the_leader() {
-    let lab = Lab::start_with("retire", 2, 1, &["--production"]);
+    let lab = Lab::start("retire", 2, 1);
     write_volumes_on_the_worker(&lab);
 
     refusals_change_nothing(&lab);

@@ -19,7 +19,7 @@ const CLIENT_TIMEOUT: Duration = Duration::from_secs(40);
 
 #[test]
 fn overload_is_named_and_its_command_ends_it() {
-    let lab = Lab::start_with("spike", 1, 0, &["--production"]);
+    let lab = Lab::start("spike", 1, 0);
     lab.load_on_all_hosts(&image_archive("gunicorn"));
     lab.drover("m1", SERVICE).success();
     let (pauses, receiver) = mpsc::channel();

@@ -19,7 +19,7 @@ fn wait_until_served(lab: &Lab) {
 
 #[test]
 fn worker_avoids_the_dead_manager_and_restarts_a_crashed_replica() {
-    let lab = Lab::start_for_faults_with("no-manager", 1, 1, &["--production"]);
+    let lab = Lab::start_for_faults("no-manager", 1, 1);
     lab.load_on_all_hosts(&image_archive("nginx"));
     lab.drover("m1", "swarm update --health-port 8099").success();
     lab.drover("m1", "network create -d overlay back").success();

@@ -33,7 +33,7 @@ fn service_runs_on_five_hosts_and_is_removed_completely() {
 fn init_and_join(lab: &Lab) {
     let first = lab.address("m1");
     lab.drover("m1", "node ls").fails_with(&["This node is not a swarm manager"]);
-    lab.drover("m1", &format!("swarm init --production --advertise-addr {first}")).prints(&[
+    lab.drover("m1", &format!("swarm init --advertise-addr {first}")).prints(&[
         "Swarm initialized: current node",
         "is now a manager.",
         "swarm join --token SWMTKN-1-",

@@ -8,7 +8,7 @@ const PORT: u16 = 8080;
 
 #[test]
 fn killing_the_leader_loses_no_container_no_request_and_no_write() {
-    let lab = Lab::start_for_faults_with("leader", 3, 2, &["--production"]);
+    let lab = Lab::start_for_faults("leader", 3, 2);
     // The first leader has to return before it counts as down. The last step waits for that timeout.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 2s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");

@@ -34,7 +34,7 @@ volumes:
 
 #[test]
 fn stack_of_the_demo_serves_keeps_its_containers_when_repeated_and_is_removed() {
-    let lab = Lab::start_with("demo-stack", 1, 1, &["--production"]);
+    let lab = Lab::start("demo-stack", 1, 1);
     let compose = fs::read_to_string(tests_dir().join("../examples/shop/compose.yaml")).unwrap();
 
     deploy(&lab, &compose, "").prints(&["Stack shop converged"]);
@@ -61,7 +61,7 @@ fn stack_of_the_demo_serves_keeps_its_containers_when_repeated_and_is_removed() 
 
 #[test]
 fn release_that_answers_with_errors_is_rolled_back() {
-    let lab = Lab::start_with("broken-release", 1, 0, &["--production"]);
+    let lab = Lab::start("broken-release", 1, 0);
     let working = WITH_PROBES.replace("ARGUMENT", "--port=8080").replace("MONITOR", "100ms");
     // The verdict ends this period early.
     let broken = WITH_PROBES.replace("ARGUMENT", "--fail-slot=1").replace("MONITOR", "2m");
@@ -76,7 +76,7 @@ fn release_that_answers_with_errors_is_rolled_back() {
 
 #[test]
 fn stack_with_a_risk_is_refused_until_the_risk_is_accepted() {
-    let lab = Lab::start_with("risky-stack", 1, 0, &["--production"]);
+    let lab = Lab::start("risky-stack", 1, 0);
 
     deploy(&lab, WITH_TWO_WRITERS, "").fails_with(&["--accept-risk two-writers"]);
 
@@ -86,7 +86,7 @@ fn stack_with_a_risk_is_refused_until_the_risk_is_accepted() {
 
 #[test]
 fn image_from_the_registry_of_the_cluster_is_no_risk() {
-    let lab = Lab::start_with("own-registry", 1, 0, &["--production"]);
+    let lab = Lab::start("own-registry", 1, 0);
     let compose = "services: {web: {image: 'localhost:5000/web:1', deploy: {replicas: 0}}}";
 
     deploy(&lab, compose, "--resolve-image never").prints(&["Stack shop converged"]);

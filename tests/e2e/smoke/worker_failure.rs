@@ -8,7 +8,7 @@ const PORT: u16 = 8080;
 
 #[test]
 fn replicas_of_a_failed_host_are_replaced_and_never_duplicated() {
-    let lab = Lab::start_for_faults_with("worker", 3, 2, &["--production"]);
+    let lab = Lab::start_for_faults("worker", 3, 2);
     // With the default, a busy machine can take other nodes down too.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 2s").success();
     let web = Service::create(&lab, "m1", "web", "--replicas 10 --publish 8080:8080 drover/whoami");

@@ -18,7 +18,7 @@ const DRAINS: usize = 10;
 
 #[test]
 fn no_request_fails_while_services_are_scaled() {
-    let lab = Lab::start_with("scales", 1, 2, &["--production"]);
+    let lab = Lab::start("scales", 1, 2);
     let (bytes, http) = create_services(&lab, 3);
 
     let hosts = lab.addresses(&lab.hosts());
@@ -47,7 +47,7 @@ fn no_request_fails_while_services_are_scaled() {
 
 #[test]
 fn no_request_fails_while_daemons_are_restarted() {
-    let lab = Lab::start_with("daemons", 3, 1, &["--production"]);
+    let lab = Lab::start("daemons", 3, 1);
     // The tasks of a daemon that is away for three heartbeats are replaced.
     lab.drover("m1", "swarm update --dispatcher-heartbeat 20s").success();
     create_services(&lab, 4);
@@ -76,7 +76,7 @@ fn no_request_fails_while_daemons_are_restarted() {
 
 #[test]
 fn no_request_fails_while_services_are_updated_and_nodes_drained() {
-    let lab = Lab::start_with("updates", 1, 2, &["--production"]);
+    let lab = Lab::start("updates", 1, 2);
     let (bytes, http) = create_services(&lab, 4);
 
     let hosts = lab.addresses(&lab.hosts());

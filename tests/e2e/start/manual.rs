@@ -26,12 +26,7 @@ const FAILURE: &str = "[exit 1]";
 fn commands_of_the_tutorial_print_what_it_shows() {
     assert!(code_blocks("sh").contains(LAB_UP));
     let dir = copy_example();
-    let lab = Lab::start_for_faults_with(
-        "tutorial",
-        1,
-        2,
-        &["--production", "--private-dir", dir.path().to_str().unwrap()],
-    );
+    let lab = Lab::start_for_faults_with("tutorial", 1, 2, &["--private-dir", dir.path().to_str().unwrap()]);
     prepare_cluster(&lab);
     let blocks = code_blocks("console");
 
@@ -44,12 +39,8 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 fn whole_tutorial_ends_with_a_restore_on_a_new_address() {
     assert!(code_blocks("sh").contains(SPARE_UP));
     let (dir, home) = (copy_example(), tempfile::tempdir().unwrap());
-    let lab = Lab::start_for_faults_with(
-        "tutorial-lost",
-        1,
-        2,
-        &["--production", "--private-dir", dir.path().to_str().unwrap()],
-    );
+    let lab =
+        Lab::start_for_faults_with("tutorial-lost", 1, 2, &["--private-dir", dir.path().to_str().unwrap()]);
     let flags = ["--no-init", "--private-dir", dir.path().to_str().unwrap()];
     let spare = Lab::start_with("tutorial-spare", 1, 0, &flags);
     assert_ne!(lab.address("m1"), spare.address("m1"));
@@ -76,8 +67,7 @@ fn tutorial_shows_the_files_of_the_example() {
 fn first_screen_of_the_readme_prints_what_it_shows() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("compose.yaml"), code_blocks_of("README.md", "yaml")).unwrap();
-    let lab =
-        Lab::start_with("readme", 1, 1, &["--production", "--private-dir", dir.path().to_str().unwrap()]);
+    let lab = Lab::start_with("readme", 1, 1, &["--private-dir", dir.path().to_str().unwrap()]);
 
     for step in transcript::steps(&code_blocks_of("README.md", "console").replace("$ ", "m1$ ")) {
         follow(&lab, dir.path(), &step);

@@ -24,7 +24,7 @@ const SAVED: &str = "saved\nsaved\nsite\n33\n33";
 fn directories_of_a_checkout_are_saved_and_restored() {
     let checkout = tempfile::tempdir_in("/var/tmp").unwrap();
     let project = checkout.path().to_str().unwrap();
-    let lab = &Lab::start_with("backup-directories", 1, 1, &["--production", "--private-dir", project]);
+    let lab = &Lab::start_with("backup-directories", 1, 1, &["--private-dir", project]);
     let [drover, worker] = ["m1", "w1"].map(|host| Client { lab, host, program: "drover" });
     let sh = |line: &str| lab.sh("m1", &format!("cd {project} && {line}"));
     let (file, target) = (lab.host_dir("m1").join("compose.yaml"), lab.host_dir("m1").join("target"));

@@ -46,7 +46,7 @@ fn dump_of_mariadb_has_all_databases_and_roles() {
 impl Recipe {
     fn test(&self) {
         let (name, _) = self.image.split_once(':').unwrap();
-        let lab = &Lab::start_with(&format!("dump-{name}"), 1, 0, &["--production"]);
+        let lab = &Lab::start(&format!("dump-{name}"), 1, 0);
         let (drover, dir) = (Client { lab, host: "m1", program: "drover" }, lab.host_dir("m1"));
         let sh = |line: &str| lab.sh("m1", &format!("cd {} && {line}", dir.display()));
         drover.load(name);

@@ -258,7 +258,7 @@ struct Shop(Lab);
 
 impl Shop {
     fn deploy(test: &str) -> Self {
-        let shop = Self(Lab::start_with(test, 1, 0, &["--production"]));
+        let shop = Self(Lab::start(test, 1, 0));
         Client { lab: &shop.0, host: "m1", program: "drover" }.load("busybox");
         fs::write(shop.0.host_dir("m1").join("compose.yaml"), COMPOSE_FILE).unwrap();
         shop.sh(&format!("echo site >site.conf && echo key >key.txt && {DEPLOY} shop")).success();

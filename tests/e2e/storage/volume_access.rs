@@ -1,4 +1,4 @@
-//! What nodes do with shared, exclusive and anonymous volumes on the production preset.
+//! What nodes do with shared, exclusive and anonymous volumes.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use crate::support::{Client, Lab, Service, eventually};
 const FAST: &str = "--stop-signal SIGKILL --update-monitor 100ms --restart-delay 100ms";
 
 fn start(name: &str, workers: u8) -> Lab {
-    let lab = Lab::start_with(name, 1, workers, &["--production"]);
+    let lab = Lab::start(name, 1, workers);
     client(&lab).load("busybox");
     lab
 }
@@ -139,7 +139,7 @@ fn anonymous_database_gets_a_bound_volume_while_it_runs() {
         &["service update --constraint-rm node.role==manager db", "volume move db.1.anonymous w1"],
         &["service scale db=0", "service scale db=1"],
         &["service update --image localhost:5000/db:2 db"],
-        &["swarm update --refuse-risks=false", "service update --force db"],
+        &["service update --force db"],
     ] {
         for command in commands {
             lab.drover("m1", command).success();

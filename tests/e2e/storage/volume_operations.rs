@@ -126,7 +126,7 @@ struct Shop {
 
 impl Shop {
     fn deploy(test: &str, managers: u8, workers: u8) -> Self {
-        let lab = Lab::start_with(test, managers, workers, &["--production"]);
+        let lab = Lab::start(test, managers, workers);
         let directory = lab.host_dir("m1");
         let control = directory.join("control");
         fs::create_dir(&control).unwrap();

@@ -24,7 +24,7 @@ const VISIT_INTERVAL: Duration = Duration::from_millis(100);
 #[test]
 fn visitors_lose_no_request_while_servers_are_rebooted_and_replaced() {
     // `w1` has the name servers, and later replaces a server.
-    let lab = Lab::start_for_faults_with("dns-records", 3, 1, &["--production"]);
+    let lab = Lab::start_for_faults("dns-records", 3, 1);
     let knot = Knot::start(&lab, "w1", &format!("www {TTL_SECONDS} A {}", lab.address("m1")), "A");
     let _resolver = start_resolver(&lab, "w1");
     let run = |host: &str, args: &str| eventually(args, || lab.drover(host, args).into_result());
@@ -76,7 +76,7 @@ fn record_is_removed_after_a_power_cut(lab: &Lab, knot: &Knot<'_>) {
 
 #[test]
 fn only_records_of_nodes_change_and_failures_are_reported() {
-    let lab = Lab::start_with("dns-names", 1, 1, &["--production"]);
+    let lab = Lab::start("dns-names", 1, 1);
     let zone = "* A 192.0.2.8\nwww 3600 A 192.0.2.1\nwww 3600 A 192.0.2.9\nalias CNAME www";
     let knot = Knot::start(&lab, "m1", zone, "A, AAAA");
     create_secret(&lab, "dns", &knot.provider(Knot::KEY));

@@ -1,4 +1,4 @@
-//! The flags `--accept-risk` and `--refuse-risks`, and the risks that a command reports.
+//! The flag `--accept-risk`, and the risks that a command reports.
 
 use anyhow::{Result, ensure};
 use clap::Args;
@@ -16,9 +16,9 @@ pub(crate) struct RiskOptions {
     /// Accept these comma-separated risks; those of a setting stay accepted
     #[arg(long, value_name = "RISK", value_delimiter = ',', value_parser = parser(), hide_possible_values = true)]
     pub accept_risk: Vec<Risk>,
-    /// Change nothing if there is a risk that is not accepted
-    #[arg(long)]
-    pub refuse_risks: bool,
+    // It names what every cluster does.
+    #[arg(long = "refuse-risks", hide = true)]
+    pub _refuse_risks: bool,
 }
 
 pub(crate) fn parser() -> impl TypedValueParser<Value = Risk> {
@@ -33,8 +33,8 @@ pub(crate) struct RiskReport {
     accepted: Vec<ServiceRisk>,
     /// Lines about effects that are never refused.
     notes: Vec<String>,
-    /// Set if the command or the cluster refuses risks.
-    pub are_refused: bool,
+    /// Set unless the manager has rejected the request, as for a service that does not exist.
+    is_assessed: bool,
 }
 
 /// The origin of the specs whose risks are assessed.
@@ -48,20 +48,6 @@ impl RiskOptions {
     /// Adds all acceptances of the flag to a spec.
     pub(crate) fn accept(&self, spec: &mut ServiceSpec) {
         self.accept_risk.iter().for_each(|risk| risk.accept_by_flag(&mut spec.labels));
-    }
-
-    /// Applies `--refuse-risks` to services whose writes return their risks as warnings.
-    pub(crate) async fn check(
-        &self,
-        context: &Context,
-        specs: &[ServiceSpec],
-        direction: Direction,
-    ) -> Result<()> {
-        if self.refuse_risks {
-            let request = DryRunRequest { services: specs.to_vec(), ..DryRunRequest::default() };
-            self.assess(context, request, direction).await?;
-        }
-        Ok(())
     }
 
     /// Prints the risks of removing these services together, or fails if one is refused.
@@ -83,7 +69,7 @@ impl RiskOptions {
         mut request: DryRunRequest,
         direction: Direction,
     ) -> Result<RiskReport> {
-        let mut report = RiskReport { are_refused: self.refuse_risks, ..RiskReport::default() };
+        let mut report = RiskReport::default();
         let services = std::mem::take(&mut request.services);
         let mut batches: Vec<&[ServiceSpec]> = services.chunks(BATCH_SERVICES).collect();
         if batches.is_empty() {
@@ -100,18 +86,12 @@ impl RiskOptions {
                 .await;
             match response {
                 Ok(assessment) => report.add(assessment, &self.accept_risk),
-                // An earlier daemon lacks the route. Any other cause also fails the write, with a better message.
-                Err(Error::ErrorResponse { message, .. }) => {
-                    ensure!(
-                        !self.refuse_risks,
-                        "the daemon cannot check risks, so nothing was changed: {message}"
-                    );
-                }
+                // The cause also fails the write, with a better message.
+                Err(Error::ErrorResponse { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }
-        let is_refused = |risk: &&ServiceRisk| self.refuse_risks || (report.are_refused && risk.is_new);
-        let refused: Vec<ServiceRisk> = report.open.iter().filter(is_refused).cloned().collect();
+        let refused: Vec<ServiceRisk> = report.open.iter().filter(|risk| risk.is_new).cloned().collect();
         ensure!(refused.is_empty(), ServiceRisk::refusal(&refused, |_| true));
         Ok(report)
     }
@@ -120,7 +100,7 @@ impl RiskOptions {
 impl RiskReport {
     /// Adds a response of the manager, given the risks that the flag accepts.
     fn add(&mut self, assessment: RiskAssessment, flagged: &[Risk]) {
-        self.are_refused |= assessment.refuses_risks;
+        self.is_assessed = true;
         self.notes.extend(assessment.notes);
         for risk in assessment.risks {
             let is_accepted = flagged.iter().any(|it| it.as_str() == risk.name);
@@ -131,7 +111,7 @@ impl RiskReport {
     /// Completes the request for one of the assessed removals. Checked alone, it could be refused because of a service
     /// that the same command removes or changes later.
     pub(crate) fn removal_route(&self, route: Route) -> Route {
-        if self.are_refused { route.with("acceptRisks", Risk::RemovedRestriction.as_str()) } else { route }
+        if self.is_assessed { route.with("acceptRisks", Risk::RemovedRestriction.as_str()) } else { route }
     }
 
     /// Returns `true` if a warning of the daemon repeats one of these risks or notes.

@@ -35,7 +35,7 @@ impl Rollback<'_> {
             "the daemon does not support --images-only, so nothing was changed: upgrade it, or use `service update --image`"
         );
         let (risks, mut report) = (&self.options.risks, RiskReport::default());
-        if risks.refuse_risks || plan.steps.iter().any(|step| !step.warnings.is_empty()) {
+        if plan.steps.iter().any(|step| !step.warnings.is_empty()) {
             let removed = plan.steps.iter().filter(|step| step.action == "remove");
             let request = DryRunRequest {
                 removed: removed.map(|step| step.name.clone()).collect(),

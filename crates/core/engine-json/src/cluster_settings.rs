@@ -118,6 +118,10 @@ impl ClusterSettings {
                 })?);
             } else if let Some((name, kind)) = labeled_settings().find(|(name, _)| key_of(name) == *key) {
                 changes.insert(name.to_owned(), to_text(key, kind, value)?);
+            } else if label::REMOVED_SETTINGS.iter().any(|name| key_of(name) == *key) {
+                if *value == false {
+                    return Err(invalid(key, "true, since every cluster has this protection"));
+                }
             } else {
                 return Err(Invalid::because(format!(
                     "unknown setting {key:?}: `drover swarm settings` lists those of this manager"
@@ -289,7 +293,8 @@ mod tests {
     fn unknown_keys_and_other_types_are_errors() {
         for patch in [
             json!({"Unknown": null}),
-            json!({"RefuseRisks": "true"}),
+            json!({"CronjobLabels": "true"}),
+            json!({"RefuseRisks": false}),
             json!({"HealthPort": "8099"}),
             json!({"TrustedProxies": "::1"}),
             json!({"Autolock": 1}),

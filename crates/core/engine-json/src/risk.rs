@@ -16,8 +16,9 @@ pub struct RiskAssessment {
     /// The services in which an acceptance of `two-writers` belongs. Absent from earlier daemons.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub second_writers: Option<Vec<String>>,
-    /// Set if the cluster refuses new risks.
-    pub refuses_risks: bool,
+    /// Always set. Without it, `stack rm` of the previous release deletes the secrets of the stack.
+    #[serde(rename = "RefusesRisks")]
+    pub is_enforced: bool,
     /// Set if the active format has the label of acceptances.
     pub stores_acceptance: bool,
     /// What the client reports once it has written the services, by their names.

@@ -28,7 +28,6 @@ pub struct StackRequest {
     /// Set if objects that the files no longer define are removed.
     pub prune: bool,
     pub accept_risks: Vec<String>,
-    pub refuse_risks: bool,
     /// The index of an earlier plan, which the stack must still have.
     pub check_index: Option<String>,
     /// The effects of the plan that the client has shown and uploaded for. A deployment must have the same.

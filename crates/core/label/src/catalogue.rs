@@ -164,7 +164,7 @@ catalogue! {
         "[moves](../deploy/scaling.md#rebalancing) surplus tasks when a node joins or returns");
     UPDATE_CHECK_REQUESTS = deploy_setting!("drover.update.check_requests", "--update-check-requests", V5,
         "update_config.check_requests", Type::Boolean, "true",
-        "fails an update whose version [answers worse](../deploy/request-checks.md); by default as set for the cluster");
+        "fails an update whose version [answers worse](../deploy/request-checks.md); on by default");
     UPDATE_PROBES = deploy_setting!("drover.update.probes", "--update-probes", V5,
         "update_config.probes", Type::Text("at most 8 paths that start with /, separated by commas"), "/,/api/items",
         "paths that a proxy [requests](../deploy/request-checks.md#probes) from both versions during an update");
@@ -449,12 +449,6 @@ catalogue! {
     CRONJOB_LABELS = cluster_setting!("drover.cronjob_labels", "--cronjob-labels", V4,
         Type::Boolean, "true",
         "schedules the services with the labels of [swarm-cronjob](../deploy/scheduled-jobs.md#swarm-cronjob)");
-    REFUSE_RISKS = cluster_setting!("drover.refuse_risks", "--refuse-risks", V5,
-        Type::Boolean, "true",
-        "refuses changes that add a [risk](../deploy/risks.md) which is not accepted");
-    CHECK_REQUESTS = cluster_setting!("drover.check_requests", "--check-requests", V5,
-        Type::Boolean, "true",
-        "fails updates whose version [answers worse](../deploy/request-checks.md), unless their service turns that off");
     WEBHOOK_URL = cluster_setting!("drover.webhook.url", "--webhook-url", V4,
         Type::Credential("an http:// or https:// URL"), "https://chat.example.com/hooks/TOKEN",
         "receives [notifications](problems.md#notifications) of problems");

@@ -53,9 +53,6 @@ pub struct Task {
     pub is_job: bool,
     /// Absent unless managers have stopped the task before its end. Written as `desired_state`.
     pub stop_request: Option<StopRequest>,
-    /// Set if its node passes anonymous volumes on to it, and does not start it as a second server of an exclusive
-    /// directory. Written by: `orchestrator`.
-    pub protects_volumes: bool,
     /// Read through [`Task::inherited`]. Written by: `orchestrator`.
     pub inheritance: Option<Arc<crate::Inheritance>>,
 }

@@ -47,8 +47,8 @@ pub struct TaskTemplate {
     pub node_networks: Vec<crate::Network>,
     /// Set in the template of a one-off task. Written by: `control`, which also creates that task.
     pub one_off: Option<crate::OneOff>,
-    /// Set if the service got a writable mount while the cluster protected volumes. Two services without this may have
-    /// shared an exclusive directory before, and keep starting. Set by `control`; cleared by `orchestrator`.
+    /// Set unless the writable mounts of the service are from Swarm, or from a cluster of format 6 that did not protect
+    /// volumes. Two services without this may have shared an exclusive directory before, and keep starting. Set by `control`; cleared by `orchestrator`.
     pub excludes_other_servers: bool,
 }
 

@@ -21,6 +21,7 @@ mod diff;
 mod draft;
 mod env;
 mod format;
+mod format_7;
 mod index;
 mod kept_images;
 mod load;

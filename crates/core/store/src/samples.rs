@@ -104,6 +104,7 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
+        has_split_directories: false,
     }
 }
 
@@ -143,7 +144,6 @@ pub(crate) fn task(id: u128, service: u128) -> Task {
         node_failures: Box::default(),
         is_job: false,
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     }
 }

@@ -1,33 +1,17 @@
-//! The rules for volumes that replace Swarm's defaults in a cluster that refuses risks.
+//! The rules that keep replicas with their data: which mounts bind them, and how many copies and servers these have.
 
-use model::{
-    AnonymousVolumes, FormatVersion, Mode, Mount, Risk, ServiceSpec, Task, TaskTemplateId, slot_volume_name,
-};
+use model::{AnonymousVolumes, Mount, Risk, ServiceSpec, Task, TaskTemplateId, slot_volume_name};
 
 use crate::View;
 
 impl View {
-    /// Returns `true` if a name is one copy, anonymous volumes pass to the next task, and nodes run one server on each
-    /// exclusive directory. The production preset has this.
-    pub fn protects_volumes(&self) -> bool {
-        self.format() >= FormatVersion::V6
-            && self.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks)
-    }
-
-    /// Returns `true` if all replicas of a service share the first copy of a new volume, instead of creating one per node.
-    pub fn keeps_one_copy(&self, spec: &ServiceSpec) -> bool {
-        let extensions = spec.labels.extensions();
-        self.protects_volumes()
-            && matches!(spec.mode, Mode::Replicated { .. })
-            && !extensions.has_volumes_per_node
-            && !extensions.accepts(Risk::SeparateCopies)
-            && spec.task.placement.as_ref().is_none_or(|placement| placement.max_replicas == 0)
-    }
-
     /// Returns the host directories that bind the tasks of a service that have these mounts.
     pub fn bound_directories(&self, spec: &ServiceSpec, mounts: &[Mount]) -> Vec<String> {
         let extensions = spec.labels.extensions();
-        let mut paths = if self.keeps_one_copy(spec) && !extensions.accepts(Risk::SplitDirectory) {
+        let binds_several_replicas = spec.keeps_one_copy()
+            && !extensions.accepts(Risk::SplitDirectory)
+            && !self.has_split_directories(&spec.name);
+        let mut paths = if binds_several_replicas {
             extensions.host_directories.mounted_by(mounts)
         } else {
             spec.bound_directories_of(mounts)
@@ -47,7 +31,6 @@ impl View {
     pub fn may_bind_host_path(&self, spec: &ServiceSpec) -> bool {
         let extensions = spec.labels.extensions();
         spec.mounts().any(|mount| mount.host_path().is_some())
-            && self.protects_volumes()
             && spec.mode.has_slots()
             && !extensions.has_volumes_per_node
             && !extensions.accepts(Risk::SplitDirectory)
@@ -55,14 +38,13 @@ impl View {
 
     /// Returns `true` if a service gets a slot volume once a node finds a database in its anonymous volumes.
     pub fn may_add_slot_volume(&self, spec: &ServiceSpec) -> bool {
-        self.protects_volumes()
-            && spec.may_lose_anonymous_data()
+        spec.may_lose_anonymous_data()
             && spec.mode.has_slots()
             && !spec.labels.extensions().has_volumes_per_node
     }
 
-    /// Returns `true` if the tasks of a spec use a slot volume although it does not ask for one. The service keeps that
-    /// volume if the cluster stops protecting volumes, and finds it again after it was removed, unless it accepts the loss.
+    /// Returns `true` if the tasks of a spec use a slot volume although it does not ask for one. The service finds that
+    /// volume again after it was removed, unless it accepts the loss.
     pub fn has_implicit_slot_volume(&self, spec: &ServiceSpec) -> bool {
         if self.may_add_slot_volume(spec)
             && !spec.labels.extensions().accepts(Risk::AnonymousVolume)
@@ -103,7 +85,6 @@ impl View {
     /// Returns `true` if no other task of its slot may run beside this one.
     pub fn is_exclusive_server(&self, task: &Task) -> bool {
         task.has_exclusive_mount()
-            && (task.protects_volumes || self.protects_volumes())
             && self
                 .service(task.service)
                 .is_some_and(|it| !it.spec.labels.extensions().accepts(Risk::TwoWriters))

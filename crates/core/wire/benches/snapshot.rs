@@ -47,7 +47,6 @@ fn task(n: u64) -> Task {
         node_failures: Box::default(),
         is_job: false,
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     }
 }

@@ -272,7 +272,6 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
                     .into_iter()
                     .collect(),
                 is_job: run.is_some(),
-                protects_volumes: slot % 2 == 0,
                 inheritance: node.map(|node| {
                     model::Inheritance { hostname_id: Some(id), anonymous_node: Some(node) }.into()
                 }),

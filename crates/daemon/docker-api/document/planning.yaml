@@ -344,7 +344,7 @@ components:
           type: object
           additionalProperties: {$ref: '#/components/schemas/ReportedRisks'}
           description: What the client reports once it has written the services, by their names.
-        RefusesRisks: {type: boolean, description: Set if the cluster refuses new risks.}
+        RefusesRisks: {type: boolean, description: Always set.}
         StoresAcceptance: {type: boolean, description: Set if the active format has the label of acceptances.}
 
     ServiceRisk:

@@ -41,7 +41,6 @@ components:
         Project: {type: object, description: 'The bind mounts, what the client has at their sources, and the archives that it has made of them.'}
         Prune: {type: boolean}
         AcceptRisks: {type: array, items: {type: string}}
-        RefuseRisks: {type: boolean}
         CheckIndex: {type: string, nullable: true, description: 'The `Index` of an earlier plan, which the stack must still have.'}
         Expected: {type: object, nullable: true, description: 'The `Changes` of an earlier plan and the names of its `Archives`. A deployment with others has the status 409.'}
 

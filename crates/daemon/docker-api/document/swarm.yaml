@@ -54,7 +54,6 @@ paths:
         - {name: version, in: query, schema: {type: integer}, description: Fails unless the cluster has this version.}
         - {name: production, in: query, schema: {type: boolean}, description: Turns encryption on and chooses a private proxy subnet where these have no value.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
-        - {name: refuseRisks, in: query, schema: {type: boolean}, description: Fails if a change of option sets adds another risk.}
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterSettings'}}}

@@ -2,7 +2,7 @@
 //!
 //! Clauses are separated by `|` or line breaks, words by spaces. The first word is the kind of the clause:
 //! ```text
-//! cluster history=2 pool=10.0.0.0/16 prefix=24 restored=60s production
+//! cluster history=2 pool=10.0.0.0/16 prefix=24 restored=60s format=6
 //! node a cpu=4 mem=2gb gpu=2 drain graceful down restarting manager arch=aarch64 os=linux label.rack=r1 engine.disk=ssd number=3 blank
 //! net back subnet=10.0.5.0/24 vni=4097 last=10.0.5.9 internal driver=bridge ask=10.9.0.0/24 range=10.9.0.8/29
 //! net open attachable guest=10.0.6.2→a         a standalone container, attached on node a
@@ -98,9 +98,7 @@ impl Parser {
         let mut cluster = default_cluster();
         for word in words.split_whitespace() {
             match split_pair(word) {
-                ("production", _) => {
-                    _ = cluster.spec.labels.insert(label::REFUSE_RISKS.name.into(), "true".into())
-                }
+                ("format", version) => cluster.format = FormatVersion::new(number(version)),
                 ("history", limit) => cluster.spec.task_history_limit = number(limit),
                 ("pool", pools) => cluster.address_pools = pools.split('+').map(subnet).collect(),
                 ("prefix", length) => cluster.subnet_prefix = number(length),
@@ -377,6 +375,7 @@ pub fn empty_service(name: &str) -> Service {
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
+        has_split_directories: false,
     }
 }
 

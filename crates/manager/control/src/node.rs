@@ -43,11 +43,7 @@ impl Control {
             check_not_member(view, &members, node)?;
             let volumes = volume_release::describe(view, node);
             if !force {
-                let refuses =
-                    view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
-                let blocking =
-                    if refuses { volumes.clone() } else { volume_release::describe_volumes(view, node) };
-                check_removal(view, node, &blocking)?;
+                check_removal(view, node, &volumes)?;
             }
             let warn = |volume| format!("data is left behind on node {}: {volume}", node.name());
             warnings = volumes.iter().map(warn).collect();

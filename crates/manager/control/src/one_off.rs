@@ -162,7 +162,6 @@ fn new_task(service: &Service, id: TaskId, now: Timestamp) -> Task {
         node_failures: Box::default(),
         is_job: true,
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     }
 }

@@ -22,7 +22,7 @@ mod written_path;
 use std::sync::Arc;
 
 use engine_json::DeploymentFacts;
-use model::{Mode, RecordedRisk, Risk, RiskFinding, ServiceSpec};
+use model::{RecordedRisk, Risk, RiskFinding, ServiceSpec};
 use store::View;
 
 pub use assessment::{TriedWrite, assess, created_services};
@@ -37,8 +37,6 @@ pub use writers::{former_server, is_second_writer, renamed_database};
 pub struct RiskFacts {
     /// Set if the spec is the stored one, and no change is planned.
     pub is_diagnosis: bool,
-    /// The targets of the anonymous volumes that tasks have written to. Only a diagnosis knows them.
-    pub anonymous_data: Vec<String>,
     pub unpushed_builds: Vec<UnpushedBuild>,
     /// Set if the spec is an earlier one of the service.
     pub is_rollback: bool,
@@ -73,7 +71,7 @@ pub struct OpenRisk {
 /// state before that change. For a stored spec, these are the present risks of its service.
 pub fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
     let mut open = compare_with_stored(view, spec, |spec| findings(view, spec, facts));
-    open.extend(anonymous_volume::risks(view, spec, facts));
+    open.extend(anonymous_volume::risks(view, spec));
     open.extend(writers::risks(view, spec, facts));
     open.extend(deployment::risks_and_locations(view, spec, facts).0);
     without_accepted(view, spec, open)
@@ -120,14 +118,6 @@ fn current_spec<'v>(view: &'v View, spec: &ServiceSpec) -> Option<&'v ServiceSpe
     Some(view.service_by_name(&spec.name)?.requested_spec())
 }
 
-/// Returns `true` if a spec replaces the tasks of a service. A client names its networks, which are stored by id.
-fn replaces_tasks(view: &View, spec: &ServiceSpec) -> bool {
-    current_spec(view, spec).is_some_and(|current| {
-        let mut next = with_format(view, spec).into_owned();
-        crate::network_references::resolve(view, &mut next).is_err() || !current.has_same_tasks(&next)
-    })
-}
-
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
     let mut found = volume::risks(view, spec);
     found.extend(directory::risks(view, spec));
@@ -141,7 +131,6 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     for RecordedRisk { finding, settings: _ } in service.recorded_risks.iter().filter(|it| applies(it, spec))
     {
         let has_ended = written_path::has_ended(view, spec, finding)
-            || finding.risk == Risk::SeparateCopies && view.protects_volumes()
             || finding.risk == Risk::SkippedMigration
                 && orchestrator::has_migration_with_image(view, service.id, spec);
         if !has_ended {
@@ -161,10 +150,6 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
     let mut parts: Vec<String> = mounts.map(|mount| format!("{}:{}", mount.source, mount.target)).collect();
     match risk {
         Risk::MissingVolume => {}
-        Risk::SeparateCopies if !spec.mode.has_slots() => return None,
-        Risk::SeparateCopies => {
-            parts.push(matches!(spec.mode, Mode::Replicated { replicas: 2.. }).to_string())
-        }
         Risk::RemovedRestriction => {
             let ports = spec.ports_with_host_ips();
             parts = ports.map(|it| format!("{} {:?}", it.target, it.host_ips)).collect();
@@ -208,6 +193,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::MissingImage
         | Risk::TwoWriters
         | Risk::UnfencedVolume
+        | Risk::SeparateCopies
         | Risk::SplitDirectory
         | Risk::OpenEntryPoint
         | Risk::OlderCopy => return None,

@@ -33,10 +33,7 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
             warnings.push(format!("the label {} has no effect without {need}", label.name));
         }
     }
-    if view.binds_replicas(&spec)
-        && !view.keeps_one_copy(&spec)
-        && bounds.is_some_and(|bounds| bounds.max > 1)
-    {
+    if view.binds_replicas(&spec) && !spec.keeps_one_copy() && bounds.is_some_and(|bounds| bounds.max > 1) {
         let text = "its replicas are bound to local volumes: autoscaling neither copies data to new replicas nor moves \
                     that of removed ones";
         warnings.push(text.to_owned());

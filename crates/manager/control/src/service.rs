@@ -112,7 +112,7 @@ impl Control {
                 let changes = vec![Change::Delete(Key::Service(service.id), service.meta.version)];
                 // A missing permission takes precedence over a refused risk.
                 self.proposer.authorize_changes(view, &changes)?;
-                self.refuse_risks_of_removal(view, name)?;
+                self.check_risks_of_removal(view, name)?;
                 Ok::<_, Error>(changes)
             })
             .await
@@ -271,15 +271,15 @@ impl Control {
     }
 }
 
-/// Returns `false` for a service whose writable mounts are all older than the protection of volumes.
+/// Returns `false` for a service that has kept its writable mounts since an import, or since it ran unprotected.
 fn excludes_other_servers(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
     let Some(previous) = view.template(service.requested_template_id()) else {
         // An imported database and its sidecar have shared their directory in Swarm.
-        return view.protects_volumes() && !spec.labels.contains_key(label::IMPORT_ID.name);
+        return !spec.labels.contains_key(label::IMPORT_ID.name);
     };
     let was_writable = |source: &str| previous.mounts().any(|old| old.source == source && !old.read_only);
     let has_new_mount = spec.mounts().any(|mount| !mount.read_only && !was_writable(&mount.source));
-    previous.excludes_other_servers || view.protects_volumes() && has_new_mount
+    previous.excludes_other_servers || has_new_mount
 }
 
 pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Service {
@@ -302,6 +302,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
+        has_split_directories: false,
         spec,
     }
 }
@@ -429,6 +430,7 @@ mod tests {
             schedule_status: None,
             middleware_bindings: Default::default(),
             recorded_risks: Vec::new(),
+            has_split_directories: false,
         };
         let mut view = View::default();
         let objects: [Object; 2] = [network.into(), service.into()];

@@ -18,13 +18,6 @@ pub(crate) fn describe_with_replicas(view: &View, node: &Node) -> Vec<(String, m
     describe_copies(view, node, &used_copies(view, node))
 }
 
-/// Returns the descriptions without those of host directories.
-pub(crate) fn describe_volumes(view: &View, node: &Node) -> Vec<String> {
-    let mut copies = used_copies(view, node);
-    copies.retain(|name, _| !model::is_host_directory(name));
-    describe_copies(view, node, &copies).into_iter().map(|(text, _)| text).collect()
-}
-
 fn used_copies(view: &View, node: &Node) -> BTreeMap<String, BoundCopy> {
     let mut copies = unbound_copies(view, node);
     let bound = view.volume_bindings().filter_map(|binding| Some((binding, binding.copies.get(&node.id)?)));

@@ -109,7 +109,7 @@ impl Engine {
             found.extend(network::route::problems(view, &statuses));
         }
         found.extend(network::certificate::problems(view, &found));
-        found.extend(self.risks.problems(view, reports, now));
+        found.extend(self.risks.problems(view, now));
         crate::command_gate::apply(view, &mut found);
         found
     }

@@ -1,18 +1,14 @@
 //! The risks that are not accepted, as problems.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use control::{OpenRisk, RiskFacts};
 use model::{Service, Timestamp, Version};
-use problem::node_report::Reports;
 use problem::{Detected, Kind, Object, Remedy, Severity};
 use store::View;
 
 /// The time for which a result is reused while no spec changes, since some rules compare all pairs of services.
 const REUSE_PERIOD: Duration = Duration::from_secs(5);
-/// Bounds the evidence that workers can add to a problem.
-const PATHS_MAX: usize = 20;
 
 /// The last result.
 #[derive(Default)]
@@ -24,7 +20,7 @@ pub(crate) struct Risks {
 
 impl Risks {
     /// Returns a problem for each service and name of a risk.
-    pub fn problems(&mut self, view: &View, reports: &Reports, now: Timestamp) -> Vec<Detected> {
+    pub fn problems(&mut self, view: &View, now: Timestamp) -> Vec<Detected> {
         // Nobody could accept them yet.
         if view.format() < label::ACCEPT_RISKS.since {
             return Vec::new();
@@ -32,30 +28,16 @@ impl Risks {
         let versions: Vec<Version> = view.services().map(|service| service.spec_based_on).collect();
         if versions != self.versions || !(self.checked_at..self.checked_at.plus(REUSE_PERIOD)).contains(&now)
         {
-            let found = view.services().flat_map(|service| of_service(view, reports, service)).collect();
+            let found = view.services().flat_map(|service| of_service(view, service)).collect();
             *self = Self { versions, checked_at: now, found };
         }
         self.found.clone()
     }
 }
 
-fn facts(view: &View, reports: &Reports, service: &Service) -> RiskFacts {
-    let written = view.tasks_of_service(service.id).filter_map(|task| {
-        let of_node = &reports.get(&task.node?)?.tasks.anonymous_data;
-        if of_node.is_empty() { None } else { of_node.get(&task.id.to_string()) }
-    });
-    let live = view.tasks_of_service(service.id).filter(|task| task.is_live());
-    let paths: BTreeSet<&String> =
-        written.flatten().chain(live.flat_map(|task| task.written_anonymous_targets())).collect();
-    RiskFacts {
-        is_diagnosis: true,
-        anonymous_data: paths.into_iter().take(PATHS_MAX).cloned().collect(),
-        ..RiskFacts::default()
-    }
-}
-
-fn of_service(view: &View, reports: &Reports, service: &Service) -> Vec<Detected> {
-    let risks = control::risks(view, service.requested_spec(), &facts(view, reports, service));
+fn of_service(view: &View, service: &Service) -> Vec<Detected> {
+    let facts = RiskFacts { is_diagnosis: true, ..RiskFacts::default() };
+    let risks = control::risks(view, service.requested_spec(), &facts);
     risks
         .chunk_by(|a, b| a.finding.risk == b.finding.risk)
         .filter_map(|group| detected(service, group))

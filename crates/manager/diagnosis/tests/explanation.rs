@@ -263,9 +263,8 @@ fn scaling_says_which_copies_of_a_volume_the_replicas_get() {
         ("x1 volume=data", None),
         ("x3", None),
     ] {
-        let view = parse(&format!(
-            "cluster production | node a volume=data:x | node b | bound data a:x=web.1 | web {words}"
-        ));
+        let view =
+            parse(&format!("cluster | node a volume=data:x | node b | bound data a:x=web.1 | web {words}"));
 
         let note = diagnosis::scaling_note(&view, view.service_by_name("web").unwrap(), NOW);
 

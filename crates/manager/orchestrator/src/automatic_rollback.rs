@@ -18,7 +18,7 @@ type Specs = BTreeMap<String, Option<ServiceSpec>>;
 /// The decision on a return to earlier specs, which keeps nothing of the failed versions.
 #[derive(Debug)]
 pub struct AutomaticRollback {
-    /// It must not run, since it removes a restriction in a cluster that refuses risks.
+    /// It must not run, since it removes a restriction.
     pub is_refused: bool,
     /// The end of the message about the failure, which names what it opens; empty if it opens nothing.
     pub note: String,
@@ -32,8 +32,7 @@ impl AutomaticRollback {
         }
         let after = view_with(view, specs);
         let mut opened = Vec::from_iter(removed_restrictions([view, &after], specs));
-        let is_refused =
-            !opened.is_empty() && view.cluster().is_some_and(|it| it.spec.labels.extensions().refuses_risks);
+        let is_refused = !opened.is_empty();
         opened.extend(specs.values().flatten().flat_map(|spec| returning([view, &after], spec)));
         if opened.len() > NAMED_MAX {
             let rest = opened.split_off(NAMED_MAX);

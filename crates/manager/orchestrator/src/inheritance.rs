@@ -20,7 +20,7 @@ pub(crate) fn of_next_task(
     let running = earlier.iter().find(|task| task.status.state == TaskState::Running && task.is_live());
     let predecessor = running.or(earlier.first()).map(|task| &**task);
     let mut inheritance = Inheritance::default();
-    if view.protects_volumes() && spec.may_lose_anonymous_data() {
+    if spec.may_lose_anonymous_data() {
         inheritance.anonymous_node = predecessor.and_then(anonymous_node);
     }
     let kept = predecessor.and_then(Task::kept_hostname_id);
@@ -40,11 +40,8 @@ fn anonymous_node(task: &Task) -> Option<NodeId> {
 }
 
 /// Returns `true` if the next task needs the anonymous volumes of this one, and can never run beside it on their node.
-pub(crate) fn blocks_successor(view: &View, spec: &ServiceSpec, task: &Task) -> bool {
+pub(crate) fn blocks_successor(spec: &ServiceSpec, task: &Task) -> bool {
     let is_one_per_node = spec.endpoint.host_ports().any(|port| port.published != 0)
         || spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas == 1);
-    is_one_per_node
-        && view.protects_volumes()
-        && spec.may_lose_anonymous_data()
-        && !task.written_anonymous_targets().is_empty()
+    is_one_per_node && spec.may_lose_anonymous_data() && !task.written_anonymous_targets().is_empty()
 }

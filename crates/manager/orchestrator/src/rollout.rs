@@ -379,7 +379,7 @@ fn stop_for_replacement(
 fn blocks_successor(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
     let (view, spec) = (service_plan.view(), &service_plan.service.spec);
     let stays = !service_plan.evictions.contains_key(&task.id);
-    view.is_exclusive_server(task) || stays && crate::inheritance::blocks_successor(view, spec, task)
+    view.is_exclusive_server(task) || stays && crate::inheritance::blocks_successor(spec, task)
 }
 
 /// Returns `true` if a prepared task must not start yet, since it replaces one that has [awaited placement](placement::tasks_awaiting_placement).

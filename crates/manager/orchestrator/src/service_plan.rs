@@ -147,7 +147,6 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let is_replacement = !earlier.is_empty();
         let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);
         let mut task = Task {
-            protects_volumes: self.view().protects_volumes(),
             spec_version,
             restarts: predecessor.map(|task| Restarts::after(task)).unwrap_or_default(),
             node_failures: predecessor
@@ -219,7 +218,6 @@ fn new_task(service: &Service, key: SlotKey, env: &mut Env<'_>) -> Task {
         node_failures: Box::default(),
         is_job: service.spec.mode.is_job(),
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     }
 }

@@ -218,7 +218,7 @@ impl<'a> Pass<'a> {
             self.view.binds_replicas(&service.spec) && (is_single_replica(service) || has_limit)
         });
         // One name is one copy: the first task creates it, and the others follow.
-        let creates_only_copy = service.is_some_and(|service| self.view.keeps_one_copy(&service.spec))
+        let creates_only_copy = service.is_some_and(|service| service.spec.keeps_one_copy())
             && requirements(&self.bindings, spec, tasks[0].slot)
                 .iter()
                 .any(|it| self.bindings.is_unused(&it.name));

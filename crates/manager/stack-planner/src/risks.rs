@@ -24,11 +24,11 @@ impl Planner<'_> {
         self.request.accept_risks.iter().filter_map(|name| name.parse().ok()).collect()
     }
 
-    /// Stores the flags with which several replicas get files on each node. A cluster that protects volumes reports no
-    /// such risk, and the acceptance changes what is planned.
+    /// Stores the flags with which several replicas get files on each node. No such risk is reported: the
+    /// acceptance changes what is planned.
     pub(crate) fn accept_copies(&self, spec: &mut ServiceSpec) {
         let has_mounts = spec.task_template.container_spec.iter().any(|it| !it.mounts.is_empty());
-        if !self.view.protects_volumes() || !has_mounts || !has_several_replicas(spec) {
+        if !has_mounts || !has_several_replicas(spec) {
             return;
         }
         for risk in self.accepted_risks() {
@@ -50,7 +50,7 @@ impl Planner<'_> {
             risks,
             mut notes,
             second_writers,
-            refuses_risks,
+            is_enforced: _,
             stores_acceptance,
             mut reports,
         } = assessment;
@@ -80,7 +80,7 @@ impl Planner<'_> {
             }
         }
         let mut refused = open.clone();
-        refused.retain(|risk| self.request.refuse_risks || (refuses_risks && risk.is_new));
+        refused.retain(|risk| risk.is_new);
         if !refused.is_empty() {
             self.output.refusals.push(ServiceRisk::refusal(&refused, can_accept));
         }

@@ -23,8 +23,6 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 pub struct AnonymousPolicy {
     pub volumes: AnonymousVolumes,
     pub is_job: bool,
-    /// Set if a replica takes over the volumes of the previous task of its slot.
-    pub is_inherited: bool,
     /// The stack of the service, to which a slot volume belongs.
     pub stack: Option<String>,
 }
@@ -32,7 +30,7 @@ pub struct AnonymousPolicy {
 impl Engine {
     /// Gives a new task the anonymous volumes of the previous task of its slot, as Compose does for a new container.
     pub(crate) async fn inherit_volumes(&self, record: Record, policy: &AnonymousPolicy) -> Record {
-        let inherits = policy.is_inherited && !policy.is_job && policy.volumes == AnonymousVolumes::Task;
+        let inherits = !policy.is_job && policy.volumes == AnonymousVolumes::Task;
         if !inherits || !record.mounts.iter().any(may_hold_data) {
             return record;
         }

@@ -68,7 +68,7 @@ impl VolumeGate {
         let has_data = assignment.spec.mounts().any(|mount| {
             mount.named_volume().is_some() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
         });
-        let has_anonymous_data = assignment.task.protects_volumes && status.mounts.is_some();
+        let has_anonymous_data = status.mounts.is_some();
         if !has_data && !has_anonymous_data {
             return Ok(Admission::Granted(None));
         }

@@ -66,7 +66,6 @@ pub fn anonymous_policy(assignment: &TaskAssignment) -> engine::AnonymousPolicy 
     engine::AnonymousPolicy {
         volumes: assignment.spec.service_labels.extensions().anonymous_volumes,
         is_job: assignment.task.is_job,
-        is_inherited: assignment.task.protects_volumes,
         stack: assignment.spec.service_labels.get(model::STACK_LABEL).cloned(),
     }
 }

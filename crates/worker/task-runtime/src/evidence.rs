@@ -236,7 +236,6 @@ impl State {
                 .collect(),
             sockets: sockets.take(SOCKET_REPORTS_MAX).collect(),
             symptoms: self.symptoms.clone(),
-            anonymous_data: BTreeMap::new(),
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::support::{Lab, eventually};
 
 #[test]
 fn recipes_work_as_printed() {
-    let lab = Lab::start_with("recipes", 1, 2, &["--production"]);
+    let lab = Lab::start("recipes", 1, 2);
     let spare = node_id(&lab, "w2");
     lab.drover("w2", "swarm leave").success();
     eventually("the spare server is no node", || {

@@ -15,9 +15,9 @@ pub(crate) struct RiskOptions {
     /// Accept these comma-separated risks for this change
     #[arg(long, value_name = "RISK", value_delimiter = ',')]
     pub accept_risk: Vec<Risk>,
-    /// Change nothing if that adds a risk that is not accepted
-    #[arg(long)]
-    pub refuse_risks: bool,
+    // It names what every cluster does.
+    #[arg(long = "refuse-risks", hide = true)]
+    pub _refuse_risks: bool,
 }
 
 /// Stores the settings that `edit` changes, and returns the new spec with the warnings of the daemon. It tries again
@@ -29,7 +29,7 @@ pub(crate) async fn store(
     store_with(context, &RiskOptions::default(), edit).await
 }
 
-/// Does the same, and accepts or refuses risks.
+/// Does the same, and accepts risks.
 pub(crate) async fn store_with(
     context: &Context,
     risks: &RiskOptions,
@@ -43,14 +43,10 @@ pub(crate) async fn store_with(
         if !risks.accept_risk.is_empty() {
             route = route.with("acceptRisks", Risk::join(&risks.accept_risk));
         }
-        if risks.refuse_risks {
-            route = route.with("refuseRisks", "true");
-        }
         let mut updated = SettingsUpdated::default();
         match context.engine.post_raw(route, &ClusterSettings::patch(&current, &next)).await {
             Ok(body) => updated = serde_json::from_slice(&body).unwrap_or_default(),
             Err(error) if error.is_not_found() && is_older_daemon(context).await => {
-                ensure!(!risks.refuse_risks, "this daemon would ignore --refuse-risks: upgrade it first");
                 check_for_older_daemon(&current.labels, &next.labels)?;
                 context.engine.post_raw(Rotate::Nothing.route(version.index), &next).await?;
             }
@@ -97,12 +93,8 @@ mod tests {
 
     #[tokio::test]
     async fn older_daemon_gets_only_the_changes_that_it_applies() {
-        for (flag, is_sent) in [
-            ("--traefik-labels", true),
-            ("--name=shop", false),
-            ("--refuse-risks", false),
-            ("--acme-email=", false),
-        ] {
+        for (flag, is_sent) in [("--traefik-labels", true), ("--name=shop", false), ("--acme-email=", false)]
+        {
             let swarm = json!({"Spec": {"Labels": {"drover.acme.email": "a@a.test"}}});
             let known = responses([("GET /swarm", swarm), ("POST /swarm/update", json!({}))]);
 

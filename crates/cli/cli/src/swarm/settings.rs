@@ -82,11 +82,10 @@ pub struct Settings {
     /// Create services with the labels of swarm-cronjob as scheduled jobs
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     cronjob_labels: Option<bool>,
-    /// Fail updates whose version answers HTTP requests clearly worse than the previous one
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    // These two name what every cluster does.
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = only_true)]
     check_requests: Option<bool>,
-    /// Refuse changes of services that add a risk, unless it is accepted
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = only_true)]
     refuse_risks: Option<bool>,
     #[command(flatten)]
     pub(super) webhook: super::webhook::WebhookFlags,
@@ -96,7 +95,17 @@ pub struct Settings {
 }
 
 /// Applies the value of a flag; an empty one removes its label.
-pub(super) fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
+pub(super) fn only_true(text: &str) -> Result<bool, &'static str> {
+    match format::boolean::parse(text) {
+        Ok(true) => Ok(true),
+        Ok(false) | Err(_) => {
+            Err("every cluster has this protection; a service makes an exception with --accept-risk or \
+             --update-check-requests=false")
+        }
+    }
+}
+
+fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
     match value {
         Some("") => drop(spec.labels.remove(name)),
         Some(value) => drop(spec.labels.insert(name.to_owned(), value.to_owned())),
@@ -131,9 +140,9 @@ impl Settings {
             proxy_subnet,
             trusted_proxies,
             trusted_proxy_header,
-            check_requests,
+            check_requests: _,
             cronjob_labels,
-            refuse_risks,
+            refuse_risks: _,
             webhook,
             release_failure_action,
         } = self;
@@ -159,9 +168,7 @@ impl Settings {
         for (label, value) in [
             (label::TRAEFIK_LABELS.name, traefik_labels),
             (label::TRAEFIK_STRICT.name, traefik_strict),
-            (label::CHECK_REQUESTS.name, check_requests),
             (label::CRONJOB_LABELS.name, cronjob_labels),
-            (label::REFUSE_RISKS.name, refuse_risks),
             (label::DATA_PATH_ENCRYPTION.name, data_path_encryption),
             (label::HOLD_FORMAT, hold_format),
         ] {

@@ -42,7 +42,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         let route = |version| Rotate::Nothing.route(version).with("rotateDataPathKeys", "true");
         store(context, swarm, route, |spec| arguments.settings.apply(spec)).await?
     } else {
-        let risks = patch::RiskOptions { accept_risk: arguments.accept_risk.clone(), refuse_risks: false };
+        let risks = patch::RiskOptions { accept_risk: arguments.accept_risk.clone(), ..Default::default() };
         let (spec, warnings) = patch::store_with(context, &risks, |spec| {
             arguments.settings.apply(spec);
             Ok(())

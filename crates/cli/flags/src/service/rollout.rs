@@ -26,7 +26,7 @@ pub struct RolloutFlags {
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
     restart_window: Option<i64>,
 
-    /// Fail an update whose version answers HTTP requests clearly worse than the previous one
+    /// Fail an update whose version answers HTTP requests clearly worse than the previous one [default: true]
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     update_check_requests: Option<bool>,
     /// Paths to request from both versions during an update, separated by commas; `none` turns it off

@@ -9,7 +9,7 @@ use flags::service::CreateFlags;
 use super::{
     ConvergeOptions, RegistryOptions, converge, environment_variable, image, mounted_image, schedule, secret,
 };
-use crate::risk::{Direction, RiskOptions};
+use crate::risk::RiskOptions;
 
 /// Arguments of `service create`.
 #[derive(Debug, Args)]
@@ -37,7 +37,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         mounted_image::pin(context, &mut spec, None).await?;
     }
     arguments.risks.accept(&mut spec);
-    arguments.risks.check(context, std::slice::from_ref(&spec), Direction::Update).await?;
     let mut route = Route::new("/services/create");
     if arguments.registry.with_registry_auth {
         route = route.with_registry_auth(credentials::auth_header(spec.image()));

@@ -3,11 +3,10 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
-use engine_json::Risk;
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
 use crate::revision::Subject;
-use crate::risk::{Direction, RiskOptions};
+use crate::risk::RiskOptions;
 use crate::rollback::{Rollback, RollbackOptions};
 
 /// Arguments of `service rollback`.
@@ -64,9 +63,6 @@ pub(super) async fn roll_back(
     options: &ConvergeOptions,
 ) -> Result<()> {
     let service = fetch_existing(context, name).await?;
-    let mut previous = service.previous_spec.clone();
-    previous.iter_mut().for_each(|spec| Risk::copy_acceptances(&service.spec.labels, &mut spec.labels));
-    risks.check(context, previous.as_slice(), Direction::Rollback).await?;
     submit_update(
         context,
         &service,

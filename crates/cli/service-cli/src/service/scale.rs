@@ -8,7 +8,7 @@ use client::{Context, ExitError, combine_failures, retry_on_conflict};
 use engine_json::{Service, ServiceSpec};
 
 use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
-use crate::risk::{Direction, RiskOptions};
+use crate::risk::RiskOptions;
 
 /// Arguments of `service scale`.
 #[derive(Debug, Args)]
@@ -31,14 +31,6 @@ struct Before {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let scales = arguments.scales.iter().map(|text| parse_scale(text)).collect::<Result<Vec<_>>>()?;
-    if arguments.risks.refuse_risks {
-        let mut specs = Vec::new();
-        for (name, replicas) in &scales {
-            let service = fetch_existing(context, name).await?;
-            specs.push(scaled_spec(&service, parse_replicas(replicas)?, &arguments.risks)?);
-        }
-        arguments.risks.check(context, &specs, Direction::Update).await?;
-    }
     let mut failures: Vec<String> = Vec::new();
     let mut scaled: Vec<(&str, Before)> = Vec::new();
     for (name, replicas) in scales {

@@ -13,7 +13,7 @@ use super::{
     ConvergeOptions, RegistryOptions, TagResolution, UpdateKind, converge, environment_variable,
     fetch_existing, image, mounted_image, post_update, rollback, schedule, secret, update_route,
 };
-use crate::risk::{Direction, RiskOptions};
+use crate::risk::RiskOptions;
 
 /// The time in which a user at a terminal can cancel a run. A prompt would block scripts that run in a terminal.
 const CANCEL_PERIOD: Duration = Duration::from_secs(10);
@@ -99,7 +99,6 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     let keeps_digest = is_literal || unresolved_image.is_some();
     let resolution =
         if is_forced && keeps_digest { TagResolution::Suppressed } else { TagResolution::Allowed };
-    arguments.risks.check(context, std::slice::from_ref(&spec), Direction::Update).await?;
     let route = update_route(service, &spec, kind, resolution);
     let route = if arguments.skip_request_check { route.with("skipRequestCheck", "true") } else { route };
     post_update(context, route, &spec).await?;

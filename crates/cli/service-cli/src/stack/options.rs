@@ -96,7 +96,6 @@ impl DeployOptions {
             project: project_facts(&stack.project_mounts),
             prune: self.prune,
             accept_risks: self.risks.accept_risk.iter().map(ToString::to_string).collect(),
-            refuse_risks: self.risks.refuse_risks,
             check_index: None,
             expected: None,
         }

@@ -39,7 +39,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         removed.extend(state.services.iter().map(|service| service.id.clone()));
     }
     let risks = arguments.risks.check_removal(context, removed).await?;
-    let keeps_only_copies = risks.are_refused && !arguments.risks.accept_risk.contains(&Risk::OwnedSecret);
+    let keeps_only_copies = !arguments.risks.accept_risk.contains(&Risk::OwnedSecret);
     let mut failures = Vec::new();
     for stack in &arguments.stacks {
         cancel_releases(context, stack).await;

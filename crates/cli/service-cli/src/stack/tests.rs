@@ -143,14 +143,13 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
     let finding = engine_json::RiskFinding::new(engine_json::Risk::RemovedRestriction, "text", "remedy");
     let risk =
         engine_json::ServiceRisk { is_new: true, ..engine_json::ServiceRisk::new("shop_web", &finding) };
-    for (flags, refuses_risks, expected) in [
-        ("", false, Some("DELETE /services/s1")),
-        (" --refuse-risks", false, None),
-        (" --accept-risk owned-secret", true, None),
-        (" --accept-risk removed-restriction,owned-secret", true, Some("DELETE /services/s1?acceptRisks=")),
+    for (flags, expected) in [
+        ("", None),
+        (" --refuse-risks", None),
+        (" --accept-risk owned-secret", None),
+        (" --accept-risk removed-restriction,owned-secret", Some("DELETE /services/s1?acceptRisks=")),
     ] {
-        let assessment =
-            engine_json::RiskAssessment { risks: vec![risk.clone()], refuses_risks, ..Default::default() };
+        let assessment = engine_json::RiskAssessment { risks: vec![risk.clone()], ..Default::default() };
         let mut fake_responses = deployed();
         fake_responses.insert(RISKS.into(), (200, json!(assessment)));
 
@@ -163,16 +162,14 @@ async fn removal_names_its_risk_and_a_refused_one_removes_nothing() {
 }
 
 #[tokio::test]
-async fn secret_of_a_stack_is_named_by_its_export_and_kept_where_risks_are_refused() {
-    for (line, cluster_refuses, expected) in [
-        ("stack export shop", false, "can delete secret shop_key"),
-        ("stack rm shop", false, "Removing secret shop_key"),
-        ("stack rm shop", true, "Keeping secret shop_key"),
-        ("stack rm --refuse-risks shop", false, "Keeping secret shop_key"),
-        ("stack rm --accept-risk owned-secret shop", true, "Removing secret shop_key"),
+async fn secret_of_a_stack_is_named_by_its_export_and_outlives_it() {
+    for (line, expected) in [
+        ("stack export shop", "can delete secret shop_key"),
+        ("stack rm shop", "Keeping secret shop_key"),
+        ("stack rm --accept-risk owned-secret shop", "Removing secret shop_key"),
     ] {
         let mut fake_responses = deployed();
-        fake_responses.insert(RISKS.into(), (200, json!({"RefusesRisks": cluster_refuses})));
+        fake_responses.insert(RISKS.into(), (200, json!({})));
 
         let outcome = run(line, "", fake_responses).await;
 

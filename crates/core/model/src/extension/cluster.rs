@@ -24,8 +24,6 @@ pub struct ClusterExtensions {
     pub traefik_strict: Option<bool>,
     /// Set if services with the labels of swarm-cronjob become scheduled jobs.
     pub accepts_cronjob_labels: bool,
-    /// Set if managers refuse a change that adds a risk which is not accepted.
-    pub refuses_risks: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
     pub webhook_format: WebhookFormat,
@@ -33,8 +31,6 @@ pub struct ClusterExtensions {
     pub notifies_only_critical: bool,
     /// Expired ones remain until the next change of silences.
     pub silences: Vec<Silence>,
-    /// Set if a version that answers worse fails its update, unless its service has a setting of its own.
-    pub checks_requests: bool,
     /// The action of releases that name none.
     pub release_failure_action: ReleaseFailureAction,
     pub trusted_proxies: TrustedProxies,
@@ -62,7 +58,6 @@ impl Extensions for ClusterExtensions {
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
-            refuses_risks: reader.boolean(&label::REFUSE_RISKS),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
             trusted_proxies: TrustedProxies {
                 header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),
@@ -90,7 +85,6 @@ impl Extensions for ClusterExtensions {
                 })
                 .unwrap_or_default(),
             silences: reader.value(&label::SILENCES, super::silence::parse).unwrap_or_default(),
-            checks_requests: reader.boolean(&label::CHECK_REQUESTS),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::{Mode, Mount, MountKind, ServiceSpec};
+use crate::{Mode, Mount, MountKind, Risk, ServiceSpec};
 
 /// The absolute paths of host directories. Each is bound like a volume, with its path as the name.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -57,7 +57,16 @@ pub fn describe_binding(name: &str) -> String {
 }
 
 impl ServiceSpec {
-    /// Returns the host directories among these mounts that bind a replica with Swarm's defaults.
+    /// Returns `true` if all replicas share the first copy of a new volume, instead of creating one per node.
+    pub fn keeps_one_copy(&self) -> bool {
+        let extensions = self.labels.extensions();
+        matches!(self.mode, Mode::Replicated { .. })
+            && !extensions.has_volumes_per_node
+            && !extensions.accepts(Risk::SeparateCopies)
+            && self.task.placement.as_ref().is_none_or(|placement| placement.max_replicas == 0)
+    }
+
+    /// Returns the host directories among these mounts that bind a single replica, and none for several replicas.
     pub fn bound_directories_of(&self, mounts: &[Mount]) -> Vec<String> {
         let extensions = self.labels.extensions();
         let may_scale_up = extensions.autoscale.bounds.is_some_and(|bounds| bounds.max > 1);

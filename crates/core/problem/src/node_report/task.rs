@@ -15,9 +15,6 @@ pub struct TasksReport {
     pub sockets: BTreeMap<String, Sockets>,
     /// The started tasks that have a symptom.
     pub symptoms: BTreeMap<String, Symptoms>,
-    /// The targets of the anonymous volumes that running tasks have written to. Only nodes of format 5 report them here.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub anonymous_data: BTreeMap<String, Vec<String>>,
 }
 
 /// The faults of a container that has not exited.

@@ -33,7 +33,6 @@ impl From<&Task> for pb::Task {
             node_failures,
             is_job,
             stop_request,
-            protects_volumes,
             inheritance,
         } = task;
         Self {
@@ -57,7 +56,7 @@ impl From<&Task> for pb::Task {
             is_job: *is_job,
             stop_cause: stop_request.map_or(0, |request| pb::StopCause::from(request.cause).into()),
             is_stop_provisional: stop_request.is_some_and(|request| request.is_provisional),
-            protects_volumes: *protects_volumes,
+            protects_volumes: true,
             inheritance: inheritance.as_deref().map(Into::into).map(Box::new),
         }
     }
@@ -88,7 +87,7 @@ impl TryFrom<pb::Task> for Task {
             is_job,
             stop_cause,
             is_stop_provisional,
-            protects_volumes,
+            protects_volumes: _,
             inheritance,
         } = task;
         Ok(Self {
@@ -111,7 +110,6 @@ impl TryFrom<pb::Task> for Task {
             is_job,
             stop_request: StopCause::from_number(stop_cause)
                 .map(|cause| StopRequest { cause, is_provisional: is_stop_provisional }),
-            protects_volumes,
             inheritance: convert_optional(inheritance.map(|boxed| *boxed), "inheritance")?.map(Arc::new),
         })
     }

@@ -1,7 +1,5 @@
 //! Routes that read and change the settings of the cluster.
 
-use std::collections::BTreeSet;
-
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use control::{Control, ErrorKind, Rotation};
@@ -90,7 +88,7 @@ async fn inspect(app: App, query: Query) -> RouteResult {
 
 async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> RouteResult {
     let accepted = Risk::parse_list(query.text("acceptRisks"))?;
-    let control = app.control()?.with_accepted_risks(accepted.clone());
+    let control = app.control()?.with_accepted_risks(accepted);
     let version = query.number("version")?.map(Version);
     let media_type =
         headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
@@ -100,7 +98,6 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
     // `Json` decodes as Docker does, for which `null` is the same as an absent key.
     let patch: ClusterSettings = serde_json::from_slice(&read_json_body(body).await?)
         .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))?;
-    let refuses_risks = query.strict_flag("refuseRisks")?;
     let adds_network_defaults = query.strict_flag("production")?;
     let (mut details, mut updated) = (None, SettingsUpdated { warnings: Vec::new() });
     let result = modify(&control, version, |before, cluster| {
@@ -112,10 +109,7 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
         let rotate = Rotation { unlock_key, ..Rotation::default() };
         let next = Cluster { spec: spec.clone(), ..cluster.clone() };
         details = Some(audit_details::of_cluster_update(&cluster.spec, &spec, &rotate));
-        if refuses_risks {
-            control.refuse_risks_of_sets(before, &next)?;
-        }
-        updated.warnings = warnings(before, next, &accepted);
+        updated.warnings = warnings(before, next);
         Ok((spec, rotate))
     })
     .await;
@@ -126,8 +120,8 @@ async fn update(app: App, query: Query, headers: HeaderMap, body: Body) -> Route
     }
 }
 
-fn warnings(before: &View, next: Cluster, accepted: &BTreeSet<Risk>) -> Vec<String> {
+fn warnings(before: &View, next: Cluster) -> Vec<String> {
     let mut draft = store::Draft::new(before.clone());
     draft.put(next);
-    control::exposure_warnings(before, draft.view(), accepted)
+    control::exposure_warnings(before, draft.view())
 }

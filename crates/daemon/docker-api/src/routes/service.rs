@@ -344,7 +344,6 @@ async fn remove(
     headers: http::HeaderMap,
 ) -> RouteResult {
     let control = control.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
-    let warnings = control.removal_warnings(&control.view(), &id);
     let service = find::service(&control.view(), &id).ok().cloned();
     control.remove_service(&id).await?;
     if let Some(service) = service
@@ -352,11 +351,7 @@ async fn remove(
     {
         service_removal::wait_for_tasks(&control, service.id, limit).await;
     }
-    let mut response = respond::empty();
-    for warning in &warnings {
-        respond::add_warning(&mut response, warning);
-    }
-    Ok(response)
+    Ok(respond::empty())
 }
 
 async fn renew_registry_auth(app: App, Name(id): Name, EncodedAuth(auth): EncodedAuth) -> RouteResult {

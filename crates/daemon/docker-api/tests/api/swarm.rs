@@ -267,7 +267,7 @@ async fn omitted_setting_that_is_kept_gets_a_warning() {
 
     for is_omitted in [false, true] {
         let mut swarm = host.get("/swarm").await.json();
-        swarm["Spec"]["Labels"]["drover.refuse_risks"] = json!("true");
+        swarm["Spec"]["Labels"]["drover.cronjob_labels"] = json!("true");
         if is_omitted {
             swarm["Spec"]["Labels"].as_object_mut().unwrap().remove("drover.webhook.url");
         }

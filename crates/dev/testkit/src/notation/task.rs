@@ -30,7 +30,6 @@ pub(super) fn task(text: &str, service: &Service, id: TaskId) -> Task {
         node_failures: Box::default(),
         is_job: service.spec.mode.is_job(),
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     };
     let (mut addresses, mut generic) = (Vec::new(), Vec::new());

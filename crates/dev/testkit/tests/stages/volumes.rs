@@ -46,45 +46,103 @@ fn one_name_is_one_copy_unless_the_service_asks_for_several() {
         ("volume=data drover.volumes=per-node", "ab"),
         ("volume=data-{{.Task.Slot}}", "ab"),
     ] {
-        assert_eq!(nodes(&format!("cluster production | app x2 {settings}"), &[]), expected, "{settings}");
-        assert_eq!(nodes(&format!("cluster | app x2 {settings}"), &[]), "ab", "{settings}");
+        assert_eq!(nodes(&format!("cluster | app x2 {settings}"), &[]), expected, "{settings}");
     }
 }
 
 #[test]
 fn empty_volumes_of_several_nodes_become_one_copy() {
-    assert_eq!(
-        nodes("cluster production | node c empty=data | node d empty=data | app x2 volume=data", &[]),
-        "cc"
-    );
+    assert_eq!(nodes("cluster | node c empty=data | node d empty=data | app x2 volume=data", &[]), "cc");
 }
 
 #[test]
 fn scaling_stays_with_a_host_directory_and_moves_no_replica() {
     let settings = "bind=/data drover.host_directories=/data";
-    let spread = format!("cluster production | app x2 {settings} : 1→a running, 2→b running");
+    let spread = format!("cluster | app x2 {settings} : 1→a running, 2→b running");
 
-    assert_eq!(nodes(&format!("cluster production | app x3 {settings} : 1→a running"), &[]), "aaa");
+    assert_eq!(nodes(&format!("cluster | app x3 {settings} : 1→a running"), &[]), "aaa");
     assert_eq!(nodes(&spread, &["app.1 failed", "app.2 failed"]), "ab");
+}
+
+/// Returns a cluster of format 6 whose replicas run on the host directories of two nodes.
+fn split_directories() -> TestCluster {
+    let app = "app x2 bind=/data drover.host_directories=/data : 1→a running, 2→b running";
+    run(&format!("cluster format=6 | {app}"), &[])
+}
+
+fn raise_format(cluster: &mut TestCluster) {
+    for change in cluster.view.migration_to_format_7(cluster.view.cluster().unwrap()) {
+        cluster.view.apply_unchecked(&change);
+    }
+}
+
+#[test]
+fn directories_that_were_split_in_format_6_bind_no_replica() {
+    for is_raised in [false, true] {
+        let mut cluster = split_directories();
+        if is_raised {
+            raise_format(&mut cluster);
+        }
+        assert!(cluster.plan_stages(STAGES, &Touched::Everything).changes.is_empty(), "{is_raised}");
+
+        apply_event(&mut cluster, "node b down");
+        cluster.apply(&cluster.plan_stages(STAGES, &Touched::Everything));
+
+        assert!(live_tasks(&cluster).iter().all(|task| task.node.is_some()), "{is_raised}");
+    }
+}
+
+#[test]
+fn migration_records_only_replicas_on_several_unbound_directories() {
+    let listed = "bind=/data drover.host_directories=/data";
+    for (state, is_recorded) in [
+        (format!("app x2 {listed} : 1→a running, 2→b running"), true),
+        (format!("bound /data a:?=app.1 | app x2 {listed} : 1→a running, 2→b running"), true),
+        (format!("bound /data a:?=app.1 b:?=app.2 | app x2 {listed} : 1→a running, 2→b running"), false),
+        (format!("app x2 {listed} : 1→a running, 2→a running"), false),
+        ("app x2 bind=/var/log : 1→a running, 2→b running".to_owned(), false),
+    ] {
+        let mut cluster = TestCluster::parse(&format!("cluster format=6 | {NODES} | {state}"));
+
+        raise_format(&mut cluster);
+
+        assert_eq!(cluster.view.format(), model::FormatVersion::V7);
+        assert_eq!(cluster.view.has_split_directories("app"), is_recorded, "{state}");
+    }
+}
+
+#[test]
+fn copies_from_format_6_keep_their_replicas() {
+    let state = "cluster format=6 | node c volume=data:x | node d volume=data:y | bound data c:x=app.1 d:y=app.2 \
+                 | app x2 volume=data : 1→c running, 2→d running";
+    let mut cluster = run(state, &[]);
+    raise_format(&mut cluster);
+
+    for event in ["app.1 failed", "app.2 failed", "pass 9s"] {
+        apply_event(&mut cluster, event);
+        cluster.apply(&cluster.plan_stages(STAGES, &Touched::Everything));
+    }
+
+    let nodes = Vec::from_iter(live_tasks(&cluster).iter().map(|task| task.node));
+    assert_eq!(nodes, ["c", "d"].map(|name| Some(notation::node(name).id)));
 }
 
 #[test]
 fn replica_prefers_the_node_of_its_anonymous_volume_and_waits_for_that_of_a_database() {
     let (update, database) = ("service app v2", "anonymous=/data exclusive=/data");
-    for (settings, mounts, events, expected) in [
-        ("", database, &[update][..], "b"),
-        ("production", "", &[update], "b"),
-        ("production", "anonymous=/tmp", &[update], "a"),
-        ("production", "anonymous=/tmp", &[update, "app.1 rejected", "service app v3"], "a"),
-        ("production", "anonymous=/tmp", &["node a down"], "b"),
-        ("production", database, &["node a down"], "-"),
-        ("production", database, &["node a drain", "node a"], "a"),
-        ("production", database, &[MOVED, "service app x0", "app.1 shutdown", "service app"], "a"),
-        ("production", database, &[MOVED, "remove app", "pass 9s", "service app v2", "node a down"], "-"),
-        ("production", database, &["node a down", "remove node a"], "b"),
-        ("production", database, &["service app v2 drover.anonymous_volumes=disposable"], "b"),
+    for (mounts, events, expected) in [
+        ("", &[update][..], "b"),
+        ("anonymous=/tmp", &[update], "a"),
+        ("anonymous=/tmp", &[update, "app.1 rejected", "service app v3"], "a"),
+        ("anonymous=/tmp", &["node a down"], "b"),
+        (database, &["node a down"], "-"),
+        (database, &["node a drain", "node a"], "a"),
+        (database, &[MOVED, "service app x0", "app.1 shutdown", "service app"], "a"),
+        (database, &[MOVED, "remove app", "pass 9s", "service app v2", "node a down"], "-"),
+        (database, &["node a down", "remove node a"], "b"),
+        (database, &["service app v2 drover.anonymous_volumes=disposable"], "b"),
     ] {
-        let cluster = format!("cluster {settings} | app : 1→a running {mounts}");
+        let cluster = format!("cluster | app : 1→a running {mounts}");
 
         assert_eq!(nodes(&cluster, events), expected, "{cluster} {events:?}");
     }
@@ -93,8 +151,7 @@ fn replica_prefers_the_node_of_its_anonymous_volume_and_waits_for_that_of_a_data
 #[test]
 fn anonymous_database_is_bound_with_its_host_name_where_it_runs() {
     for outdated in ["", "| bound app.1.anonymous b:x=app.1"] {
-        let state =
-            format!("cluster production | app : 1→a running anonymous=/data exclusive=/data {outdated}");
+        let state = format!("cluster | app : 1→a running anonymous=/data exclusive=/data {outdated}");
         let first = live_tasks(&run(&state, &[]))[0].clone();
 
         let cluster = run(&state, &[MOVED, "service app x0", "app.1 shutdown", "service app v2"]);
@@ -112,17 +169,15 @@ fn drain_stops_a_bound_replica_whatever_its_order_is() {
 
 #[test]
 fn task_stops_first_if_its_successor_cannot_have_its_data_beside_it() {
-    for (settings, labels, mounts, expected) in [
-        ("production", "", "exclusive=/data", 1),
-        ("production", "", "", 2),
-        ("production", "max=1", "anonymous=/data written=/data", 1),
-        ("production", "max=1", "anonymous=/data", 2),
-        ("production", "", "anonymous=/data written=/data", 2),
-        ("production", "drover.accept_risks=two-writers", "exclusive=/data", 2),
-        ("", "", "exclusive=/data", 2),
+    for (labels, mounts, expected) in [
+        ("", "exclusive=/data", 1),
+        ("", "", 2),
+        ("max=1", "anonymous=/data written=/data", 1),
+        ("max=1", "anonymous=/data", 2),
+        ("", "anonymous=/data written=/data", 2),
+        ("drover.accept_risks=two-writers", "exclusive=/data", 2),
     ] {
-        let cluster =
-            format!("cluster {settings} | app v2 order=start-first {labels} : 1→a running v1 {mounts}");
+        let cluster = format!("cluster | app v2 order=start-first {labels} : 1→a running v1 {mounts}");
 
         assert_eq!(live_tasks(&run(&cluster, &[])).len(), expected, "{cluster}");
     }
@@ -149,14 +204,12 @@ fn bound_replica_keeps_its_host_name() {
 
 #[test]
 fn database_at_a_local_host_path_is_bound_where_it_runs() {
-    for (settings, words, storage, is_bound) in [
-        ("production", "", "local_databases=/data", true),
-        ("production", "", "", false),
-        ("production", "drover.volumes=per-node", "local_databases=/data", false),
-        ("", "", "local_databases=/data", false),
+    for (words, storage, is_bound) in [
+        ("", "local_databases=/data", true),
+        ("", "", false),
+        ("drover.volumes=per-node", "local_databases=/data", false),
     ] {
-        let state =
-            format!("cluster {settings} | app bind=/data {words} : 1→a running exclusive=/data {storage}");
+        let state = format!("cluster | app bind=/data {words} : 1→a running exclusive=/data {storage}");
 
         let drained = run(&state, &["node a drain", "app.1 shutdown"]);
 
@@ -166,7 +219,7 @@ fn database_at_a_local_host_path_is_bound_where_it_runs() {
 
 #[test]
 fn same_host_path_on_another_node_is_another_directory() {
-    let database = "cluster production | db bind=/data : 1→a running exclusive=/data local_databases=/data";
+    let database = "cluster | db bind=/data : 1→a running exclusive=/data local_databases=/data";
     let copies = |cluster: &TestCluster| cluster.view.volume_binding("/data").unwrap().copies.len();
 
     let reader = run(&format!("{database} | app bind=/data : 1→b running"), &["pass 1s"]);
@@ -179,7 +232,7 @@ fn same_host_path_on_another_node_is_another_directory() {
 
 #[test]
 fn database_keeps_its_host_name_without_a_binding() {
-    let state = "cluster production | app bind=/data : 1→a running exclusive=/data";
+    let state = "cluster | app bind=/data : 1→a running exclusive=/data";
     let first = live_tasks(&run(state, &[]))[0].id;
 
     let cluster = run(state, &["app.1 failed"]);
@@ -191,7 +244,7 @@ fn database_keeps_its_host_name_without_a_binding() {
 fn only_services_that_run_together_on_a_database_keep_starting_together() {
     for (state, is_excluded) in [("running", false), ("ready", true)] {
         let mut cluster = TestCluster::parse(&format!(
-            "cluster production | node a | db volume=data : 1→a running exclusive=/data
+            "cluster | node a | db volume=data : 1→a running exclusive=/data
              sidecar volume=data : 1→a {state} exclusive=/data"
         ));
         for template in Vec::from_iter(cluster.view.templates().cloned()) {

@@ -40,7 +40,6 @@ fn new_task(number: u64) -> Task {
         node_failures: Box::default(),
         is_job: false,
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     }
 }

@@ -7,37 +7,29 @@ use store::View;
 
 use super::volume::matches_constraints;
 use super::writers::replicas_max;
-use super::{OpenRisk, RiskFacts, replaces_tasks};
+use super::{OpenRisk, RiskFacts};
 use crate::volume_name::short_list;
 
-pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
+pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<OpenRisk> {
     let current = super::current_spec(view, spec);
-    let databases = databases(view, spec);
-    let mut targets = databases.clone();
-    targets.extend(reports(view, spec).into_iter().flat_map(|report| &report.written));
-    if facts.is_diagnosis {
-        targets = facts.anonymous_data.iter().collect();
-    }
+    let mut targets = databases(view, spec);
     targets
         .retain(|target| current.is_none_or(|it| it.may_lose_anonymous_data() && is_anonymous(it, target)));
     let mut found = Vec::new();
     for target in targets {
-        let is_database = databases.contains(target);
         if !is_anonymous(spec, target) {
             let text = format!("the new mount hides the database in the anonymous volume at {target}");
             let remedy =
                 "remove that mount, or copy the files as docs/deploy/storage.md shows, and accept the risk";
-            found.extend(is_database.then(|| RiskFinding::new(Risk::AbandonedData, text, remedy)));
-        } else if is_database && gets_second_replica(view, spec) && spec.may_lose_anonymous_data() {
+            found.push(RiskFinding::new(Risk::AbandonedData, text, remedy));
+        } else if gets_second_replica(view, spec) && spec.may_lose_anonymous_data() {
             let text = format!(
                 "each new replica starts an empty database at {target}, and answers under the same name"
             );
             found.push(RiskFinding::new(Risk::AnonymousVolume, text, "keep one replica"));
-        } else if starts_empty(view, spec) && (facts.is_diagnosis || replaces_tasks(view, spec)) {
-            found.push(lost_data(target));
         }
     }
-    found.into_iter().map(|finding| OpenRisk { finding, is_new: !facts.is_diagnosis }).collect()
+    found.into_iter().map(|finding| OpenRisk { finding, is_new: true }).collect()
 }
 
 /// Returns the targets of the databases of a service. Its slot volume knows one even after the service was removed.
@@ -77,7 +69,6 @@ pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option
         return Some(lost_data(&targets));
     }
     if spec.task.container.image != current.task.container.image
-        && view.protects_volumes()
         && let Some(populated) = short_list(populated)
     {
         let text = format!(
@@ -141,10 +132,6 @@ fn excludes_node(view: &View, spec: &ServiceSpec) -> bool {
     let tasks = view.service_by_name(&spec.name).into_iter().flat_map(|it| view.tasks_of_service(it.id));
     let writers = tasks.filter(|task| task.is_live() && !task.written_anonymous_targets().is_empty());
     writers.filter_map(|task| view.node(task.node?)).any(|node| !matches_constraints(spec, node))
-}
-
-fn starts_empty(view: &View, spec: &ServiceSpec) -> bool {
-    spec.may_lose_anonymous_data() && !view.protects_volumes() && !view.has_implicit_slot_volume(spec)
 }
 
 fn reports<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v MountReport> {

@@ -52,7 +52,7 @@ pub fn assess(initial: &View, removed: &[String], writes: &[TriedWrite], view: &
         risks: found,
         notes: lines,
         second_writers: Some(second_writers),
-        refuses_risks: view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks),
+        is_enforced: true,
         stores_acceptance: view.format() >= FormatVersion::V5,
         reports,
     }

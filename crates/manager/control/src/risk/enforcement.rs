@@ -19,7 +19,7 @@ impl Control {
         Self { accepted_risks, ..self }
     }
 
-    /// Completes the acceptances of a spec, and returns the risks to record. Fails if the cluster refuses a new one.
+    /// Completes the acceptances of a spec, and returns the risks to record. Fails if one is new and not accepted.
     pub(crate) fn check_risks(
         &self,
         view: &View,
@@ -43,7 +43,6 @@ impl Control {
         {
             keep_accepted(spec, service.requested_spec());
         }
-        let refuses = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().refuses_risks);
         let mut recorded = service.map(|service| service.recorded_risks.clone()).unwrap_or_default();
         // Those of the running spec apply again after a rollback.
         recorded.retain(|it| applies(it, spec) || service.is_some_and(|service| applies(it, &service.spec)));
@@ -54,7 +53,7 @@ impl Control {
                 recorded.retain(|it| it.finding != finding);
             } else if is_accepted {
                 spec.labels.edit(|labels| finding.risk.accept_in(labels));
-            } else if is_new && refuses && !self.risk_facts.is_automatic {
+            } else if is_new && !self.risk_facts.is_automatic {
                 names.insert(finding.risk);
                 refused.push(finding.warning(&spec.name));
             } else if let Some(settings) = settings(finding.risk, spec) {
@@ -68,7 +67,7 @@ impl Control {
         }
         let names = Risk::join(&names);
         let text = format!(
-            "{}. The cluster refuses risks: make that edit, or accept the risk with --accept-risk {names} or the label {}={names}",
+            "{}. Nothing was changed: make that edit, or accept the risk with --accept-risk {names} or the label {}={names}",
             refused.join("; "),
             label::ACCEPT_RISKS.name
         );

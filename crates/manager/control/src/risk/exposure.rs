@@ -84,22 +84,16 @@ fn ineffective_lists(exposure: &Exposure<'_>, risk: Risk) -> Option<RiskFinding>
 }
 
 impl Control {
-    /// Returns the warnings about the risks of removing a service that are not accepted.
-    pub fn removal_warnings(&self, view: &View, service: &str) -> Vec<String> {
-        let found = removal_risks(view, &[service.to_owned()], &[]);
-        let open = found.iter().filter(|(_, finding)| !self.accepted_risks.contains(&finding.risk));
-        open.map(|(name, finding)| finding.warning(name)).collect()
-    }
-
-    /// Fails if the cluster refuses risks, and the removal of a service has one that is not accepted.
-    pub(crate) fn refuse_risks_of_removal(&self, view: &View, service: &str) -> Result<(), Error> {
-        let refuses = view.cluster().is_some_and(|it| it.spec.labels.extensions().refuses_risks);
-        let refused = if refuses { self.removal_warnings(view, service) } else { Vec::new() };
+    /// Fails if the removal of a service has a risk that is not accepted.
+    pub(crate) fn check_risks_of_removal(&self, view: &View, service: &str) -> Result<(), Error> {
+        let mut found = removal_risks(view, &[service.to_owned()], &[]);
+        found.retain(|(_, finding)| !self.accepted_risks.contains(&finding.risk));
+        let refused: Vec<String> = found.iter().map(|(name, finding)| finding.warning(name)).collect();
         if refused.is_empty() {
             return Ok(());
         }
         let text = format!(
-            "{}. The cluster refuses risks: remove the other service first, or accept the risk with `drover service rm --accept-risk {}`",
+            "{}. Nothing was changed: remove the other service first, or accept the risk with `drover service rm --accept-risk {}`",
             refused.join("; "),
             Risk::RemovedRestriction
         );
@@ -107,7 +101,7 @@ impl Control {
     }
 
     /// Fails if the settings of the `next` cluster add a risk that is not accepted.
-    pub fn refuse_risks_of_sets(&self, view: &View, next: &Cluster) -> Result<(), Error> {
+    pub(crate) fn check_risks_of_sets(&self, view: &View, next: &Cluster) -> Result<(), Error> {
         let mut draft = Draft::new(view.clone());
         draft.put(next.clone());
         let refused: Vec<String> = changed_exposures([view, draft.view()])
@@ -118,15 +112,15 @@ impl Control {
             return Ok(());
         }
         let text = format!(
-            "{}. Risks are refused: accept them with `--accept-risk NAME` of `drover swarm update`, or of `route options set` for an option set",
+            "{}. Nothing was changed: accept the risk with `--accept-risk NAME` of `drover swarm update`, or of `route options set` for an option set",
             refused.join("; ")
         );
         Err(Error::new(ErrorKind::FailedPrecondition, text))
     }
 }
 
-/// Returns the warnings about what a change of the option sets of the cluster opens.
-pub fn exposure_warnings(before: &View, after: &View, accepted: &BTreeSet<Risk>) -> Vec<String> {
+/// Returns the warnings about a change of the option sets of the cluster that are not risks.
+pub fn exposure_warnings(before: &View, after: &View) -> Vec<String> {
     let [Some(old), Some(new)] =
         [before, after].map(|view| view.cluster().map(|it| it.spec.labels.extensions()))
     else {
@@ -150,13 +144,11 @@ pub fn exposure_warnings(before: &View, after: &View, accepted: &BTreeSet<Risk>)
                 .map(|it| format!("no route matches {it}, to which the set {} is bound", set.name)),
         );
     }
-    let of_services = changed_exposures([before, after]).flat_map(|(spec, sides)| {
-        let mut lines = added_risks(spec, &sides, accepted);
-        let [old, new] = &sides;
+    let of_services = changed_exposures([before, after]).flat_map(|(spec, [old, new])| {
         let closed = new.entry_points.iter().filter(|it| it.is_closed() && !old.entry_points.contains(it));
-        lines
-            .extend(closed.map(|it| format!("service {}: {it} is closed: see `drover route ls`", spec.name)));
-        lines
+        Vec::from_iter(
+            closed.map(|it| format!("service {}: {it} is closed: see `drover route ls`", spec.name)),
+        )
     });
     warnings.extend(of_services.take(WARNINGS_MAX));
     warnings

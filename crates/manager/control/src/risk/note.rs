@@ -151,7 +151,7 @@ fn ineffective_options(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
 }
 
 fn stop_first(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
-    if !view.protects_volumes() || !writers::has_start_first(spec) {
+    if !writers::has_start_first(spec) {
         return None;
     }
     let text =

@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use model::{
-    Constraint, Mode, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, Task, TaskState,
-    VolumeContent, describe_binding,
+    Constraint, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, Task, TaskState, VolumeContent,
+    describe_binding,
 };
 use store::View;
 
@@ -17,7 +17,6 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
     let change = SpecChange { view, spec, current };
     let mut found = Vec::from_iter(excluded_nodes(view, spec));
     for volume in VolumeName::all(view, spec) {
-        found.extend(change.separate_copies(volume));
         found.extend(change.missing_external(volume));
     }
     if current != Some(spec) {
@@ -83,33 +82,6 @@ struct SpecChange<'a> {
 }
 
 impl SpecChange<'_> {
-    /// Reports a new volume only: replicas join one that exists.
-    fn separate_copies(&self, volume: VolumeName<'_>) -> Option<RiskFinding> {
-        let name = &volume.mount.source;
-        let is_split = has_bound_replicas(self.spec)
-            && !self.view.protects_volumes()
-            && !self.current.is_some_and(has_bound_replicas)
-            && !self.is_added_by_update(volume)
-            && volume.mount.is_local_volume()
-            && volume.is_fixed()
-            && is_new(volume)
-            && allows_several_nodes(self.view, self.spec);
-        is_split.then(|| {
-            let text = format!(
-                "each node on which replicas first start gets its own copy of volume {name}, and each replica stays \
-                 with its copy"
-            );
-            RiskFinding::new(Risk::SeparateCopies, text, "add a constraint for one node, or start one replica first")
-        })
-    }
-
-    /// Returns `true` if running replicas get the volume. They are replaced one by one, and join the copy of the first.
-    fn is_added_by_update(&self, volume: VolumeName<'_>) -> bool {
-        self.current.is_some_and(|current| {
-            current.replicas() > Some(0) && has_options(current, &volume.mount.source).is_none()
-        })
-    }
-
     /// Describes bound copies that an update unmounts or mounts elsewhere.
     fn unreachable_copies(&self) -> Option<String> {
         let current = self.current.filter(|it| {
@@ -245,11 +217,6 @@ pub(super) fn is_empty(view: &View, name: &str) -> bool {
 
 pub(super) fn allows_several_nodes(view: &View, spec: &ServiceSpec) -> bool {
     view.nodes().filter(|node| matches_constraints(spec, node)).nth(1).is_some()
-}
-
-/// Returns `true` for a service with several replicas, each of which stays with its volumes.
-fn has_bound_replicas(spec: &ServiceSpec) -> bool {
-    matches!(spec.mode, Mode::Replicated { replicas: 2.. }) && !spec.labels.extensions().has_volumes_per_node
 }
 
 pub(super) fn matches_constraints(spec: &ServiceSpec, node: &Node) -> bool {

@@ -8,7 +8,7 @@ use store::View;
 
 use super::anonymous_volume::is_anonymous;
 use super::volume::matches_constraints;
-use super::{OpenRisk, RiskFacts, accepts, current_spec, replaces_tasks};
+use super::{OpenRisk, RiskFacts, accepts, current_spec};
 use crate::volume_name::short_list;
 
 /// A directory that a spec mounts.
@@ -44,11 +44,6 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             };
             add(format!("several replicas write to the database in {name}"), remedy, is_new);
         }
-        if has_start_first(spec) && !view.protects_volumes() {
-            let text = format!("with start-first, the old and the new task write to the database in {name}");
-            let is_new = !former.is_some_and(has_start_first) || replaces_tasks(view, spec);
-            add(text, "use stop-first for updates and rollbacks", is_new);
-        }
         for other in directory.other_servers() {
             // A sidecar and its database may be stopped and started again.
             let are_databases = directory.is_database_of(spec) && directory.is_database_of(other);
@@ -72,9 +67,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
 /// services of the stack. A database keeps its protection unless its own tasks are the writers.
 pub fn is_second_writer(view: &View, spec: &ServiceSpec) -> bool {
     Directory::written_by(view, spec).into_iter().filter(Directory::is_exclusive).any(|it| {
-        has_start_first(spec) && !view.protects_volumes()
-            || it.has_several_replicas(spec)
-            || it.other_servers().into_iter().any(|other| it.is_sidecar_of(other))
+        it.has_several_replicas(spec) || it.other_servers().into_iter().any(|other| it.is_sidecar_of(other))
     })
 }
 
@@ -309,7 +302,7 @@ impl<'a> Directory<'a> {
         // An update replaces the replicas one by one, so that they join the copy of the first.
         let is_update = current_spec(self.view, spec).is_some_and(|it| replicas_max(it) > 0);
         let gets_one_copy = match copies.len() {
-            0 => self.binding_name().is_some() && (self.view.keeps_one_copy(spec) || is_update),
+            0 => self.binding_name().is_some() && (spec.keeps_one_copy() || is_update),
             count => count == 1,
         };
         let lacks_nodes =

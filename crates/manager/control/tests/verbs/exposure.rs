@@ -17,23 +17,20 @@ pub async fn set_cluster_label(manager: &Cluster, name: &str, value: &str) {
 }
 
 #[tokio::test]
-async fn removal_that_opens_a_url_is_named_and_refused_only_on_request() {
-    for (name, refuses, accepted, warnings, error) in [
-        ("admin", "false", None, 1, None),
-        ("admin", "true", None, 1, Some(ErrorKind::FailedPrecondition)),
-        ("admin", "true", Some(Risk::RemovedRestriction), 0, None),
-        ("web", "true", None, 0, None),
-        ("missing", "true", None, 0, Some(ErrorKind::NotFound)),
+async fn removal_that_opens_a_url_is_refused_until_it_is_accepted() {
+    for (name, accepted, error) in [
+        ("admin", None, Some(ErrorKind::FailedPrecondition)),
+        ("admin", Some(Risk::RemovedRestriction), None),
+        ("web", None, None),
+        ("missing", None, Some(ErrorKind::NotFound)),
     ] {
         let cluster = PlannedCluster::with(&[&format!("{WEB} image=v1"), &format!("{ADMIN} image=v1")]).await;
-        set_cluster_label(&cluster.manager, label::REFUSE_RISKS.name, refuses).await;
         let control = cluster.manager.control.clone().with_accepted_risks(accepted.into_iter().collect());
 
-        let found = control.removal_warnings(&control.view(), name);
         let result = control.remove_service(name).await;
 
-        assert_eq!(control.view().services().count(), 1 + usize::from(error.is_some()), "{name} {refuses}");
-        assert_eq!((found.len(), result.err().map(|it| it.kind)), (warnings, error), "{name} {refuses}");
+        assert_eq!(control.view().services().count(), 1 + usize::from(error.is_some()), "{name}");
+        assert_eq!(result.err().map(|it| it.kind), error, "{name}");
     }
 }
 

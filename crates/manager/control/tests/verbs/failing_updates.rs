@@ -348,30 +348,24 @@ async fn rollback_between_random_specs_names_what_it_opens() {
     let entry_points =
         |it: &PlannedCluster| control::entry_points(&it.manager.view(), &it.manager.service("web"));
     let pairs = ADDRESS_LISTS.into_iter().flat_map(|old| ADDRESS_LISTS.map(|new| (old, new)));
-    for ((old, new), refuses) in pairs.flat_map(|pair| [(pair, false), (pair, true)]) {
+    for (old, new) in pairs {
         let (earlier, failed) = (exposed(&mut rng, old.0), exposed(&mut rng, new.0));
         let mut cluster = PlannedCluster::with(&[&format!("{earlier} image=v1")]).await;
         let before = entry_points(&cluster);
         cluster.update(&format!("{failed} image=bad on-failure=rollback")).await;
         let during = entry_points(&cluster);
-        set_cluster_label(&cluster.manager, label::REFUSE_RISKS.name, &refuses.to_string()).await;
 
         cluster.run(40).await;
 
         let opens = old.1.chars().any(|client| !new.1.contains(client));
         let returns = earlier.contains("publish") && !failed.contains("publish");
         let states = revision_states(&cluster);
-        let case = format!("{earlier} | {failed} | {refuses}: {states}");
+        let case = format!("{earlier} | {failed}: {states}");
         let named =
             ["loses its", "earlier value", " returns", "cluster refuses"].map(|it| states.contains(it));
-        let is_refused = opens && refuses;
-        assert_eq!(
-            named,
-            [opens && old.0.is_empty(), opens && !old.0.is_empty(), returns, is_refused],
-            "{case}"
-        );
+        assert_eq!(named, [opens && old.0.is_empty(), opens && !old.0.is_empty(), returns, opens], "{case}");
         let image = cluster.manager.service("web").spec.task.container.image.clone();
-        let expected = if is_refused { ("bad", during) } else { ("v1", before) };
+        let expected = if opens { ("bad", during) } else { ("v1", before) };
         assert_eq!((image.as_str(), entry_points(&cluster)), expected, "{case}");
     }
 }

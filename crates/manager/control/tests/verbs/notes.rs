@@ -4,7 +4,7 @@ use control::RiskFacts;
 use model::{Risk, ServiceSpec};
 use store::Change;
 
-use crate::risks::{accepting, production, store_spec, with_mount_option, with_project_volumes};
+use crate::risks::{accepting, store_spec, two_nodes, with_mount_option, with_project_volumes};
 use crate::support::spec;
 
 /// Asserts that a spec has no risk, and only this note, which its acceptance silences.
@@ -41,13 +41,13 @@ fn setting_without_evidence_of_harm_gets_a_note() {
         ("node c mounted=data", spec("web volume=data"), Some(Risk::MountOptions)),
         ("bound data a:x=db.1", spec("db volume=data where=node.hostname==a"), None),
     ] {
-        assert_note(&production(state), spec, &RiskFacts::default(), expected);
+        assert_note(&two_nodes(state), spec, &RiskFacts::default(), expected);
     }
 }
 
 #[test]
 fn new_service_gets_a_note_on_the_database_of_one_that_its_files_no_longer_have() {
-    let mut view = production("node c | bound s_db.1.anonymous c:x=s_db.1");
+    let mut view = two_nodes("node c | bound s_db.1.anonymous c:x=s_db.1");
     let mut node = testkit::notation::node("c volume=s_db.1.anonymous:x");
     node.description.as_mut().unwrap().volumes.volumes[0].stack_length = 1;
     view.apply_unchecked(&Change::Put(node.into()));
@@ -77,7 +77,7 @@ fn unpushed_build_and_restored_secret_get_notes() {
         });
         spec
     });
-    let mut view = production("");
+    let mut view = two_nodes("");
     store_spec(&mut view, current);
     let unpushed_builds = vec![control::UnpushedBuild { tag: "web:1".to_owned(), node: "a".to_owned() }];
     for (facts, expected) in [

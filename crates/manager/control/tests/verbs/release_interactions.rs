@@ -387,31 +387,28 @@ async fn automatic_rollback_drops_and_names_the_option_of_a_removed_authenticati
 }
 
 #[tokio::test]
-async fn automatic_rollback_that_removes_a_restriction_is_a_pause_if_the_cluster_refuses_risks() {
+async fn automatic_rollback_that_removes_a_restriction_is_a_pause() {
     let web = "web drover.route=http://a.test drover.route.allow=10.0.0.0";
-    for (writer, refuses) in [("release", true), ("release", false), ("update", true), ("update", false)] {
+    for writer in ["release", "update"] {
         let mut cluster = deployed(&format!("{web}/8 image=v1")).await;
-        let mut settings = model::Cluster::clone(cluster.manager.view().cluster().unwrap());
-        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
-        cluster.manager.put(vec![store::Change::Put(settings.into())]).await;
 
         let message = if writer == "release" {
             let id = release_with_rollback(&cluster, &format!("{web}/16 image=bad")).await;
             cluster.run(60).await;
             let view = cluster.manager.view();
             let failed = view.release(id).unwrap();
-            assert_eq!((failed.state, failed.rollback.is_none()), (Failed, refuses));
+            assert_eq!((failed.state, failed.rollback.is_none()), (Failed, true));
             failed.failure.as_ref().unwrap().reason.clone()
         } else {
             cluster.update(&format!("{web}/16 image=bad on-failure=rollback")).await;
             cluster.run(60).await;
-            assert_eq!(cluster.status("web").starts_with("update paused"), refuses);
+            assert!(cluster.status("web").starts_with("update paused"));
             cluster.status("web")
         };
 
         let service = cluster.manager.service("web");
         let allowed = service.spec.labels.get("drover.route.allow").unwrap();
-        assert_eq!(allowed.ends_with("/16"), refuses, "{writer}: {message}");
-        assert_eq!(message.contains("the cluster refuses a rollback"), refuses, "{writer}: {message}");
+        assert!(allowed.ends_with("/16"), "{writer}: {message}");
+        assert!(message.contains("the cluster refuses a rollback"), "{writer}: {message}");
     }
 }

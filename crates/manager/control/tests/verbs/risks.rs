@@ -12,6 +12,11 @@ fn open(cluster: &Cluster) -> Vec<Risk> {
     found.into_iter().map(|open| open.finding.risk).collect()
 }
 
+/// Returns the operations for changes that no user asks for, whose risks are recorded instead of refused.
+fn automatic(cluster: &Cluster) -> control::Control {
+    cluster.control.clone().with_risk_facts(RiskFacts { is_automatic: true, ..RiskFacts::default() })
+}
+
 pub fn accepting(mut spec: ServiceSpec, risk: Risk) -> ServiceSpec {
     spec.labels.edit(|labels| risk.accept_in(labels));
     spec
@@ -20,7 +25,7 @@ pub fn accepting(mut spec: ServiceSpec, risk: Risk) -> ServiceSpec {
 #[tokio::test]
 async fn risk_of_a_change_stays_until_it_is_accepted_or_edited() {
     let cluster = Cluster::new().await;
-    cluster.control.create_service(spec("db volume=typo stack=shop")).await.unwrap();
+    automatic(&cluster).create_service(spec("db volume=typo stack=shop")).await.unwrap();
     cluster.propose_notation("node a volume=typo volume=data").await;
 
     update(&cluster, spec("db volume=typo stack=shop image=other")).await.unwrap();
@@ -35,7 +40,7 @@ async fn acceptance_runs_no_task_and_survives_an_update_without_it() {
     let cluster = Cluster::new().await;
     let mode = model::Mode::ReplicatedJob { max_concurrent: 1, total_completions: 1 };
     let job = ServiceSpec { mode, update: None, ..spec("db volume=typo stack=shop") };
-    cluster.control.create_service(job.clone()).await.unwrap();
+    automatic(&cluster).create_service(job.clone()).await.unwrap();
 
     update(&cluster, accepting(job.clone(), Risk::MissingVolume)).await.unwrap();
     assert_eq!(cluster.service("db").spec_version, SpecVersion(1));
@@ -47,10 +52,7 @@ async fn acceptance_runs_no_task_and_survives_an_update_without_it() {
 #[tokio::test]
 async fn cluster_refuses_only_new_risks_that_are_not_accepted() {
     let cluster = Cluster::new().await;
-    cluster.control.create_service(spec("db x2 volume=data image=redis")).await.unwrap();
-    let mut settings = model::Cluster::clone(cluster.view().cluster().unwrap());
-    settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), "true".into());
-    cluster.put(vec![Change::Put(settings.into())]).await;
+    automatic(&cluster).create_service(spec("db x2 volume=data image=redis")).await.unwrap();
     let new = spec("cache x2 volume=prometheus image=prometheus");
 
     let refused = cluster.control.create_service(new.clone()).await.unwrap_err();
@@ -84,7 +86,8 @@ fn data_that_replicas_may_not_get_is_a_risk() {
     let slot = "bound db.1.anonymous a:x=db.1 | db drover.anonymous_volumes=slot";
     for (state, words, expected) in [
         ("bound /d a:?=db.1 | db DIR", "db DIR", ""),
-        ("db DIR", "db x2 DIR", "split-directory"),
+        ("db DIR", "db x2 DIR", ""),
+        ("db DIR", "db x2 DIR drover.accept_risks=separate-copies", "split-directory"),
         ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
         ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
         (slot, "db", "abandoned-data"),
@@ -98,9 +101,9 @@ fn data_that_replicas_may_not_get_is_a_risk() {
     }
 }
 
-/// Returns a cluster with the production preset and two nodes.
-pub fn production(state: &str) -> store::View {
-    testkit::notation::parse(&format!("cluster production | node a | node b | {state}"))
+/// Returns a cluster with two nodes.
+pub fn two_nodes(state: &str) -> store::View {
+    testkit::notation::parse(&format!("cluster | node a | node b | {state}"))
 }
 
 fn new_risks(view: &store::View, words: &str) -> String {
@@ -135,13 +138,13 @@ fn second_server_is_refused_only_on_a_database() {
         ("", "web x3 bind=/d drover.host_directories=/d", false),
     ] {
         let expected = if is_refused { "two-writers" } else { "" };
-        assert_eq!(new_risks(&production(state), words), expected, "{state}: {words}");
+        assert_eq!(new_risks(&two_nodes(state), words), expected, "{state}: {words}");
     }
 }
 
 #[test]
 fn acceptance_for_a_stack_leaves_its_database_protected() {
-    let view = production(
+    let view = two_nodes(
         "db volume=data image=redis order=start-first | agent volume=data | web x2 volume=files | other volume=own",
     );
 
@@ -164,7 +167,7 @@ fn server_outside_of_the_files_is_a_former_one_unless_another_stack_adds_a_sidec
     ] {
         let new = spec(&format!("new stack=s volume=data image={image}"));
 
-        let former = control::former_server(&production(state), &new, &deployed);
+        let former = control::former_server(&two_nodes(state), &new, &deployed);
 
         assert_eq!(former.as_deref(), expected, "{state}: {image}");
     }
@@ -174,7 +177,7 @@ fn server_outside_of_the_files_is_a_former_one_unless_another_stack_adds_a_sidec
 fn diagnosis_finds_the_database_of_a_sidecar_by_its_binding_or_its_node() {
     let facts = RiskFacts { is_diagnosis: true, ..RiskFacts::default() };
     for evidence in ["| bound data a:x=db.1", ": 1→a running exclusive=/data"] {
-        let view = production(&format!("db volume=data image=redis | agent volume=data {evidence}"));
+        let view = two_nodes(&format!("db volume=data image=redis | agent volume=data {evidence}"));
 
         let found = control::risks(&view, &spec("agent volume=data"), &facts);
 
@@ -196,7 +199,7 @@ fn note_is_one_line_of_the_command_that_causes_it() {
         ("", "agent bind=/var/lib/docker", "lacks the logs and volumes"),
         ("proxy bind=/run/docker.sock", "agent bind=/run/docker.sock", ""),
     ] {
-        let view = production(&format!("bound data a:x=web.1 | {state}"));
+        let view = two_nodes(&format!("bound data a:x=web.1 | {state}"));
 
         let lines = control::risk_warnings(&view, &spec(words), &RiskFacts::default());
 
@@ -219,7 +222,7 @@ fn unmounted_volume_is_abandoned_unless_it_is_empty_or_stays_in_use() {
         ("node a volume=data:x | app volume=data : 1→a failed empty=/data", "abandoned-data"),
     ] {
         assert_eq!(
-            new_risks(&production(&format!("bound data a:x=app.1 | {state}")), "app"),
+            new_risks(&two_nodes(&format!("bound data a:x=app.1 | {state}")), "app"),
             expected,
             "{state}"
         );
@@ -229,24 +232,21 @@ fn unmounted_volume_is_abandoned_unless_it_is_empty_or_stays_in_use() {
 #[test]
 fn anonymous_data_is_a_risk_of_the_step_that_loses_it() {
     let database = "db : 1→a running anonymous=/data exclusive=/data";
-    // The results are those with the preset, and with Swarm's defaults.
     for (state, words, expected) in [
-        (database, "db", [false, false]),
-        (database, "db image=next", [false, true]),
-        ("node z | db : 1→a running anonymous=/data exclusive=/data", "db x0", [false, false]),
-        (database, "db x2", [true, true]),
-        (database, "db volume=data", [true, true]),
-        (database, "db drover.anonymous_volumes=slot", [false, false]),
-        ("db : 1→a running anonymous=/data", "db volume=data", [false, false]),
-        ("db : 1→a running anonymous=/data", "db image=next", [false, false]),
-        ("db : 1→a running anonymous=/data written=/data", "db image=next", [false, true]),
-        ("db : 1→a running anonymous=/data written=/data", "db x2", [false, false]),
+        (database, "db", false),
+        (database, "db image=next", false),
+        ("node z | db : 1→a running anonymous=/data exclusive=/data", "db x0", false),
+        (database, "db x2", true),
+        (database, "db volume=data", true),
+        (database, "db drover.anonymous_volumes=slot", false),
+        ("db : 1→a running anonymous=/data", "db volume=data", false),
+        ("db : 1→a running anonymous=/data", "db image=next", false),
+        ("db : 1→a running anonymous=/data written=/data", "db image=next", false),
+        ("db : 1→a running anonymous=/data written=/data", "db x2", false),
     ] {
-        let views = [production(state), testkit::notation::parse(&format!("node a | {state}"))];
-
-        assert_eq!(views.map(|view| !new_risks(&view, words).is_empty()), expected, "{words}");
+        assert_eq!(!new_risks(&two_nodes(state), words).is_empty(), expected, "{words}");
     }
-    let bound = production("bound db.1.anonymous a:x=db.1 | db : 1→a running exclusive=/data");
+    let bound = two_nodes("bound db.1.anonymous a:x=db.1 | db : 1→a running exclusive=/data");
     assert_eq!(new_risks(&bound, "db image=next"), "");
     assert_eq!(new_risks(&bound, "db volume=data"), "abandoned-data");
     assert_eq!(new_risks(&bound, "db drover.anonymous_volumes=disposable"), "abandoned-data");
@@ -263,13 +263,11 @@ async fn flag_accepts_the_risk_of_one_change_only() {
     cluster.control.create_service(flagged("db volume=new stack=shop")).await.unwrap();
     assert!(open(&cluster).is_empty());
 
-    update(&cluster, spec("db volume=typo stack=shop")).await.unwrap();
-    assert_eq!(open(&cluster), [Risk::MissingVolume]);
+    let refusal = update(&cluster, spec("db volume=typo stack=shop")).await.unwrap_err();
+    assert!(refusal.message.contains("risk missing-volume"), "{refusal}");
 
-    let version = cluster.service("db").spec_version;
     update(&cluster, flagged("db volume=typo stack=shop")).await.unwrap();
     assert!(open(&cluster).is_empty());
-    assert_eq!(cluster.service("db").spec_version, version);
 }
 
 /// Returns a spec whose volumes are filled from the project archive `archive`.
@@ -314,20 +312,13 @@ async fn reported_risks_are_bounded() {
 }
 
 #[tokio::test]
-async fn host_directory_blocks_node_removal_only_if_the_cluster_refuses_risks() {
-    for refuses in [false, true] {
-        let cluster = Cluster::new().await;
-        cluster
-            .propose_notation("node a down | bound /d a:?=db.1 | db bind=/d drover.host_directories=/d")
-            .await;
-        let mut settings = model::Cluster::clone(cluster.view().cluster().unwrap());
-        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
-        cluster.put(vec![Change::Put(settings.into())]).await;
+async fn host_directory_blocks_node_removal() {
+    let cluster = Cluster::new().await;
+    cluster.propose_notation("node a down | bound /d a:?=db.1 | db bind=/d drover.host_directories=/d").await;
 
-        let removed = cluster.control.remove_node("a", false).await;
+    let refusal = cluster.control.remove_node("a", false).await.unwrap_err();
 
-        assert_eq!(removed.ok().map(|warnings| warnings.len()), (!refuses).then_some(1));
-    }
+    assert!(refusal.message.contains("directory /d"), "{refusal}");
 }
 
 #[tokio::test]
@@ -403,7 +394,7 @@ fn only_an_empty_volume_can_move_to_the_parent_of_its_target() {
             spec.task.container.mounts[0].target = target.into();
             spec
         });
-        let mut view = production(&format!("node c {content}=data:x | bound data c:x=db.1"));
+        let mut view = two_nodes(&format!("node c {content}=data:x | bound data c:x=db.1"));
         store_spec(&mut view, current);
 
         assert_eq!(control::risks(&view, &next, &RiskFacts::default()).len(), count, "{content}");
@@ -419,7 +410,7 @@ fn postgres_18_must_not_start_beside_the_database_of_an_earlier_version() {
     };
     let mut with_pgdata = server("18");
     with_pgdata.task.container.env.push("PGDATA=/var/lib/postgresql/data".into());
-    let (mut view, facts) = (production(""), RiskFacts::default());
+    let (mut view, facts) = (two_nodes(""), RiskFacts::default());
     assert!(
         control::risk_warnings(&view, &server("18"), &facts)[0].ends_with("mount it at /var/lib/postgresql")
     );
@@ -430,7 +421,7 @@ fn postgres_18_must_not_start_beside_the_database_of_an_earlier_version() {
     }
     let path = "/var/lib/postgresql/data";
     let anonymous =
-        production(&format!("db image=postgres:17 : 1→a running anonymous={path} exclusive={path}"));
+        two_nodes(&format!("db image=postgres:17 : 1→a running anonymous={path} exclusive={path}"));
     assert_eq!(new_risks(&anonymous, "db image=postgres:18"), "abandoned-data");
 }
 
@@ -445,7 +436,7 @@ fn written_path_is_abandoned_unless_it_has_no_data_or_stays_in_use() {
         ("node c volume=data | web volume=data", "bind=/new", true),
         ("node c volume=data | web volume-ro=data", "", true),
     ] {
-        let mut view = production(state);
+        let mut view = two_nodes(state);
         store_spec(&mut view, with_project_volumes("app stack=s volume=data"));
 
         let expected = if is_abandoned { "abandoned-data" } else { "" };
@@ -454,7 +445,7 @@ fn written_path_is_abandoned_unless_it_has_no_data_or_stays_in_use() {
 }
 
 fn with_bound_database(name: &str, state: &str) -> store::View {
-    let mut view = production(&format!("bound {name} a:x=db.1 | {state}"));
+    let mut view = two_nodes(&format!("bound {name} a:x=db.1 | {state}"));
     let mut binding = model::VolumeBinding::clone(view.volume_binding(name).unwrap());
     let hostname_id = model::TaskId::from_bits(1);
     binding.databases.push(model::BoundDatabase {
@@ -482,7 +473,7 @@ fn binding_knows_its_database_while_no_task_runs() {
 
 #[test]
 fn service_with_its_own_command_is_the_sidecar_whatever_its_restart_policy_is() {
-    let mut view = production("db volume=data image=redis");
+    let mut view = two_nodes("db volume=data image=redis");
     let mut helper = spec("backup volume=data image=redis restart=none");
     helper.task.container.args = vec!["chown".into()];
     assert_eq!(control::risks(&view, &helper, &RiskFacts::default()).len(), 1);
@@ -494,7 +485,7 @@ fn service_with_its_own_command_is_the_sidecar_whatever_its_restart_policy_is() 
 
 #[test]
 fn constraint_must_allow_the_node_of_a_bound_volume() {
-    let view = production("bound data a:x=db.1 | db volume=data");
+    let view = two_nodes("bound data a:x=db.1 | db volume=data");
 
     assert_eq!(new_risks(&view, "db volume=data where=node.hostname==b"), "abandoned-data");
     assert_eq!(new_risks(&view, "new volume=data where=node.hostname==b"), "split-directory");
@@ -520,7 +511,7 @@ fn volumes_with_one_device_are_one_directory() {
         name.clone_into(&mut spec.task.container.mounts[0].source);
         spec
     };
-    let mut view = production("");
+    let mut view = two_nodes("");
     store_spec(&mut view, server("first", "/srv/db"));
 
     for (device, expected) in [("/srv/db/", 1), ("/srv/other", 0)] {

@@ -222,29 +222,26 @@ async fn option_set_is_validated_and_stays_while_it_is_used() {
 }
 
 #[tokio::test]
-async fn bound_set_stays_until_its_hosts_are_removed_with_a_warning() {
+async fn bound_set_loses_neither_its_options_nor_its_hosts() {
     let cluster = start().await;
     create(&cluster, "shop_web", "routers.r.rule=Host(`a`)").await;
     set(&cluster, "options.office.hosts", Some("*")).await.unwrap_err();
     set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
     set(&cluster, "options.office.hosts", Some("a/b")).await.unwrap_err();
     set(&cluster, "options.office.hosts", Some("*")).await.unwrap();
-    let bound = cluster.view();
 
     let refusal = set(&cluster, "options.office.allow", None).await.unwrap_err().to_string();
-    set(&cluster, "options.office.hosts", None).await.unwrap();
+    let risk = set(&cluster, "options.office.hosts", None).await.unwrap_err().to_string();
 
     assert!(refusal.contains("is bound to hosts"), "{refusal}");
-    let warnings = control::exposure_warnings(&bound, &cluster.view(), &[].into()).concat();
-    assert!(warnings.contains("risk removed-restriction: the option allow of https://a"), "{warnings}");
+    assert!(risk.contains("risk removed-restriction: the option allow of https://a"), "{risk}");
 }
 
 #[tokio::test]
-async fn cluster_that_refuses_risks_refuses_a_wider_set() {
+async fn wider_set_is_refused_until_it_is_accepted() {
     let cluster = start().await;
     set(&cluster, "options.office.allow", Some("::/64")).await.unwrap();
     refer(&cluster, "office@file").await;
-    set(&cluster, "refuse_risks", Some("true")).await.unwrap();
     let wide = cluster.view().cluster().unwrap().spec.clone();
     set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
 
@@ -302,7 +299,6 @@ async fn trust_in_all_clients_removes_address_lists() {
     let cluster = start().await;
     set(&cluster, "options.office.allow", Some("::1")).await.unwrap();
     refer(&cluster, "office@file").await;
-    set(&cluster, "refuse_risks", Some("true")).await.unwrap();
 
     let refusal = set(&cluster, "trusted_proxies", Some("0.0.0.0/0")).await.unwrap_err().to_string();
 

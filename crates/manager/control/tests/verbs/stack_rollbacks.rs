@@ -219,9 +219,6 @@ async fn rollback_that_undoes_only_a_scaling_gets_a_note() {
         cluster.update(words).await;
         cluster.run(20).await;
     }
-    let mut settings = model::Cluster::clone(cluster.manager.view().cluster().unwrap());
-    settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), "true".into());
-    cluster.manager.put(vec![store::Change::Put(settings.into())]).await;
     let (control, service) = (&cluster.manager.control, cluster.manager.service("web"));
 
     let facts = RiskFacts { is_rollback: true, ..RiskFacts::default() };

@@ -151,19 +151,12 @@ fn has_skipped_migration(cluster: &PlannedCluster) -> bool {
 }
 
 #[tokio::test]
-async fn new_image_waits_for_the_write_of_its_migration_on_any_connection_and_then_has_a_risk() {
-    for (is_recognized, refuses, migration, expected) in [
-        (false, true, Some("v2"), "v2"),
-        (false, false, Some("bad"), "v1"),
-        (false, false, None, "v2"),
-        (true, false, None, "v2"),
-        (true, true, None, "v1"),
-    ] {
+async fn new_image_waits_for_the_write_of_its_migration_on_any_connection_and_is_then_cancelled() {
+    for (is_recognized, migration, expected) in
+        [(false, Some("v2"), "v2"), (false, Some("bad"), "v1"), (false, None, "v1"), (true, None, "v1")]
+    {
         let mut cluster = PlannedCluster::with(&[]).await;
         let control = cluster.manager.control.clone();
-        let mut settings = model::Cluster::clone(control.view().cluster().unwrap());
-        settings.spec.labels.insert(label::REFUSE_RISKS.name.into(), refuses.to_string());
-        cluster.manager.put(vec![Change::Put(settings.into())]).await;
         write_labeled(&control, &migrate("v1")).await;
         write_labeled(&control, &web("v1")).await;
         cluster.run(20).await;
@@ -179,7 +172,7 @@ async fn new_image_waits_for_the_write_of_its_migration_on_any_connection_and_th
         }
         cluster.run(30).await;
 
-        assert_eq!(cluster.running("web"), expected, "{is_recognized} {refuses} {migration:?}");
+        assert_eq!(cluster.running("web"), expected, "{is_recognized} {migration:?}");
         assert_eq!(has_skipped_migration(&cluster), migration.is_none());
         write_labeled(&control, &migrate("v2")).await;
         assert!(!has_skipped_migration(&cluster));

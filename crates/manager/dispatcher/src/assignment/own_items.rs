@@ -202,7 +202,6 @@ pub(super) fn is_equivalent(before: &Task, after: &Task) -> bool {
         restarts: _,
         node_failures: _,
         is_job: _,
-        protects_volumes: _,
         inheritance: _,
         stop_request,
         // The node reads only the targets and the common ports, which never change.

@@ -1,7 +1,7 @@
 //! A new image from `docker stack deploy` whose migration has not got it.
 //!
 //! The files may lack the migration, the client may have been interrupted, or it may still write it on another
-//! connection. The update therefore waits for a limited time, and then has a named risk.
+//! connection. The update therefore waits for a limited time, and is then cancelled.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ pub fn has_migration_with_image(view: &View, id: ServiceId, spec: &ServiceSpec) 
 }
 
 /// Returns the deadline of an update that still waits for a skipped migration. At that time it records the risk, and
-/// cancels the update if the cluster refuses risks.
+/// cancels the update.
 pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) -> Option<Timestamp> {
     let view = draft.view();
     let service = view.service(id)?;
@@ -63,14 +63,11 @@ pub(super) fn plan(draft: &mut Draft, id: ServiceId, now: Timestamp) -> Option<T
     let text = format!("it was deployed with a new image, but its migration {job} has the previous one");
     let finding = RiskFinding::new(Risk::SkippedMigration, text, "deploy the stack with both services");
     let record = RecordedRisk { finding, settings: service.requested_spec().task.container.image.clone() };
-    let refuses = view.cluster().is_some_and(|it| it.spec.labels.extensions().refuses_risks);
     let (requested, mut next) = (revision::requested(view, service), Service::clone(service));
     next.recorded_risks.retain(|it| *it != record);
     next.recorded_risks.push(record);
     draft.put(next);
-    if refuses {
-        let changes = revision::cancel(draft.view(), requested, now);
-        revision::apply(draft, changes);
-    }
+    let changes = revision::cancel(draft.view(), requested, now);
+    revision::apply(draft, changes);
     None
 }

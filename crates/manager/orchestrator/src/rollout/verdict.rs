@@ -49,18 +49,17 @@ pub fn http_frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Serv
         return Vec::new();
     }
     let mut frontends = frontends(view, service);
-    frontends.retain(|frontend| frontend.spec.has_proxied_requests() && checks_requests(view, frontend));
+    frontends.retain(|frontend| frontend.spec.has_proxied_requests() && checks_requests(frontend));
     frontends
 }
 
-fn checks_requests(view: &View, service: &Service) -> bool {
-    let of_cluster = view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().checks_requests);
-    service.spec.labels.extensions().checks_requests.unwrap_or(of_cluster)
+fn checks_requests(service: &Service) -> bool {
+    service.spec.labels.extensions().checks_requests.unwrap_or(true)
 }
 
 /// Returns `true` if the settings ask for a check of the update to the current version.
 pub(crate) fn is_check_enabled(view: &View, service: &Service) -> bool {
-    checks_requests(view, service)
+    checks_requests(service)
         && !service.is_awaiting_dependencies()
         && view.format() >= FormatVersion::V5
         && service.request_check.skipped_version != Some(service.spec_version)

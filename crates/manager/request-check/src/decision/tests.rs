@@ -68,9 +68,10 @@ fn settle(cluster: &mut TestCluster, reports: &Reports) -> (Option<VerdictState>
 }
 
 #[test]
-fn only_a_worse_version_with_the_setting_fails_its_update() {
+fn only_a_worse_version_fails_its_update() {
     for (setting, words, requests, errors, verdict, update) in [
-        ("", "", 9, 9, Worse, Completed),
+        ("drover.update.check_requests=false", "", 9, 9, Worse, Completed),
+        ("", "", 9, 9, Worse, Paused),
         (CHECKED, "", 9, 9, Worse, Paused),
         (CHECKED, "on-failure=rollback", 9, 9, Worse, RollbackStarted),
         (CHECKED, "on-failure=continue", 9, 9, Worse, Completed),
@@ -112,14 +113,11 @@ fn few_requests_with_errors_are_observed_for_a_minute() {
 }
 
 #[test]
-fn service_and_deployment_override_the_setting_of_the_cluster() {
+fn service_and_deployment_can_skip_the_check() {
     for (words, skipped, update) in
         [("", 1, Paused), ("", 2, Completed), ("drover.update.check_requests=false", 1, Completed)]
     {
         let cluster = &mut cluster(words, REPLACED);
-        edit_settings(cluster, |settings| {
-            settings.spec.labels.insert("drover.check_requests".into(), "true".into());
-        });
         let (mut service, reports) = (web(cluster), reports(cluster, 9, 9));
         service.request_check.skipped_version = Some(SpecVersion(skipped));
         cluster.edit(|draft| draft.put(service));

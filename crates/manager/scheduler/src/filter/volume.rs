@@ -38,7 +38,7 @@ impl Filter for Volumes {
             .unzip();
         let mut help = helps.join("; ");
         let spec = view.service(request.service).map(|service| &service.spec);
-        if spec.is_some_and(|spec| view.keeps_one_copy(spec) && spec.replicas() > Some(1)) {
+        if spec.is_some_and(|spec| spec.keeps_one_copy() && spec.replicas() > Some(1)) {
             help += "; to share files between nodes, keep them on NFS or in object storage";
         }
         Reason::new(reasons.join(", and "), help)

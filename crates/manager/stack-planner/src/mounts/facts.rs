@@ -166,7 +166,7 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
         let LocalPath { kind, digest, is_database: _ } =
             project.paths.get(&mount.source).cloned().unwrap_or_default();
         // A file that several replicas mount is configuration.
-        let binds_several = kind != PathKind::File && view.protects_volumes();
+        let binds_several = kind != PathKind::File && !view.has_split_directories(&spec.name);
         let eligible = eligible_nodes(view, spec.task_template.placement.as_ref());
         sources.push(Source {
             mount: mount.clone(),
@@ -200,7 +200,7 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
     }
 }
 
-/// Returns `true` if a cluster that protects volumes binds the several replicas of a service to one node.
+/// Returns `true` if the several replicas of a service are bound to one node.
 fn keeps_one_copy(spec: &ServiceSpec) -> bool {
     let accepted = Risk::accepted_in(&spec.labels);
     super::has_several_replicas(spec)

@@ -81,23 +81,15 @@ async fn index_refuses_a_stack_that_has_changed() {
 }
 
 #[tokio::test]
-async fn risk_is_reported_refused_or_accepted() {
+async fn risk_is_refused_or_accepted() {
     let restricted = json!({"Labels": {(label::PORT_HOST_IP.for_port(80)): "127.0.0.1"}});
-    for (cluster_refuses, flag_refuses, accepts, expected) in [
-        (false, false, false, "reported"),
-        (false, true, false, "refused"),
-        (true, false, false, "refused"),
-        (true, true, true, "accepted"),
-    ] {
-        let labels = [(label::REFUSE_RISKS.name.to_owned(), cluster_refuses.to_string())];
-        let labels = model::Labels::from(labels).into();
-        let manager = TestManager::with_spec(ClusterSpec { labels, ..ClusterSpec::default() }).await;
+    for (accepts, expected) in [(false, "refused"), (true, "accepted")] {
+        let manager = TestManager::new().await;
         let mut fields = port(8001);
         merge(&mut fields, &restricted);
         deploy(&manager, &request(&[("web", fields)])).await;
         let accept_risks = Vec::from_iter(accepts.then(|| "removed-restriction".to_owned()));
-        let opened =
-            StackRequest { refuse_risks: flag_refuses, accept_risks, ..request(&[("web", port(8001))]) };
+        let opened = StackRequest { accept_risks, ..request(&[("web", port(8001))]) };
 
         let found = match refusal(&manager, &opened).await {
             text if text.contains("--accept-risk removed-restriction") => "refused",
@@ -105,7 +97,7 @@ async fn risk_is_reported_refused_or_accepted() {
             _ => "reported",
         };
 
-        assert_eq!(found, expected, "{cluster_refuses} {flag_refuses} {accepts}");
+        assert_eq!(found, expected, "{accepts}");
     }
 }
 

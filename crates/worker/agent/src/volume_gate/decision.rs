@@ -15,7 +15,6 @@ pub(super) struct AssignedTask {
     pub is_desired: bool,
     /// Set unless it belongs to a job or to a declared sidecar.
     is_server: bool,
-    protects_volumes: bool,
     excludes_other_servers: bool,
 }
 
@@ -25,7 +24,6 @@ impl AssignedTask {
         (task.desired_state != TaskState::Remove).then(|| Self {
             is_desired: !task.desired_state.is_stop(),
             is_server: !task.is_job && !is_sidecar,
-            protects_volumes: task.protects_volumes,
             excludes_other_servers: template.is_some_and(|it| it.excludes_other_servers),
         })
     }
@@ -33,7 +31,6 @@ impl AssignedTask {
     /// Returns `true` if this task must not start beside the other one on an exclusive directory.
     fn excludes(self, other: Self, user: &VolumeUser) -> bool {
         (self.is_server && other.is_server)
-            && (self.protects_volumes || other.protects_volumes)
             && (user.is_same_service || self.excludes_other_servers || other.excludes_other_servers)
     }
 }
@@ -90,7 +87,6 @@ mod tests {
         AssignedTask {
             is_desired: !words.contains("stopping"),
             is_server: !words.contains("job"),
-            protects_volumes: !words.contains("swarm"),
             excludes_other_servers: !words.contains("older"),
         }
     }
@@ -143,10 +139,10 @@ mod tests {
             ("older", "renamed", "second server"),
             ("older", "older replica", "second server"),
             ("older", "older", "starts"),
-            ("swarm", "swarm replica", "starts"),
+            ("", "replica", "second server"),
             ("job", "server", "starts"),
             ("", "job, reader, stopping reader", "starts"),
-            ("swarm", "stopping job", "waits"),
+            ("", "stopping job", "waits"),
         ] {
             assert_eq!(decide(&format!("exclusive {own}"), others), expected, "{own} beside {others}");
         }

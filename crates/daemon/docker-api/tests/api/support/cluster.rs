@@ -101,7 +101,6 @@ impl Cluster {
             node_failures: Box::default(),
             is_job: false,
             stop_request: None,
-            protects_volumes: false,
             inheritance: None,
         };
         self.put(vec![Change::Put(task.into())]).await;

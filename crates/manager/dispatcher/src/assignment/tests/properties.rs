@@ -181,7 +181,6 @@ fn task_of(random_change: &RandomChange) -> Task {
         node_failures: Box::default(),
         is_job: false,
         stop_request: None,
-        protects_volumes: false,
         inheritance: None,
     }
 }
