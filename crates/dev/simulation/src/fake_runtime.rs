@@ -294,6 +294,10 @@ impl agent::Runtime for FakeRuntime {
         Ok(self.state().containers.iter().map(|(&task, &phase)| TaskContainer { task, phase }).collect())
     }
 
+    async fn mount_report(&self, task: TaskId) -> Option<model::MountReport> {
+        volume::with(|volumes| volumes.host(self.host).mount_report(task))
+    }
+
     async fn volume_users(
         &self,
         assignment: &TaskAssignment,

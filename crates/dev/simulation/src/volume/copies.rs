@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 
 use agent::{TaskAssignment, VolumeUser};
 use model::{
-    NodeId, NodeVolume, StandbyAction, TaskId, VolumeContent, VolumeId, VolumeInventory, standby_name,
+    MountReport, NodeId, NodeVolume, StandbyAction, TaskId, VolumeContent, VolumeId, VolumeInventory,
+    standby_name,
 };
 use tokio::sync::watch;
 
-use super::workload::SHARED_FILE_SYSTEM;
+use super::workload::{SHARED_FILE_SYSTEM, SPREAD_VOLUME, UPLOADS_VOLUME};
 
 /// The number of a write, which is unique in a run.
 pub type Write = u32;
@@ -27,6 +28,9 @@ pub struct User {
     pub slot: u32,
     pub node: NodeId,
     pub volume: String,
+    pub target: String,
+    /// Set unless it belongs to a job or to a declared sidecar.
+    pub is_server: bool,
     pub is_running: bool,
 }
 
@@ -40,8 +44,15 @@ impl User {
             slot: task.slot,
             node: task.node.expect("an assigned task has a node"),
             volume: mount.source.replace("{{.Task.Slot}}", &task.slot.to_string()),
+            target: mount.target.clone(),
+            is_server: !task.is_job && !spec.service_labels.extensions().accepts_two_writers,
             is_running: false,
         })
+    }
+
+    /// Returns `true` if its volume stands for a database.
+    pub fn is_exclusive(&self) -> bool {
+        self.volume != SPREAD_VOLUME && self.volume != UPLOADS_VOLUME
     }
 }
 
@@ -62,20 +73,25 @@ impl Copies {
 
     /// Returns the running containers that mount the volume of a task.
     pub fn running_users(&self, assignment: &TaskAssignment) -> Vec<VolumeUser> {
-        let Some(User { volume, .. }) = User::of(assignment) else { return Vec::new() };
+        let Some(User { volume, service, .. }) = User::of(assignment) else { return Vec::new() };
         let running = self.users_of(&volume).filter(|(_, user)| user.is_running);
         let to_user = |(task, user): (TaskId, &User)| VolumeUser {
             task,
             container: user.container.clone(),
             volume: volume.clone(),
             is_writer: true,
-            // Each simulated volume stands for a database.
-            is_exclusive: true,
-            is_same_service: false,
+            is_exclusive: user.is_exclusive(),
+            is_same_service: user.service == service,
             is_first_use: true,
             has_other_options: true,
         };
         running.map(to_user).collect()
+    }
+
+    /// Returns the report of a container that mounts a database.
+    pub fn mount_report(&self, task: TaskId) -> Option<MountReport> {
+        let user = self.users.get(&task).filter(|user| user.is_exclusive())?;
+        Some(MountReport { exclusive: vec![user.target.clone()], ..MountReport::default() })
     }
 
     pub fn unmount(&mut self, task: TaskId) {

@@ -114,7 +114,13 @@ impl Volumes {
         }
         // An agent cannot consider an assignment to stop that arrives while it starts a container.
         let run = self.assignment_intervals[&task].run;
-        for (other, writer) in self.hosts[&host].users_of(volume).filter(|(_, user)| user.is_running) {
+        let writers = self.hosts[&host].users_of(volume).filter(|(_, user)| user.is_running);
+        for (other, writer) in writers.filter(|(_, writer)| writer.is_exclusive()) {
+            assert!(
+                !(user.is_server && writer.is_server),
+                "{container} starts on {host} beside {}, the server of the database in volume {volume}",
+                writer.container
+            );
             assert!(
                 self.assignment_intervals[&other].stop.is_none_or(|stop| stop > run),
                 "{container} starts on {host} while {}, which is to stop, writes to volume {volume}",

@@ -21,6 +21,10 @@ use crate::workload::{log, scale, update};
 pub const SHARED_FILE_SYSTEM: &str = "nfs";
 /// The volume of which each replica may have its own copy.
 pub const SPREAD_VOLUME: &str = "cache";
+/// The volume whose only copy all replicas of its service share.
+pub const UPLOADS_VOLUME: &str = "uploads";
+/// The database under another name. It must not run beside the original.
+const RENAMED_DATABASE: &str = "renamed";
 /// The name of the job.
 pub const JOB: &str = "backup";
 pub const FENCING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,21 +35,24 @@ pub(super) const CLIENT: OperationClient<'_> =
     OperationClient { progress: &|_| {}, state: &|| ClientState::Waiting };
 
 /// The services, in the notation of `testkit`, each with its maximum number of replicas.
-const SERVICES: [(&str, u64); 6] = [
-    ("db x1 volume=data", 1),
-    ("indexer x1 volume=data", 1),
+const SERVICES: [(&str, u64); 8] = [
+    ("db x1 volume=data order=start-first", 2),
+    ("renamed x1 volume=data", 1),
+    ("indexer x1 volume=data drover.accept_risks=two-writers", 1),
     ("backup job=1/2 volume=data restart=failure", 0),
     ("shard x2 volume=data-{{.Task.Slot}}", 3),
-    ("cache x2 volume=cache", 3),
+    ("cache x2 volume=cache drover.accept_risks=separate-copies", 3),
+    ("web x2 volume=uploads", 3),
     ("ledger x1 volume=nfs", 1),
 ];
 /// The local volumes, with the replicated services that use them.
-const VOLUMES: [(&str, &[&str]); 5] = [
-    ("data", &["db", "indexer"]),
+const VOLUMES: [(&str, &[&str]); 6] = [
+    ("data", &["db", RENAMED_DATABASE, "indexer"]),
     ("data-1", &["shard"]),
     ("data-2", &["shard"]),
     ("data-3", &["shard"]),
     (SPREAD_VOLUME, &["cache"]),
+    (UPLOADS_VOLUME, &["web"]),
 ];
 
 /// Starts to create the database, and about half of the other services.
@@ -90,9 +97,17 @@ pub fn start_operation(cluster: &mut Cluster) {
 }
 
 /// Does what an operator does for replicas that wait for a decision: chooses one of several copies that no replica has
-/// data in, and gives up copies that a fault has destroyed.
+/// data in, gives up copies that a fault has destroyed, and removes the second servers of the database.
 pub fn clean_up(cluster: &mut Cluster) {
     let view = history::with(|history| history.latest_view());
+    if view.service_by_name(RENAMED_DATABASE).is_some() {
+        cluster.on_manager(|control| async move {
+            log(&format!("remove {RENAMED_DATABASE}"), control.remove_service(RENAMED_DATABASE).await);
+        });
+    }
+    if view.service_by_name("db").is_some_and(|service| service.spec.replicas() > Some(1)) {
+        cluster.on_manager(|control| update(control, "db".into(), |spec| scale(spec, 1)));
+    }
     for (name, _) in VOLUMES {
         if let Some((node, force)) = choose_copy(&view, name) {
             let request =
