@@ -6,6 +6,7 @@ mod clients;
 mod cluster;
 mod shop;
 mod updates;
+mod volumes;
 
 use std::path::PathBuf;
 

@@ -1,0 +1,68 @@
+//! A cluster of the previous release that does not protect its volumes is upgraded under load.
+
+use std::fs;
+
+use super::PreviousRelease;
+use crate::operate::upgrade::{start_lab, upgrade};
+use crate::support::{Client, Lab, Load, Service, drover, eventually, fetch_from_replicas};
+
+const PORT: u16 = 8080;
+const FAST: &str = "--stop-signal SIGKILL --update-monitor 100ms";
+
+#[test]
+fn volumes_stay_where_they_are_and_are_protected_afterwards() {
+    let release = PreviousRelease::from_environment();
+    let lab = start_lab("previous-volumes", 1, 1, &release.binary);
+    let client = Client { lab: &lab, host: "m1", program: "drover" };
+    create_services(Client { program: release.binary.to_str().unwrap(), ..client });
+    let containers = lab.all_containers();
+    let placement = nodes_by_slot(&lab, "web");
+    let load = Load::start_reconnecting(&lab.addresses(&lab.hosts()), PORT);
+
+    upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
+
+    client.wait_for_output("info", "Active: 7");
+    client.wait_for_output("volume ls --all-nodes", "db.1.anonymous");
+    println!("{}", load.stop().assert_no_failures());
+    assert_eq!(lab.all_containers(), containers);
+
+    // No client knows of what the services have relied on.
+    lab.docker("m1", "service update --quiet --force web").success();
+    lab.docker("m1", "service update --quiet --force files").success();
+    assert_eq!(nodes_by_slot(&lab, "web"), placement);
+    client.run("service update --force db").success();
+    client.wait_for_output("exec db.1 cat /data/row", "kept");
+    client.run("service scale db=2").fails_with(&["risk anonymous-volume"]);
+    client.run("node update --availability drain w1").success();
+    Service::named(&lab, "m1", "files").wait_until("the unbound replica has failed over", |tasks| {
+        tasks.iter().filter(|task| task.is_running() && task.node == "m1").count() == 2
+    });
+}
+
+/// Creates replicas with a volume on each node, others with a host directory on each, and an anonymous database.
+fn create_services(client: Client) {
+    let lab = client.lab;
+    let directory = lab.host_dir("m1").join("files");
+    fs::create_dir(&directory).unwrap();
+    let directory = directory.display();
+    client.load("busybox");
+    let create = |args: &str| client.run(&format!("service create --quiet {args}")).success();
+
+    let volume = "--mount source=uploads,target=/uploads";
+    create(&format!("--name web --replicas 2 --update-monitor 100ms -p {PORT}:8080 {volume} drover/whoami"));
+    let bind = format!("--mount type=bind,source={directory},target=/files -l drover.host_directories={directory}");
+    create(&format!("--name files --replicas 2 {FAST} {bind} busybox sleep 999"));
+    create(&format!("--name db {FAST} --constraint node.role==manager --mount target=/data busybox sleep 999"));
+    client.run("exec db.1 sh -c 'echo kept >/data/row; touch /data/PG_VERSION'").success();
+
+    eventually("both replicas answer", || fetch_from_replicas(lab.address("m1"), PORT, 2));
+    for service in ["web", "files"] {
+        let nodes = nodes_by_slot(lab, service);
+        assert!(nodes.iter().any(|it| it.ends_with("m1")) && nodes.iter().any(|it| it.ends_with("w1")));
+    }
+}
+
+fn nodes_by_slot(lab: &Lab, service: &str) -> Vec<String> {
+    let list = format!("service ps --filter desired-state=running --format '{{{{.Name}}}} {{{{.Node}}}}' {service}");
+    lab.drover("m1", &list).success().lines().map(str::to_owned).collect()
+}
