@@ -5,6 +5,7 @@ mod backups;
 mod clients;
 mod cluster;
 mod shop;
+mod traefik;
 mod updates;
 mod volumes;
 

@@ -163,6 +163,9 @@ fn with_config(args: config::Args, run: impl FnOnce(Config) -> anyhow::Result<()
 fn validate(config: Config) -> anyhow::Result<()> {
     daemon::data_root::version::check(&config.data_root)?;
     daemon::self_update::check_replaced_daemon()?;
+    if let Some(socket) = running_daemon_socket(&config) {
+        tokio::runtime::Runtime::new()?.block_on(cli::check_traefik_routes(socket))?;
+    }
     if let daemon::Tls::Files(files) = &config.api.tls {
         daemon::tls_acceptor(files)?;
     }
@@ -171,6 +174,18 @@ fn validate(config: Config) -> anyhow::Result<()> {
     }
     println!("configuration OK");
     Ok(())
+}
+
+/// Returns `None` unless a daemon has locked the data root, since a connection to a socket of systemd would start one.
+fn running_daemon_socket(config: &Config) -> Option<std::path::PathBuf> {
+    let lock = std::fs::File::open(config.data_root.join(config::LOCK_FILE)).ok()?;
+    if lock.try_lock_shared().is_ok() {
+        return None;
+    }
+    config.api.listen.iter().find_map(|address| match address {
+        daemon::Listen::Unix(path) => Some(path.clone()),
+        daemon::Listen::Tcp(_) => None,
+    })
 }
 
 /// Runs a command that works on this host itself, with a log on standard error.

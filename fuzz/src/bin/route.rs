@@ -10,7 +10,7 @@ libfuzzer_sys::fuzz_target!(|text: &str| {
     let pairs = text.lines().filter_map(|line| line.split_once('='));
     let mut labels: BTreeMap<_, _> = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
     let _format = LabelFormat::detect(&labels);
-    for format in [LabelFormat::Drover, LabelFormat::Traefik, LabelFormat::StrictTraefik] {
+    for format in [LabelFormat::Drover, LabelFormat::Traefik] {
         let Ok(routes) = format.parse(&labels, Some(8080)) else { continue };
         for (one, other) in routes.iter().zip(routes.iter().rev()) {
             assert_eq!(one.conflict_with(other).is_some(), other.conflict_with(one).is_some());

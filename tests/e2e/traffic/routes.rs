@@ -263,13 +263,6 @@ fn labels_of_traefik_are_routes(lab: &Lab) {
     wait_for(node, "--include http://b.test/older", "https://b.test/older");
     lab.drover("m1", "service update --detach --route-add https://c.test old")
         .fails_with(&["labels of both Drover and Traefik"]);
-
-    lab.drover("m1", "swarm update --traefik-strict=false").success();
-    lab.drover("m1", "service update --detach --label-add version=2 old").success();
-
-    wait_for(node, "http://b.test/older", "service: old");
-    wait_for_status(lab, "m1", "http://a.test", "unsafe: no HTTPS");
-    assert!(lab.drover("m1", "route ls").stderr.contains("swarm update --traefik-strict"));
 }
 
 /// The journal of a node has no keys, so that a daemon that restarts must leave its routes alone.

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use client::{Context, ExitError, Route, parse_filters};
+use engine_json::RouteSummary;
 use engine_json::extension::TrafficSummary;
-use engine_json::{ClusterLabels, RouteSummary, Swarm};
 use format::Listing;
 use problem::{Kind, ProblemList, Severity};
 use serde_json::{Value, json};
@@ -33,8 +33,6 @@ const TRAFFIC_COLUMNS: &[(&str, &str)] = &[
     ("P99", "P99"),
     ("Statuses", "STATUSES"),
 ];
-const LENIENT_WARNING: &str = "WARNING: this cluster serves the labels of Traefik without traefik.enable, without Traefik's \
-    order, and without HTTPS for routers that have no entry points. To change that, run: drover swarm update --traefik-strict";
 
 /// Commands on the routes of services.
 #[derive(Debug, Subcommand)]
@@ -87,11 +85,6 @@ impl Command {
         routes.retain(|route| {
             filters.is_exactly("service", &route.service_name) && filters.is_prefix("url", &route.url)
         });
-        let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
-        let labels = ClusterLabels::from(swarm.spec.labels);
-        if labels.extensions().accepts_traefik_labels && !labels.extensions().is_traefik_strict() {
-            context.console.write_error_line(LENIENT_WARNING);
-        }
         let format = arguments.format.as_deref().or(arguments.quiet.then_some("{{.URL}}"));
         let rows = routes.iter().map(row).collect();
         context.console.write(&Listing { columns: COLUMNS, extra: EXTRA, rows }.render(format)?)?;

@@ -6,6 +6,7 @@ mod lock;
 mod plan;
 mod requests;
 mod rollout;
+mod traefik_routes;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,6 +26,7 @@ use crate::swarm::active_format;
 use lock::Lock;
 use plan::{NodeState, Plan, Role};
 use rollout::Rollout;
+pub use traefik_routes::check_traefik_routes;
 
 const CONCURRENT_UPLOADS: usize = 4;
 const RISE_NOTICE: &str = "Once all nodes run this file, the active format rises, and none can go back. --hold-format prevents that.";

@@ -422,7 +422,7 @@ catalogue! {
         "serves the [routes](../traffic/routes.md) in Traefik's labels");
     TRAEFIK_STRICT = cluster_setting!("drover.traefik_strict", "--traefik-strict", V4,
         Type::Boolean, "true",
-        "reads Traefik's labels [strictly](../swarm/traefik.md#strict-mode)");
+        "none; it is a [step of the upgrade](../swarm/traefik.md#upgrading-from-version-01) from version 0.1");
     TRUSTED_PROXIES = cluster_setting!("drover.trusted_proxies", "--trusted-proxies", V4,
         Type::List("up to 1000 addresses or ranges separated by commas, such as 10.0.0.0/24"), "10.0.0.0/24",
         "the [load balancers](../traffic/load-balancers.md) that may name the client of a request");

@@ -17,15 +17,15 @@ const BINDINGS_BYTES_MAX: usize = 128 << 10;
 
 /// Updates the bindings of a service that is about to be written.
 pub fn bind(view: &View, service: &mut Service) {
-    if has_strict_labels(service) {
+    if has_traefik_labels(service) {
         let mut draft = Draft::new(view.clone());
         draft.put(service.clone());
         service.middleware_bindings = bindings(draft.view(), service);
     }
 }
 
-pub(crate) fn has_strict_labels(service: &Service) -> bool {
-    service.spec.endpoint.route_format == Some(LabelFormat::StrictTraefik)
+pub(crate) fn has_traefik_labels(service: &Service) -> bool {
+    service.spec.endpoint.route_format == Some(LabelFormat::Traefik)
 }
 
 /// Returns the bindings that a service of the view should have.

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use model::{Service, ServiceId};
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
-use crate::binding::{bindings, has_strict_labels};
+use crate::binding::{bindings, has_traefik_labels};
 
 /// Binds the names that have got a definition, or that a chain, a pending update or a rollback has added.
 pub fn plan(draft: &mut Draft, touched: &Touched, _: &mut Env<'_>) {
     for id in affected_services(draft.view(), touched) {
-        let Some(service) = draft.view().service(id).filter(|service| has_strict_labels(service)) else {
+        let Some(service) = draft.view().service(id).filter(|service| has_traefik_labels(service)) else {
             continue;
         };
         let middleware_bindings = bindings(draft.view(), service);

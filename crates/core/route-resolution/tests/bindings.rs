@@ -34,7 +34,7 @@ fn service(name: &str, words: &str) -> Service {
         }
     }
     service.spec.labels = labels.into();
-    service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+    service.spec.endpoint.route_format = Some(LabelFormat::Traefik);
     service.spec.endpoint.shares_middlewares = !name.ends_with("private");
     service
 }

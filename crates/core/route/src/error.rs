@@ -21,10 +21,6 @@ impl Error {
     pub(crate) fn new(label: &str, reason: impl Into<Reason>) -> Self {
         Self { label: shorten(label), reason: reason.into(), further: Vec::new() }
     }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Self> {
-        std::iter::once(self).chain(&self.further)
-    }
 }
 
 /// The reason why a label is invalid.

@@ -25,8 +25,6 @@ mod values;
 
 use std::collections::BTreeMap;
 
-use traefik::Mode;
-
 pub use bound_set::BoundSet;
 pub use condition::{Condition, Matcher, ValueMatch};
 pub use error::{Error, Reason};
@@ -43,7 +41,7 @@ pub use policy::{MIDDLEWARES_MAX, Policy};
 pub use route::{Conflict, Host, PathKind, PathMatch, Route, Scheme};
 pub use traefik::{
     MiddlewareLists, RuleError, TraefikError, has_traefik_enable, has_traefik_middlewares,
-    has_traefik_routes, strict_traefik_routes, traefik_constraint, traefik_middlewares, traefik_warnings,
+    has_traefik_routes, traefik_constraint, traefik_middlewares, traefik_warnings,
 };
 pub use trusted_proxies::{ProxyHeader, TrustedProxies};
 pub use url::UrlError;
@@ -64,16 +62,13 @@ type Labels = BTreeMap<String, String>;
 pub enum LabelFormat {
     /// `drover.route` and `drover.routes.NAME`.
     Drover,
-    /// `traefik.http.…` in a cluster that is not strict: the routes have Drover's order, and routers without entry points
-    /// have no TLS.
+    /// `traefik.http.…`.
     Traefik,
-    /// `traefik.http.…` with Traefik's order, and HTTPS for routers without entry points.
-    StrictTraefik,
 }
 
 impl LabelFormat {
     /// Returns the format of the routes in these labels, if there are any. Drover's own labels come first. Whether
-    /// those of Traefik count, and are strict, depends on the cluster.
+    /// those of Traefik count depends on the cluster.
     pub fn detect(labels: &Labels) -> Option<Self> {
         if labels.keys().any(|label| Self::Drover.includes(label)) {
             return Some(Self::Drover);
@@ -85,7 +80,7 @@ impl LabelFormat {
     pub fn includes(self, label: &str) -> bool {
         match self {
             Self::Drover => label::split_route(label).is_some(),
-            Self::Traefik | Self::StrictTraefik => traefik::strip_prefix(label).is_some(),
+            Self::Traefik => traefik::strip_prefix(label).is_some(),
         }
     }
 
@@ -95,8 +90,7 @@ impl LabelFormat {
         let mut routes = Routes::default();
         match self {
             Self::Drover => labels::parse(labels, default_port, &mut routes)?,
-            Self::Traefik => traefik::parse(labels, Mode::Lenient, default_port, &mut routes)?,
-            Self::StrictTraefik => traefik::parse(labels, Mode::Strict, default_port, &mut routes)?,
+            Self::Traefik => traefik::parse(labels, default_port, &mut routes)?,
         }
         Ok(routes.list)
     }

@@ -133,19 +133,11 @@ fn common_labels_of_traefik_become_routes() {
 }
 
 #[test]
-fn lenient_cluster_refuses_other_labels_of_traefik_by_name() {
+fn invalid_labels_of_traefik_are_refused_by_name() {
     for (text, expected) in [
-        (
-            "middlewares.m.ipallowlist.sourcerange=10.0.0.0/8",
-            "traefik.http.middlewares.m.ipallowlist.sourcerange: Drover does not",
-        ),
-        ("routers.a.rule=Host(`a`) | routers.a.priority=1", "traefik.http.routers.a.priority"),
-        ("routers.a.rule=HostRegexp(`.+`)", "--traefik-strict"),
-        ("routers.a.rule=Host(`a`) && !Path(`/b`)", "negation"),
         ("routers.a.rule=Host(a)", "expected a value between backticks before a)"),
         ("routers.a.rule=Host(`a`) && Host(`b`)", "use ||"),
         ("routers.a.rule=Host(`a`) | routers.a.entrypoints=internal", "and not internal"),
-        ("routers.a.rule=Host(`a`) | routers.a.middlewares=sso@file", "the middleware sso must be defined"),
         ("routers.a.rule=Host(`a`) | routers.a.service=api@internal", "the service api@internal"),
         ("routers.a.tls=true", "traefik.http.routers.a.rule: it is missing"),
     ] {
@@ -155,12 +147,12 @@ fn lenient_cluster_refuses_other_labels_of_traefik_by_name() {
     }
 }
 
-fn parse_strictly(text: &str) -> Result<Vec<Route>, Error> {
-    LabelFormat::StrictTraefik.parse(&labels("traefik.", &text.replace("r.", "http.routers.")), None)
+fn parse_traefik(text: &str) -> Result<Vec<Route>, Error> {
+    LabelFormat::Traefik.parse(&labels("traefik.", &text.replace("r.", "http.routers.")), None)
 }
 
 #[test]
-fn strict_router_without_entry_points_has_https() {
+fn router_without_entry_points_has_https() {
     let auth = format!("http.middlewares.m.basicauth.users=ann:{APR1}");
     let pair = "r.a.rule=Host(`a`) | r.b.rule=Host(`a`) | r.b.tls=true";
 
@@ -172,14 +164,14 @@ fn strict_router_without_entry_points_has_https() {
         (format!("{pair} | r.a.middlewares=m | {auth}"), Err("the service has the route https://a twice")),
     ] {
         let found =
-            parse_strictly(&text).map(|routes| describe(&routes)).map_err(|error| error.reason.to_string());
+            parse_traefik(&text).map(|routes| describe(&routes)).map_err(|error| error.reason.to_string());
 
         assert_eq!(found.as_deref().map_err(String::as_str), expected, "{text}");
     }
 }
 
 #[test]
-fn strict_labels_have_the_priorities_and_booleans_of_traefik() {
+fn labels_have_the_priorities_and_booleans_of_traefik() {
     for (label, expected) in [
         ("enable=1", Some(9)),
         ("enable=T", Some(9)),
@@ -189,28 +181,16 @@ fn strict_labels_have_the_priorities_and_booleans_of_traefik() {
         ("r.a.priority=010", None),
         ("r.a.priority=high", None),
     ] {
-        let routes = parse_strictly(&format!("r.a.rule=Host(`a`) | {label}"));
+        let routes = parse_traefik(&format!("r.a.rule=Host(`a`) | {label}"));
 
         assert_eq!(routes.ok().and_then(|routes| routes[0].priority), expected, "{label}");
     }
 }
 
 #[test]
-fn lenient_labels_keep_their_meaning_from_format_version_3() {
-    let text = "http.routers.a.rule=Host(`a`) | enable=yes";
-
-    let (routes, strict) =
-        (parse("traefik.", text).unwrap(), strict_traefik_routes(&labels("traefik.", text)));
-
-    assert_eq!((routes[0].scheme, routes[0].priority), (Scheme::Http, None));
-    assert_eq!((strict[0].scheme, strict[0].priority), (Scheme::Https, Some(9)));
-    assert!(parse("traefik.", "enable=1").unwrap_err().reason.to_string().contains("--traefik-strict"));
-}
-
-#[test]
 fn route_precedes_by_specificity_or_by_priority() {
     let route = |text: &str| match text.contains('`') {
-        true => parse_strictly(&format!("r.a.rule={text}")).unwrap().remove(0),
+        true => parse_traefik(&format!("r.a.rule={text}")).unwrap().remove(0),
         false => parse(ROUTE_LABEL, &format!("={text}")).unwrap().remove(0),
     };
 

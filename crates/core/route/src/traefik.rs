@@ -12,9 +12,7 @@ mod support;
 
 use std::collections::BTreeMap;
 
-use crate::{
-    Error, Labels, Middleware, ROUTES_MAX, Reason, Route, Routes, Scheme, shorten, stack_of, values,
-};
+use crate::{Error, Labels, Middleware, ROUTES_MAX, Reason, Route, Routes, shorten, stack_of, values};
 pub use chain::MiddlewareLists;
 use chain::Middlewares;
 use reader::{MemoryBudget, Object, Reader};
@@ -23,7 +21,6 @@ pub use rule::RuleError;
 
 const PREFIX: &str = "traefik.";
 const UNSUPPORTED: &str = "Drover does not support this label of Traefik";
-const IF_LENIENT: &str = "until `drover swarm update --traefik-strict`";
 
 /// An error in Traefik's labels.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -32,14 +29,6 @@ pub enum TraefikError {
     Unsupported { remedy: &'static str },
     #[error("Drover supports only the value {}", .supported.join(" or "))]
     OtherValue { supported: &'static [&'static str] },
-    #[error("{UNSUPPORTED} {IF_LENIENT}")]
-    StrictLabel,
-    #[error("use true or false {IF_LENIENT}")]
-    StrictBoolean,
-    #[error("the middleware {name} must be defined in the labels of this service {IF_LENIENT}")]
-    StrictReference { name: String },
-    #[error("Drover supports one basicauth and one stripprefix for each router {IF_LENIENT}")]
-    RepeatedMiddleware,
     #[error("another label differs from it only in case: remove one of them")]
     RepeatedLabel,
     #[error("it is missing, and Drover has no default rule: add it, or traefik.enable=false")]
@@ -60,13 +49,6 @@ pub enum TraefikError {
     DeepChain,
     #[error("a client would need more than a year to regain its burst: raise the rate, or lower the burst")]
     SlowRate,
-}
-
-/// The way in which the labels are read.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Mode {
-    Lenient,
-    Strict,
 }
 
 /// What the labels of one service define.
@@ -123,7 +105,7 @@ pub fn traefik_constraint(labels: &Labels) -> Option<String> {
         .map(|(_, label, value)| format!("{label}={}", shorten(value)))
 }
 
-/// Returns warnings about the labels that a strict cluster accepts without effect.
+/// Returns warnings about the labels that are accepted without effect.
 pub fn traefik_warnings(labels: &Labels) -> Vec<String> {
     const NAMES_MAX: usize = 20;
     let warning = |is_selected: fn(&str) -> bool, text: &str| {
@@ -144,54 +126,27 @@ pub fn traefik_warnings(labels: &Labels) -> Vec<String> {
     warnings.into_iter().flatten().collect()
 }
 
-/// Returns the middlewares that a service of a strict cluster defines, by their names. References remain only
+/// Returns the middlewares that a service defines, by their names. References remain only
 /// to those that it does not define. Invalid labels define none.
 pub fn traefik_middlewares(labels: &Labels) -> BTreeMap<String, Vec<Middleware>> {
-    Definitions::of(labels, Mode::Strict).map(|definitions| definitions.middlewares).unwrap_or_default()
+    Definitions::of(labels).map(|definitions| definitions.middlewares).unwrap_or_default()
 }
 
-/// Returns for each route of [`LabelFormat::Traefik`](crate::LabelFormat::Traefik), in the same order, what it is in a
-/// strict cluster. Invalid labels have none.
-pub fn strict_traefik_routes(labels: &Labels) -> Vec<Route> {
-    let mut routes = Routes::default();
-    let Ok(definitions) = Definitions::of(labels, Mode::Lenient) else { return Vec::new() };
-    let mut strict = Vec::new();
-    for router in &definitions.routers {
-        for route in router.routes(Mode::Lenient, None) {
-            let scheme = if router.has_default_scheme() { Scheme::Https } else { route.scheme };
-            strict.push(Route { scheme, priority: Some(router.priority), ..route.clone() });
-            if routes.add(&router.rule_label, route).is_err() {
-                return Vec::new();
-            }
-        }
-    }
-    strict
-}
-
-pub(crate) fn parse(
-    labels: &Labels,
-    mode: Mode,
-    default_port: Option<u16>,
-    routes: &mut Routes,
-) -> Result<(), Error> {
-    let Definitions { routers, middlewares } = Definitions::of(labels, mode).map_err(|error| match mode {
-        Mode::Strict => error,
-        Mode::Lenient => with_strict_reasons(error, labels),
-    })?;
-    if routers.is_empty() && (mode == Mode::Lenient || middlewares.is_empty()) {
+pub(crate) fn parse(labels: &Labels, default_port: Option<u16>, routes: &mut Routes) -> Result<(), Error> {
+    let Definitions { routers, middlewares } = Definitions::of(labels)?;
+    if routers.is_empty() && middlewares.is_empty() {
         return Err(Error::new("traefik.http.routers.NAME.rule", TraefikError::NoRouter));
     }
-    let is_implied = |router: &&Router| mode == Mode::Strict && router.has_default_scheme();
-    let (implied, stated): (Vec<_>, Vec<_>) = routers.iter().partition(is_implied);
+    let (implied, stated): (Vec<_>, Vec<_>) = routers.iter().partition(|router| router.has_default_scheme());
     let mut alternatives = 0;
     for routers in [stated, implied] {
         let stated_count = routes.list.len();
         for router in routers {
-            for route in router.routes(mode, default_port) {
+            for route in router.routes(default_port) {
                 alternatives += 1;
                 // A common pair: one router with `tls`, and one with the same rule for the requests without TLS.
                 let is_replaced = routes.list[..stated_count].iter().any(|stated| replaces(stated, &route));
-                let is_repeated = mode == Mode::Strict && routes.list.contains(&route);
+                let is_repeated = routes.list.contains(&route);
                 if alternatives > ROUTES_MAX {
                     return Err(Error::new(&router.rule_label, Reason::TooManyRoutes));
                 }
@@ -213,48 +168,12 @@ fn replaces(stated: &Route, implied: &Route) -> bool {
     stated.has_same_requests(implied) && is_as_protected()
 }
 
-/// Replaces the advice to make the cluster strict, for the labels that it would refuse then too.
-fn with_strict_reasons(mut error: Error, labels: &Labels) -> Error {
-    let Err(strict) = Definitions::of(labels, Mode::Strict) else { return error };
-    let correct = |error: &mut Error| {
-        if let Some(same) = strict.iter().find(|it| it.label == error.label) {
-            error.reason = same.reason.clone();
-        }
-    };
-    error.further.iter_mut().for_each(correct);
-    correct(&mut error);
-    error
-}
-
-impl Mode {
-    /// Traefik distinguishes the case of names, and nodes of format version 3 do not.
-    fn middleware_name(self, name: &str) -> String {
-        match self {
-            Self::Strict => name.to_owned(),
-            Self::Lenient => name.to_ascii_lowercase(),
-        }
-    }
-
-    /// Nodes of format version 3 read the labels of a cluster that is not strict, and must accept them too.
-    fn boolean(self, text: &str) -> Result<bool, Reason> {
-        match (self, values::go_boolean(text)) {
-            (Self::Strict, parsed) => parsed,
-            (Self::Lenient, Ok(_)) => {
-                values::boolean_word(text).map_err(|_| TraefikError::StrictBoolean.into())
-            }
-            (Self::Lenient, Err(_)) => values::boolean_word(text),
-        }
-    }
-}
-
 impl Definitions {
-    fn of(labels: &Labels, mode: Mode) -> Result<Self, Error> {
-        let (reader, stack) = (Reader::new(mode), stack_of(labels));
+    fn of(labels: &Labels) -> Result<Self, Error> {
+        let (reader, stack) = (Reader::new(), stack_of(labels));
         let Objects { routers, services, middlewares } = Objects::of(labels, &reader);
-        let defined: Middlewares = middlewares
-            .into_values()
-            .map(|it| (mode.middleware_name(it.name()), middleware::read(it, stack)))
-            .collect();
+        let defined: Middlewares =
+            middlewares.into_values().map(|it| (it.name().to_owned(), middleware::read(it, stack))).collect();
         let expand = |(name, steps): (&String, &Vec<Middleware>)| {
             let label = format!("traefik.http.middlewares.{name}.chain.middlewares");
             (name.clone(), reader.check(&label, chain::expand(steps, &defined, &reader)).unwrap_or_default())
@@ -277,8 +196,7 @@ struct Objects<'r> {
 
 impl<'r> Objects<'r> {
     fn of(labels: &'r Labels, reader: &'r Reader) -> Self {
-        let (mut objects, is_strict) = (Self::default(), reader.mode == Mode::Strict);
-        let is_read = |option: &str| is_strict || support::LENIENT_OPTIONS.contains(&option);
+        let mut objects = Self::default();
         for (key, label, value) in keys(labels) {
             let insert = |objects: &mut BTreeMap<String, Object<'r>>, name: &str, option: &str| {
                 let prefix = &label[..label.len() - option.len()];
@@ -286,21 +204,14 @@ impl<'r> Objects<'r> {
                 object.insert(option, label, value);
             };
             match key.splitn(4, '.').collect::<Vec<_>>()[..] {
-                ["enable"] => _ = reader.check(label, reader.mode.boolean(value.trim())),
+                ["enable"] => _ = reader.check(label, values::go_boolean(value.trim())),
                 // These tell Traefik how to reach tasks, which the proxy does over the ingress network.
                 ["docker" | "swarm", "network" | "lbswarm"] => {}
-                ["http", "routers", name, option] if is_read(option) => {
-                    insert(&mut objects.routers, name, option)
-                }
-                ["http", "services", name, option] if is_read(option) => {
-                    insert(&mut objects.services, name, option)
-                }
-                ["http", "middlewares", name, option] if is_read(option) => {
-                    insert(&mut objects.middlewares, name, option)
-                }
-                _ if is_strict && support::is_ignored(&key) => {}
-                _ if is_strict => reader.refuse(label, support::refusal(&key)),
-                _ => reader.refuse(label, TraefikError::StrictLabel),
+                ["http", "routers", name, option] => insert(&mut objects.routers, name, option),
+                ["http", "services", name, option] => insert(&mut objects.services, name, option),
+                ["http", "middlewares", name, option] => insert(&mut objects.middlewares, name, option),
+                _ if support::is_ignored(&key) => {}
+                _ => reader.refuse(label, support::refusal(&key)),
             }
         }
         objects

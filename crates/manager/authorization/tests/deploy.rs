@@ -436,7 +436,7 @@ fn hosts_of_other_stacks_cannot_be_routed() {
 fn with_rule(mut service: Service, rule: &str) -> Service {
     let added = labels(&[("traefik.enable", "true"), ("traefik.http.routers.a.rule", rule)]);
     service.spec.labels.edit(|labels| labels.extend(added));
-    service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+    service.spec.endpoint.route_format = Some(LabelFormat::Traefik);
     service
 }
 
@@ -481,7 +481,7 @@ fn middlewares_that_other_stacks_use_are_neither_changed_nor_removed() {
     let with = |mut service: Service, added: &[(&str, &str)], is_shared| {
         service.spec.labels.edit(|all| all.extend(labels(added)));
         service.spec.labels.insert("traefik.enable".into(), "true".into());
-        service.spec.endpoint.route_format = Some(LabelFormat::StrictTraefik);
+        service.spec.endpoint.route_format = Some(LabelFormat::Traefik);
         service.spec.endpoint.shares_middlewares = is_shared;
         service
     };

@@ -54,7 +54,6 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         ingress,
         format,
     } = initial;
-    traefik::default_to_strict(&mut spec.labels);
     crate::proxy_subnet::adapt_to_format(format, &mut spec.labels);
     // There is no traffic to keep, so that the earlier phases are not needed.
     let encryption = spec
@@ -181,7 +180,7 @@ impl Control {
         crate::route_references::check_sets(&view, &cluster.spec.labels, &next.spec.labels)?;
         self.check_risks_of_sets(&view, &next)?;
         crate::format::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels)?;
-        traefik::update_settings(&view, &cluster.spec.labels, &mut next.spec.labels);
+        traefik::update_settings(&view, &mut next.spec.labels);
         if let Some(token) = rotate.worker {
             next.join_tokens.worker = token;
         }

@@ -81,7 +81,6 @@ mod stack_restore;
 mod stack_writes;
 mod step_order;
 mod traefik;
-mod traefik_warning;
 mod unsupported;
 mod upgrade_lock;
 mod used_images;

@@ -12,8 +12,7 @@ use store::View;
 use crate::certificate_source::WITHHELD;
 use crate::risk::unprotected_share;
 use crate::routes::{describe_conflict, read_certificate};
-use crate::traefik_warning::ServiceRoute;
-use crate::{CertificateFault, CertificateSource, CertificateSources, RouteFault, RouteProblem};
+use crate::{CertificateFault, CertificateSource, CertificateSources, RouteFault, RouteProblem, traefik};
 
 /// A certificate expires soon within this time, or in the last fifth of its validity if that is shorter.
 const EXPIRY_WARNING: Duration = Duration::from_secs(14 * 24 * 3600);
@@ -33,52 +32,50 @@ pub struct RouteStatus<'v> {
 }
 
 /// Returns all routes, ordered by host and path.
-pub fn route_statuses(view: &View, now: Timestamp) -> Vec<RouteStatus<'_>> {
-    let mut all: Vec<ServiceRoute<'_>> =
-        view.services().flat_map(|service| ServiceRoute::all_of(view, service)).collect();
-    all.sort_by(|ServiceRoute { route: a, .. }, ServiceRoute { route: b, .. }| {
-        (&a.host, &a.path, a.scheme).cmp(&(&b.host, &b.path, b.scheme))
-    });
-    let warnings: Vec<Option<String>> = all.iter().map(|route| route.warning(view, &all)).collect();
-    let routes: Vec<(&Service, Route)> = all.into_iter().map(|it| (it.service, it.route)).collect();
+pub fn route_statuses<'v>(view: &'v View, now: Timestamp) -> Vec<RouteStatus<'v>> {
+    let mut routes: Vec<(&Service, Route)> = Vec::new();
+    for service in view.services() {
+        let resolved = route_resolution::routes(view, &service.spec);
+        routes.extend(resolved.iter().map(|route| (&**service, route.clone())));
+    }
+    routes.sort_by(|(_, a), (_, b)| (&a.host, &a.path, a.scheme).cmp(&(&b.host, &b.path, b.scheme)));
     let provided = provided_certificates(view, &routes);
     let sources = CertificateSources::new(view, now);
     let conflicts = conflicts(&routes);
     let mut of_nodes: BTreeMap<_, Vec<RouteProblem>> = BTreeMap::new();
-    let status =
-        |(((service, route), conflict), warning): (((_, Route), Option<RouteProblem>), Option<String>)| {
-            let served = sources.served(route.host.as_str());
-            let name = match sources.source(route.host.as_str()) {
-                CertificateSource::Provided(pattern) => served.map_or(pattern, |it| &it.host),
-                CertificateSource::Ordered(name) => name,
-            };
-            let certificate_name = name.to_owned();
-            let CertificateState { validity, problem } = match provided.get(name) {
-                _ if route.scheme != Scheme::Https => CertificateState::default(),
-                Some(state) => state.clone(),
-                None => ordered_certificate(view, &sources, name, served, now),
-            };
-            let expiry = validity.as_ref().and_then(|validity| expiry(validity, now));
-            let mut problems: Vec<RouteProblem> = [expiry, problem, conflict].into_iter().flatten().collect();
-            let entry = of_nodes.entry(route.scheme);
-            problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme)));
-            problems.extend(
-                closure(view, service, &route).map(|text| RouteProblem::new(RouteFault::Closed, text)),
-            );
-            if !route.is_redirect() && !has_running_task(view, service) {
-                problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
-            }
-            problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
-            RouteStatus {
-                is_port_closed: !route.is_redirect() && is_port_closed(view, service, route.port),
-                service,
-                route,
-                certificate_name,
-                expires_at: validity.map(|validity| validity.end),
-                problems,
-            }
+    let status = |((service, route), conflict): ((&'v Service, Route), Option<RouteProblem>)| {
+        let served = sources.served(route.host.as_str());
+        let name = match sources.source(route.host.as_str()) {
+            CertificateSource::Provided(pattern) => served.map_or(pattern, |it| &it.host),
+            CertificateSource::Ordered(name) => name,
         };
-    routes.into_iter().zip(conflicts).zip(warnings).map(status).collect()
+        let certificate_name = name.to_owned();
+        let CertificateState { validity, problem } = match provided.get(name) {
+            _ if route.scheme != Scheme::Https => CertificateState::default(),
+            Some(state) => state.clone(),
+            None => ordered_certificate(view, &sources, name, served, now),
+        };
+        let expiry = validity.as_ref().and_then(|validity| expiry(validity, now));
+        let mut problems: Vec<RouteProblem> = [expiry, problem, conflict].into_iter().flatten().collect();
+        let entry = of_nodes.entry(route.scheme);
+        problems.extend_from_slice(entry.or_insert_with(|| node_problems(view, route.scheme)));
+        problems
+            .extend(closure(view, service, &route).map(|text| RouteProblem::new(RouteFault::Closed, text)));
+        if !route.is_redirect() && !has_running_task(view, service) {
+            problems.push(RouteProblem::new(RouteFault::NoTask, "no task is running"));
+        }
+        let warning = traefik::warning(view, &service.spec);
+        problems.extend(warning.map(|text| RouteProblem::new(RouteFault::Unsafe, text)));
+        RouteStatus {
+            is_port_closed: !route.is_redirect() && is_port_closed(view, service, route.port),
+            service,
+            route,
+            certificate_name,
+            expires_at: validity.map(|validity| validity.end),
+            problems,
+        }
+    };
+    routes.into_iter().zip(conflicts).map(status).collect()
 }
 
 /// Returns the reason why a resolved route refuses all requests.

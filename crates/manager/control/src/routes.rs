@@ -23,7 +23,7 @@ pub fn label_format(view: &View, spec: &ServiceSpec, previous: Option<&Service>)
     }
     match LabelFormat::detect(&spec.labels)? {
         LabelFormat::Drover => Some(LabelFormat::Drover),
-        LabelFormat::Traefik | LabelFormat::StrictTraefik => traefik::label_format(view, &spec.labels),
+        LabelFormat::Traefik => traefik::label_format(view, &spec.labels),
     }
 }
 

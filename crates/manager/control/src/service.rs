@@ -8,7 +8,6 @@ use model::{
     TaskTemplateId, Version, Wait,
 };
 use orchestrator::revision::{Event, TunedSpecs};
-use route::LabelFormat;
 use store::{Change, Key, View};
 
 use crate::{
@@ -78,11 +77,9 @@ impl Control {
                 );
                 return Err(Error::new(ErrorKind::FailedPrecondition, text));
             }
-            // A service that has become strict stays so, since its former routes had less protection.
-            if spec.endpoint.route_format == Some(LabelFormat::Traefik)
-                && service.spec.endpoint.route_format != spec.endpoint.route_format
-            {
-                spec.endpoint.route_format = routes::label_format(view, &spec, None);
+            // A rollback does not publish a service that lacks `traefik.enable` again.
+            if crate::traefik::is_served_without_enable(&spec) {
+                spec.endpoint.route_format = None;
             }
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))

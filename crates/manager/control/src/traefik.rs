@@ -1,42 +1,47 @@
-//! Whether, and how strictly, a cluster reads the labels of Traefik.
+//! Whether a cluster reads the labels of Traefik.
 
-use model::{ClusterLabels, LabelFormat, Labels, ServiceSpec};
+use model::{ClusterLabels, FormatVersion, LabelFormat, Labels, ServiceSpec};
 use store::View;
 
 use crate::{Error, ErrorKind};
 
 /// Returns the format of labels with routes of Traefik; `None` if the cluster does not serve them.
 pub(crate) fn label_format(view: &View, labels: &Labels) -> Option<LabelFormat> {
-    let settings = &view.cluster()?.spec.labels;
-    match (settings.extensions().accepts_traefik_labels, settings.extensions().is_traefik_strict()) {
-        (false, _) => None,
-        (true, false) => Some(LabelFormat::Traefik),
-        (true, true) => route::has_traefik_enable(labels).then_some(LabelFormat::StrictTraefik),
-    }
+    (is_accepted(view) && route::has_traefik_enable(labels)).then_some(LabelFormat::Traefik)
 }
 
-pub(crate) fn is_accepted(view: &View) -> bool {
+fn is_accepted(view: &View) -> bool {
     view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().accepts_traefik_labels)
 }
 
-/// Makes the settings of a cluster strict if they enable the labels of Traefik, unless they say otherwise.
-pub(crate) fn default_to_strict(settings: &mut ClusterLabels) {
-    if settings.extensions().accepts_traefik_labels && settings.extensions().traefik_strict.is_none() {
-        settings.insert(label::TRAEFIK_STRICT.name.to_owned(), true.to_string());
+/// Completes the `next` settings of a cluster, so that managers of format version 6 read the labels in the same way.
+pub(crate) fn update_settings(view: &View, next: &mut ClusterLabels) {
+    if view.format() < FormatVersion::V7 && !is_accepted(view) && next.extensions().accepts_traefik_labels {
+        next.insert(label::TRAEFIK_STRICT.name.to_owned(), true.to_string());
     }
 }
 
-/// Completes the `next` settings of a cluster. It becomes strict by itself only where that takes no route offline.
-pub(crate) fn update_settings(view: &View, current: &ClusterLabels, next: &mut ClusterLabels) {
-    let has_lenient_routes =
-        || view.services().any(|service| service.spec.endpoint.route_format == Some(LabelFormat::Traefik));
-    if !current.extensions().accepts_traefik_labels && !has_lenient_routes() {
-        default_to_strict(next);
+/// Returns what is unsafe about the routes of a spec, with the remedy.
+pub(crate) fn warning(view: &View, spec: &ServiceSpec) -> Option<&'static str> {
+    // Traefik itself may serve the labels, in a cluster that does not.
+    if is_mixture(spec) && (is_accepted(view) || route::has_traefik_middlewares(&spec.labels)) {
+        return Some(
+            "unsafe: the labels of Traefik have no effect beside drover.route: move their middlewares to its options, \
+             and remove them",
+        );
     }
+    is_served_without_enable(spec).then_some(
+        "unsafe: served without traefik.enable, until the labels change: add it with `service update --label-add`",
+    )
+}
+
+/// Returns `true` for routes that only a cluster of format version 6 or below has accepted.
+pub(crate) fn is_served_without_enable(spec: &ServiceSpec) -> bool {
+    spec.endpoint.route_format == Some(LabelFormat::Traefik) && !route::has_traefik_enable(&spec.labels)
 }
 
 /// Returns `true` if a spec has labels of Traefik that have no effect, because it has routes in Drover's own.
-pub(crate) fn is_mixture(spec: &ServiceSpec) -> bool {
+fn is_mixture(spec: &ServiceSpec) -> bool {
     spec.endpoint.route_format == Some(LabelFormat::Drover) && route::has_traefik_routes(&spec.labels)
 }
 

@@ -15,7 +15,7 @@ pub(super) fn priorities(specs: &[&ServiceSpec]) -> Vec<usize> {
     for priority in 1..specs.len().min(MIDDLEWARES_MAX) {
         let mut used = BTreeSet::new();
         for &index in &users {
-            let routes = LabelFormat::StrictTraefik.parse(&specs[index].labels, None).unwrap_or_default();
+            let routes = LabelFormat::Traefik.parse(&specs[index].labels, None).unwrap_or_default();
             for step in
                 routes.iter().map(|route| &route.policy.middlewares).chain(defined[index].values()).flatten()
             {

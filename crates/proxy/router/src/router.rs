@@ -406,7 +406,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Returns the route of a strict router of Traefik, whose options follow its rule as ` | OPTION=VALUE`.
+    /// Returns the route of a router of Traefik, whose options follow its rule as ` | OPTION=VALUE`.
     fn traefik_routes(text: &str) -> Vec<Route> {
         let text = format!("rule={text}");
         let options = text.split(" | ").map(|option| option.split_once('=').unwrap());
@@ -415,7 +415,7 @@ pub(crate) mod tests {
         let labels =
             options.chain(middlewares.map(|(option, value)| (format!("middlewares.{option}"), value)));
         let labels = labels.map(|(label, value)| (format!("traefik.http.{label}"), value.to_owned()));
-        LabelFormat::StrictTraefik.parse(&labels.collect(), None).unwrap()
+        LabelFormat::Traefik.parse(&labels.collect(), None).unwrap()
     }
 
     fn any_routes(text: &str) -> Vec<Route> {

@@ -304,7 +304,7 @@ fn sampled_service((index, (scheme, host, path, option, priority)): (usize, Samp
     ];
     labels.extend(option.strip_prefix("use=").map(|set| ("middlewares", format!("{set}@file"))));
     let labels = labels.into_iter().map(|(key, value)| (format!("traefik.http.routers.r.{key}"), value));
-    labeled(&name, labels.collect(), LabelFormat::StrictTraefik)
+    labeled(&name, labels.collect(), LabelFormat::Traefik)
 }
 
 async fn compare(view: &View, bound: &[&str]) {

@@ -65,9 +65,8 @@ pub struct Settings {
     /// Serve the routes in Traefik's labels of services
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     traefik_labels: Option<bool>,
-    /// Require `traefik.enable`, keep Traefik's order of routers, and use HTTPS for those without entry points
-    /// [default: true, once Traefik's labels are enabled]
-    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    /// Make a cluster of version 0.1 read Traefik's labels as later versions do, before its upgrade
+    #[arg(long, hide = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = parse_strict)]
     traefik_strict: Option<bool>,
     /// Private subnet from which replicas see the proxy connect; empty for 198.18.0.0/16 [default: 10.254.0.0/16, unless a
     /// host uses it]
@@ -193,6 +192,11 @@ impl Settings {
 /// An empty value is a choice too, which must not be replaced by the default.
 fn parse_proxy_subnet(text: &str) -> Result<Subnet, model::Invalid> {
     if text.is_empty() { Ok(Subnet::PROXIES) } else { text.trim().parse() }
+}
+
+fn parse_strict(text: &str) -> anyhow::Result<bool> {
+    anyhow::ensure!(format::boolean::parse(text)?, "Traefik's labels are always read in strict mode");
+    Ok(true)
 }
 
 /// Reads a file of certificates, without the byte order mark that some editors write.

@@ -19,9 +19,8 @@ pub struct ClusterExtensions {
     pub acme: Option<AcmeSettings>,
     /// Set if the labels of Traefik are routes. They are not by default, since Traefik itself may run in the cluster.
     pub accepts_traefik_labels: bool,
-    /// Whether those labels protect as they do in Traefik. A cluster that had them enabled with format version 3 has
-    /// not decided this, since it can take routes offline.
-    pub traefik_strict: Option<bool>,
+    /// Set if managers of format version 6 read those labels as later ones always do.
+    pub is_traefik_strict: bool,
     /// Set if services with the labels of swarm-cronjob become scheduled jobs.
     pub accepts_cronjob_labels: bool,
     /// The receiver of notifications of problems.
@@ -57,7 +56,7 @@ impl Extensions for ClusterExtensions {
             name: reader.value(&label::CLUSTER_NAME, cluster_name),
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
-            traefik_strict: reader.value(&label::TRAEFIK_STRICT, label::value::boolean),
+            is_traefik_strict: reader.boolean(&label::TRAEFIK_STRICT),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
             trusted_proxies: TrustedProxies {
                 header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),
@@ -87,12 +86,6 @@ impl Extensions for ClusterExtensions {
             silences: reader.value(&label::SILENCES, super::silence::parse).unwrap_or_default(),
             acme: reader.record(AcmeSettings::parse(reader.labels)),
         }
-    }
-}
-
-impl ClusterExtensions {
-    pub fn is_traefik_strict(&self) -> bool {
-        self.traefik_strict == Some(true)
     }
 }
 

@@ -68,7 +68,7 @@ impl ServiceSpec {
     /// Returns the middlewares that the service defines in Traefik's labels.
     pub fn middlewares(&self) -> &Definitions {
         static NONE: Definitions = Definitions::new();
-        if self.endpoint.route_format != Some(LabelFormat::StrictTraefik) {
+        if self.endpoint.route_format != Some(LabelFormat::Traefik) {
             return &NONE;
         }
         self.labels.extensions().middlewares.get_or_init(|| {

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::{Mode, Reader, TraefikError, keys, without_provider};
-use crate::{Labels, MIDDLEWARES_MAX, Middleware, OptionError, Reason, Reference, shorten, values};
+use super::{Reader, TraefikError, keys, without_provider};
+use crate::{Labels, MIDDLEWARES_MAX, Middleware, OptionError, Reason, Reference, values};
 
 pub(super) const DEPTH_MAX: usize = 8;
 
 /// The middlewares that one service defines, by their names.
 pub(super) type Middlewares = BTreeMap<String, Vec<Middleware>>;
 
-/// The names of middlewares that a service of a strict cluster lists, including those that it defines itself.
+/// The names of middlewares that a service lists, including those that it defines itself.
 #[derive(Debug, Default)]
 pub struct MiddlewareLists<'l> {
     pub of_routers: Vec<&'l str>,
@@ -41,11 +41,11 @@ impl<'l> MiddlewareLists<'l> {
 }
 
 /// Parses names separated by commas. Those of the file provider are option sets.
-pub(super) fn references(text: &str, mode: Mode) -> Result<Vec<Middleware>, Reason> {
+pub(super) fn references(text: &str) -> Result<Vec<Middleware>, Reason> {
     let reference = |text: &str| {
         let name = without_provider(text);
         match name.to_ascii_lowercase().split_once('@') {
-            None if !name.contains(char::is_control) => Ok(Reference::Middleware(mode.middleware_name(name))),
+            None if !name.contains(char::is_control) => Ok(Reference::Middleware(name.to_owned())),
             Some((set, "file")) if values::is_name(set) => Ok(Reference::Set(set.to_owned())),
             None | Some(_) => Err(values::expected(text, "NAME, NAME@swarm, NAME@docker or NAME@file")),
         }
@@ -79,26 +79,5 @@ pub(super) fn expand(
             expanded.push(step.clone());
         }
     }
-    match reader.mode {
-        Mode::Strict => Ok(expanded),
-        Mode::Lenient => in_fixed_order(expanded),
-    }
-}
-
-/// Returns middlewares as nodes of format version 3 apply them.
-fn in_fixed_order(steps: Vec<Middleware>) -> Result<Vec<Middleware>, Reason> {
-    let [mut redirect, mut auth, mut strip, mut compress] = [None, None, None, None];
-    for step in steps {
-        match step {
-            Middleware::Reference(Reference::Set(name) | Reference::Middleware(name)) => {
-                return Err(TraefikError::StrictReference { name: shorten(&name) }.into());
-            }
-            Middleware::Redirect(_) => redirect = redirect.or(Some(step)),
-            Middleware::BasicAuth(_) if auth.is_none() => auth = Some(step),
-            Middleware::StripPrefix(_) if strip.is_none() => strip = Some(step),
-            Middleware::Compress => compress = Some(step),
-            _repeated => return Err(TraefikError::RepeatedMiddleware.into()),
-        }
-    }
-    Ok([redirect, auth, strip, compress].into_iter().flatten().collect())
+    Ok(expanded)
 }

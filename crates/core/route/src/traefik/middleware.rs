@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use super::{Mode, Object, TraefikError, chain, headers};
+use super::{Object, TraefikError, chain, headers};
 use crate::{
     AddressRange, AuthServer, BasicAuth, ForwardAuth, HeaderName, Middleware, PathKind, Pattern, RateLimit,
     Reason, Redirect, Rewrite, Substitution, htpasswd, url, values,
@@ -18,9 +18,7 @@ const TYPES: [(&str, Read); 16] = [
     }),
     ("basicauth", |it, _| Vec::from_iter(basic_auth(it))),
     ("buffering", |it, _| Vec::from_iter(buffering(it))),
-    ("chain", |it, _| {
-        it.require("chain.middlewares", |text| chain::references(text, Mode::Strict)).unwrap_or_default()
-    }),
+    ("chain", |it, _| it.require("chain.middlewares", chain::references).unwrap_or_default()),
     ("compress", |it, _| Vec::from_iter(compress(it))),
     ("forwardauth", |it, stack| Vec::from_iter(forward_auth(it, stack))),
     ("headers", |it, _| headers::read(it)),
@@ -41,7 +39,7 @@ const TYPES: [(&str, Read); 16] = [
 pub(super) fn read(mut object: Object<'_>, stack: Option<&str>) -> Vec<Middleware> {
     let reader = object.reader;
     let types: Vec<_> = TYPES.iter().filter(|(name, _)| object.has_section(name)).collect();
-    if let ([(other, _), (name, _), ..], Mode::Strict) = (&types[..], reader.mode) {
+    if let [(other, _), (name, _), ..] = &types[..] {
         reader.refuse(&object.label(name), TraefikError::SeveralTypes { other });
     }
     let mut steps = Vec::new();

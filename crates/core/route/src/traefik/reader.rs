@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use super::{Mode, TraefikError, support};
+use super::{TraefikError, support};
 use crate::{Error, ROUTES_BYTES_MAX, Reason, values};
 
 /// The limit of labels that one error names.
@@ -14,7 +14,6 @@ pub(super) struct MemoryBudget(Cell<usize>);
 
 /// What all labels of one service share.
 pub(super) struct Reader {
-    pub(super) mode: Mode,
     pub(super) memory_budget: MemoryBudget,
     errors: RefCell<Vec<Error>>,
 }
@@ -36,13 +35,9 @@ impl MemoryBudget {
 }
 
 impl Reader {
-    pub(super) fn new(mode: Mode) -> Self {
+    pub(super) fn new() -> Self {
         // A middleware counts for its definition, and again for its routers.
-        Self {
-            mode,
-            memory_budget: MemoryBudget(Cell::new(2 * ROUTES_BYTES_MAX)),
-            errors: RefCell::default(),
-        }
+        Self { memory_budget: MemoryBudget(Cell::new(2 * ROUTES_BYTES_MAX)), errors: RefCell::default() }
     }
 
     pub(super) fn refuse(&self, label: &str, reason: impl Into<Reason>) {
@@ -75,7 +70,7 @@ impl<'r> Object<'r> {
     pub(super) fn insert(&mut self, option: &str, label: &'r str, value: &'r str) {
         // Of two spellings, the one that is dropped may be the one that restricts access.
         let other = self.options.insert(option.to_owned(), (label, value));
-        if self.reader.mode == Mode::Strict && other.is_some_and(|(_, other)| other != value) {
+        if other.is_some_and(|(_, other)| other != value) {
             self.reader.refuse(label, TraefikError::RepeatedLabel);
         }
     }
@@ -120,15 +115,13 @@ impl<'r> Object<'r> {
     }
 
     pub(super) fn flag(&mut self, option: &str) -> bool {
-        let mode = self.reader.mode;
-        self.take(option, |text| mode.boolean(text)).unwrap_or(false)
+        self.take(option, values::go_boolean).unwrap_or(false)
     }
 
     /// Accepts an option with the values that describe what the proxy does anyway. Returns `true` if it has one.
     pub(super) fn accept(&mut self, option: &str, supported: &'static [&'static str]) -> bool {
-        let is_strict = self.reader.mode == Mode::Strict;
         let accepted = self.take(option, |text| {
-            let boolean = values::go_boolean(text).ok().filter(|_| is_strict).map(|it| it.to_string());
+            let boolean = values::go_boolean(text).ok().map(|it| it.to_string());
             let is_supported = supported.contains(&boolean.as_deref().unwrap_or(text));
             if is_supported { Ok(()) } else { Err(TraefikError::OtherValue { supported }.into()) }
         });

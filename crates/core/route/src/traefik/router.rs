@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::chain::{self, Middlewares};
 use super::rule::{Alternative, Rule};
-use super::{Mode, Object, TraefikError, without_provider};
+use super::{Object, TraefikError, without_provider};
 use crate::{Middleware, Policy, Reason, Redirect, Route, Scheme, shorten, values};
 
 /// The service for routers that only redirect, and its response to all requests.
@@ -13,7 +13,7 @@ const NOOP_STATUS: u16 = 418;
 
 pub(super) struct Router {
     pub(super) rule_label: String,
-    pub(super) priority: i64,
+    priority: i64,
     rule: Rule,
     /// Empty if they depend on the entry points in Traefik's static configuration.
     schemes: BTreeSet<Scheme>,
@@ -39,13 +39,12 @@ impl Router {
         let rule_bytes = i64::try_from(object.peek("rule").map_or(0, str::len)).unwrap_or(i64::MAX);
         let priority =
             object.take("priority", values::go_integer).filter(|it| *it != 0).unwrap_or(rule_bytes);
-        let rule = object.require("rule", |text| Rule::parse(text, reader.mode, &reader.memory_budget));
+        let rule = object.require("rule", |text| Rule::parse(text, &reader.memory_budget));
         let schemes = schemes(&mut object);
-        let service = Service::find(object.take("service", Ok), services, reader.mode);
+        let service = Service::find(object.take("service", Ok), services);
         let service = reader.check(&object.label("service"), service);
-        let middlewares = object.take("middlewares", |text| {
-            chain::expand(&chain::references(text, reader.mode)?, defined, reader)
-        });
+        let middlewares =
+            object.take("middlewares", |text| chain::expand(&chain::references(text)?, defined, reader));
         object.finish();
         let Service { port, sticky_cookie, status } = service?;
         let middlewares = middlewares.into_iter().flatten().chain(status.map(Middleware::Status)).collect();
@@ -63,11 +62,8 @@ impl Router {
         self.schemes.is_empty()
     }
 
-    pub(super) fn routes(&self, mode: Mode, default_port: Option<u16>) -> impl Iterator<Item = Route> {
-        let default = self.has_default_scheme().then_some(match mode {
-            Mode::Strict => Scheme::Https,
-            Mode::Lenient => Scheme::Http,
-        });
+    pub(super) fn routes(&self, default_port: Option<u16>) -> impl Iterator<Item = Route> {
+        let default = self.has_default_scheme().then_some(Scheme::Https);
         let schemes = self.schemes.iter().copied().chain(default);
         let urls = schemes.flat_map(|scheme| self.rule.alternatives().map(move |it| (scheme, it)));
         urls.map(move |(scheme, Alternative { host, path, conditions })| Route {
@@ -79,7 +75,7 @@ impl Router {
             certificate_secrets: Vec::new(),
             bound_sets: Vec::new(),
             policy: self.policy_for(scheme),
-            priority: (mode == Mode::Strict).then_some(self.priority),
+            priority: Some(self.priority),
             conditions,
         })
     }
@@ -131,11 +127,9 @@ impl Service {
         Self { port, sticky_cookie: named.or(unnamed).unwrap_or(implied), status: None }
     }
 
-    fn find(name: Option<&str>, services: &BTreeMap<String, Self>, mode: Mode) -> Result<Self, Reason> {
+    fn find(name: Option<&str>, services: &BTreeMap<String, Self>) -> Result<Self, Reason> {
         match name {
-            Some(NOOP_SERVICE) if mode == Mode::Strict => {
-                Ok(Self { status: Some(NOOP_STATUS), ..Self::default() })
-            }
+            Some(NOOP_SERVICE) => Ok(Self { status: Some(NOOP_STATUS), ..Self::default() }),
             Some(name) => {
                 let service = services.get(&without_provider(name).to_ascii_lowercase()).cloned();
                 service.ok_or_else(|| TraefikError::UndefinedService { name: shorten(name) }.into())

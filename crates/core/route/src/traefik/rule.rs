@@ -1,6 +1,6 @@
 //! The rules of Traefik's routers: matchers, combined by `&&`, `||`, `!` and parentheses.
 
-use super::{IF_LENIENT, MemoryBudget, Mode, matcher};
+use super::{MemoryBudget, matcher};
 use crate::{Condition, Host, Matcher, PathKind, PathMatch, ROUTES_MAX, Reason, shorten};
 
 const DEPTH_MAX: u32 = 16;
@@ -15,8 +15,6 @@ pub enum RuleError {
     TooManyAlternatives,
     #[error("it combines more than {CONDITIONS_MAX} matchers by &&")]
     TooManyConditions,
-    #[error("Drover supports one Host with one Path or PathPrefix, and no negation, {IF_LENIENT}")]
-    Strict,
     #[error(
         "{name} is no matcher: use Host, HostRegexp, Path, PathPrefix, PathRegexp, Method, Header, HeaderRegexp, Query, \
          QueryRegexp or ClientIP"
@@ -54,9 +52,8 @@ pub(super) struct Alternative {
 }
 
 impl Rule {
-    pub(super) fn parse(text: &str, mode: Mode, memory_budget: &MemoryBudget) -> Result<Self, Reason> {
-        let mut parser =
-            Parser { rest: text, is_negated: false, conditions: Vec::new(), mode, memory_budget };
+    pub(super) fn parse(text: &str, memory_budget: &MemoryBudget) -> Result<Self, Reason> {
+        let mut parser = Parser { rest: text, is_negated: false, conditions: Vec::new(), memory_budget };
         let mut terms = parser.disjunction(0)?;
         if !parser.rest.trim().is_empty() {
             return Err(parser.expected("&& or ||"));
@@ -64,11 +61,7 @@ impl Rule {
         memory_budget
             .deduct(terms.iter().map(|term| size_of_val(term) + size_of_val(term.as_slice())).sum())?;
         let conditions = parser.conditions;
-        let parts = |term: &Vec<usize>| Parts::of(term, &conditions);
-        if mode == Mode::Lenient && !terms.iter().all(|term| parts(term).is_url()) {
-            return Err(RuleError::Strict.into());
-        }
-        terms.retain(|term| parts(term).is_satisfiable());
+        terms.retain(|term| Parts::of(term, &conditions).is_satisfiable());
         if terms.is_empty() { Err(RuleError::Contradiction.into()) } else { Ok(Self { conditions, terms }) }
     }
 
@@ -108,10 +101,6 @@ impl<'r> Parts<'r> {
         parts
     }
 
-    fn is_url(&self) -> bool {
-        self.hosts.len() <= 1 && self.paths.len() <= 1 && self.others.is_empty()
-    }
-
     fn narrowest_host(&self) -> Option<&'r Host> {
         self.hosts.iter().copied().max_by_key(|host| (!host.is_wildcard(), host.as_str().len()))
     }
@@ -134,7 +123,6 @@ struct Parser<'t> {
     /// Inside an odd number of negations, `&&` and `||` change places (De Morgan's laws).
     is_negated: bool,
     conditions: Vec<Condition>,
-    mode: Mode,
     memory_budget: &'t MemoryBudget,
 }
 
@@ -167,9 +155,6 @@ impl<'t> Parser<'t> {
         }
         let was_negated = self.is_negated;
         while self.take("!") {
-            if self.mode == Mode::Lenient {
-                return Err(RuleError::Strict.into());
-            }
             self.is_negated = !self.is_negated;
         }
         let terms = if self.take("(") { self.disjunction(depth + 1)? } else { self.call()? };

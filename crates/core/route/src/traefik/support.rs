@@ -1,4 +1,4 @@
-//! The labels of Traefik that have no effect or need a strict cluster, and what replaces the unsupported ones.
+//! The labels of Traefik that have no effect, and what replaces the unsupported ones.
 
 use super::TraefikError;
 
@@ -8,27 +8,6 @@ const SECTIONS: [&str; 7] = ["enable", "docker.", "swarm.", "http", "tcp", "udp"
 /// The options of `headers` that Traefik 3 accepts and ignores.
 pub(super) const REMOVED_HEADER_OPTIONS: [&str; 5] =
     ["sslredirect", "ssltemporaryredirect", "sslhost", "sslforcehost", "featurepolicy"];
-
-/// The options that nodes of format version 3 know.
-pub(super) const LENIENT_OPTIONS: [&str; 17] = [
-    "rule",
-    "entrypoints",
-    "tls",
-    "tls.certresolver",
-    "service",
-    "middlewares",
-    "loadbalancer.server.port",
-    "loadbalancer.server.scheme",
-    "loadbalancer.passhostheader",
-    "loadbalancer.sticky.cookie",
-    "loadbalancer.sticky.cookie.name",
-    "redirectscheme.scheme",
-    "redirectscheme.port",
-    "redirectscheme.permanent",
-    "basicauth.users",
-    "stripprefix.prefixes",
-    "compress",
-];
 
 /// Remedies, by a word of the label.
 const REMEDIES: [(&str, &str); 10] = [

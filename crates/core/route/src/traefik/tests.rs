@@ -18,12 +18,8 @@ fn labels(text: &str) -> Labels {
 }
 
 /// Parses labels beside those of a router `a`, which they may replace.
-fn parse_as(format: LabelFormat, text: &str) -> Result<Vec<Route>, Error> {
-    format.parse(&labels(&format!("r.a.rule=Host(`a`) | {text}")), None)
-}
-
-fn strict(text: &str) -> Result<Vec<Route>, Error> {
-    parse_as(LabelFormat::StrictTraefik, text)
+fn parse(text: &str) -> Result<Vec<Route>, Error> {
+    LabelFormat::Traefik.parse(&labels(&format!("r.a.rule=Host(`a`) | {text}")), None)
 }
 
 #[test]
@@ -38,7 +34,7 @@ fn rules_become_urls_with_conditions() {
         ("Host(`a`) || Host(`a`)", "https://a 0"),
         ("HostRegexp(`^a{2}$`) && Path(`/b`)", "https://*/b 1"),
     ] {
-        let routes = strict(&format!("r.a.rule={rule}")).unwrap();
+        let routes = parse(&format!("r.a.rule={rule}")).unwrap();
 
         let found: Vec<_> =
             routes.iter().map(|route| format!("{route} {}", route.conditions.len())).collect();
@@ -72,7 +68,7 @@ fn all_refused_labels_are_named_at_once() {
         ("m.e.stripprefixregex.regex=/[a-z]+", "use replacepathregex"),
     ];
 
-    let message = strict(&cases.map(|(label, _)| label).join(" | ")).unwrap_err().to_string();
+    let message = parse(&cases.map(|(label, _)| label).join(" | ")).unwrap_err().to_string();
 
     assert_eq!(message.lines().count(), cases.len(), "{message}");
     for (label, expected) in cases {
@@ -93,7 +89,7 @@ fn incomplete_or_contradictory_middlewares_are_refused() {
         ("r.a.Middlewares=auth | r.a.middlewares=gzip", "only in case"),
         ("m.a.ratelimit.average=1 | m.a.ratelimit.period=9000h", "more than a year"),
     ] {
-        let message = strict(text).unwrap_err().to_string();
+        let message = parse(text).unwrap_err().to_string();
 
         assert!(message.contains(expected), "{text}: {message}");
     }
@@ -105,27 +101,26 @@ fn labels_that_traefik_ignores_are_warned_about() {
 
     let warnings = traefik_warnings(&labels(text)).concat();
 
-    assert_eq!(strict(text).unwrap(), strict("enable=1").unwrap());
+    assert_eq!(parse(text).unwrap(), parse("enable=1").unwrap());
     assert!(labels(text).keys().all(|label| warnings.contains(label)), "{warnings}");
     assert!(traefik_warnings(&labels("enable=1 | swarm.network=a | r.a.tls=true")).is_empty());
 }
 
 #[test]
 fn middleware_with_only_ignored_options_is_defined() {
-    let routes = strict("m.a.headers.sslredirect=true | r.a.middlewares=a").unwrap();
+    let routes = parse("m.a.headers.sslredirect=true | r.a.middlewares=a").unwrap();
 
     assert_eq!(routes[0].policy.middlewares, []);
 }
 
 #[test]
-fn case_distinguishes_middlewares_in_a_strict_cluster() {
+fn case_distinguishes_middlewares() {
     let text = "m.Gzip.compress=true | r.a.middlewares=Gzip,gzip";
 
-    let [strict, lenient] = [strict(text), parse_as(LabelFormat::Traefik, text)].map(Result::unwrap);
+    let routes = parse(text).unwrap();
 
     let other = Middleware::Reference(Reference::Middleware("gzip".into()));
-    assert_eq!(strict[0].policy.middlewares, [Middleware::Compress, other]);
-    assert_eq!(lenient[0].policy.middlewares, [Middleware::Compress]);
+    assert_eq!(routes[0].policy.middlewares, [Middleware::Compress, other]);
 }
 
 #[test]
@@ -137,11 +132,11 @@ fn chains_are_expanded_and_other_names_stay_references() {
         Middleware::Reference(Reference::Middleware("other".into())),
     ];
 
-    let routes = strict(&format!("{defined} | r.a.middlewares=all")).unwrap();
+    let routes = parse(&format!("{defined} | r.a.middlewares=all")).unwrap();
 
     assert_eq!(routes[0].policy.middlewares, expected);
     assert_eq!(traefik_middlewares(&labels(defined))["all"], expected);
-    assert_eq!(LabelFormat::StrictTraefik.parse(&labels(defined), None), Ok(Vec::new()));
+    assert_eq!(LabelFormat::Traefik.parse(&labels(defined), None), Ok(Vec::new()));
     assert!(traefik_middlewares(&labels(&format!("{defined} | m.gzip.plugin.a=b"))).is_empty());
 }
 
@@ -166,37 +161,19 @@ fn rate_limit_has_the_bucket_of_traefik() {
 }
 
 #[test]
-fn cluster_that_is_not_strict_accepts_only_what_format_version_3_does() {
-    for text in [
-        "port=80",
-        "r.a.rule=HostRegexp(`a`)",
-        "r.a.rule=!!Host(`a`)",
-        "r.a.rule=PathPrefix(`/a`) && PathPrefix(`/a/b`)",
-        "r.a.middlewares=sso@file",
-        "m.a.headers.framedeny=true",
-        "m.a.stripprefix.prefixes=/a | r.a.middlewares=a,a",
-    ] {
-        let message = parse_as(LabelFormat::Traefik, text).unwrap_err().to_string();
-
-        assert!(strict(text).is_ok() && message.contains("--traefik-strict"), "{text}: {message}");
-    }
-    assert_eq!(parse_as(LabelFormat::Traefik, "m.a.plugin.b=c"), strict("m.a.plugin.b=c"));
-}
-
-#[test]
-fn only_a_strict_cluster_keeps_the_order_of_middlewares() {
+fn middlewares_keep_their_order() {
     let text = format!(
         "r.a.entrypoints=web | r.a.middlewares=a,b | m.a.basicauth.users={USER} | m.b.redirectscheme.scheme=https"
     );
 
-    let asks_first = |format| parse_as(format, &text).unwrap()[0].policy.middlewares[0].is_protection();
+    let routes = parse(&text).unwrap();
 
-    assert_eq!([LabelFormat::StrictTraefik, LabelFormat::Traefik].map(asks_first), [true, false]);
+    assert!(routes[0].policy.middlewares[0].is_protection());
 }
 
 #[test]
 fn routers_share_a_url_with_other_conditions_or_priorities() {
-    let route = |text| strict(text).unwrap().remove(0);
+    let route = |text| parse(text).unwrap().remove(0);
 
     for (text, expected) in [
         ("r.a.priority=1", Some(Conflict::SameUrl)),
@@ -211,7 +188,7 @@ fn routers_share_a_url_with_other_conditions_or_priorities() {
 fn route_with_conditions_lacks_a_field_that_older_builds_require() {
     for (rule, has_host) in [("Host(`a`)", true), ("Host(`a`) && ClientIP(`::1`) && !PathRegexp(`b`)", false)]
     {
-        let route = strict(&format!("r.a.rule={rule}")).unwrap().remove(0);
+        let route = parse(&format!("r.a.rule={rule}")).unwrap().remove(0);
 
         let json = serde_json::to_value(&route).unwrap();
 
@@ -234,7 +211,7 @@ fn rules_chains_and_errors_are_bounded() {
         (format!("{chains} | m.7.compress=false"), "16 MiB"),
         (repeat(500, |number| format!("udp.{number}=1")), "publish"),
     ] {
-        let message = strict(&text).unwrap_err().to_string();
+        let message = parse(&text).unwrap_err().to_string();
 
         assert!(message.contains(expected) && message.lines().count() <= 100, "{message}");
     }

@@ -4,7 +4,6 @@ use std::net::Ipv4Addr;
 
 use model::{Endpoint, EndpointSpec, LabelFormat, PortSpec, VirtualIp};
 
-use super::routes;
 use crate::field::{
     convert_addresses, convert_enum, convert_list, convert_number, convert_optional, convert_required,
     to_messages, to_optional_message,
@@ -19,7 +18,7 @@ impl From<&EndpointSpec> for pb::EndpointSpec {
             ports: to_messages(ports),
             route_format: pb::RouteFormat::from(*route_format).into(),
             shares_middlewares: *shares_middlewares,
-            is_strict: *route_format == Some(LabelFormat::StrictTraefik),
+            is_strict: *route_format == Some(LabelFormat::Traefik),
         }
     }
 }
@@ -28,12 +27,11 @@ impl TryFrom<pb::EndpointSpec> for EndpointSpec {
     type Error = Error;
 
     fn try_from(spec: pb::EndpointSpec) -> Result<Self, Error> {
-        let pb::EndpointSpec { mode, ports, route_format, is_strict, shares_middlewares } = spec;
-        let format: Option<LabelFormat> = convert_enum(route_format, "route_format")?;
+        let pb::EndpointSpec { mode, ports, route_format, is_strict: _, shares_middlewares } = spec;
         Ok(Self {
             mode: convert_enum(mode, "mode")?,
             ports: convert_list(ports, "ports")?,
-            route_format: if is_strict { format.map(routes::strict) } else { format },
+            route_format: convert_enum(route_format, "route_format")?,
             shares_middlewares,
         })
     }

@@ -11,7 +11,7 @@ impl From<Option<LabelFormat>> for pb::RouteFormat {
         match format {
             None => Self::None,
             Some(LabelFormat::Drover) => Self::Drover,
-            Some(LabelFormat::Traefik | LabelFormat::StrictTraefik) => Self::Traefik,
+            Some(LabelFormat::Traefik) => Self::Traefik,
         }
     }
 }
@@ -23,14 +23,6 @@ impl Choice for Option<LabelFormat> {
             pb::RouteFormat::Drover => Some(LabelFormat::Drover),
             pb::RouteFormat::Traefik => Some(LabelFormat::Traefik),
         })
-    }
-}
-
-/// Returns the format that a message has with `is_strict`.
-pub(super) fn strict(format: LabelFormat) -> LabelFormat {
-    match format {
-        LabelFormat::Drover => LabelFormat::Drover,
-        LabelFormat::Traefik | LabelFormat::StrictTraefik => LabelFormat::StrictTraefik,
     }
 }
 
@@ -47,7 +39,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             service: Some((*service).into()),
             service_name: service_name.clone(),
             format: pb::RouteFormat::from(Some(*format)).into(),
-            is_strict: *format == LabelFormat::StrictTraefik,
+            is_strict: *format == LabelFormat::Traefik,
             labels: labels.to_map(),
             definitions: definitions.0.clone().into(),
             default_port: default_port.map(u32::from),
@@ -64,14 +56,13 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
             service,
             service_name,
             format,
-            is_strict,
+            is_strict: _,
             labels,
             default_port,
             secrets,
             definitions,
         } = routes;
         let format = required(convert_enum(format, "format")?, "format")?;
-        let format = if is_strict { strict(format) } else { format };
         let default_port = default_port.map(|port| convert_number(port, "default_port")).transpose()?;
         Ok(Self {
             service: convert_required(service, "service")?,

@@ -16,7 +16,7 @@ fn data() -> impl Strategy<Value = SecretData> {
 }
 
 pub(super) fn format() -> impl Strategy<Value = LabelFormat> {
-    select(vec![LabelFormat::Drover, LabelFormat::Traefik, LabelFormat::StrictTraefik])
+    select(vec![LabelFormat::Drover, LabelFormat::Traefik])
 }
 
 pub(super) fn account() -> impl Strategy<Value = AcmeAccount> {

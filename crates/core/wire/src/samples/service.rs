@@ -32,7 +32,7 @@ pub(super) fn endpoint_spec() -> BoxedStrategy<EndpointSpec> {
             mode,
             ports,
             route_format,
-            shares_middlewares: is_shared && route_format == Some(model::LabelFormat::StrictTraefik),
+            shares_middlewares: is_shared && route_format == Some(model::LabelFormat::Traefik),
         })
         .boxed()
 }

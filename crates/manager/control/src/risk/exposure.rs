@@ -195,7 +195,7 @@ pub(crate) fn route_warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         .map(|it| format!("the option allow of {it} {ALLOWS_EVERYONE}"))
         .take(WARNINGS_MAX)
         .collect();
-    if spec.endpoint.route_format == Some(LabelFormat::StrictTraefik) {
+    if spec.endpoint.route_format == Some(LabelFormat::Traefik) {
         warnings.extend(route::traefik_warnings(&spec.labels));
     }
     warnings

@@ -119,7 +119,7 @@ async fn revoked_certificate_that_cannot_be_replaced_is_reported() {
 async fn routers_of_traefik_use_the_certificates_of_other_routes() {
     let cluster = Cluster::with_clock(clock).await;
     create_certificate(&cluster, "own", "a.own.org", 2030).await;
-    set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
     for (name, rule) in [("any", "HostRegexp(`^t[0-9]+.own.org$`)"), ("web", "Host(`a.own.org`)")] {
         let router = format!("traefik.http.routers.{name}");
         let port = format!("traefik.http.services.{name}.loadbalancer.server.port=80");

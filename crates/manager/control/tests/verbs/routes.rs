@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use control::{Error, Rotation, RouteStatus, route_statuses};
-use model::{LabelFormat, SecretData, SecretKind, SecretSpec, ServiceSpec, Timestamp};
+use model::{LabelFormat, SecretData, SecretKind, SecretSpec, Service, ServiceSpec, Timestamp};
 use store::Change;
 
 use crate::support::{Cluster, spec};
@@ -28,15 +28,6 @@ pub async fn set_settings(cluster: &Cluster, labels: &[&str]) -> Result<(), Erro
     let labels = labels.iter().map(|label| ((*label).to_owned(), "true".to_owned())).collect();
     settings.spec.labels = model::LabelUpdate::Partial(labels).apply(&settings.spec.labels).into();
     cluster.control.update_cluster(settings.meta.version, settings.spec, Rotation::default()).await
-}
-
-/// Returns a cluster that has enabled the labels of Traefik with format version 3.
-async fn upgraded_cluster() -> Cluster {
-    let cluster = Cluster::new().await;
-    let mut settings = (**cluster.view().cluster().unwrap()).clone();
-    settings.spec.labels.insert(label::TRAEFIK_LABELS.name.into(), "true".into());
-    cluster.put(vec![Change::Put(settings.into())]).await;
-    cluster
 }
 
 fn problem_texts(status: &RouteStatus<'_>) -> Vec<String> {
@@ -220,7 +211,7 @@ async fn labels_of_traefik_count_once_they_are_enabled_and_the_update_is_forced(
 
     web.task.force_update += 1;
     update(&cluster, web).await.unwrap();
-    assert_eq!(cluster.service("web").spec.endpoint.route_format, Some(LabelFormat::StrictTraefik));
+    assert_eq!(cluster.service("web").spec.endpoint.route_format, Some(LabelFormat::Traefik));
 }
 
 const RULE: &str = "traefik.http.routers.r.rule";
@@ -228,12 +219,9 @@ const AUTH: &str = "traefik.http.routers.r.middlewares=m \
                     traefik.http.middlewares.m.basicauth.users=ann:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=";
 
 #[tokio::test]
-async fn cluster_that_enables_labels_of_traefik_is_strict() {
+async fn only_enabled_services_get_routes_from_labels_of_traefik() {
     let cluster = Cluster::new().await;
-    // The second update is that of a client which does not send the label back.
-    for _ in 0..2 {
-        set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
-    }
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
 
     for (name, enable) in [("a", "traefik.enable=1"), ("b", ""), ("c", "traefik.enable=0")] {
         let labels = format!("{enable} {RULE}=Host(`{name}`)");
@@ -241,42 +229,6 @@ async fn cluster_that_enables_labels_of_traefik_is_strict() {
     }
 
     assert_eq!(warnings(&cluster), [("https://a".to_owned(), String::new())].into());
-}
-
-#[tokio::test]
-async fn upgraded_cluster_keeps_its_routes_and_reports_what_is_unsafe() {
-    let cluster = upgraded_cluster().await;
-    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
-    let (enable, tls) = ("traefik.enable=true", "traefik.http.routers.r.tls=true");
-    let services = [
-        labeled("a", &format!("{enable} {tls} {RULE}=Host(`a`)")),
-        labeled("b", &format!("{tls} {RULE}=Host(`b`)")),
-        labeled("c", &format!("{enable} {RULE}=Host(`c`)")),
-        labeled("d", &format!("{enable} {tls} {RULE}=PathPrefix(`/admin`) {AUTH}")),
-    ];
-    for spec in services.clone() {
-        cluster.control.create_service(spec).await.unwrap();
-    }
-
-    let before = warnings(&cluster);
-    set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap();
-    let between = warnings(&cluster);
-    for mut spec in services {
-        spec.task.force_update += 1;
-        update(&cluster, spec).await.unwrap();
-    }
-
-    assert_eq!(before["https://a"], "");
-    for (url, cause) in [
-        ("https://b", "without traefik.enable"),
-        ("http://c", "no HTTPS"),
-        ("https://*/admin", "https://a of service 'a' takes requests without this password"),
-    ] {
-        assert!(before[url].contains(cause) && before[url].contains("--traefik-strict"), "{before:?}");
-        assert!(between[url].contains(cause) && !between[url].contains("--traefik-strict"), "{between:?}");
-    }
-    let expected = ["https://*/admin", "https://a", "https://c"].map(|url| (url.to_owned(), String::new()));
-    assert_eq!(warnings(&cluster), expected.into());
 }
 
 #[tokio::test]
@@ -319,18 +271,21 @@ async fn status_reports_why_a_route_does_not_work() {
 }
 
 #[tokio::test]
-async fn rollback_does_not_take_https_from_a_service_that_has_become_strict() {
-    let cluster = upgraded_cluster().await;
-    let mut spec = labeled("a", &format!("traefik.enable=true {RULE}=Host(`a`)"));
-    cluster.control.create_service(spec.clone()).await.unwrap();
-    set_settings(&cluster, &[label::TRAEFIK_LABELS.name, label::TRAEFIK_STRICT.name]).await.unwrap();
-    spec.task.force_update += 1;
+async fn stored_route_without_traefik_enable_is_reported_and_no_rollback_restores_it() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(labeled("a", &format!("{RULE}=Host(`a`)"))).await.unwrap();
+    set_settings(&cluster, &[label::TRAEFIK_LABELS.name]).await.unwrap();
+    let mut stored = Service::clone(&cluster.service("a"));
+    stored.spec.endpoint.route_format = Some(LabelFormat::Traefik);
+    cluster.put(vec![Change::Put(stored.into())]).await;
+
+    let before = warnings(&cluster);
+    update(&cluster, labeled("a", "traefik.enable=false")).await.unwrap();
     let service = cluster.service("a");
-    cluster.control.update_service(service.id, service.meta.version, spec).await.unwrap();
+    cluster.control.rollback_service(service.id, service.meta.version).await.unwrap();
 
-    cluster.control.rollback_service(service.id, cluster.service("a").meta.version).await.unwrap();
-
-    assert_eq!(warnings(&cluster), [("https://a".to_owned(), String::new())].into());
+    assert!(before["https://a"].contains("served without traefik.enable"), "{before:?}");
+    assert_eq!(warnings(&cluster), [].into());
 }
 
 #[tokio::test]
