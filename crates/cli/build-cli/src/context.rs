@@ -121,13 +121,12 @@ impl BuildContext {
         // A Dockerfile can have patterns of its own, beside it.
         let own_patterns = match dockerfile.as_deref() {
             Some("-") => None,
-            _ => read_if_exists(&file.with_file_name(file_name(&file) + IGNORE_FILE))?,
+            _ => read_patterns(&file.with_file_name(file_name(&file) + IGNORE_FILE))?,
         };
         let patterns = match own_patterns {
             Some(patterns) => patterns,
-            None => read_if_exists(&path.join(IGNORE_FILE))?.unwrap_or_default(),
+            None => read_patterns(&path.join(IGNORE_FILE))?.unwrap_or_default(),
         };
-        let patterns = String::from_utf8_lossy(&patterns).into_owned();
         let ignored = IgnorePatterns::parse(&patterns);
         let own_name = format!("{name}{IGNORE_FILE}");
         let added = added.map_or_else(Vec::new, |bytes| {
@@ -190,7 +189,7 @@ impl BuildContext {
 
     /// Returns the Dockerfile if the client has it and it is valid. The daemon reports its errors.
     pub(crate) fn parse(&self) -> Option<Dockerfile> {
-        Dockerfile::parse(&String::from_utf8_lossy(self.dockerfile()?)).ok()
+        Dockerfile::parse(&text_file::decode(self.dockerfile()?).ok()?).ok()
     }
 
     /// Returns the name of the Dockerfile among the [`BuildContext::dockerfile_directory`].
@@ -244,12 +243,14 @@ fn file_name(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// Reads a file. One that exists has to be readable: without its patterns, secret files would be sent.
-fn read_if_exists(path: &Path) -> Result<Option<Vec<u8>>> {
-    match fs::read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        result => result.map(Some).with_context(|| format!("read {}", path.display())),
-    }
+/// Reads a `.dockerignore`. One that exists has to be readable: without its patterns, secret files would be sent.
+fn read_patterns(path: &Path) -> Result<Option<String>> {
+    let context = || format!("read {}", path.display());
+    let bytes = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        result => result.with_context(context)?,
+    };
+    text_file::decode_with_any_comments(&bytes).map(Some).with_context(context)
 }
 
 #[cfg(test)]
@@ -263,6 +264,19 @@ mod tests {
             Ok(Source::Url(url)) => url,
             Err(error) => error.to_string(),
         }
+    }
+
+    #[test]
+    fn patterns_that_powershell_has_written_are_read_and_invalid_ones_refused() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |bytes: &[u8]| {
+            fs::write(&file, bytes).unwrap();
+            read_patterns(file.path()).map_err(|error| format!("{error:#}"))
+        };
+
+        assert_eq!(read(b"\xff\xfe.\0e\0n\0v\0").unwrap().as_deref(), Some(".env"));
+        let error = read(b".\0e\0n\0v\0").unwrap_err();
+        assert!(error.starts_with(&format!("read {}: line 1: ", file.path().display())), "{error}");
     }
 
     #[test]

@@ -183,7 +183,7 @@ mod tests {
             ("z.lan", r#""https://z.lan": {"auth": "eDp5"}, "z.lan": {"auth": "dTpw"}"#),
             ("docker.io", r#""docker.io": {"auth": "dTpw"}"#),
         ] {
-            let file = ConfigFile::parse(&format!("\u{feff}{{\"auths\": {{{entries}}}}}")).unwrap();
+            let file = ConfigFile::parse(&format!("{{\"auths\": {{{entries}}}}}")).unwrap();
 
             let auth = lookup(&file, registry);
 

@@ -43,7 +43,7 @@ impl Certificates {
     /// Returns the identity, from its files if necessary.
     pub fn load(&self) -> io::Result<TlsIdentity> {
         let read = |path: &Path| {
-            std::fs::read_to_string(path)
+            text_file::read_text(path)
                 .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))
         };
         match self {

@@ -38,10 +38,9 @@ pub fn default_files(dir: &Path, host: &dyn HostEnvironment) -> Vec<PathBuf> {
 
 /// Errors in the file are reported when the project is loaded.
 fn from_env_file(name: &str, dir: &Path, host: &dyn HostEnvironment) -> Option<String> {
-    let text = String::from_utf8(host.read(&dir.join(".env"), FILE_BYTES_MAX).ok()?).ok()?;
+    let text = text_file::decode(&host.read(&dir.join(".env"), FILE_BYTES_MAX).ok()?).ok()?;
     let (lookup, budget) = (|name: &str| host.variable(name), Budget::default());
-    let text = text.trim_start_matches('\u{feff}');
-    env_file::parse(&".env".into(), text, Format::Compose, &lookup, &budget, &mut Diagnostics::default())
+    env_file::parse(&".env".into(), &text, Format::Compose, &lookup, &budget, &mut Diagnostics::default())
         .ok()?
         .remove(name)?
 }

@@ -176,8 +176,9 @@ impl Loader<'_> {
                 .problem(format!("the file is larger than {} MiB", FILE_BYTES_MAX >> 20)));
         }
         self.budget.deduct(bytes.len() * PARSE_COST, &at)?;
-        let text = flags::encoding::decode(&bytes).map_err(|error| {
-            Location { file: name.clone(), line: error.line, column: error.column }.problem(error.to_string())
+        let text = text_file::decode(&bytes).map_err(|error| {
+            Location { file: name.clone(), line: error.line, column: error.column }
+                .problem(error.cause.to_string())
         })?;
         Ok((name, text))
     }

@@ -42,9 +42,8 @@ pub fn labels(path: &str) -> Result<Vec<String>> {
 /// Returns the lines of a file, except empty ones and comments.
 fn lines(path: &str, kind: &str) -> Result<Vec<String>> {
     let bytes = std::fs::read(path).map_err(|error| open_error(path, &error))?;
-    let text = crate::encoding::decode(&bytes).map_err(|error| {
-        InvalidFlag::new(format!("invalid {kind} ({path}): line {}: {error}", error.line))
-    })?;
+    let text = text_file::decode(&bytes)
+        .map_err(|error| InvalidFlag::new(format!("invalid {kind} ({path}): {error}")))?;
     let lines = text.lines().map(str::trim_start);
     Ok(lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect())
 }

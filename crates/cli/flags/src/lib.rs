@@ -4,7 +4,7 @@
 //! * [`container`]: the flags of `create`, `run` and `update`, and their conversion to request bodies.
 //! * [`mount::parse`] parses `--mount`, [`ulimit`] resource limits, [`text`] short values, and [`shell_words::split`]
 //!   commands.
-//! * [`env_file`] reads files of environment variables and of labels; [`encoding`] decodes text files.
+//! * [`env_file`] reads files of environment variables and of labels.
 //! * [`InvalidFlag`] is the error for an invalid value; [`PortBudget`] limits ranges of ports.
 //!
 //! It defines no commands, never connects to a daemon, and reads no environment variables by itself.
@@ -12,7 +12,6 @@
 #[cfg(test)]
 mod captured;
 pub mod container;
-pub mod encoding;
 pub mod env_file;
 mod invalid;
 pub mod mount;

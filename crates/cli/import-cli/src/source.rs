@@ -1,7 +1,6 @@
 //! The swarm that is imported: the directory of a manager, and its dockerd.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -47,7 +46,7 @@ impl Source {
             "this host has no dockerd: run the command on a manager of the swarm, or use --from",
         )?;
         let unlock_key = (arguments.unlock_key_file.as_ref())
-            .map(|path| fs::read_to_string(path).with_context(|| format!("read {}", path.display())))
+            .map(|path| text_file::read_text(path).with_context(|| format!("read {}", path.display())))
             .transpose()?;
         let owns_directory = |host: &DockerHost| {
             host.is_running && host.swarm_directory().canonicalize().ok() == directory.canonicalize().ok()

@@ -21,7 +21,7 @@ pub use destination::Destination;
 pub use directory::{Directory, time_until_due};
 pub use error::{OpenError, PassphraseError, SaveError};
 pub use format::{EncryptedBackup, FILE_BYTES_MAX};
-pub use passphrase::{Passphrase, decode_text};
+pub use passphrase::Passphrase;
 pub use summary::{Restored, Summary};
 
 /// The state of a cluster at a time.

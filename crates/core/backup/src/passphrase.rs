@@ -7,6 +7,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use text_file::BYTE_ORDER_MARK;
 
 use crate::PassphraseError;
 
@@ -27,8 +28,9 @@ impl Passphrase {
         if bytes.len() > Self::BYTES_MAX {
             return Err(PassphraseError::TooLong);
         }
-        let text = decode_text(bytes).ok_or(PassphraseError::NotText)?;
-        let text = text.trim_matches(|character: char| character.is_whitespace() || character == '\u{feff}');
+        let text = text_file::decode_with_null(bytes).ok_or(PassphraseError::NotText)?;
+        let text =
+            text.trim_matches(|character: char| character.is_whitespace() || character == BYTE_ORDER_MARK);
         if text.is_empty() {
             return Err(PassphraseError::Empty);
         }
@@ -70,20 +72,6 @@ impl fmt::Debug for Passphrase {
     }
 }
 
-/// Decodes text in UTF-8, or in UTF-16 with a byte order mark. The result keeps that mark.
-pub fn decode_text(bytes: &[u8]) -> Option<String> {
-    match bytes {
-        [0xff, 0xfe, ..] => decode_utf16(bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] => decode_utf16(bytes, u16::from_be_bytes),
-        _ => String::from_utf8(bytes.to_vec()).ok(),
-    }
-}
-
-fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else { return None };
-    char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -106,6 +94,15 @@ mod tests {
     #[test]
     fn all_lines_of_a_file_count() {
         assert_eq!(Passphrase::parse(b"first\r\nsecond\r\n").unwrap().0, "first\nsecond");
+    }
+
+    #[test]
+    fn unusual_characters_stay_part_of_a_passphrase() {
+        for text in ["a\0b\0", "a\u{fffd}", "a\u{feff}b"] {
+            let file = format!("\u{feff}\u{feff}{text}\n\u{feff}");
+
+            assert_eq!(Passphrase::parse(file.as_bytes()).unwrap().0, text);
+        }
     }
 
     #[test]

@@ -49,8 +49,7 @@ pub(crate) fn skipped_checks(text: &str) -> impl Iterator<Item = &str> {
 }
 
 fn split(line: &str) -> Option<(&'static str, &str)> {
-    let (name, value) =
-        line.trim_start_matches(['\u{feff}', ' ', '\t']).strip_prefix('#')?.split_once('=')?;
+    let (name, value) = line.trim_start_matches([' ', '\t']).strip_prefix('#')?.split_once('=')?;
     Some((NAMES.into_iter().find(|known| name.trim().eq_ignore_ascii_case(known))?, value.trim()))
 }
 

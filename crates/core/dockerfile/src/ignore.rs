@@ -60,7 +60,7 @@ impl IgnorePatterns {
 }
 
 fn pattern_lines(text: &str) -> impl Iterator<Item = &str> {
-    text.strip_prefix('\u{feff}').unwrap_or(text).lines().filter(|line| !line.starts_with('#'))
+    text.lines().filter(|line| !line.starts_with('#'))
 }
 
 fn parse_pattern(line: &str) -> Option<Pattern> {
@@ -132,7 +132,6 @@ mod tests {
         check("**.env", &[".env", "a/b/x.env"], &["a/env"]);
         check("../a/./b", &["a/b"], &["b"]);
         check(".\n/\n[z-a]", &[], &["a"]);
-        check("\u{feff}a", &["a"], &[]);
         check("a+b\n[]x]", &["a+b", "]"], &["aab"]);
         check("line*", &["line\nbreak"], &[]);
         check(&"*".repeat(pattern::PATH_BYTES_MAX + 1), &[], &["a"]);

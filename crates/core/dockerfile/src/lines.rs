@@ -5,7 +5,6 @@ use crate::error::{Error, ErrorKind};
 use crate::instruction::HereDocument;
 use crate::words;
 
-const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The instructions that may have here-documents.
 const WITH_HERE_DOCUMENTS: [&str; 3] = ["ADD", "COPY", "RUN"];
 
@@ -20,7 +19,6 @@ pub(crate) struct LogicalLine {
 
 /// Splits a Dockerfile into its instructions. Returns them with its directives.
 pub(crate) fn split(text: &str) -> Result<(Vec<LogicalLine>, Directives), Error> {
-    let text = text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text);
     let directives = Directives::parse(text)?;
     let escape = directives.escape;
     let mut source = text.lines().enumerate().map(|(index, line)| (index + 1, line));

@@ -9,7 +9,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::sign::{CertifiedKey, SigningKey};
 
-use crate::tls::{FileError, read_certificates, read_pem};
+use crate::tls::{FileError, read_certificates, read_file};
 
 /// A certificate chain with its private key.
 #[derive(Debug, Clone)]
@@ -22,7 +22,8 @@ impl ClientCertificate {
         if chain.is_empty() {
             return Err(FileError::invalid(certificate_path, "it has no certificate in PEM format"));
         }
-        let key = PrivateKeyDer::from_pem_slice(&read_pem(key_path)?).map_err(|_invalid| {
+        let pem = text_file::decode_lossy(&read_file(key_path)?).into_owned();
+        let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_invalid| {
             FileError::invalid(key_path, "it has no private key in PEM format without a passphrase")
         })?;
         let key = rustls::crypto::ring::sign::any_supported_type(&key)

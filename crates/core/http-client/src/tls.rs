@@ -76,11 +76,12 @@ fn system_certificates() -> Vec<CertificateDer<'static>> {
 
 /// Reads the certificates of a PEM file, or the one of a DER file, as Windows exports it.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, FileError> {
-    let bytes = read_pem(path)?;
+    let bytes = read_file(path)?;
     if x509_parser::parse_x509_certificate(&bytes).is_ok() {
         return Ok(vec![bytes.into()]);
     }
-    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&bytes).collect();
+    let text = text_file::decode_lossy(&bytes);
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
     let certificates = certificates.map_err(|error| FileError::invalid(path, error))?;
     for certificate in &certificates {
         RootCertStore::empty().add(certificate.clone()).map_err(|error| FileError::invalid(path, error))?;
@@ -88,10 +89,8 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Fi
     Ok(certificates)
 }
 
-/// Reads a text file without the byte order mark that some editors write.
-pub(crate) fn read_pem(path: &Path) -> Result<Vec<u8>, FileError> {
-    let bytes = std::fs::read(path).map_err(|source| FileError { path: path.to_owned(), source })?;
-    Ok(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, FileError> {
+    std::fs::read(path).map_err(|source| FileError { path: path.to_owned(), source })
 }
 
 /// Returns the TLS error that caused a request to fail, if there is one.

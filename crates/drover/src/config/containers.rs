@@ -134,9 +134,9 @@ fn seccomp_profile(name: String) -> anyhow::Result<Option<SeccompProfile>> {
         "" | "builtin" => Ok(None),
         "unconfined" => Ok(Some(SeccompProfile { text: name.clone(), name })),
         path => {
-            let profile = std::fs::read_to_string(path).with_context(|| format!("read {path}"))?;
-            let profile: Value = serde_json::from_str(profile.trim_start_matches('\u{feff}'))
-                .with_context(|| format!("{path} is not JSON"))?;
+            let profile = text_file::read_text(path).with_context(|| format!("read {path}"))?;
+            let profile: Value =
+                serde_json::from_str(&profile).with_context(|| format!("{path} is not JSON"))?;
             ensure!(
                 profile.get("defaultAction").is_some(),
                 "{path} is not a seccomp profile: it has no defaultAction"

@@ -39,9 +39,11 @@ impl ConfigFile {
     }
 
     fn from_bytes(path: &Path, bytes: &[u8]) -> anyhow::Result<Self> {
-        let keys = parse_object(bytes).with_context(|| format!("{} cannot be used", path.display()))?;
+        let context = || format!("{} cannot be used", path.display());
+        let text = text_file::decode(bytes).with_context(context)?;
+        let keys = parse_object(&text).with_context(context)?;
         let mut file = Self { path: path.to_owned(), keys, ..Self::default() };
-        for key in repeated_keys::find(bytes) {
+        for key in repeated_keys::find(&text) {
             file.warn(&key, "the key is repeated; only its last value applies");
         }
         Ok(file)
@@ -145,13 +147,8 @@ fn typo_distance(key: &str) -> usize {
     (key.len() / 4).min(TYPO_DISTANCE_MAX)
 }
 
-fn parse_object(bytes: &[u8]) -> anyhow::Result<Map<String, Value>> {
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        bail!("it is encoded in UTF-16; save it as UTF-8");
-    }
-    let text = str::from_utf8(bytes).map_err(|error| anyhow!("{error}; save it as UTF-8"))?;
-    // Some editors write a byte order mark. An empty file sets nothing, as in Docker.
-    let text = text.trim_start_matches('\u{feff}');
+fn parse_object(text: &str) -> anyhow::Result<Map<String, Value>> {
+    // An empty file sets nothing, as in Docker.
     if text.trim().is_empty() {
         return Ok(Map::new());
     }
@@ -187,7 +184,7 @@ mod tests {
         for empty in ["", "\r\n", "\u{feff}{}", r#"{"dns": null}"#] {
             assert_eq!(read(empty.as_bytes()).unwrap().take::<u8>("dns").unwrap(), None, "{empty:?}");
         }
-        assert!(message(read(b"\xff\xfe{\0}\0")).contains("UTF-16"));
+        assert!(read(b"\xff\xfe{\0}\0").is_ok());
         assert!(message(read(b"{\"labels\": [\"ort=K\xf6ln\"]}")).contains("save it as UTF-8"));
         assert!(message(read(b"{\n\"a\": 1,\n}")).contains("trailing comma at line 3"));
         assert!(message(read(b"[]")).contains("expected a JSON object"));

@@ -7,9 +7,8 @@ use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 
 /// Returns the repeated keys at the top level; none if the text is no object.
-pub(super) fn find(json: &[u8]) -> BTreeSet<String> {
-    let json = json.strip_prefix("\u{feff}".as_bytes()).unwrap_or(json);
-    serde_json::Deserializer::from_slice(json).deserialize_map(RepeatedKeys).unwrap_or_default()
+pub(super) fn find(json: &str) -> BTreeSet<String> {
+    serde_json::Deserializer::from_str(json).deserialize_map(RepeatedKeys).unwrap_or_default()
 }
 
 struct RepeatedKeys;

@@ -17,7 +17,7 @@ pub struct ExternalAccount {
 /// Reads the secret of `--acme-eab`.
 pub fn external_account(view: &View, secret: &str) -> Result<ExternalAccount, Error> {
     let parse = |text: &str| {
-        let (key_id, key) = text.trim_start_matches('\u{feff}').trim().rsplit_once(':')?;
+        let (key_id, key) = text.trim().rsplit_once(':')?;
         let key = key.trim().trim_end_matches('=').replace('+', "-").replace('/', "_");
         let key =
             BASE64_URL_SAFE_NO_PAD.decode(key).ok().filter(|key| !key.is_empty() && !key_id.is_empty())?;
@@ -55,7 +55,7 @@ pub(crate) fn check_unused(view: &View, secret: &Secret) -> Result<(), Error> {
 fn text<'v>(view: &'v View, name: &str) -> Result<Cow<'v, str>, Error> {
     let secret = view.secret_by_name(SecretKind::Secret, name);
     let secret = secret.ok_or_else(|| invalid(name, "it does not exist; create it with `secret create`"))?;
-    Ok(String::from_utf8_lossy(&secret.spec.data.0))
+    Ok(text_file::decode_lossy(&secret.spec.data.0))
 }
 
 fn invalid(secret: &str, reason: &str) -> Error {

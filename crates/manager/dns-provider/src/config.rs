@@ -92,7 +92,7 @@ pub(crate) struct Lines<'t> {
 impl<'t> Lines<'t> {
     fn parse(text: &'t str) -> Result<Self, ConfigError> {
         let mut unread = BTreeMap::new();
-        let lines = (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim));
+        let lines = (1..).zip(text.lines().map(str::trim));
         for (number, line) in lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
             let (key, value) = line.split_once('=').ok_or(ConfigError::Syntax(number))?;
             let value = value.trim();
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn text_is_read_as_people_save_it() {
-        let text = "\u{feff}# zone\r\nprovider = rfc2136\r\n\r\nserver=::1\nkey_name=Key.\nkey_secret=\"YQ==\"\n\
+        let text = "# zone\r\nprovider = rfc2136\r\n\r\nserver=::1\nkey_name=Key.\nkey_secret=\"YQ==\"\n\
                     record_name=A.test.\nname_servers=a.test, [::1]:54,192.0.2.1:55,::2";
 
         let config = Config::parse(text).unwrap();

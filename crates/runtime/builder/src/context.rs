@@ -115,24 +115,19 @@ pub enum TextError {
     Read(#[from] io::Error),
     #[error("it has more than {0} bytes")]
     TooLarge(u64),
-    #[error("it is encoded in UTF-16: save it in UTF-8")]
-    Utf16,
-    #[error("line {0} is not UTF-8: save the file in UTF-8")]
-    NotUtf8(usize),
+    #[error(transparent)]
+    Invalid(#[from] text_file::InvalidText),
 }
 
 pub(crate) fn read_dockerfile(name: &str, file: impl Read) -> Result<String, Error> {
-    let text = read_bytes(file, DOCKERFILE_BYTES_MAX).and_then(decode);
+    let text = read_bytes(file, DOCKERFILE_BYTES_MAX).and_then(|bytes| Ok(text_file::decode(&bytes)?));
     text.map_err(|source| Error::Text { name: name.to_owned(), source })
 }
 
 /// Reads a `.dockerignore`. Its comments may have any encoding.
 pub(crate) fn read_patterns(name: &str, file: impl Read) -> Result<String, Error> {
-    let text = read_bytes(file, PATTERNS_BYTES_MAX as u64).and_then(|bytes| {
-        let lines =
-            bytes.split(|byte| *byte == b'\n').map(|line| if line.starts_with(b"#") { &[] } else { line });
-        decode(lines.collect::<Vec<_>>().join(&b'\n'))
-    });
+    let text = read_bytes(file, PATTERNS_BYTES_MAX as u64)
+        .and_then(|bytes| Ok(text_file::decode_with_any_comments(&bytes)?));
     text.map_err(|source| Error::Text { name: name.to_owned(), source })
 }
 
@@ -140,16 +135,6 @@ fn read_bytes(file: impl Read, bytes_max: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
     file.take(bytes_max + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > bytes_max { Err(TextError::TooLarge(bytes_max)) } else { Ok(bytes) }
-}
-
-fn decode(bytes: Vec<u8>) -> Result<String, TextError> {
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(TextError::Utf16);
-    }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        TextError::NotUtf8(valid.split(|byte| *byte == b'\n').count())
-    })
 }
 
 #[cfg(test)]
@@ -189,8 +174,8 @@ mod tests {
         let error = |bytes: &[u8]| read_patterns(IGNORE_FILE, bytes).unwrap_err().message();
 
         assert!(error(&vec![b'a'; PATTERNS_BYTES_MAX + 1]).contains("more than 262144 bytes"));
-        assert!(error(b"\xff\xfe.\0").contains("UTF-16"));
-        assert!(error(b"# \xfc\n\xfc").contains("line 2 is not UTF-8"));
+        assert!(error(b".\0").contains("UTF-16"));
+        assert!(error(b"# \xfc\n\xfc").contains("line 2: the file is not valid UTF-8"));
     }
 
     #[test]

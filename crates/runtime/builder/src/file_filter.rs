@@ -40,7 +40,7 @@ impl FileFilter {
     pub(crate) fn new(paths: &BTreeSet<&str>, patterns: &str) -> Self {
         let paths: BTreeSet<String> = paths.iter().map(|path| relative(path)).collect();
         let is_selective = paths.len() <= FOLLOW_PATHS_MAX && paths.iter().all(|path| can_be_followed(path));
-        let lines = patterns.trim_start_matches('\u{feff}').lines().filter(|line| !line.starts_with('#'));
+        let lines = patterns.lines().filter(|line| !line.starts_with('#'));
         Self {
             exclude_patterns: lines.filter_map(exclude_pattern).collect(),
             follow_paths: if is_selective { paths.into_iter().collect() } else { Vec::new() },
@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn patterns_are_relative_and_without_comments() {
-        let filter = FileFilter::new(&BTreeSet::new(), "\u{feff}# x\r\n/a/\r\n\r\n! ./a/b \n.\n**/c");
+        let filter = FileFilter::new(&BTreeSet::new(), "# x\r\n/a/\r\n\r\n! ./a/b \n.\n**/c");
 
         assert_eq!(filter.exclude_patterns, ["a", "!a/b", "**/c"]);
     }

@@ -64,7 +64,7 @@ impl Registry {
                 file.extension().is_some_and(|ending| ending == "json" || ending == "yaml" || ending == "yml")
             };
             for file in files.filter(is_specification).collect::<BTreeSet<_>>() {
-                let text = fs::read_to_string(&file).map_err(SpecificationError::Read);
+                let text = text_file::read_text(&file).map_err(SpecificationError::Read);
                 match text.and_then(|text| Specification::parse(&text)) {
                     Ok(specification) => registry.add(&file, specification),
                     Err(reason) => registry

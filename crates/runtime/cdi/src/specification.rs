@@ -119,7 +119,6 @@ pub(crate) enum SpecificationError {
 impl Specification {
     /// Parses JSON or YAML.
     pub(crate) fn parse(text: &str) -> Result<Specification, SpecificationError> {
-        let text = text.trim_start_matches('\u{feff}');
         let value = serde_json::from_str(text).or_else(|_| yaml_json::parse(text, Dialect::Untyped))?;
         let specification = Specification::deserialize::<Value>(without_nulls(value))?;
         match specification.kind.split_once('/') {

@@ -51,7 +51,7 @@ impl TargetOptions {
             "a target is s3://BUCKET/PREFIX, with its server in --endpoint, or the absolute path of a directory on the nodes"
         );
         let path = self.credentials_file.as_ref().context("a target on S3 needs --credentials-file")?;
-        let Credentials { access_key_id, secret_access_key, endpoint, region } = read_text(path)
+        let Credentials { access_key_id, secret_access_key, endpoint, region } = read_limited(path)
             .and_then(|text| Credentials::parse(&text))
             .with_context(|| format!("read the credentials file {}", path.display()))?;
         let read_ca = |path: &Path| {
@@ -70,18 +70,17 @@ impl TargetOptions {
 }
 
 fn read_certificates(path: &Path) -> Result<String> {
-    let text = read_text(path)?;
+    let text = read_limited(path)?;
     ensure!(text.contains("-----BEGIN CERTIFICATE-----"), "it has no certificate in PEM format");
     Ok(text)
 }
 
-/// Reads a file, which may be a pipe, without its byte order mark.
-fn read_text(path: &Path) -> Result<String> {
+/// Reads a file, which may be a pipe.
+fn read_limited(path: &Path) -> Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)?;
     ensure!(bytes.len() <= FILE_BYTES_MAX, "it is larger than {} KiB", FILE_BYTES_MAX >> 10);
-    let text = backup::decode_text(&bytes).context("it is not text in UTF-8 or UTF-16")?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    Ok(text_file::decode(&bytes)?)
 }
 
 #[cfg(test)]

@@ -109,7 +109,7 @@ impl Options {
             addresses.insert(0, address);
             stored.tls = identity;
         } else if let Some(path) = credentials {
-            let text = std::fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+            let text = text_file::read_text(&path).with_context(|| format!("read {}", path.display()))?;
             let bundle: Bundle = text.parse()?;
             // A renewal keeps the addresses: this computer may not reach those of the bundle.
             if stored.tls.is_none() {

@@ -133,7 +133,7 @@ fn show(context: &mut Context, swarm: &Swarm) -> Result<()> {
 }
 
 fn read(file: &Path) -> Result<String> {
-    std::fs::read_to_string(file).with_context(|| format!("read {}", file.display()))
+    text_file::read_text(file).with_context(|| format!("read {}", file.display()))
 }
 
 #[cfg(test)]

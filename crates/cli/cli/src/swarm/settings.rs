@@ -9,7 +9,7 @@ use model::Subnet;
 #[derive(Debug, Default, PartialEq, Eq, Args)]
 pub struct Settings {
     /// File with certificates that are trusted for the ACME server, in PEM format; empty removes them
-    #[arg(long, value_name = "FILE", value_parser = read_text)]
+    #[arg(long, value_name = "FILE", value_parser = read_certificates)]
     acme_ca: Option<String>,
     /// The only ACME challenge for hosts outside of --acme-dns; empty for both in turn
     #[arg(long, value_name = "TYPE", value_parser = ["http-01", "tls-alpn-01", ""])]
@@ -199,12 +199,12 @@ fn parse_strict(text: &str) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-/// Reads a file of certificates, without the byte order mark that some editors write.
-fn read_text(path: &str) -> std::io::Result<String> {
+/// Reads a file of certificates.
+fn read_certificates(path: &str) -> std::io::Result<String> {
     if path.is_empty() {
         return Ok(String::new());
     }
-    let text = String::from_utf8_lossy(&std::fs::read(path)?).trim_start_matches('\u{feff}').to_owned();
+    let text = text_file::decode_lossy(&std::fs::read(path)?).into_owned();
     if text.contains("BEGIN CERTIFICATE") {
         Ok(text)
     } else {

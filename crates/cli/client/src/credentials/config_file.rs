@@ -34,7 +34,7 @@ impl ConfigFile {
 
     /// Loads a file; a missing one is empty.
     fn load(path: PathBuf) -> io::Result<Self> {
-        let text = match std::fs::read_to_string(&path) {
+        let text = match text_file::read_text(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             result => result?,
         };
@@ -42,8 +42,6 @@ impl ConfigFile {
     }
 
     pub(super) fn parse(text: &str) -> serde_json::Result<Self> {
-        // Some editors write a byte order mark.
-        let text = text.trim_start_matches('\u{feff}');
         let fields = if text.trim().is_empty() { Map::new() } else { serde_json::from_str(text)? };
         Ok(Self { path: PathBuf::new(), fields })
     }

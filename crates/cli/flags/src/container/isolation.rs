@@ -107,7 +107,7 @@ fn security(text: &str) -> Result<String> {
     let open_failure = |error: &dyn std::fmt::Display| {
         InvalidFlag::new(format!("opening seccomp profile ({value}) failed: {error}"))
     };
-    let profile = std::fs::read_to_string(value).map_err(|error| open_failure(&open_error(value, &error)))?;
+    let profile = text_file::read_text(value).map_err(|error| open_failure(&open_error(value, &error)))?;
     let compact = compact_json(&profile).map_err(|error| {
         InvalidFlag::new(format!("compacting json for seccomp profile ({value}) failed: {error}"))
     })?;

@@ -71,8 +71,14 @@ async fn check_daemon(engine: &EngineClient, setup: &DaemonSetup, user: &str) ->
 }
 
 fn configure(setup: &DaemonSetup, group: Option<&str>, api: Api) -> Result<()> {
-    let text = setup.config_file.as_ref().map(fs::read_to_string).transpose()?.unwrap_or_default();
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = setup
+        .config_file
+        .as_ref()
+        .map(text_file::read_text)
+        .transpose()
+        .context("read daemon.json")?
+        .unwrap_or_default();
+    let text = text.trim();
     let keys =
         if text.is_empty() { Map::new() } else { serde_json::from_str(text).context("read daemon.json")? };
     match config_file::edit(keys, setup, group, api) {

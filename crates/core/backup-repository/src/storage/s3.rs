@@ -58,7 +58,7 @@ impl S3 {
     pub fn new(bucket: &Bucket, proxy: Option<&Secret>) -> Result<Self, Error> {
         let proxy = proxy.map(|url| url.0.parse::<ProxyUrl>()).transpose().map_err(Error::other)?;
         let proxies = Proxies { http: proxy.clone(), https: proxy, ..Proxies::default() };
-        let pem = bucket.ca_pem.as_deref().unwrap_or_default().trim_start_matches('\u{feff}');
+        let pem = text_file::decode_lossy(bucket.ca_pem.as_deref().unwrap_or_default().as_bytes());
         let trusted: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
         let trusted = trusted.map_err(|error| Error::other(format!("invalid CA certificate: {error}")))?;
         let http = http_client::builder(&proxies, Tls { trusted, ..Tls::default() });

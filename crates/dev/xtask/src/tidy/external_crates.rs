@@ -49,6 +49,7 @@ const ALLOWED_USERS: &[(&[&str], &[&str])] = &[
         &["libc"],
         &["cgroup", "privilege", "shim", "archive", "netlink", "network", "image", "daemon", "simulation"],
     ),
+    (&["encoding_rs"], &["text-file"]),
     (&["rtnetlink"], &["netlink"]),
     (
         &["reqwest"],

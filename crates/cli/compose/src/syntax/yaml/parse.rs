@@ -25,7 +25,6 @@ pub fn parse(file: &Arc<str>, text: &str, budget: &Budget) -> Result<Vec<Node>, 
             FILE_BYTES_MAX >> 20
         )));
     }
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     build(file, text, None, budget)
 }
 
