@@ -1,14 +1,13 @@
 //! Decompression of gzip, zstd, xz and bzip2 streams, which are detected by their magic numbers.
 
-use std::io::{self, BufReader, Chain, Cursor, Read};
+use std::io::{self, BufReader, Cursor, Read};
 
 use flate2::bufread::MultiGzDecoder;
 use lzma_rust2::XzReader;
-use ruzstd::decoding::{FrameDecoder, StreamingDecoder};
 
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
-/// Limit for the window of a zstd stream: that of `zstd --long=31`. Memory is only allocated as the window fills.
-const ZSTD_WINDOW_BYTES_MAX: u64 = 2 << 30;
+/// Limit for the window of a zstd stream: the 2 GiB of `zstd --long=31`. Its pages are only used as the window fills.
+const ZSTD_WINDOW_LOG_MAX: u32 = 31;
 const GZIP_BUFFER_BYTES: usize = 128 << 10;
 const XZ_BUFFER_BYTES: usize = 64 << 10;
 /// Limit for the memory of an xz stream, whose header determines it. Level 9 needs 64 MiB.
@@ -29,7 +28,9 @@ fn decompress_boxed<'a>(mut reader: Box<dyn Read + Send + 'a>) -> io::Result<Box
             Ok(Box::new(MultiGzDecoder::new(BufReader::with_capacity(GZIP_BUFFER_BYTES, whole))))
         }
         [a, b, c, d, ..] if [*a, *b, *c, *d] == ZSTD || is_skippable([*a, *b, *c, *d]) => {
-            Ok(Box::new(ZstdFrames { state: Some(State::Between(whole)) }))
+            let mut decoder = zstd::Decoder::new(whole)?;
+            decoder.window_log_max(ZSTD_WINDOW_LOG_MAX)?;
+            Ok(Box::new(decoder))
         }
         // The digit is the size of blocks, so that no stream needs more than 4 MB.
         [b'B', b'Z', b'h', b'1'..=b'9', ..] => Ok(Box::new(bzip2::read::MultiBzDecoder::new(whole))),
@@ -59,68 +60,9 @@ impl<R: Read> Read for Xz<R> {
     }
 }
 
+/// Formats for lazy pulling such as zstd:chunked have their metadata in skippable frames.
 fn is_skippable(magic: [u8; 4]) -> bool {
     u32::from_le_bytes(magic) & 0xffff_fff0 == 0x184d_2a50
-}
-
-/// A reader of all frames of a zstd stream. Formats for lazy pulling such as zstd:chunked have many, and use skippable
-/// frames for metadata.
-struct ZstdFrames<R: Read> {
-    state: Option<State<R>>,
-}
-
-type Frame<R> = StreamingDecoder<Chain<Cursor<[u8; 4]>, R>, FrameDecoder>;
-
-enum State<R: Read> {
-    Between(R),
-    Inside(Box<Frame<R>>),
-}
-
-impl<R: Read> Read for ZstdFrames<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if buffer.is_empty() {
-            return Ok(0);
-        }
-        loop {
-            match self.state.take() {
-                None => return Ok(0),
-                Some(State::Inside(mut frame)) => {
-                    let count = frame.read(buffer)?;
-                    if count > 0 {
-                        self.state = Some(State::Inside(frame));
-                        return Ok(count);
-                    }
-                    self.state = Some(State::Between(frame.into_inner().into_inner().1));
-                }
-                Some(State::Between(reader)) => self.state = next_frame(reader)?,
-            }
-        }
-    }
-}
-
-fn next_frame<R: Read>(mut reader: R) -> io::Result<Option<State<R>>> {
-    let mut start = Vec::with_capacity(4);
-    reader.by_ref().take(4).read_to_end(&mut start)?;
-    let magic = match start[..] {
-        [] => return Ok(None),
-        [a, b, c, d] => [a, b, c, d],
-        _ => return Err(io::ErrorKind::UnexpectedEof.into()),
-    };
-    if is_skippable(magic) {
-        let mut length = [0; 4];
-        reader.read_exact(&mut length)?;
-        let length = u64::from(u32::from_le_bytes(length));
-        if io::copy(&mut reader.by_ref().take(length), &mut io::sink())? < length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        return Ok(Some(State::Between(reader)));
-    }
-    let frame =
-        StreamingDecoder::new_with_max_window_size(Cursor::new(magic).chain(reader), ZSTD_WINDOW_BYTES_MAX);
-    let frame = frame.map_err(|error| {
-        io::Error::new(io::ErrorKind::InvalidData, format!("cannot decode the zstd stream: {error}"))
-    })?;
-    Ok(Some(State::Inside(Box::new(frame))))
 }
 
 #[cfg(test)]
@@ -131,7 +73,7 @@ mod tests {
     use super::*;
 
     fn zstd(bytes: &[u8]) -> Vec<u8> {
-        ruzstd::encoding::compress_to_vec(bytes, ruzstd::encoding::CompressionLevel::Fastest)
+        zstd::encode_all(bytes, 1).unwrap()
     }
 
     fn gzip(bytes: &[u8]) -> Vec<u8> {
@@ -196,7 +138,7 @@ mod tests {
         check(&[frame(27), frame(31)].concat(), b"okok");
         let error = decompress(&*frame(32)).unwrap().read_to_end(&mut Vec::new()).unwrap_err();
 
-        assert!(error.to_string().contains("4294967296"), "{error}");
+        assert!(error.to_string().contains("too much memory"), "{error}");
     }
 
     #[test]
