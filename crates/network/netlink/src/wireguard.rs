@@ -1,4 +1,7 @@
 //! Keys and peers of the kernel's WireGuard links, over generic netlink (`linux/wireguard.h`).
+//!
+//! The few attributes are written by hand: converting to and from the types of `netlink-packet-wireguard` takes about as
+//! much code.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -14,6 +14,7 @@ use dataplane::Dataplane;
 use http_client::{Proxies, Tls};
 use ingress::Span;
 use reqwest::redirect::Policy;
+use timing::Backoff;
 
 pub use header::{Header, InvalidHeader};
 
@@ -25,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const BATCH: usize = 512;
 /// The attempts for a batch. Meanwhile, later spans wait in the proxy.
 const ATTEMPTS_MAX: u32 = 6;
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
+const BACKOFF: Backoff = Backoff { min: Duration::from_secs(1), max: Duration::from_secs(60) };
 
 /// An error in an export.
 #[derive(Debug, thiserror::Error)]
@@ -50,8 +51,7 @@ impl Error {
             }
             Self::Refused { .. } | Self::Url { .. } | Self::Client(_) => return None,
         };
-        let backoff = Duration::from_millis(500 << attempt);
-        (attempt < ATTEMPTS_MAX).then(|| requested.unwrap_or(backoff).min(RETRY_DELAY_MAX))
+        (attempt < ATTEMPTS_MAX).then(|| requested.unwrap_or(BACKOFF.after(attempt)).min(BACKOFF.max))
     }
 }
 

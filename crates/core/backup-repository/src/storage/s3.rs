@@ -10,6 +10,7 @@ use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use rusty_s3::actions::{ListObjectsV2, ListObjectsV2Response};
 use rusty_s3::{Credentials, S3Action, UrlStyle};
+use timing::Backoff;
 use tokio::time::timeout;
 
 use super::{ByteRange, Driver};
@@ -20,6 +21,7 @@ const SIGNATURE_LIFETIME: Duration = Duration::from_secs(15 * 60);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 const MIN_UPLOAD_BYTES_PER_SECOND: usize = 32 * 1024;
 const MAX_PREALLOCATED_BYTES: u64 = 32 << 20;
+const BACKOFF: Backoff = Backoff { min: Duration::from_millis(330), max: Duration::from_secs(30) };
 /// The retries while the server has not answered yet. They are few, so that a wrong address is reported soon.
 const INITIAL_RETRIES: u32 = 1;
 /// Their pauses add up to about half a minute.
@@ -195,8 +197,7 @@ impl Driver for S3 {
 }
 
 fn back_off(retry: u32) {
-    let pause_millis: u64 = rand::random_range(200..300);
-    std::thread::sleep(Duration::from_millis(pause_millis << retry));
+    std::thread::sleep(BACKOFF.with_jitter(retry + 1, rand::random()));
 }
 
 fn parse_listing(prefix: &str, body: &str) -> Result<ListObjectsV2Response, Error> {
