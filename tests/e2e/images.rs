@@ -9,7 +9,6 @@ mod build_steps;
 mod buildx_driver;
 mod cluster_registry;
 mod image_build;
-pub mod image_conversion;
 mod image_distribution;
 mod registry;
 mod registry_login;

@@ -47,10 +47,9 @@ pub struct Reexec {
 impl Reexec {
     /// Waits until a new binary is installed.
     pub async fn wait(daemon: &Daemon) -> Self {
-        let binary = daemon.updater.installed().await;
+        daemon.updater.installed().await;
         tokio::time::sleep(RESPONSE_DELAY).await;
-        // A release that does not read the key would leave it to its child processes.
-        let control = daemon.membership().control.filter(|_| binary.supports_upgrade);
+        let control = daemon.membership().control;
         let key = control.and_then(|control| Some(control.view().cluster()?.unlock_key.0.clone()));
         Self { unlock_key: key.unwrap_or_default() }
     }

@@ -14,13 +14,13 @@ fn build(client: Client<'_>, flags: &str, dockerfile: &str) -> CommandOutput {
 }
 
 /// Builds an image that prints its release, and returns its short id.
-pub fn build_release(client: Client<'_>, name: &str, release: u32) -> String {
+fn build_release(client: Client<'_>, name: &str, release: u32) -> String {
     let dockerfile = format!("FROM busybox\nSTOPSIGNAL KILL\nCMD echo release {release}; sleep 1000\n");
     build(client, &format!("-t {name}"), &dockerfile).success();
     client.run(&format!("images -q {name}")).success()
 }
 
-pub fn wait_for_release(client: Client<'_>, service: &str, release: u32) {
+fn wait_for_release(client: Client<'_>, service: &str, release: u32) {
     eventually("the release runs", || {
         let log = client.run(&format!("logs {service}.1")).into_result()?;
         if log == format!("release {release}") { Ok(()) } else { Err(log) }

@@ -49,19 +49,15 @@ fn upgrade_and_rollback_lose_no_request_and_restart_no_container() {
 }
 
 #[test]
-fn features_of_the_next_format_are_refused_until_its_hold_is_released() {
+fn new_cluster_with_a_hold_has_the_previous_format_until_its_release() {
     let lab = Lab::start_with("hold-format", 1, 0, &["--no-init"]);
-    let create = "service create --detach --replicas 0 \
-                  --mount source=data,target=/data,volume-label=drover.access=exclusive drover/whoami";
     lab.drover("m1", &format!("swarm init --hold-format --advertise-addr {}", lab.address("m1"))).success();
     lab.docker("m1", "swarm update --task-history-limit 3").success();
-    lab.drover("m1", "info").prints(&["Active: 5", "Held: true"]);
-    lab.drover("m1", create).fails_with(&["requires format 6"]);
+    lab.drover("m1", "info").prints(&["Active: 6", "Held: true"]);
 
-    lab.drover("m1", "swarm update --hold-format=false").success();
+    lab.drover("m1", "swarm update --hold-format=false").prints(&["The active format is 7."]);
 
-    eventually("the format has risen", || lab.drover("m1", create).into_result());
-    lab.drover("m1", "info").prints(&["Active: 6", "Held: false"]);
+    lab.drover("m1", "info").prints(&["Active: 7", "Held: false"]);
 }
 
 #[test]

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 
 use super::PreviousRelease;
 use super::shop::{Shop, run_with_compose_file};
-use crate::images::image_conversion::{assert_tags_are_converted, join_worker};
 use crate::operate::upgrade::{binary, hosts_running, replace_by_hand, start_lab, upgrade, wait_until_ready};
 use crate::support::{Client, Lab, Service, drover, eventually};
 
@@ -91,28 +90,40 @@ fn upgrade_can_go_back_until_the_active_format_rises() {
     // The first commits after a release still have its format.
     if previous < current {
         previous_release_is_refused(previous_client, previous, current);
-        backup_of_the_previous_client_is_complete(previous_client);
+        backup_from_before_the_rise_is_restored(previous_client);
     }
 }
 
 #[test]
-fn cluster_at_format_4_keeps_its_nodes_and_tags_when_only_its_manager_is_replaced() {
+fn cluster_below_the_previous_format_is_migrated_only_when_no_older_daemon_runs() {
     let release = PreviousRelease::from_environment();
     let file = release.binary.to_str().unwrap();
-    let lab = Lab::start_with("previous-tags", 1, 1, &["--no-init", "--binary", file]);
-    let address = lab.address("m1").to_string();
-    lab.drover("m1", &format!("swarm init --hold-format --advertise-addr {address}")).success();
-    join_worker(&lab, &address);
+    let lab = Lab::start_with("previous-migration", 1, 1, &["--no-init", "--binary", file]);
+    let previous_client = Client { lab: &lab, host: "m1", program: file };
+    let current_client = Client { program: "drover", ..previous_client };
+    let (previous, address) = (format_version(previous_client), lab.address("m1"));
+    // With a hold, that release starts at the format before its own.
+    let init = format!("swarm init --hold-format --dispatcher-heartbeat 20s --advertise-addr {address}");
+    previous_client.run(&init).success();
+    let token = previous_client.run("swarm join-token --quiet worker").success();
+    lab.drover("w1", &format!("swarm join --token {token} {address}:2377")).success();
+    let web = Service::create(&lab, "m1", "web", "--mode global drover/whoami");
+    let task_ids = || Vec::from_iter(web.wait_until_running(2).0.into_iter().map(|task| task.id));
+    let (before, write) = (task_ids(), "network create --driver overlay later");
+    upgrade(&lab, "m1", &drover(), "--allow-quorum-loss")
+        .fails_with(&[&format!("let the active format rise to {previous}"), "The upgrade was not started."]);
 
     replace_by_hand(&lab, "m1", &drover());
 
     wait_until_ready(&lab, "m1");
-    assert_tags_are_converted(&lab, || {
-        upgrade(&lab, "m1", &drover(), "--allow-quorum-loss")
-            .fails_with(&["let the active format rise to 5"]);
-        lab.drover("m1", "swarm update --hold-format=false").prints(&["is 5, and waits for w1"]);
-        upgrade(&lab, "m1", &drover(), "--allow-quorum-loss").success();
-    });
+    current_client.run(write).fails_with(&["stop the daemons that `drover info` names"]);
+    current_client.run("info").prints(&[&format!("Active: {}", previous - 1), "w1 (format version"]);
+
+    replace_by_hand(&lab, "w1", &drover());
+
+    current_client.wait_for_output("info", &format!("Active: {previous}"));
+    current_client.run(write).success();
+    assert_eq!(task_ids(), before);
 }
 
 fn previous_release_is_refused(previous_client: Client, previous: u32, current: u32) {
@@ -146,20 +157,16 @@ fn previous_release_is_refused(previous_client: Client, previous: u32, current: 
     }
 }
 
-/// `w1` runs the previous release, outside of the cluster.
-fn backup_of_the_previous_client_is_complete(client: Client) {
+/// `w1` is outside of the cluster, and [`use_commands_that_docker_lacks`] has saved the backup.
+fn backup_from_before_the_rise_is_restored(client: Client) {
     let (lab, directory) = (client.lab, client.lab.host_dir(client.host).display().to_string());
-    let backup = format!("{directory}/later-backup --passphrase-file {directory}/passphrase");
-
-    client.run(&format!("swarm backup {backup}")).prints(&["and verified"]);
-
-    let verify = format!("swarm verify-backup --format json {backup}");
-    assert_eq!(client.run(&verify).success(), lab.drover(client.host, &verify).success());
-    let restore = format!("swarm init --advertise-addr {} --restore {backup}", lab.address("w1"));
-    Client { host: "w1", ..client }.run(&restore).fails_with(&["root certificate"]);
+    let backup = format!("{directory}/backup --passphrase-file {directory}/passphrase");
     replace_by_hand(lab, "w1", &drover());
+
+    let restore = format!("swarm init --advertise-addr {} --restore {backup}", lab.address("w1"));
     lab.drover("w1", &format!("{restore} --availability drain")).success();
-    lab.drover("w1", "service history probe").success();
+
+    lab.drover("w1", "service history shop_api").prints(&["create"]);
 }
 
 /// Returns the lines of output that an upgrade must not change.

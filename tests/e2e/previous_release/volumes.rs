@@ -50,9 +50,12 @@ fn create_services(client: Client) {
 
     let volume = "--mount source=uploads,target=/uploads";
     create(&format!("--name web --replicas 2 --update-monitor 100ms -p {PORT}:8080 {volume} drover/whoami"));
-    let bind = format!("--mount type=bind,source={directory},target=/files -l drover.host_directories={directory}");
+    let bind =
+        format!("--mount type=bind,source={directory},target=/files -l drover.host_directories={directory}");
     create(&format!("--name files --replicas 2 {FAST} {bind} busybox sleep 999"));
-    create(&format!("--name db {FAST} --constraint node.role==manager --mount target=/data busybox sleep 999"));
+    create(&format!(
+        "--name db {FAST} --constraint node.role==manager --mount target=/data busybox sleep 999"
+    ));
     client.run("exec db.1 sh -c 'echo kept >/data/row; touch /data/PG_VERSION'").success();
 
     eventually("both replicas answer", || fetch_from_replicas(lab.address("m1"), PORT, 2));
@@ -63,6 +66,7 @@ fn create_services(client: Client) {
 }
 
 fn nodes_by_slot(lab: &Lab, service: &str) -> Vec<String> {
-    let list = format!("service ps --filter desired-state=running --format '{{{{.Name}}}} {{{{.Node}}}}' {service}");
+    let list =
+        format!("service ps --filter desired-state=running --format '{{{{.Name}}}} {{{{.Node}}}}' {service}");
     lab.drover("m1", &list).success().lines().map(str::to_owned).collect()
 }

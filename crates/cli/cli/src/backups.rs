@@ -55,19 +55,11 @@ impl Command {
 }
 
 async fn overview(context: &mut Context) -> Result<BackupOverview> {
-    context.engine.get(Route::new("/drover/backups")).await.map_err(explain_missing_route)
+    Ok(context.engine.get(Route::new("/drover/backups")).await?)
 }
 
 fn stack_route(path: &str, stack: Option<&str>) -> Route {
     stack.into_iter().fold(Route::new(path), |route, stack| route.with("stack", stack))
-}
-
-/// Explains the status 404 of a route that has no other reason for it.
-fn explain_missing_route(error: client::Error) -> anyhow::Error {
-    if error.is_not_found() {
-        return anyhow::anyhow!("this daemon is too old for backups of volumes: see `drover upgrade`");
-    }
-    error.into()
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@
 //! is part of the link's path. If the daemon cannot be reached or has no leader, another manager answers (`failover`).
 
 mod failover;
-mod legacy_scripts;
 mod session;
 mod stack_command;
 mod upstream;
@@ -25,7 +24,6 @@ use hyper_util::rt::TokioIo;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
-use legacy_scripts::Replacement;
 use session::{Admission, Session};
 use upstream::Upstream;
 
@@ -123,7 +121,6 @@ async fn forward(
     upstream: &Upstream,
 ) -> Result<Response<ProxyBody>, upstream::Error> {
     let browser = request.extensions_mut().remove::<OnUpgrade>();
-    let replacement = Replacement::find(request.uri().path());
     let reconnected = upstream.reconnected();
     let mut response = upstream.send(request).await?;
     if response.status() == StatusCode::SWITCHING_PROTOCOLS
@@ -142,14 +139,6 @@ async fn forward(
         });
         let (parts, _no_body) = response.into_parts();
         return Ok(Response::from_parts(parts, Either::Right(Full::default())));
-    }
-    if let Some(replacement) = replacement.filter(|_| response.status() == StatusCode::OK) {
-        let (mut parts, script) = response.into_parts();
-        parts.headers.remove(header::CONTENT_LENGTH);
-        return Ok(Response::from_parts(
-            parts,
-            Either::Right(replacement.apply(&read(script).await?).into()),
-        ));
     }
     Ok(response.map(Either::Left))
 }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use clap::Args;
 use client::{Context, EngineClient, Route, percent_encode};
 use engine_json::extension::StagedBinary;
-use engine_json::{ClusterInfo, Info, Node};
+use engine_json::{Info, Node};
 use format::{Listing, duration};
 use futures_util::{StreamExt as _, stream};
 use image_reference::Digest;
@@ -137,8 +137,8 @@ async fn upgrade(
     if staged.is_err() || arguments.dry_run {
         requests::discard(&context.engine, lock, &order, &plan.digest).await;
     }
-    let rollout = Rollout { plan: &plan, lock, binary: staged?, timeout: arguments.timeout };
-    let version = &rollout.binary.version;
+    let version = &staged?.version;
+    let rollout = Rollout { plan: &plan, lock, timeout: arguments.timeout };
     if arguments.dry_run {
         report(context, &format!("Drover {version} runs there. Nothing was changed."))?;
         return Ok(None);
@@ -179,10 +179,7 @@ async fn is_own_binary(content: &[u8]) -> bool {
 
 async fn create_plan(engine: &EngineClient, arguments: &Arguments, digest: Digest) -> Result<Plan> {
     let nodes: Vec<Node> = engine.get(Route::new("/nodes")).await?;
-    match requests::running_binary(engine, "self").await {
-        Err(error) if error.is_not_found() => bail!(plan::earlier_release_message()),
-        result => result?,
-    };
+    requests::running_binary(engine, "self").await?;
     let id_of = async |name: &str| {
         engine.get::<Node>(Route::new(format!("/nodes/{}", percent_encode(name)))).await.map(|node| node.id)
     };
@@ -220,18 +217,7 @@ async fn stage(
         nodes.iter().zip(&results).filter_map(|(state, result)| Some((state.name(), result.clone().err()?)));
     let failures = plan::group_by_reason(failures);
     let binary = results.into_iter().flatten().next().filter(|_| failures.is_empty());
-    let binary = binary.ok_or_else(|| refusal(failures.join("\n")))?;
-    if !binary.supports_upgrade
-        && nodes.iter().any(|state| state.role() != Role::Worker)
-        && engine.get::<ClusterInfo>(Route::new("/swarm")).await?.spec.has_autolock()
-    {
-        return Err(refusal(
-            "The release of the file cannot take over the unlock key, so that each manager would be locked. Replace \
-             their binaries by hand and run `drover swarm unlock`, or disable autolock for the upgrade."
-                .into(),
-        ));
-    }
-    Ok(binary)
+    binary.ok_or_else(|| refusal(failures.join("\n")))
 }
 
 fn refusal(obstacles: String) -> anyhow::Error {

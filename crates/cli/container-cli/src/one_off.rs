@@ -107,11 +107,7 @@ async fn run_and_remove(context: &mut Context, service: &str, request: &OneOffRe
 async fn create(engine: &EngineClient, name: &str, request: &OneOffRequest) -> Result<String> {
     let service: Service = engine.get(Route::new(format!("/services/{}", percent_encode(name)))).await?;
     let route = Route::new(format!("/drover/services/{}/exec", service.id));
-    match engine.post::<OneOffCreated>(route, request).await {
-        Err(error) if error.is_not_found() => Err(error)
-            .context("the daemon may be too old for one-off tasks: upgrade it, or use `drover exec`"),
-        created => Ok(created?.id),
-    }
+    Ok(engine.post::<OneOffCreated>(route, request).await?.id)
 }
 
 /// Attaches to the container before it starts, so that no output is lost.

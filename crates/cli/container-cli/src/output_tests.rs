@@ -544,18 +544,14 @@ async fn cp_fetches_a_file_under_another_name() {
 }
 
 #[tokio::test]
-async fn import_shows_warnings_and_notices_ignored_labels() {
-    let import = async |response: Value| {
-        let responses = responses([("POST /drover/volumes/data/import", response)]);
-        run_with_input("volume import --label a=b data", responses, "TAR").await
-    };
+async fn import_shows_warnings() {
+    let response = json!({"ID": "", "Warnings": ["replicas use another copy"]});
+    let responses = responses([("POST /drover/volumes/data/import", response)]);
 
-    let current = import(json!({"ID": "", "Warnings": ["replicas use another copy"]})).await;
-    let older = import(json!("")).await;
+    let outcome = run_with_input("volume import --label a=b data", responses, "TAR").await;
 
-    assert_eq!(current.requests[0].0, "POST /drover/volumes/data/import?labels=%7B%22a%22%3A%22b%22%7D");
-    assert_eq!((current.code, current.err.as_str()), (0, "WARNING: replicas use another copy\n"));
-    assert!(older.code == 1 && older.err.contains("imported without its labels"), "{}", older.err);
+    assert_eq!(outcome.requests[0].0, "POST /drover/volumes/data/import?labels=%7B%22a%22%3A%22b%22%7D");
+    assert_eq!((outcome.code, outcome.err.as_str()), (0, "WARNING: replicas use another copy\n"));
 }
 
 #[tokio::test]

@@ -6,8 +6,6 @@ use engine_json::BackupEntry;
 use format::Listing;
 use serde_json::json;
 
-/// Docker's message for a route that the daemon lacks. The status is the same as for a missing backup.
-const UNKNOWN_ROUTE: &str = "page not found";
 const COLUMNS: &[(&str, &str)] = &[("Name", "NAME"), ("ID", "BACKUP"), ("Age", "AGE"), ("Details", "EFFECT")];
 
 /// Prints the list as the result of `--dry-run`.
@@ -31,13 +29,7 @@ pub async fn announce(context: &mut Context, route: Route) -> Result<()> {
 /// Returns the table, which may be empty, and the notes on what is not restored.
 async fn fetch(context: &mut Context, route: Route) -> Result<(String, Vec<String>)> {
     let (mut rows, mut notes, now) = (Vec::new(), Vec::new(), context.console.now());
-    let entries = context.engine.get::<Vec<BackupEntry>>(route).await;
-    if let Err(client::Error::ErrorResponse { message, .. }) = &entries
-        && message == UNKNOWN_ROUTE
-    {
-        anyhow::bail!("this manager cannot list a restore, as --dry-run, --only and --into need: upgrade it");
-    }
-    for entry in entries? {
+    for entry in context.engine.get::<Vec<BackupEntry>>(route).await? {
         match entry.time {
             Some(time) => {
                 let age = format!("{} ago", format::duration::human(now.since(time)));

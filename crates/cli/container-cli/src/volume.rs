@@ -226,16 +226,8 @@ async fn import_volume(context: &mut Context, arguments: Import) -> Result<()> {
     while let Some(chunk) = response.next_chunk().await? {
         body.extend_from_slice(&chunk);
     }
-    // Releases that ignore labels send no body.
-    let imported: Option<VolumeImported> = serde_json::from_slice(&body).ok();
-    if imported.is_none() && !labels.is_empty() {
-        bail!(
-            "volume {} was imported without its labels, because the daemon is too old for --label: upgrade it, or \
-             remove the volume and run `drover volume create --label` before the import",
-            arguments.volume
-        );
-    }
-    for warning in imported.unwrap_or_default().warnings {
+    let imported: VolumeImported = serde_json::from_slice(&body).unwrap_or_default();
+    for warning in imported.warnings {
         context.console.write_error_line(&format!("WARNING: {warning}"));
     }
     Ok(context.console.write_line(&arguments.volume)?)

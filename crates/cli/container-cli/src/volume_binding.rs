@@ -87,7 +87,6 @@ pub struct Revert {
 
 pub(crate) async fn restore(context: &mut Context, arguments: Restore) -> Result<()> {
     let Restore { volume, at, node, from, new_name, into, only, dry_run } = arguments;
-    let needs_list = only || into.is_some();
     let route = route(&volume, "restore", &node.unwrap_or_default(), from)
         .with("at", at.unwrap_or_default())
         .with("as", new_name.unwrap_or_default())
@@ -96,11 +95,8 @@ pub(crate) async fn restore(context: &mut Context, arguments: Restore) -> Result
     if dry_run {
         return restore_preview::print(context, route).await;
     }
-    let listed = restore_preview::announce(context, route.clone()).await;
-    // An earlier daemon has no list. It would ignore these flags, and replace other volumes.
-    if needs_list {
-        listed?;
-    }
+    // The restore reports errors itself.
+    let _unlisted = restore_preview::announce(context, route.clone()).await;
     let lines = context.engine.post_lines(route).await?;
     let messages = operation::follow(&mut context.console, lines).await?;
     print_messages(context, messages)
@@ -127,12 +123,9 @@ pub(crate) async fn move_volume(context: &mut Context, arguments: Move) -> Resul
 
 /// Moves a volume to a node, and shows the progress.
 pub async fn run_move(context: &mut Context, volume: &str, node: &str, from: Option<String>) -> Result<()> {
-    let mut lines =
+    let lines =
         context.engine.post_lines(route(volume, "move", node, from).with_flag("progress", true)).await?;
-    // An earlier daemon responds after the move, without a body.
-    if !lines.is_at_end().await? {
-        operation::follow::<()>(&mut context.console, lines).await?;
-    }
+    operation::follow::<()>(&mut context.console, lines).await?;
     Ok(())
 }
 

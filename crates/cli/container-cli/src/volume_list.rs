@@ -165,14 +165,7 @@ async fn list_copies(context: &mut Context, arguments: Ls) -> Result<()> {
 /// Returns the copies on all nodes, ordered by name and node, and prints the warnings about them.
 async fn fetch_copies(context: &mut Context, filters: &Filters) -> Result<Vec<VolumeCopy>> {
     let VolumeCopyList { mut volumes, warnings } =
-        match context.engine.get(Route::new("/drover/volumes").with_filters(filters)).await {
-            Err(error) if error.is_not_found() => {
-                return Err(anyhow!(
-                    "the daemon cannot list the volumes of all nodes: upgrade it, or omit --all-nodes"
-                ));
-            }
-            result => result?,
-        };
+        context.engine.get(Route::new("/drover/volumes").with_filters(filters)).await?;
     warnings.iter().for_each(|warning| context.console.write_error_line(warning));
     volumes
         .sort_by(|a, b| natural::compare(&a.name, &b.name).then_with(|| natural::compare(&a.node, &b.node)));

@@ -6,8 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use client::{Context, Route};
-use engine_json::{DryRunRequest, RiskAssessment};
+use client::Context;
 use swarm_import::task::TaskState;
 use swarm_import::view::View;
 use swarm_import::{Finding, Group, Options, Plan, Risk};
@@ -60,7 +59,7 @@ async fn switch(context: &mut Context, source: &Source, arguments: &Arguments) -
     retry_while_changing(&arguments.transfer.group, async || {
         let state = source.read().await?;
         let mut plan = plan::load(context, &state, options).await?;
-        store_acceptances(context, &mut plan, &arguments.accept_risk).await;
+        store_acceptances(&mut plan, &arguments.accept_risk);
         let transfer = Transfer::new(source.require_docker()?, &plan, transfer_mode, &arguments.transfer)?;
         let group = transfer.group;
         if arguments.overlap {
@@ -131,20 +130,15 @@ async fn retry_while_changing(
     )
 }
 
-/// Adds the accepted risks that outlast the switch to the services that have them, if the cluster can store them.
-async fn store_acceptances(context: &Context, plan: &mut Plan, accepted: &[Risk]) {
+/// Adds the accepted risks that outlast the switch to the services that have them.
+fn store_acceptances(plan: &mut Plan, accepted: &[Risk]) {
     let lasting: Vec<Risk> =
         [Risk::AnonymousVolume, Risk::HostPath].into_iter().filter(|risk| accepted.contains(risk)).collect();
     if lasting.is_empty() {
         return;
     }
-    let assessment: Result<RiskAssessment, _> =
-        context.engine.post(Route::new("/drover/risks"), &DryRunRequest::default()).await;
-    if assessment.is_ok_and(|assessment| assessment.stores_acceptance) {
-        plan.groups
-            .iter_mut()
-            .flat_map(|group| &mut group.services)
-            .for_each(|service| service.accept(&lasting));
+    for service in plan.groups.iter_mut().flat_map(|group| &mut group.services) {
+        service.accept(&lasting);
     }
 }
 

@@ -20,22 +20,16 @@ pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Resu
     match (engine.get(route()).await, service) {
         (Err(error), _) if error.is_not_found() => Ok(None),
         // Only now is it certain what a 404 refers to.
-        (Ok(_), Some(name)) => match engine
-            .get(route().with("service", name).with("orStackOrNode", "true"))
-            .await
-        {
-            Err(error) if error.is_not_found() => {
-                // Silences came with the selection of stacks and nodes.
-                let probe = engine.get::<serde_json::Value>(Route::new("/drover/problems/silences")).await;
-                if probe.is_err_and(|error| error.is_not_found()) {
-                    anyhow::bail!("no such service: {name}; to select a stack or node, upgrade the daemon");
+        (Ok(_), Some(name)) => {
+            match engine.get(route().with("service", name).with("orStackOrNode", "true")).await {
+                Err(error) if error.is_not_found() => {
+                    anyhow::bail!(
+                        "no such service: {name}, nor a stack, node or route; `drover why` lists all problems"
+                    )
                 }
-                anyhow::bail!(
-                    "no such service: {name}, nor a stack, node or route; `drover why` lists all problems"
-                )
+                list => Ok(Some(list?)),
             }
-            list => Ok(Some(list?)),
-        },
+        }
         (all, _) => Ok(Some(all?)),
     }
 }

@@ -86,7 +86,7 @@ impl<'a> Subject<'a> {
 /// Returns the revisions of a stack; none if the cluster records none.
 pub(crate) async fn recorded(context: &Context, stack: &str) -> Result<Vec<Revision>, client::Error> {
     match Subject::Stack(stack).revisions(context).await {
-        // Earlier daemons do not have the route, and refuse it to users.
+        // dockerd does not have the route.
         Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => Ok(Vec::new()),
         result => result,
     }

@@ -1,6 +1,6 @@
 //! The rollback of a service or stack to a revision: its plan, its risks and its start.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
 use engine_json::{DryRunRequest, Risk, RollbackPlan, RollbackStarted, RollbackStep, ServiceSpec};
@@ -30,10 +30,6 @@ impl Rollback<'_> {
     /// Prints the plan and its risks, or fails if one is refused.
     pub(crate) async fn plan(&self, context: &mut Context) -> Result<RollbackPlan> {
         let mut plan: RollbackPlan = context.engine.get(self.route(self.to)).await?;
-        ensure!(
-            plan.is_images_only == self.is_images_only,
-            "the daemon does not support --images-only, so nothing was changed: upgrade it, or use `service update --image`"
-        );
         let (risks, mut report) = (&self.options.risks, RiskReport::default());
         if plan.steps.iter().any(|step| !step.warnings.is_empty()) {
             let removed = plan.steps.iter().filter(|step| step.action == "remove");

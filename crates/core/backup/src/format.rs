@@ -14,7 +14,6 @@
 use std::io::Read;
 
 use engine_json::Time;
-use model::FormatVersion;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use serde::{Deserialize, Serialize};
 
@@ -62,15 +61,6 @@ impl EncryptedBackup {
         Self::with_parameters(backup, passphrase, KdfParameters::generate())
     }
 
-    /// Encrypts a backup so that a client of this format version can verify it.
-    pub fn for_client(backup: &Backup, passphrase: &Passphrase, client: FormatVersion) -> Self {
-        if client >= backup.state.format() {
-            return Self::new(backup, passphrase);
-        }
-        let state = wire::snapshot::envelope::encode(&backup.state);
-        Self::encrypt(backup, state, passphrase, KdfParameters::generate())
-    }
-
     /// Encrypts a backup with a key that is fast to derive, and therefore easy to guess.
     #[cfg(any(test, feature = "simulation"))]
     pub fn with_weak_key(backup: &Backup, passphrase: &Passphrase) -> Self {
@@ -83,15 +73,7 @@ impl EncryptedBackup {
     }
 
     pub(crate) fn with_parameters(backup: &Backup, passphrase: &Passphrase, argon2id: KdfParameters) -> Self {
-        Self::encrypt(backup, wire::snapshot::encode(&backup.state), passphrase, argon2id)
-    }
-
-    fn encrypt(
-        backup: &Backup,
-        mut state: Vec<u8>,
-        passphrase: &Passphrase,
-        argon2id: KdfParameters,
-    ) -> Self {
+        let mut state = wire::snapshot::encode(&backup.state);
         let key = argon2id.derive_key(passphrase).expect("our own parameters are valid");
         let Backup { created_at, version, state: _ } = backup;
         let header = Header {

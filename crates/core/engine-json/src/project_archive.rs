@@ -23,7 +23,7 @@ pub struct ProjectFile {
     pub digest: String,
     /// In bytes.
     pub size: u64,
-    /// Only in archives for project volumes, from format 6 on.
+    /// Only in archives for project volumes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub git_status: Option<GitStatus>,
 }

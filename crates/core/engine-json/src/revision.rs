@@ -81,7 +81,7 @@ pub struct RollbackPlan {
     /// The revision on which the plan is based.
     pub latest: u32,
     pub steps: Vec<RollbackStep>,
-    /// Confirms the parameter, which earlier daemons ignore.
+    /// Confirms the parameter, as clients of format 6 demand.
     #[serde(default)]
     pub is_images_only: bool,
 }

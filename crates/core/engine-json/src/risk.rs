@@ -13,13 +13,13 @@ pub struct RiskAssessment {
     /// Lines about effects that are never refused, as in the `Warnings` of a write.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
-    /// The services in which an acceptance of `two-writers` belongs. Absent from earlier daemons.
+    /// The services in which an acceptance of `two-writers` belongs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub second_writers: Option<Vec<String>>,
     /// Always set. Without it, `stack rm` of the previous release deletes the secrets of the stack.
     #[serde(rename = "RefusesRisks")]
     pub is_enforced: bool,
-    /// Set if the active format has the label of acceptances.
+    /// Always set. Clients of format 6 store no acceptances without it.
     pub stores_acceptance: bool,
     /// What the client reports once it has written the services, by their names.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

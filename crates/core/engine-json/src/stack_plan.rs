@@ -62,7 +62,7 @@ pub struct ClientQueries {
     pub sources: BTreeSet<SourceQuery>,
     /// The secret to put in archives.
     pub salt: String,
-    /// The active format of the cluster, which determines that of archives.
+    /// The active format of the cluster, from which clients of format 6 derive that of archives.
     pub format: u32,
     /// The paths that are mounted where an image keeps its database.
     pub database_paths: Vec<PathBuf>,

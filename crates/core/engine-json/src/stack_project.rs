@@ -11,7 +11,7 @@ pub struct StackProject {
     /// The secret that clients put in the archives of the stack.
     pub salt: String,
     pub paths: Vec<WrittenPath>,
-    /// The archives that the project volumes are to have, by the names of these. Absent below format 6.
+    /// The archives that the project volumes are to have, by the names of these.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sources: Option<BTreeMap<String, String>>,
     /// The archives that were taken back, since an update with them has failed.

@@ -36,7 +36,7 @@ pub struct ClusterInfo {
     /// An extension; absent while encryption is off.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_path_encryption: Option<DataPathEncryption>,
-    /// An extension; absent from managers of format version 4.
+    /// An extension.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub format: Option<FormatStatus>,
     /// The join tokens; absent in `GET /info`.

@@ -32,7 +32,7 @@ impl FormatVersion {
     pub const V7: Self = Self(7);
     /// The newest version that this binary supports.
     pub const CURRENT: Self = Self::V7;
-    /// The version from which a rolling upgrade leads to this binary.
+    /// The only earlier version with which this binary runs. A rolling upgrade leads from it to this binary.
     pub const PREVIOUS: Self = Self::V6;
     /// The version of the previous release. It never changes, and equals [`Self::CURRENT`] until something is added.
     pub const RELEASED: Self = Self::V6;
@@ -45,11 +45,6 @@ impl FormatVersion {
     /// Returns the number of the version.
     pub const fn number(self) -> u32 {
         self.0
-    }
-
-    /// Returns the version after this one, if this binary supports it.
-    pub fn successor(self) -> Option<Self> {
-        (self < Self::CURRENT).then(|| Self(self.0 + 1))
     }
 
     /// Returns an error if this binary cannot read data of this version.

@@ -69,8 +69,6 @@ pub struct NewNode {
     pub role: Role,
     /// The requested availability, as it was sent: `active`, `pause` or `drain`.
     pub availability: String,
-    /// `false` for a node of an earlier version, which cannot encrypt the data path.
-    pub supports_encryption: bool,
     /// The newest format version that it supports.
     pub format_version: FormatVersion,
 }
@@ -126,22 +124,17 @@ impl<S: CaSource> pb::ca_server::Ca for CaServer<S> {
             token,
             csr_pem,
             availability,
-            supports_data_path_port,
-            supports_encryption,
+            supports_data_path_port: _,
+            supports_encryption: _,
             format_version,
         } = request.into_inner();
-        let format_version = match format_version {
-            0 if supports_data_path_port => FormatVersion::V2,
-            number => FormatVersion::new(number),
-        };
+        let format_version = FormatVersion::new(format_version);
         let authority = self.source.authority().await?;
         let role = role_of_token(&authority.tokens, &token)?;
         let node_id = base36::random_id();
         // The certificate is signed first, so that an invalid request adds no node.
         let response = sign(&authority, &csr_pem, &node_id, role)?;
-        self.source
-            .admit(NewNode { node_id, role, availability, supports_encryption, format_version })
-            .await?;
+        self.source.admit(NewNode { node_id, role, availability, format_version }).await?;
         Ok(Response::new(pb::IssueResponse { managers: self.source.managers(), ..response }))
     }
 

@@ -86,6 +86,7 @@ pub async fn join(remote: &str, token: &JoinToken, availability: &str) -> Result
         token: token.to_string(),
         csr_pem: request_pem,
         availability: availability.to_owned(),
+        // Managers of format 6 check these.
         supports_data_path_port: true,
         supports_encryption: true,
         format_version: format_version::FormatVersion::CURRENT.number(),
@@ -103,9 +104,6 @@ pub async fn cancel_join(channel: Channel) -> Result<(), Status> {
         Ok(pb::CancelJoinResponse {}) => Ok(()),
         // The response to an earlier call was lost.
         Err(status) if status.details() == NODE_REMOVED_DETAILS => Ok(()),
-        Err(status) if status.code() == Code::Unimplemented => {
-            Err(Status::unimplemented("the release of this manager does not remove it"))
-        }
         Err(status) => Err(status),
     }
 }

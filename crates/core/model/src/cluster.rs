@@ -59,8 +59,8 @@ pub struct Cluster {
     pub encryption: Option<crate::Encryption>,
     /// The smallest path MTU that nodes have reported, to which all overlays adapt. Written by: `leader`.
     pub path_mtu: Option<u32>,
-    /// `true` if the log has the tags of images, which only nodes had in format 4. Written by: `content-tracker`; by
-    /// `control` in a new cluster.
+    /// `true` if the log has the tags of images, which state of format 4 lacks until they are converted. Written by:
+    /// `content-tracker`; by `control` in a new cluster.
     pub has_image_tags: bool,
     /// The active format, which every node supports. It never falls. Written by: `control` in a new cluster, then `leader`.
     pub format: FormatVersion,
@@ -217,9 +217,6 @@ pub struct RootRotation {
 impl Cluster {
     /// The UDP port of VXLAN, as assigned by IANA.
     pub const DATA_PATH_PORT_DEFAULT: u16 = 4789;
-
-    /// The active format of a cluster whose log states none, as those of format versions 1 to 4.
-    pub const FORMAT_MIN: FormatVersion = FormatVersion::V4;
 
     /// The maximum length of `removed_nodes`. Each write of the cluster object contains them all, at some 35 bytes
     /// each, and the size of a log entry is limited.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-use crate::{Cluster, ClusterSpec, Invalid, NetworkSpec, Node, NodeDescription, NodeId, Plugin};
+use crate::{Cluster, ClusterSpec, Invalid, NetworkSpec, Node, NodeId, Plugin};
 
 const TUNNEL_NETWORK: Ipv4Addr = Ipv4Addr::new(198, 19, 0, 0);
 const PLUGIN: (&str, &str) = ("DataPath", "encryption");
@@ -138,22 +138,10 @@ impl Node {
     pub fn tunnel_key(&self, generation: u64) -> Option<TunnelKey> {
         self.tunnel()?.keys.get(&generation).copied()
     }
-
-    /// Returns `true` if the node has reported a release that has no tunnel.
-    pub fn lacks_encryption(&self) -> bool {
-        self.description.as_ref().is_some_and(|description| !description.supports_encryption())
-    }
-}
-
-impl NodeDescription {
-    /// Returns `true` if the node has [`Plugin::encryption`].
-    pub fn supports_encryption(&self) -> bool {
-        self.engine.plugins.iter().any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == PLUGIN)
-    }
 }
 
 impl Plugin {
-    /// Returns the plugin of a node that can encrypt the data path, and that follows the path MTU of the cluster.
+    /// Returns the plugin without which managers of format 6 refuse a node in an encrypted cluster.
     pub fn encryption() -> Self {
         Self { kind: PLUGIN.0.to_owned(), name: PLUGIN.1.to_owned() }
     }

@@ -35,12 +35,6 @@ pub struct Node {
 }
 
 impl Node {
-    /// Returns `true` if the node has reported that it honours the host addresses of ports.
-    pub fn supports_host_ips(&self) -> bool {
-        let mut plugins = self.description.iter().flat_map(|description| &description.engine.plugins);
-        plugins.any(|plugin| (plugin.kind.as_str(), plugin.name.as_str()) == Plugin::HOST_IP)
-    }
-
     /// Returns `true` if the node is labelled to run the builds of stacks.
     pub fn is_builder(&self) -> bool {
         self.spec.labels.get(label::BUILDER.name).is_some_and(|value| value == "true")
@@ -95,12 +89,7 @@ impl NodeDescription {
     /// Returns the newest format version that the node supports.
     pub fn format_version(&self) -> FormatVersion {
         let mut plugins = self.engine.plugins.iter().filter(|plugin| plugin.kind == Plugin::FORMAT);
-        match plugins.find_map(|plugin| plugin.name.parse().ok()) {
-            Some(number) => FormatVersion::new(number),
-            // The releases of version 2 that do not announce it are recognized by a field that they always send.
-            None if !self.host_networks.is_empty() => FormatVersion::V2,
-            None => FormatVersion::V1,
-        }
+        plugins.find_map(|plugin| plugin.name.parse().ok()).map(FormatVersion::new).unwrap_or_default()
     }
 }
 
@@ -321,7 +310,7 @@ impl Plugin {
     pub const FORMAT: &str = "Format";
 
     /// Returns the plugin by which a node announces the newest format version that it supports. It is not a field of
-    /// the description, which a manager of an earlier release would drop whenever it writes the node.
+    /// the description, so that managers of every version store it.
     pub fn format(version: FormatVersion) -> Self {
         Self { kind: Self::FORMAT.to_owned(), name: version.to_string() }
     }
@@ -336,7 +325,7 @@ impl Plugin {
         (self.kind.as_str(), self.name.as_str()) == Self::CLIENT_ADDRESS
     }
 
-    /// Returns the plugin of a node that honours the host addresses of ports.
+    /// Returns the plugin without which managers of format 6 give a node no port with a host address.
     pub fn host_ip() -> Self {
         Self { kind: Self::HOST_IP.0.to_owned(), name: Self::HOST_IP.1.to_owned() }
     }
@@ -351,8 +340,7 @@ impl Plugin {
         Self { kind: Self::DATA_PATH_BLOCKED.0.to_owned(), name: Self::DATA_PATH_BLOCKED.1.to_owned() }
     }
 
-    /// Returns the plugin without which managers of earlier releases refuse to store
-    /// [`ManifestReference`](crate::ManifestReference)s.
+    /// Returns the plugin of a node that serves the registry of the cluster.
     pub fn image_registry() -> Self {
         Self { kind: "Registry".to_owned(), name: "drover".to_owned() }
     }

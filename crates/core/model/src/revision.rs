@@ -34,7 +34,7 @@ pub struct Revision {
     /// It never changes.
     pub spec: ServiceSpec,
     pub registry_auth: Option<RegistryAuth>,
-    /// The target ports on which its replicas have accepted connections. Empty below format 6.
+    /// The target ports on which its replicas have accepted connections.
     pub served_ports: PortSet,
 }
 

@@ -1,4 +1,4 @@
-//! Named risks. Flags, labels and files accept every released name, including those that nothing refuses.
+//! Named risks.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -73,8 +73,6 @@ risks! {
     MissingDirectory = "missing-directory",
     /// Tasks use a host directory on several nodes, each with its own files.
     SplitDirectory = "split-directory",
-    /// A replica starts on another copy of its volume if its node is removed.
-    OlderCopy = "older-copy",
     /// A rollback returns to a secret that may have been revoked.
     ReplacedSecret = "replaced-secret",
     /// A write removes a restriction of an entry point, or a rollback changes one.
@@ -114,7 +112,9 @@ impl Risk {
 
     /// Parses comma-separated names, or `none`.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, Invalid> {
-        let names = text.split(',').map(str::trim).filter(|name| !matches!(*name, "" | "none"));
+        // Stored labels may have `older-copy`, which is no risk any more.
+        let names =
+            text.split(',').map(str::trim).filter(|name| !matches!(*name, "" | "none" | "older-copy"));
         names.map(|name| name.strip_suffix(ONCE).unwrap_or(name).parse()).collect()
     }
 

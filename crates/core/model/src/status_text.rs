@@ -50,7 +50,7 @@ impl StatusText {
         }
     }
 
-    /// Returns the detail of an error. Nodes below format version 5 report none.
+    /// Returns the detail of an error.
     pub fn detail(&self) -> Option<&ErrorDetail> {
         match &self.0 {
             Repr::Interned(_) => None,

@@ -107,7 +107,7 @@ impl Task {
         let is_by_user = self.stop_request.is_some_and(|request| request.cause == StopCause::User);
         state.is_terminal().then_some(match self.status.cause {
             Some(cause) => cause,
-            // Nodes below format version 5 report only the state.
+            // Statuses that were stored below format 5 have only the state.
             None if state == TaskState::Rejected => EndCause::StartFailed,
             None if state.is_unrequested_end() => EndCause::Exit,
             None if is_by_user => EndCause::User,

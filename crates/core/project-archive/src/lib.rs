@@ -23,7 +23,7 @@ pub use comparison::{VolumeEntry, VolumeFiles, compare, is_unwritten, next_manif
 pub use content_digest::content_digest;
 pub use list::list;
 pub use pack::{Packed, pack, pack_with_git_status};
-pub use private_files::{PrivateFiles, read_private_files};
+pub use private_files::read_private_files;
 pub use stream::TarStream;
 pub use tree::{Entry, Tree};
 

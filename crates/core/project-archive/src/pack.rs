@@ -7,7 +7,7 @@ use image_reference::{Digester, ProjectArchive};
 
 use crate::header::{self, BLOCK_BYTES};
 use crate::stream::{Layout, TarStream};
-use crate::{Error, PrivateFiles, Tree, git_status, list, private_files};
+use crate::{Error, Tree, git_status, list, private_files};
 
 /// An archive that is ready for its upload.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,27 +28,26 @@ impl Packed {
 /// can read them.
 ///
 /// The secret `salt` keeps those who see the digest from testing guesses of the content. Nodes ignore its field.
-pub fn pack(stack: &str, salt: &str, tree: &Tree, private: PrivateFiles) -> Result<Packed, Error> {
-    finish(stack, layout(salt, tree, private))
+pub fn pack(stack: &str, salt: &str, tree: &Tree) -> Result<Packed, Error> {
+    finish(stack, layout(salt, tree))
 }
 
-/// Like [`pack`] with marked private files, and with the status of each path, which a delivery needs. Managers below
-/// format 6 refuse such an archive.
+/// Like [`pack`] with the status of each path, which a delivery needs.
 pub fn pack_with_git_status(
     stack: &str,
     salt: &str,
     tree: &Tree,
     status_of: impl Fn(&str) -> GitStatus,
 ) -> Result<Packed, Error> {
-    let mut layout = layout(salt, tree, PrivateFiles::Marked);
+    let mut layout = layout(salt, tree);
     let letters: Vec<u8> = tree.keys().map(|path| git_status::encode(status_of(path))).collect();
     header::write_metadata(git_status::NAME, &letters, &mut layout.trailer);
     finish(stack, layout)
 }
 
-fn layout(salt: &str, tree: &Tree, private: PrivateFiles) -> Layout {
+fn layout(salt: &str, tree: &Tree) -> Layout {
     let mut trailer = Vec::new();
-    if let Some(paths) = private_files::encode(tree).filter(|_| private == PrivateFiles::Marked) {
+    if let Some(paths) = private_files::encode(tree) {
         header::write_metadata(private_files::NAME, paths.as_bytes(), &mut trailer);
     }
     Layout { salt: salt.to_owned(), tree: tree.clone(), trailer }

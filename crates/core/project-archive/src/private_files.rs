@@ -11,14 +11,6 @@ pub(crate) const NAME: &str = "private-files";
 /// More private files result from a umask rather than from a choice, and none is marked then.
 pub(crate) const COUNT_MAX: usize = 100;
 
-/// Whether an archive names its private files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PrivateFiles {
-    /// Managers below format 6 refuse such an archive if it has any.
-    Marked,
-    Unmarked,
-}
-
 /// Returns the paths of the private files of the archive that is unpacked in a directory. Blocks.
 pub fn read_private_files(layer: &Path) -> io::Result<Vec<String>> {
     match fs::read_to_string(layer.join(NAME)) {

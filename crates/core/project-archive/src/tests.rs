@@ -8,7 +8,7 @@ use image_reference::{Digest, ProjectArchive};
 use super::*;
 
 fn directory(entries: impl IntoIterator<Item = (String, Entry)>) -> Result<Packed, Error> {
-    pack("shop", "", &entries.into_iter().chain(tree::empty()).collect(), PrivateFiles::Marked)
+    pack("shop", "", &entries.into_iter().chain(tree::empty()).collect())
 }
 
 /// Creates a file, and returns its entry.
@@ -84,7 +84,7 @@ fn project_archive_with_too_many_entries_is_refused() {
 fn project_archive_with_too_many_bytes_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let tree = Tree::from([(String::new(), file(&dir, "a", "1", 0o644).1)]);
-    let mut tar = tar_of(&pack("shop", "", &tree, PrivateFiles::Marked).unwrap()).unwrap();
+    let mut tar = tar_of(&pack("shop", "", &tree).unwrap()).unwrap();
     // The size becomes 8^9 instead of 1, and the checksum stays valid.
     tar.swap(125, 134);
 
@@ -95,7 +95,7 @@ fn project_archive_with_too_many_bytes_is_refused() {
 fn digest_cannot_be_computed_without_the_salt() {
     let tree = tree::empty();
 
-    let [own, guess] = ["secret", ""].map(|salt| pack("shop", salt, &tree, PrivateFiles::Marked).unwrap());
+    let [own, guess] = ["secret", ""].map(|salt| pack("shop", salt, &tree).unwrap());
 
     assert_ne!(own.archive, guess.archive);
     assert_eq!(own.files, guess.files);
@@ -129,22 +129,17 @@ fn upload_names_a_file_that_has_changed() {
 }
 
 #[test]
-fn private_files_are_marked_on_request_and_up_to_a_limit() {
+fn private_files_are_marked_up_to_a_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let archive = |count: usize, mode, private| {
+    let archive = |count: usize, mode| {
         let files = (0..count).map(|number| file(&dir, &number.to_string(), "", mode));
-        pack("shop", "", &files.chain(tree::empty()).collect(), private).unwrap().archive
+        pack("shop", "", &files.chain(tree::empty()).collect()).unwrap().archive
     };
 
-    for (count, private, is_marked) in [
-        (1, PrivateFiles::Unmarked, false),
-        (1, PrivateFiles::Marked, true),
-        (100, PrivateFiles::Marked, true),
-        (101, PrivateFiles::Marked, false),
-    ] {
-        let public = archive(count, 0o644, PrivateFiles::Unmarked);
+    for (count, is_marked) in [(1, true), (100, true), (101, false)] {
+        let public = archive(count, 0o644);
 
-        assert_eq!(archive(count, 0o600, private) != public, is_marked, "{count} {private:?}");
+        assert_eq!(archive(count, 0o600) != public, is_marked, "{count}");
     }
 }
 

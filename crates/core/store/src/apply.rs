@@ -76,7 +76,7 @@ impl View {
     }
 
     /// Returns a cluster with the removed nodes and the active format that are known already, and any other object as it
-    /// is. Managers of a version that does not know these fields write the cluster without them.
+    /// is. The log can have entries of managers that did not know these fields.
     fn with_dropped_fields(&self, mut object: Object, now: Timestamp) -> Object {
         if let (Object::Cluster(next), Some(previous)) = (&mut object, self.cluster()) {
             if next.lacks_removed_nodes(previous, now) {

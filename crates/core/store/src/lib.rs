@@ -58,7 +58,7 @@ pub use change::{Change, Conflict};
 pub use diff::{Difference, changed_services, differences, named_object_differences};
 pub use draft::Draft;
 pub use env::Env;
-pub use format::FormatStatus;
+pub use format::{AwaitsMigration, FormatStatus};
 pub use kept_images::ImageNeed;
 pub use node_groups::NodeGroup;
 pub use object::{Key, Object};

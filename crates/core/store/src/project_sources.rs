@@ -8,20 +8,17 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{FormatVersion, Mount, Revision, RevisionAction, RevisionState, Service, ServiceSpec};
+use model::{Mount, Revision, RevisionAction, RevisionState, Service, ServiceSpec};
 
 use crate::View;
 
 impl View {
     /// Returns the sources of the project volumes of some services, by the names of the volumes. The services have to
-    /// include all users of these. Below format 6, volumes keep their initial files, and this is empty.
+    /// include all users of these.
     pub fn project_sources<'a>(
         &'a self,
         services: impl Iterator<Item = &'a Arc<Service>>,
     ) -> BTreeMap<&'a str, &'a str> {
-        if self.format() < FormatVersion::V6 {
-            return BTreeMap::new();
-        }
         let mut users: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
         for service in services {
             // A service may be allowed to read the volume of another stack, but must not have files delivered to it.

@@ -24,7 +24,8 @@ pub(crate) fn check(view: &View, change: &Change) -> Result<(), Conflict> {
                 None => Ok(()),
             }
         }
-        // Entries refer to the spec of a revision by its id and time.
+        // Entries refer to the spec of a revision by its id and time. Those of format 4 do not, and their replay must apply
+        // them as their writer did.
         Change::Put(Object::Revision(revision))
             if view.format() >= FormatVersion::V5
                 && view

@@ -503,10 +503,9 @@ impl View {
         self.services.len()
     }
 
-    /// Returns `true` if tags are looked up in the log, and no longer among the nodes.
+    /// Returns `false` until the tags of a migrated cluster are in the log.
     pub fn has_image_tags(&self) -> bool {
-        self.format() >= model::FormatVersion::V5
-            && self.cluster().is_some_and(|cluster| cluster.has_image_tags)
+        self.cluster().is_some_and(|cluster| cluster.has_image_tags)
     }
 
     /// Returns the tag of the cluster with this complete reference.

@@ -154,7 +154,7 @@ pub struct AssignedEndpoint {
     pub is_waiting: bool,
     /// It drains for an update, and still gets HTTP requests while no replica is `serving`. Only in the ingress network.
     pub is_fallback: bool,
-    /// The version of the task template; 0 from managers of format 4.
+    /// The version of the task template.
     pub spec_version: model::SpecVersion,
 }
 
@@ -304,7 +304,7 @@ pub struct AssignedService {
     pub stack: Option<String>,
     /// The address to which the names resolve; absent means the addresses of all tasks.
     pub virtual_ip: Option<Ipv4Addr>,
-    /// The ports of the service's spec, for SRV records. Managers of earlier versions send none.
+    /// The ports of the service's spec, for SRV records.
     pub ports: Vec<PortSpec>,
 }
 

@@ -8,8 +8,7 @@ use model::{FormatVersion, Revision, ServiceSpec, Timestamp};
 use prost::Message;
 use store::{Change, Object, View};
 
-use crate::convert::service_revisions::for_format_5;
-use crate::field::{convert_list, convert_message};
+use crate::field::{convert_list, convert_message, to_messages};
 use crate::{Error, pb, spec_reference};
 
 /// A batch of changes, which every manager applies deterministically.
@@ -26,18 +25,14 @@ pub struct LogEntry {
 /// Encodes an entry. Its services refer to the revisions of the entry, and to those of the view.
 pub fn encode(entry: &LogEntry, view: &View) -> Vec<u8> {
     let mut message = pb::LogEntry::from(entry);
-    if entry.format >= FormatVersion::V5 {
-        let mut written = BTreeMap::new();
-        for change in &entry.changes {
-            if let Change::Put(Object::Revision(revision)) = change {
-                written.insert(revision.id, &**revision);
-            }
+    let mut written = BTreeMap::new();
+    for change in &entry.changes {
+        if let Change::Put(Object::Revision(revision)) = change {
+            written.insert(revision.id, &**revision);
         }
-        for object in written_objects(&mut message) {
-            spec_reference::insert(object, |id| {
-                written.get(&id).copied().or(view.revision(id).map(Arc::as_ref))
-            });
-        }
+    }
+    for object in written_objects(&mut message) {
+        spec_reference::insert(object, |id| written.get(&id).copied().or(view.revision(id).map(Arc::as_ref)));
     }
     message.encode_to_vec()
 }
@@ -75,17 +70,16 @@ pub fn has_removal(bytes: &[u8]) -> bool {
 pub fn decode(bytes: &[u8], view: &View) -> Result<LogEntry, Error> {
     let mut entry =
         pb::LogEntry::decode(bytes).map_err(|source| Error::Decode { what: "log entry", source })?;
-    if FormatVersion::new(entry.format_version).check()? >= FormatVersion::V5 {
-        let mut written = BTreeMap::new();
-        for object in written_objects(&mut entry) {
-            if let Some(pb::object::Kind::Revision(revision)) = &object.kind {
-                let revision: Revision = convert_message(pb::Revision::clone(revision), "revision")?;
-                written.insert(revision.id, revision);
-            }
+    FormatVersion::new(entry.format_version).check()?;
+    let mut written = BTreeMap::new();
+    for object in written_objects(&mut entry) {
+        if let Some(pb::object::Kind::Revision(revision)) = &object.kind {
+            let revision: Revision = convert_message(pb::Revision::clone(revision), "revision")?;
+            written.insert(revision.id, revision);
         }
-        for object in written_objects(&mut entry) {
-            spec_reference::resolve(object, |id| written.get(&id).or(view.revision(id).map(Arc::as_ref)))?;
-        }
+    }
+    for object in written_objects(&mut entry) {
+        spec_reference::resolve(object, |id| written.get(&id).or(view.revision(id).map(Arc::as_ref)))?;
     }
     entry.try_into()
 }
@@ -100,15 +94,7 @@ fn written_objects(entry: &mut pb::LogEntry) -> impl Iterator<Item = &mut pb::Ob
 impl From<&LogEntry> for pb::LogEntry {
     fn from(entry: &LogEntry) -> Self {
         let LogEntry { at, format, changes } = entry;
-        let to_message = |change: &Change| {
-            if let Change::Put(Object::Service(service)) = change
-                && *format < FormatVersion::V6
-            {
-                return pb::Change::from(&Change::Put(for_format_5(service).into()));
-            }
-            change.into()
-        };
-        Self { at: at.0, changes: changes.iter().map(to_message).collect(), format_version: format.number() }
+        Self { at: at.0, changes: to_messages(changes), format_version: format.number() }
     }
 }
 

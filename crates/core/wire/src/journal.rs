@@ -10,7 +10,8 @@ use crate::assignment::{AssignmentItem, AssignmentItems, ItemKey, differences};
 use crate::field::{convert_list, convert_required};
 use crate::{Error, pb};
 
-/// The oldest format version that can read a journal. A node can go back to it until the active format has risen.
+/// The oldest format version that can read a journal. A node can go back to it until the active format has risen, or
+/// the cluster is migrated.
 const FORMAT_VERSION: FormatVersion = FormatVersion::V4;
 
 /// The observed statuses of an agent's tasks.

@@ -31,9 +31,7 @@ pub fn encode(view: &View) -> Vec<u8> {
     let others = view.objects().filter(|object| !matches!(object, Object::Revision(_)));
     for object in view.revisions().cloned().map(Object::Revision).chain(others) {
         let mut message = pb::Object::from(&object);
-        if version >= FormatVersion::V5 {
-            spec_reference::insert(&mut message, |id| view.revision(id).map(Arc::as_ref));
-        }
+        spec_reference::insert(&mut message, |id| view.revision(id).map(Arc::as_ref));
         append(&message, &mut bytes);
     }
     bytes
@@ -165,30 +163,18 @@ mod tests {
     }
 
     #[test]
-    fn envelope_shows_version_5_only_a_snapshot_that_it_can_read() {
+    fn snapshot_is_read_from_either_field_of_an_envelope_and_without_one() {
         let sample = samples::cluster().new_tree(&mut TestRunner::deterministic()).unwrap().current();
+        let view = View::restore(1, [sample.into()]).unwrap();
+        let empty = pb::SnapshotEnvelope::default();
+        let first = pb::SnapshotEnvelope { snapshot: encode(&view).into(), ..empty.clone() };
+        let second = pb::SnapshotEnvelope { later_snapshot: encode(&view).into(), ..empty };
 
-        for (format, is_hidden) in [(FormatVersion::V5, false), (FormatVersion::V6, true)] {
-            let view = View::restore(1, [model::Cluster { format, ..sample.clone() }.into()]).unwrap();
-
-            let bytes = envelope::encode(&view);
-
-            let fields = pb::SnapshotEnvelope::decode_length_delimited(bytes.as_slice()).unwrap();
-            assert_eq!(fields.snapshot.is_empty(), is_hidden, "{format}");
+        for bytes in
+            [first.encode_length_delimited_to_vec(), second.encode_length_delimited_to_vec(), encode(&view)]
+        {
             assert_eq!(envelope::decode(&bytes).unwrap(), view);
         }
-    }
-
-    #[test]
-    fn envelope_of_a_later_release_shows_its_summary() {
-        let sample = samples::cluster().new_tree(&mut TestRunner::deterministic()).unwrap().current();
-        let later = model::Cluster { format: FormatVersion::new(99), ..sample };
-        let view = View::restore(1, [later.into()]).unwrap();
-
-        let summary = envelope::decode(&envelope::encode(&view)).unwrap();
-
-        assert!(summary.cluster().unwrap().root_ca.key_pem.is_empty());
-        assert!(matches!(envelope::decode(&encode(&view)), Err(Error::Format(_))));
     }
 
     #[test]
@@ -221,19 +207,6 @@ mod tests {
 
             prop_assert_eq!(encode(&decoded), bytes);
             prop_assert_eq!(decoded, view);
-        }
-
-        #[test]
-        fn envelope_has_the_whole_view_and_shows_format_4_no_ca(view in any_view()) {
-            let bytes = envelope::encode(&view);
-
-            let header = pb::SnapshotHeader::decode_length_delimited(bytes.as_slice()).unwrap();
-            let outer = decode(&bytes).unwrap();
-
-            prop_assert_eq!([header.format, header.format_version], [4, 4]);
-            prop_assert_eq!(outer.service_count(), view.service_count());
-            prop_assert!(outer.cluster().is_none_or(|it| it.root_ca.key_pem.is_empty() && it.root_rotation.is_none()));
-            prop_assert_eq!(envelope::decode(&bytes).unwrap(), view);
         }
 
         #[test]

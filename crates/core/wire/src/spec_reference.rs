@@ -1,4 +1,4 @@
-//! References from an encoded service to the revisions that have its specs, from format 5 on.
+//! References from an encoded service to the revisions that have its specs.
 //!
 //! A reference replaces a spec only if it resolves to exactly that spec. A service without such a revision, as one of an
 //! earlier format, has the spec itself. No order of changes, and no split of a plan, can therefore lose a spec.
@@ -111,7 +111,8 @@ mod tests {
         String::from_utf8_lossy(bytes).matches(&"long-name-of-an-image".repeat(50)).count()
     }
 
-    fn entry_of(format: FormatVersion, objects: &[Object]) -> LogEntry {
+    fn entry_of(objects: &[Object]) -> LogEntry {
+        let format = FormatVersion::CURRENT;
         LogEntry { at: Timestamp(1), format, changes: objects.iter().cloned().map(Change::Put).collect() }
     }
 
@@ -126,29 +127,24 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(24))]
 
         #[test]
-        fn each_spec_is_encoded_once_from_format_5_on(
-            objects in samples::service_with_revisions(), cluster in samples::cluster(),
-        ) {
-            for (format, copies) in [(FormatVersion::V4, 4), (FormatVersion::V5, 0)] {
-                let cluster = Object::from(model::Cluster { format, ..cluster.clone() });
-                let view = View::restore(1, objects.iter().cloned().chain([cluster])).unwrap();
+        fn each_spec_is_encoded_once(objects in samples::service_with_revisions()) {
+            let view = View::restore(1, objects.iter().cloned()).unwrap();
 
-                let bytes = snapshot::encode(&view);
+            let bytes = snapshot::encode(&view);
 
-                prop_assert_eq!(spec_count(&bytes), 4 + copies);
-                prop_assert_eq!(&snapshot::decode(&bytes).unwrap(), &view);
-                for (revisions, view) in [(4, View::default()), (0, view)] {
-                    let entry = entry_of(format, &objects[..=revisions]);
-                    let bytes = entry::encode(&entry, &view);
-                    prop_assert_eq!(spec_count(&bytes), revisions + copies);
-                    prop_assert_eq!(entry::decode(&bytes, &view).unwrap(), entry);
-                }
+            prop_assert_eq!(spec_count(&bytes), 4);
+            prop_assert_eq!(&snapshot::decode(&bytes).unwrap(), &view);
+            for (revisions, view) in [(4, View::default()), (0, view)] {
+                let entry = entry_of(&objects[..=revisions]);
+                let bytes = entry::encode(&entry, &view);
+                prop_assert_eq!(spec_count(&bytes), revisions);
+                prop_assert_eq!(entry::decode(&bytes, &view).unwrap(), entry);
             }
         }
 
         #[test]
         fn spec_without_an_equal_revision_is_kept(objects in samples::service_with_revisions()) {
-            let entry = entry_of(FormatVersion::V5, &objects[..1]);
+            let entry = entry_of( &objects[..1]);
 
             for view in [View::default(), with_changed_revision(objects, |it| it.spec.name.push('x'))] {
                 prop_assert_eq!(&entry::decode(&entry::encode(&entry, &view), &view).unwrap(), &entry);
@@ -158,7 +154,7 @@ mod tests {
         #[test]
         fn reference_to_a_deleted_or_replaced_revision_is_refused(objects in samples::service_with_revisions()) {
             let view = View::restore(1, objects.clone()).unwrap();
-            let bytes = entry::encode(&entry_of(FormatVersion::V5, &objects[..1]), &view);
+            let bytes = entry::encode(&entry_of( &objects[..1]), &view);
 
             for later in [View::default(), with_changed_revision(objects, |it| it.at.0 ^= 1)] {
                 prop_assert!(matches!(entry::decode(&bytes, &later), Err(Error::MissingRevision(_))));

@@ -14,7 +14,6 @@ mod backend;
 pub mod data_root;
 pub mod docker_socket;
 mod error;
-mod format4;
 mod host_report;
 pub mod listeners;
 mod node_parts;

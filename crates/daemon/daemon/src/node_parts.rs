@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use agent::Agent;
 use async_trait::async_trait;
-use content_exchange::{ContentExchange, ContentProvider, Exchange, ImageToKeep};
+use content_exchange::{ContentExchange, ContentProvider, Exchange};
 use dataplane::Dataplane;
 use docker_host::{DockerHost, SwarmPorts};
 use engine::Engine;
@@ -23,7 +23,6 @@ use task_runtime::log_archive::LogArchive;
 use task_runtime::{Cluster, ClusterAccess, DnsServer, Networks, Overlays, PressureMonitor, Runtime};
 use tokio::sync::{mpsc, watch};
 
-use crate::format4::keep_images;
 use crate::host_report::{report_host, report_tags};
 
 /// Number of containers that are created or started concurrently, per CPU. Creating one mostly waits for the kernel.
@@ -137,27 +136,26 @@ impl WorkerEnvironment for WorkerParts {
             .join(content, data_path.public, tls.clone(), managers, nodes, providers)
             .await;
         let (overlays, runtime) = (parts.overlays.clone(), runtime.clone());
-        let peers = parts.content_exchange.clone();
         let (has_session, peer_routes) = (agent.has_session(), agent.peer_routes());
-        let exchange = exchange.map(|(exchange, images)| (exchange.with_routes(peer_routes), images));
+        let exchange = exchange.map(|exchange| exchange.with_routes(peer_routes));
         let host_report = report_host(parts.reporter.clone(), parts.disk.clone(), tls.clone());
         let (tls, port) = (tls.clone(), *manager_port);
         let manager_port = move || (tls.identity().role() == Role::Manager).then_some(port);
         Box::pin(async move {
             tokio::select! {
-                never = overlays.release_unused_forever() => match never {},
-                never = overlays.reattach_forever(&runtime.engine) => never,
-                never = runtime.engine.network_service().remove_idle_instances_forever() => never,
-                never = runtime.engine.deliver_project_files_forever() => match never {},
-                never = host_report => never,
-                never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
-                never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
-                never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port(), has_session) => never,
-                never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
-                never = runtime.networks.reset_connections_forever() => never,
-                never = runtime.networks.send_heartbeats_forever() => never,
-                never = exchange_content(exchange, runtime.clone(), peers) => never,
-            }
+                            never = overlays.release_unused_forever() => match never {},
+                            never = overlays.reattach_forever(&runtime.engine) => never,
+                            never = runtime.engine.network_service().remove_idle_instances_forever() => never,
+                            never = runtime.engine.deliver_project_files_forever() => match never {},
+                            never = host_report => never,
+                            never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
+                            never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
+                            never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port(), has_session) => never,
+                            never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
+                            never = runtime.networks.reset_connections_forever() => never,
+            never = runtime.networks.send_heartbeats_forever() => never,
+                            never = exchange_content(exchange) => never,
+                        }
         })
     }
 
@@ -187,16 +185,10 @@ impl WorkerEnvironment for WorkerParts {
     }
 }
 
-/// Exchanges image content with the other nodes, and keeps the images that the leader chooses.
-async fn exchange_content(
-    exchange: std::io::Result<(Exchange, mpsc::Receiver<ImageToKeep>)>,
-    runtime: Arc<Runtime>,
-    peers: ContentExchange,
-) -> Infallible {
+/// Exchanges image content with the other nodes.
+async fn exchange_content(exchange: std::io::Result<Exchange>) -> Infallible {
     match exchange {
-        Ok((exchange, images)) => {
-            tokio::join!(exchange.run(), keep_images(runtime, peers, images));
-        }
+        Ok(exchange) => exchange.run().await,
         Err(error) => tracing::error!(%error, "this node cannot exchange image content with others"),
     }
     std::future::pending().await

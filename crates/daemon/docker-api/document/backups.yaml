@@ -6,7 +6,6 @@ paths:
       x-drover-extension: true
       parameters:
         - {$ref: '#/components/parameters/backupPassphrase'}
-        - {name: formatVersion, in: query, schema: {type: integer}, description: The format version of the client that verifies the backup; 4 by default.}
       responses:
         '200':
           description: The backup, with all changes that were acknowledged before the request.

@@ -276,7 +276,7 @@ components:
       properties:
         Salt: {type: string, description: 'The secret that clients put in the archives of the stack.'}
         Paths: {type: array, items: {$ref: '#/components/schemas/WrittenPath'}}
-        Sources: {type: object, additionalProperties: {type: string}, description: 'The archives that the project volumes are to have; from format 6 on.'}
+        Sources: {type: object, additionalProperties: {type: string}, description: 'The archives that the project volumes are to have.'}
         FailedSources: {type: array, items: {type: string}, description: 'The archives that were taken back, since an update with them has failed.'}
 
     WrittenPath:
@@ -345,7 +345,7 @@ components:
           additionalProperties: {$ref: '#/components/schemas/ReportedRisks'}
           description: What the client reports once it has written the services, by their names.
         RefusesRisks: {type: boolean, description: Always set.}
-        StoresAcceptance: {type: boolean, description: Set if the active format has the label of acceptances.}
+        StoresAcceptance: {type: boolean, description: Always set.}
 
     ServiceRisk:
       type: object

@@ -11,7 +11,7 @@ paths:
     post:
       operationId: createRelease
       summary: Check and commit all changes of the services of a stack
-      description: Responds with 501, and changes nothing, below format 5 and if a leader of format 5 refuses its size. The body may have 16 MiB.
+      description: The body may have 16 MiB.
       x-drover-extension: true
       requestBody:
         content: {application/json: {schema: {$ref: '#/components/schemas/ReleaseRequest'}}}

@@ -10,7 +10,7 @@ use buildkit_server::Owner;
 use engine_json::BuildTarget;
 use http::request::Parts;
 use http::{Extensions, HeaderMap, HeaderValue};
-use model::{FormatVersion, Node, NodeId, NodeState};
+use model::{Node, NodeId, NodeState};
 use serde::{Deserialize, Serialize};
 use store::View;
 
@@ -87,13 +87,9 @@ impl BuildClient {
         if requested.or(self.stack.as_deref()).or(header(headers, BuildTarget::STACK_HEADER)).is_none() {
             return Ok(None);
         }
-        // Older nodes would ignore the restriction.
-        let view = backend.control().map(|control| control.view());
-        match (view.filter(|view| view.format() >= FormatVersion::V5), requested) {
+        match (backend.control().map(|control| control.view()), requested) {
             (Some(view), _) => Ok(choose_node(&view, requested)?.map(|node| (node.id, node.name()))),
-            (None, Some(_)) => {
-                Err(ApiError::bad_request("a build on another node needs a manager, and format version 5"))
-            }
+            (None, Some(_)) => Err(ApiError::bad_request("a build on another node needs a manager")),
             (None, None) => Ok(None),
         }
     }

@@ -24,16 +24,6 @@ const SUBNET_PREFIX_DEFAULT: u32 = 24;
 impl Member {
     /// Initializes a cluster with this host as its first manager.
     pub async fn init(&self, request: InitRequest) -> Result<NodeId, Error> {
-        // With a hold, nodes of the previous release can join.
-        self.init_with_held_format(request, FormatVersion::PREVIOUS).await
-    }
-
-    /// Like [`Self::init`], with the format at which a cluster with a hold starts.
-    pub async fn init_with_held_format(
-        &self,
-        request: InitRequest,
-        held_format: FormatVersion,
-    ) -> Result<NodeId, Error> {
         let mut active = self.active.lock().await;
         if request.force_new_cluster {
             return self.force_new_cluster(&mut active, &request).await;
@@ -42,7 +32,7 @@ impl Member {
         let host_networks = self.host.describe().await.map_err(NodeError::Describe)?.host_networks;
         let request = ValidatedInit::validate(request, self.host.swarm_ports().as_ref(), &host_networks)?;
         let node = NodeId::from_bits(rand::random());
-        let started = self.create_cluster(node, request, held_format).await.map_err(Error::from);
+        let started = self.create_cluster(node, request).await.map_err(Error::from);
         self.activate_or_discard(&mut active, started)
     }
 
@@ -67,18 +57,14 @@ impl Member {
         }
     }
 
-    async fn create_cluster(
-        &self,
-        node: NodeId,
-        request: ValidatedInit,
-        held_format: FormatVersion,
-    ) -> Result<ActiveNode, NodeError> {
+    async fn create_cluster(&self, node: NodeId, request: ValidatedInit) -> Result<ActiveNode, NodeError> {
         let listener = listen(&request.addresses).await?;
         self.state_dir.begin().map_err(StateError::file("make", self.state_dir.path()))?;
         let NewCluster { identity, record, mut initial_cluster } = NewCluster::generate(node, request)?;
         initial_cluster.description = Some(self.host.describe().await.map_err(NodeError::Describe)?);
         if initial_cluster.spec.labels.extensions().holds_format {
-            initial_cluster.format = held_format;
+            // Nodes of the previous release can then join.
+            initial_cluster.format = FormatVersion::PREVIOUS;
         }
         let mode = StartMode {
             start: Start::Bootstrap,

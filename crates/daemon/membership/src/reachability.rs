@@ -32,7 +32,6 @@ pub fn needs_advertised_address(role: Role, own: IpAddr, contacted: &str) -> boo
 /// Refuses a node that has reached the cluster at `contacted`, but reaches none of the advertised addresses.
 /// One is enough, since managers may be down.
 pub async fn check_managers(contacted: &str, managers: &[String]) -> Result<(), NodeError> {
-    // Managers of earlier versions send no addresses.
     if managers.is_empty() || managers.iter().any(|manager| manager == contacted) {
         return Ok(());
     }

@@ -21,7 +21,7 @@ pub struct Cluster {
     pub hosts: Vec<Host>,
     /// The source of the decisions of the scenario.
     pub rng: StdRng,
-    /// Set if the cluster is initialized with a hold on format 4.
+    /// Set if the cluster is initialized with a hold on the previous format.
     pub starts_with_hold: bool,
     /// For each host, the checker of its manager.
     checkers: BTreeMap<HostId, ManagerChecker>,

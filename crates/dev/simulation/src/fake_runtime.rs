@@ -339,7 +339,7 @@ impl agent::Runtime for FakeRuntime {
         let node = testkit::notation::node(&self.host.to_string());
         let mut description = *node.description.expect("the notation describes nodes");
         let version = self.state().format_version.unwrap_or(FormatVersion::CURRENT);
-        description.engine.plugins = vec![Plugin::format(version), Plugin::encryption()];
+        description.engine.plugins = vec![Plugin::format(version)];
         description
     }
 
@@ -407,10 +407,9 @@ impl WorkerEnvironment for FakeHost {
         let address = SocketAddr::new(data_path.local, self.peer_port());
         let listener = identity::tcp::listen(address).await.expect("the previous worker has ended");
         let serving = identity::serve(listener, tls.clone(), agent.peer_routes(), std::future::pending());
-        let (tracking, probing) = (self.0.images().track(), self.0.clone().probe_forever());
+        let probing = self.0.clone().probe_forever();
         Box::pin(async move {
             tokio::select! {
-                never = tracking => never,
                 never = probing => never,
                 result = serving => panic!("the node no longer serves its peers: {result:?}"),
             }

@@ -1,7 +1,6 @@
 //! Builds, deployments and rollbacks, while leaders, nodes, images and the access to a registry are lost.
 
 mod content;
-pub mod format4;
 pub mod loss;
 mod node;
 

@@ -125,9 +125,6 @@ enum Workload {
     Images,
     /// By seed, the loss of a build, of a node, or of a registry before an update
     ImageLoss,
-    /// The same while format 4 is active, which fails each of them
-    #[value(name = "image-loss-format4")]
-    ImageLossFormat4,
 }
 
 impl Workload {
@@ -159,7 +156,6 @@ impl Workload {
             Self::QuorumLoss => "quorum-loss",
             Self::Images => "images",
             Self::ImageLoss => "image-loss",
-            Self::ImageLossFormat4 => "image-loss-format4",
         }
     }
 }

@@ -23,8 +23,7 @@ pub fn init(cluster: &mut Cluster, id: HostId) {
     raft.snapshot_interval = cluster.rng.random_range(10..100);
     raft.log_entries_for_slow_followers = cluster.rng.random_range(1..30);
     cluster.host(id).spawn(|member| async move {
-        let result = member.init_with_held_format(request, model::FormatVersion::V4).await;
-        result.expect("a cluster can be initialized");
+        member.init(request).await.expect("a cluster can be initialized");
     });
 }
 

@@ -49,10 +49,6 @@ pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count:
     network::with(|network| network.latency_max = latency_max);
     cluster.starts_with_hold =
         workload == Workload::Controllers && matches!(procedure, Procedure::Upgrade(_));
-    if workload == Workload::ImageLossFormat4 {
-        cluster.starts_with_hold = true;
-        images::format4::activate();
-    }
     if workload != Workload::Wan {
         form(&mut cluster, workload);
     }
@@ -75,7 +71,7 @@ pub fn run(seed: u64, workload: Workload, procedure: Procedure, operation_count:
         Workload::Endpoints => endpoints::run(&mut cluster),
         Workload::QuorumLoss => crate::quorum_loss::run(&mut cluster),
         Workload::Images => images::run(&mut cluster),
-        Workload::ImageLoss | Workload::ImageLossFormat4 => images::loss::run(&mut cluster, seed),
+        Workload::ImageLoss => images::loss::run(&mut cluster, seed),
         Workload::Wan => wan::run(&mut cluster, operation_count),
         Workload::Controllers => run_controllers(&mut cluster, operation_count, procedure),
     };
@@ -104,7 +100,6 @@ fn form(cluster: &mut Cluster, workload: Workload) {
             | Workload::Releases
             | Workload::Images
             | Workload::ImageLoss
-            | Workload::ImageLossFormat4
     ) {
         3
     } else {

@@ -1,6 +1,6 @@
 //! Clusters whose nodes have tunnels.
 
-use model::{Cluster, Encryption, EncryptionPhase, Node, NodeId, Plugin, TunnelKey, TunnelStatus};
+use model::{Cluster, Encryption, EncryptionPhase, Node, NodeId, TunnelKey, TunnelStatus};
 use store::{Change, View};
 
 use crate::notation;
@@ -17,7 +17,6 @@ pub fn cluster_in(phase: EncryptionPhase, text: &str) -> View {
     for (node, number) in view.clone().nodes().zip(1u8..) {
         let mut node = Node { number: Some(number.into()), ..(**node).clone() };
         let description = node.description.as_mut().expect("the notation describes nodes");
-        description.engine.plugins.push(Plugin::encryption());
         let keys = [(EPOCH, TunnelKey([number; 32]))].into();
         description.tunnel = Some(TunnelStatus { epoch: EPOCH, keys, ..TunnelStatus::default() });
         view.apply_unchecked(&Change::Put(node.into()));

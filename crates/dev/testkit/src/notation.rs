@@ -14,7 +14,7 @@
 //! node a volume=data | db volume=data     a node has a volume, and a service mounts it
 //! db volume-ro=data bind=/srv             a read-only mount of a volume, and a bind mount
 //! web project=2 | db project=1/data       mounts of a project volume, with the versions of its files
-//! node a volume=data:x empty=log mounted=nfs removed=y format=4     volumes with ids, and a removed one
+//! node a volume=data:x empty=log mounted=nfs removed=y format=6     volumes with ids, and a removed one
 //! bound data a:x=db.1+db.2 b=db.3         copies with their replicas; one without an id is not created yet
 //! db fencing=30s privileged=true …
 //! node a port-in-use=8080                 a node cannot listen on a published port

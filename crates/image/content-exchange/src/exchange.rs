@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use identity::Tls;
-use image::{ContentRequest, Digest, Fallback, NoLeader, NoRequest, Peers, Reference, TaggedImage};
+use image::{ContentRequest, Digest, Fallback, NoLeader, NoRequest, Peers, Reference};
 use model::{ResolvedImage, TagChange, TagLookup};
 use timing::ContentTiming;
 use tokio::net::TcpListener;
@@ -25,7 +25,6 @@ use crate::unreachable_nodes::UnreachableNodes;
 
 /// The maximum number of commands that wait for the session.
 const COMMANDS_CAPACITY: usize = 256;
-const KEEP_CAPACITY: usize = 1024;
 /// The time for which a query waits for a leader.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -51,14 +50,6 @@ pub(crate) struct Connection {
     pub unreachable_nodes: UnreachableNodes,
 }
 
-/// An image that this node has to keep for a service.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ImageToKeep {
-    pub service_id: String,
-    /// The image as in the specification of the service.
-    pub image: String,
-}
-
 /// The exchange of a node that is part of a cluster.
 pub struct Exchange {
     handle: ContentExchange,
@@ -80,7 +71,7 @@ impl ContentExchange {
         managers: watch::Receiver<Vec<String>>,
         nodes: watch::Receiver<BTreeSet<String>>,
         providers: Arc<[Box<dyn ContentProvider>]>,
-    ) -> std::io::Result<(Exchange, mpsc::Receiver<ImageToKeep>)> {
+    ) -> std::io::Result<Exchange> {
         let listener = match TcpListener::bind(address).await {
             Ok(listener) => listener,
             Err(error) => {
@@ -89,7 +80,6 @@ impl ContentExchange {
             }
         };
         let (commands, command_receiver) = mpsc::channel(COMMANDS_CAPACITY);
-        let (images_to_keep, keep_receiver) = mpsc::channel(KEEP_CAPACITY);
         let disconnected_since = watch::Sender::new(Some(Instant::now()));
         let leader = watch::Sender::new(None);
         let connection = Connection {
@@ -112,11 +102,10 @@ impl ContentExchange {
             commands: command_receiver,
             disconnected_since,
             leader,
-            images_to_keep,
             requests: Requests::default(),
         };
         let routes = Routes::default();
-        Ok((Exchange { handle: self.clone(), listener, tls, nodes, session, routes }, keep_receiver))
+        Ok(Exchange { handle: self.clone(), listener, tls, nodes, session, routes })
     }
 
     fn set_connection(&self, connection: Option<Connection>) {
@@ -155,7 +144,6 @@ pub async fn run_empty_session(
     nodes: watch::Receiver<BTreeSet<String>>,
 ) {
     let (_commands, commands) = mpsc::channel(1);
-    let (images_to_keep, mut ignored) = mpsc::channel(KEEP_CAPACITY);
     let session = SessionLoop {
         shared_channel: tls.shared_channel(),
         tls,
@@ -166,10 +154,9 @@ pub async fn run_empty_session(
         commands,
         disconnected_since: watch::Sender::new(Some(Instant::now())),
         leader: watch::Sender::new(None),
-        images_to_keep,
         requests: Requests::default(),
     };
-    tokio::join!(session.run(), async { while ignored.recv().await.is_some() {} });
+    session.run().await;
 }
 
 /// Removes the connection on drop.
@@ -186,9 +173,10 @@ impl Connection {
         self.last_request.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    pub async fn find_image(&self, name: String) -> Result<Option<TaggedImage>, NoLeader> {
-        let (image, answer) = oneshot::channel();
-        self.commands.send(Command::FindImage { name, image }).await.map_err(|_| NoLeader)?;
+    /// Waits until the leader has handled all earlier messages.
+    pub async fn probe(&self) -> Result<(), NoLeader> {
+        let (answered, answer) = oneshot::channel();
+        self.commands.send(Command::Probe { answered }).await.map_err(|_| NoLeader)?;
         answer.await.map_err(|_| NoLeader)
     }
 
@@ -227,7 +215,7 @@ impl Peers for ContentExchange {
 
     async fn look_up_tag(&self, name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
         let Some(connection) = self.connection() else { return Ok(None) };
-        connection.look_up_tag(name).await
+        connection.look_up_tag(name).await.map(Some)
     }
 
     async fn publish_tags(
@@ -235,20 +223,11 @@ impl Peers for ContentExchange {
         tags: &BTreeMap<String, TagChange>,
     ) -> Result<Option<Vec<String>>, NoLeader> {
         let Some(connection) = self.connection() else { return Ok(None) };
-        connection.publish_tags(tags).await
+        connection.publish_tags(tags).await.map(Some)
     }
 
     async fn record_resolution(&self, name: &Reference, resolved: ResolvedImage) -> Result<bool, NoLeader> {
         self.connection().ok_or(NoLeader)?.record_resolution(name, resolved).await
-    }
-
-    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        let Some(connection) = self.connection() else { return Ok(None) };
-        // A new leader keeps the query until the nodes have reported, and limits that time itself.
-        tokio::select! {
-            image = connection.find_image(name.to_string()) => image,
-            () = connection.wait_until_leader_is_lost() => Err(NoLeader),
-        }
     }
 
     /// Without a leader it returns at once: the next session starts with a report. An idle node of a large cluster, which
@@ -260,8 +239,8 @@ impl Peers for ContentExchange {
         }
         let reported = async {
             connection.commands.send(Command::ReportInventory).await.ok()?;
-            // Reports are not acknowledged, but the leader handles them in order, and answers every query.
-            connection.find_image(String::new()).await.ok()
+            // Reports are not acknowledged, but the leader handles them in order, and answers every probe.
+            connection.probe().await.ok()
         };
         connection.tls.latency().timeout(QUERY_TIMEOUT, reported).await.is_ok()
     }

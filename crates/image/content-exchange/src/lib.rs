@@ -16,5 +16,5 @@ mod session;
 mod tags;
 mod unreachable_nodes;
 
-pub use exchange::{ContentExchange, Exchange, ImageToKeep, run_empty_session};
+pub use exchange::{ContentExchange, Exchange, run_empty_session};
 pub use provider::ContentProvider;

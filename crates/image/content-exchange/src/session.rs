@@ -20,7 +20,6 @@ use wire::pb::content_report::Kind as Report;
 use wire::pb::content_source::Kind as SourceKind;
 use wire::pb::content_tracker_client::ContentTrackerClient;
 
-use crate::exchange::ImageToKeep;
 use crate::provider::{self, ContentProvider};
 
 /// The maximum number of queued messages to the leader.
@@ -40,9 +39,8 @@ pub(crate) enum Command {
         id: u64,
         content: Option<Digest>,
     },
-    FindImage {
-        name: String,
-        image: oneshot::Sender<Option<TaggedImage>>,
+    Probe {
+        answered: oneshot::Sender<()>,
     },
     /// Reports the content now, without [`REPORT_DELAY`].
     ReportInventory,
@@ -64,7 +62,6 @@ pub(crate) struct SessionLoop {
     pub disconnected_since: watch::Sender<Option<Instant>>,
     /// The connection of the current session, which calls to the leader share.
     pub leader: watch::Sender<Option<Channel>>,
-    pub images_to_keep: mpsc::Sender<ImageToKeep>,
     pub requests: Requests,
 }
 
@@ -72,7 +69,7 @@ pub(crate) struct SessionLoop {
 #[derive(Default)]
 pub(crate) struct Requests {
     content: BTreeMap<u64, (pb::ContentRequest, oneshot::Sender<SourceKind>)>,
-    images: BTreeMap<u64, (String, oneshot::Sender<Option<TaggedImage>>)>,
+    probes: BTreeMap<u64, oneshot::Sender<()>>,
     last_query: u64,
 }
 
@@ -230,8 +227,8 @@ impl SessionLoop {
                         // The leader learns it from the command.
                         reported.digests.insert(*digest);
                     }
-                    // Otherwise the answer could be a tag that this node has just removed.
-                    if matches!(command, Command::FindImage { .. })
+                    // Its answer confirms that the leader knows the content.
+                    if matches!(command, Command::Probe { .. })
                         && (report_at.take().is_some() || changes.next().now_or_never().flatten().is_some())
                     {
                         self.report_changes(&outbox, &mut reported).await?;
@@ -299,18 +296,9 @@ impl SessionLoop {
                     let _dropped = source.send(kind.unwrap_or(SourceKind::Missing(pb::NoNode {})));
                 }
             }
-            Notice::Answer(pb::ImageNameAnswer { query_id, image, tagged_at_ms, is_from_registry }) => {
-                if let Some((_, answer)) = self.requests.images.remove(&query_id) {
-                    let tagged_at_ms = u64::try_from(tagged_at_ms).unwrap_or(0);
-                    let tagged = |id| TaggedImage { id, tagged_at_ms, is_from_registry };
-                    let _dropped = answer.send(Digest::from_bytes(&image).map(tagged));
-                }
-            }
-            Notice::Keep(pb::ImageToKeep { service_id, image }) => {
-                if self.images_to_keep.try_send(ImageToKeep { service_id, image }).is_err() {
-                    tracing::warn!(
-                        "too many images to keep; this one is announced again in the next session"
-                    );
+            Notice::Answer(pb::ProbeAnswer { query_id }) => {
+                if let Some(answered) = self.requests.probes.remove(&query_id) {
+                    let _dropped = answered.send(());
                 }
             }
         }
@@ -321,7 +309,7 @@ impl Requests {
     /// Returns `true` if a caller waits for an answer.
     fn is_waiting(&self) -> bool {
         self.content.values().any(|(_, source)| !source.is_closed())
-            || self.images.values().any(|(_, image)| !image.is_closed())
+            || self.probes.values().any(|answered| !answered.is_closed())
     }
 
     /// Records a command, and returns its message; `None` stands for the inventory.
@@ -336,11 +324,10 @@ impl Requests {
                 self.content.remove(&id);
                 Report::End(pb::RequestEnd { id, is_complete: content.is_some() })
             }
-            Command::FindImage { name, image } => {
+            Command::Probe { answered } => {
                 self.last_query += 1;
-                let query = pb::ImageNameQuery { id: self.last_query, name: name.clone() };
-                self.images.insert(query.id, (name, image));
-                Report::Query(query)
+                self.probes.insert(self.last_query, answered);
+                Report::Query(pb::Probe { id: self.last_query })
             }
         })
     }
@@ -348,18 +335,15 @@ impl Requests {
     /// Returns the messages of all unanswered requests.
     fn reports(&mut self) -> Vec<Report> {
         self.content.retain(|_, (_, source)| !source.is_closed());
-        self.images.retain(|_, (_, image)| !image.is_closed());
+        self.probes.retain(|_, answered| !answered.is_closed());
         let content = self.content.values().map(|(request, _)| Report::Request(request.clone()));
-        let query = |(id, (name, _)): (&u64, &(String, _))| {
-            Report::Query(pb::ImageNameQuery { id: *id, name: name.clone() })
-        };
-        content.chain(self.images.iter().map(query)).collect()
+        content.chain(self.probes.keys().map(|id| Report::Query(pb::Probe { id: *id }))).collect()
     }
 }
 
-/// Returns a query that leaders of all versions answer. No other query has its id, 0.
+/// Returns a probe for whose answer no caller waits. No other has its id, 0.
 fn probe() -> Report {
-    Report::Query(pb::ImageNameQuery::default())
+    Report::Query(pb::Probe::default())
 }
 
 async fn wait_until(time: Option<Instant>) {

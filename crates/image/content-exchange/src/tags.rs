@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use image::{NoLeader, Platform, Reference};
 use model::{ResolvedImage, TagChange, TagLookup};
 use tonic::transport::Channel;
-use tonic::{Code, Response, Status};
+use tonic::{Response, Status};
 use wire::pb;
 use wire::pb::image_tags_client::ImageTagsClient;
 
@@ -27,27 +27,23 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(20);
 type Call<M, T> = fn(ImageTagsClient<Channel>, M) -> BoxFuture<'static, Result<Response<T>, Status>>;
 
 impl Connection {
-    pub async fn look_up_tag(&self, name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+    pub async fn look_up_tag(&self, name: &Reference) -> Result<TagLookup, NoLeader> {
         let request = pb::TagName { name: name.to_string(), architecture: Platform::host().architecture };
         let send: Call<pb::TagName, pb::TagLookup> =
             |mut client, request| async move { client.look_up(request).await }.boxed();
-        self.call(send, request).await?.map(TagLookup::try_from).transpose().map_err(|_| NoLeader)
+        TagLookup::try_from(self.call(send, request).await?).map_err(|_| NoLeader)
     }
 
-    pub async fn publish_tags(
-        &self,
-        tags: &BTreeMap<String, TagChange>,
-    ) -> Result<Option<Vec<String>>, NoLeader> {
+    pub async fn publish_tags(&self, tags: &BTreeMap<String, TagChange>) -> Result<Vec<String>, NoLeader> {
         let changes: Vec<pb::TagChange> = tags.iter().map(pb::TagChange::from).collect();
         let send: Call<pb::TagChanges, pb::TagsPublished> =
             |mut client, request| async move { client.publish(request).await }.boxed();
         let mut differing = Vec::new();
         for changes in changes.chunks(TAGS_PER_CALL) {
             let request = pb::TagChanges { changes: changes.to_vec() };
-            let Some(published) = self.call(send, request).await? else { return Ok(None) };
-            differing.extend(published.differing);
+            differing.extend(self.call(send, request).await?.differing);
         }
-        Ok(Some(differing))
+        Ok(differing)
     }
 
     pub async fn record_resolution(
@@ -63,11 +59,10 @@ impl Connection {
         };
         let send: Call<pb::TagResolution, pb::ResolutionRecorded> =
             |mut client, request| async move { client.record_resolution(request).await }.boxed();
-        Ok(self.call(send, request).await?.is_none_or(|recorded| recorded.is_current))
+        Ok(self.call(send, request).await?.is_current)
     }
 
-    /// Returns `None` if the log has no tags yet.
-    async fn call<M: Clone, T>(&self, send: Call<M, T>, request: M) -> Result<Option<T>, NoLeader> {
+    async fn call<M: Clone, T>(&self, send: Call<M, T>, request: M) -> Result<T, NoLeader> {
         let attempts = self.tls.latency().timeout(CALL_TIMEOUT, self.repeat(send, request));
         tokio::select! {
             result = attempts => result.unwrap_or(Err(NoLeader)),
@@ -75,11 +70,11 @@ impl Connection {
         }
     }
 
-    async fn repeat<M: Clone, T>(&self, send: Call<M, T>, request: M) -> Result<Option<T>, NoLeader> {
+    async fn repeat<M: Clone, T>(&self, send: Call<M, T>, request: M) -> Result<T, NoLeader> {
         let mut leader = self.leader.clone();
         for _ in 0..ATTEMPTS_MAX {
             // The probe waits for a session, and for the report of new content: whoever sees a tag must find its image.
-            self.find_image(String::new()).await?;
+            self.probe().await?;
             let channel = leader.borrow_and_update().clone();
             let Some(channel) = channel else { continue };
             let call = send(ImageTagsClient::new(channel), request.clone());
@@ -88,8 +83,7 @@ impl Connection {
                 _ = leader.changed() => continue,
             };
             match result {
-                Ok(response) => return Ok(Some(response.into_inner())),
-                Err(status) if status.code() == Code::Unimplemented => return Ok(None),
+                Ok(response) => return Ok(response.into_inner()),
                 Err(status) => tracing::debug!(%status, "a call on the tags of the cluster has failed"),
             }
             tokio::time::sleep(RETRY_INTERVAL).await;

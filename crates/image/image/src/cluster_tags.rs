@@ -12,7 +12,7 @@ use crate::inventory::TaggedImage;
 use crate::peers::{Fallback, NoLeader};
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, no_such_image, run_blocking};
-use crate::{format4, timestamp};
+use crate::timestamp;
 
 /// The number of times that a task resolves a tag whose meaning changes meanwhile.
 const RESOLUTIONS_MAX: usize = 3;
@@ -54,6 +54,12 @@ impl KnownTag {
         TaggedImage { id, tagged_at_ms, is_from_registry }
     }
 
+    /// Takes the image that was tagged last as that of the cluster.
+    fn by_time(self, newest: Option<TaggedImage>) -> Self {
+        let targets = Vec::from_iter(newest.map(|image| image.target(String::new())));
+        Self { lookup: TagLookup { targets, ..TagLookup::default() }, newest, is_in_log: false, ..self }
+    }
+
     /// Adds the last holders to the error of an image that no node has.
     pub(crate) fn lost(&self, error: Error) -> Error {
         match self.lookup.holders.is_empty() {
@@ -61,6 +67,17 @@ impl KnownTag {
             false => Error::Lost { holders: self.lookup.holders.join(", "), cause: Box::new(error) },
         }
     }
+}
+
+/// Returns the tag of an image that a task has pulled without a leader. It follows earlier pulls, and ranks below the
+/// tags that users have assigned, since its time is in seconds instead of milliseconds.
+fn pulled_by_task(id: Digest, newest: Option<TaggedImage>, now_ms: u64) -> TaggedImage {
+    let tagged_at_ms = match newest.filter(|newest| newest.is_from_registry) {
+        Some(earlier) if earlier.id == id => earlier.tagged_at_ms,
+        Some(earlier) => earlier.tagged_at_ms.saturating_add(1),
+        None => now_ms / 1000,
+    };
+    TaggedImage { id, tagged_at_ms, is_from_registry: true }
 }
 
 impl ImageStore {
@@ -150,7 +167,7 @@ impl ImageStore {
     ) -> Result<Image, Error> {
         let pulled = match known.is_in_log {
             true => known.record(TagCandidate { digest: source.id, is_from_registry: true }),
-            false => format4::pulled_by_task(source.id, known.newest, timestamp::now_ms()),
+            false => pulled_by_task(source.id, known.newest, timestamp::now_ms()),
         };
         if !self.has_tag(name) {
             return Ok(self.fetch_with_tag(name, source, pulled, &ProgressReporter::none()).await?.0);
@@ -288,7 +305,8 @@ impl ImageStore {
         }
         match self.inner.config.peers.look_up_tag(name).await? {
             Some(lookup) => Ok(KnownTag { lookup, is_in_log: true, newest: None, ..local }),
-            None => self.ask_nodes(name, purpose, local).await,
+            None if purpose == TagUse::Pull => Ok(local.by_time(None)),
+            None => Ok(local),
         }
     }
 

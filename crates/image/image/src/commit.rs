@@ -180,7 +180,7 @@ impl ImageStore {
             Ok(images.register(complete)?.0)
         })
         .await?;
-        self.announce(names.into_iter().map(|name| (name, image.id))).await?;
+        self.announce(names).await;
         Ok(image)
     }
 }

@@ -72,7 +72,7 @@ impl ImageStore {
             Ok(images.register(complete)?.0)
         })
         .await?;
-        self.announce(name.map(|name| (name, image.id))).await?;
+        self.announce(name).await;
         Ok(image)
     }
 }

@@ -21,7 +21,6 @@ mod distribution;
 mod embedded;
 mod error;
 mod file_download;
-mod format4;
 mod image;
 mod image_archive;
 mod image_gc;

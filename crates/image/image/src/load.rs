@@ -73,10 +73,10 @@ impl ImageStore {
             Ok(())
         })
         .await?;
-        let tag = |image: &LoadedImage| Some((image.name.as_ref()?.parse().ok()?, image.id));
-        let tags: Vec<(registry_client::Reference, _)> = loaded.iter().filter_map(tag).collect();
-        self.announce(tags.clone()).await?;
-        for (name, _) in &tags {
+        let tag = |image: &LoadedImage| image.name.as_ref()?.parse().ok();
+        let tags: Vec<registry_client::Reference> = loaded.iter().filter_map(tag).collect();
+        self.announce(tags.clone()).await;
+        for name in &tags {
             self.warn_if_unpublished(name, reporter).await;
         }
         Ok(loaded)

@@ -8,7 +8,6 @@ use model::{ResolvedImage, TagChange, TagLookup};
 use registry_client::{Digest, Reference};
 
 use crate::byte_stream::Content;
-use crate::inventory::TaggedImage;
 
 /// Access to the images of other nodes.
 #[async_trait]
@@ -21,13 +20,13 @@ pub trait Peers: Debug + Send + Sync {
         false
     }
 
-    /// Returns what the log says about a name, or `None` without a log that has tags.
+    /// Returns what the log says about a name, or `None` outside of a cluster.
     async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
         Ok(None)
     }
 
     /// Writes changes of this node's tags to the log. Returns the names that do not mean the image of their change, or
-    /// `None` without a log that has tags.
+    /// `None` outside of a cluster.
     async fn publish_tags(
         &self,
         _tags: &BTreeMap<String, TagChange>,
@@ -39,9 +38,6 @@ pub trait Peers: Debug + Send + Sync {
     async fn record_resolution(&self, _name: &Reference, _resolved: ResolvedImage) -> Result<bool, NoLeader> {
         Ok(true)
     }
-
-    /// Returns the image that was last tagged with a name on any node, in format 4.
-    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader>;
 
     /// Waits until other nodes can find the images that this host has now. Returns `false` if no leader answers.
     async fn announce(&self) -> bool;
@@ -96,10 +92,6 @@ pub struct NoPeers;
 impl Peers for NoPeers {
     fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
         Box::new(NoRequest(fallback))
-    }
-
-    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        Ok(None)
     }
 
     async fn announce(&self) -> bool {

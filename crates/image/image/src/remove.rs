@@ -180,7 +180,7 @@ impl ImageStore {
         Ok(result)
     }
 
-    /// Returns the tags of this node, and those of its copies, which the conversion from format 4 counts too. The flag
+    /// Returns the tags of this node, and those of its copies, which the conversion of tags counts too. The flag
     /// is `true` for the former.
     fn tag_names(&self) -> BTreeSet<(String, bool)> {
         self.inventory()

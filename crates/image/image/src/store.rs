@@ -198,13 +198,14 @@ impl ImageStore {
             return Err(Error::TagWithDigest);
         }
         let (images, source, name) = (self.clone(), source.to_owned(), target.clone());
-        let id = run_blocking(move || {
+        run_blocking(move || {
             let mut state = images.inner.lock_state();
             let id = resolve_image(state.index.tables(), &source)?;
-            state.assign_tag(&name, id).map(|()| id)
+            state.assign_tag(&name, id)
         })
         .await?;
-        self.announce([(target.clone(), id)]).await
+        self.announce([target.clone()]).await;
+        Ok(())
     }
 
     /// Removes unreferenced layers, configurations and manifests. Returns the size of the removed layers.

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use model::{ResolvedImage, TagChange, TagTarget, Version};
@@ -11,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
 use crate::disk;
-use crate::error::Error;
 use crate::peers::NoLeader;
 use crate::progress::ProgressReporter;
 use crate::store::{ImageStore, run_blocking};
@@ -19,10 +17,6 @@ use crate::store::{ImageStore, run_blocking};
 /// A variant of [`TagChange`] that has an image.
 pub(crate) type ChangeKind = fn(TagTarget) -> TagChange;
 
-/// Follows the id of a node whose tags only a leader of format 4 knows. The conversion misses them if the node is down.
-const UNCONVERTED: &str = " unconverted";
-/// Such a node makes one offer in this number of calls, since format 4 may be held for long.
-const CALLS_PER_UNCONVERTED_OFFER: u32 = 15;
 /// The file of the [`DeferredResolutions`], beside that of the backlog.
 const RESOLUTIONS_FILE: &str = "deferred-resolutions.json";
 
@@ -34,7 +28,6 @@ pub(crate) struct Publication {
     backlog: Mutex<Backlog>,
     /// One call at a time, so that the log gets the changes of this node in their order.
     turn: Semaphore,
-    unconverted_calls: AtomicU32,
     /// The number of restores that the log has gone through, if it was read in this session.
     restores: Mutex<Option<u64>>,
     resolutions: Mutex<DeferredResolutions>,
@@ -68,7 +61,6 @@ impl Publication {
             path,
             backlog: Mutex::new(backlog),
             turn: Semaphore::new(1),
-            unconverted_calls: AtomicU32::new(0),
             restores: Mutex::default(),
             resolutions: Mutex::new(serde_json::from_slice(&resolutions).unwrap_or_default()),
         }
@@ -115,22 +107,12 @@ impl ImageStore {
         let publication = &self.inner.publication;
         let _turn = publication.turn.acquire().await;
         let Backlog { node: former, mut names } = publication.backlog().clone();
-        let is_unconverted = former.strip_suffix(UNCONVERTED) == Some(node.as_str());
-        if is_unconverted
-            && names.is_empty()
-            && !publication
-                .unconverted_calls
-                .fetch_add(1, Ordering::Relaxed)
-                .is_multiple_of(CALLS_PER_UNCONVERTED_OFFER)
-        {
-            return Ok(Vec::new());
-        }
         if former != node {
             names = self.inventory().tagged.into_keys().collect();
         }
         let changes = self.tag_changes(&names, TagChange::Offer);
         let (node, differing) = match self.inner.config.peers.publish_tags(&changes).await? {
-            None => (format!("{node}{UNCONVERTED}"), Vec::new()),
+            None => return Err(NoLeader),
             Some(differing) if former == node => (former, differing),
             Some(differing) if former.split(' ').next() == Some(id) => {
                 (node, self.later_builds(differing, &changes).await?)
@@ -155,7 +137,7 @@ impl ImageStore {
         Ok(count.unwrap_or_default())
     }
 
-    /// Returns the names with builds that a backup or the conversion from format 4 has missed, judging by their times.
+    /// Returns the names with builds that a backup or the conversion of tags has missed, judging by their times.
     async fn later_builds(
         &self,
         names: Vec<String>,
@@ -244,13 +226,9 @@ impl ImageStore {
 
     /// Waits until other nodes can find new images, and these tags mean them. The next command of the user may start
     /// tasks there.
-    pub(crate) async fn announce(
-        &self,
-        tags: impl IntoIterator<Item = (Reference, Digest)>,
-    ) -> Result<(), Error> {
-        let tags: Vec<_> = tags.into_iter().filter(|(name, _)| name.digest().is_none()).collect();
-        let names = tags.iter().map(|(name, _)| name.to_string()).collect();
-        if self.publish(names, TagChange::Assign).await { self.outrank(tags).await } else { Ok(()) }
+    pub(crate) async fn announce(&self, tags: impl IntoIterator<Item = Reference>) {
+        let names = tags.into_iter().filter(|name| name.digest().is_none()).map(|name| name.to_string());
+        self.publish(names.collect(), TagChange::Assign).await;
     }
 
     /// Publishes the tag of a pull or push.
@@ -266,12 +244,12 @@ impl ImageStore {
         self.publish(names, TagChange::Offer).await;
     }
 
-    /// Sends the current state of tags. Returns `true` if a leader of format 4 has answered.
-    async fn publish(&self, names: BTreeSet<String>, kind: ChangeKind) -> bool {
+    /// Sends the current state of tags.
+    async fn publish(&self, names: BTreeSet<String>, kind: ChangeKind) {
         let (publication, peers) = (&self.inner.publication, &self.inner.config.peers);
         if names.is_empty() {
             peers.announce().await;
-            return false;
+            return;
         }
         let _turn = publication.turn.acquire().await;
         let changes = self.tag_changes(&names, kind);
@@ -283,12 +261,10 @@ impl ImageStore {
             backlog.names.extend(changes.keys().cloned());
             publication.save(&backlog).await;
         }
-        let has_leader = peers.announce().await;
-        let result = peers.publish_tags(&changes).await;
-        let is_format4 = matches!(result, Ok(None)) && (has_leader || peers.announce().await);
-        let mut failed = match result {
+        peers.announce().await;
+        let mut failed = match peers.publish_tags(&changes).await {
             Ok(Some(differing)) => differing,
-            Ok(None) if is_format4 || is_standalone => Vec::new(),
+            Ok(None) if is_standalone => Vec::new(),
             Ok(None) | Err(NoLeader) => changes.keys().cloned().collect(),
         };
         failed.retain(|name| !matches!(changes.get(name), Some(TagChange::Offer(_))));
@@ -298,13 +274,9 @@ impl ImageStore {
         backlog.names.retain(|name| !names.contains(name));
         backlog.names.extend(failed);
         if !is_standalone {
-            if is_format4 && !backlog.node.ends_with(UNCONVERTED) {
-                backlog.node.push_str(UNCONVERTED);
-            }
             publication.save(&backlog).await;
         }
         *publication.backlog() = backlog;
-        is_format4
     }
 
     fn tag_changes(&self, names: &BTreeSet<String>, kind: ChangeKind) -> BTreeMap<String, TagChange> {

@@ -1,6 +1,6 @@
 //! When tags were assigned, and which tags of other nodes belong to images of this one.
 //!
-//! Without a leader, and in format 4, a name means the image that was given that name last. Both tables keep a pull of one
+//! Without a leader, a name means the image that was given that name last. Both tables keep a pull of one
 //! name, or of a digest, from changing the meaning of another name. They have a file of their own, since earlier releases
 //! refuse unknown fields in the index. Without it, each tag has the time of its image.
 

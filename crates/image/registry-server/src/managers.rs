@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 
 use identity::AnyManager;
 use tokio::sync::watch;
-use tonic::Code;
 
 use crate::cluster_tags::ClusterTags;
 use crate::tags::TagsError;
@@ -33,11 +32,10 @@ impl Managers {
     /// Returns the images that services need, by their names in the specs, with their ids if the registry knows them.
     pub async fn used_images(&self) -> Result<BTreeMap<String, model::UsedImage>, TagsError> {
         let Some(cluster) = self.cluster()? else { return Ok(BTreeMap::new()) };
-        cluster.used_images().await.map_err(|status| {
-            let is_outdated = status.code() == Code::Unimplemented;
-            let reason = if is_outdated { "upgrade Drover on all managers" } else { status.message() };
-            TagsError::new("list the images of services", reason)
-        })
+        cluster
+            .used_images()
+            .await
+            .map_err(|status| TagsError::new("list the images of services", status.message()))
     }
 
     /// Returns `None` only if it is certain that there is no cluster.

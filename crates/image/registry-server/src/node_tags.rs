@@ -85,8 +85,7 @@ impl NodeTags {
         Ok(())
     }
 
-    /// Asks the cluster. Returns `None` if the node is not part of one, or some of its managers are of a version without a
-    /// registry.
+    /// Asks the cluster. Returns `None` if the node is not part of one.
     async fn ask<T>(
         &self,
         operation: &str,
@@ -96,10 +95,6 @@ impl NodeTags {
         let Some(managers) = managers else { return Ok(None) };
         match request(&ClusterTags(managers)).await {
             Ok(answer) => Ok(Some(answer)),
-            Err(status) if matches!(status.code(), Code::Unimplemented | Code::FailedPrecondition) => {
-                tracing::debug!(%status, "the cluster has no registry yet");
-                Ok(None)
-            }
             Err(status) if status.code() == Code::InvalidArgument => {
                 Err(TagsError::refusal(operation, status.message()))
             }

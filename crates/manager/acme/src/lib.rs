@@ -102,8 +102,7 @@ impl CertificateController {
             for job in startable.take(CONCURRENT_JOBS_MAX - jobs.len()) {
                 jobs.push(self.execute(job));
             }
-            let removals: Vec<Change> =
-                unused.iter().filter_map(|it| plan::removal(it, view.format(), now)).collect();
+            let removals: Vec<Change> = unused.iter().filter_map(|it| plan::removal(it, now)).collect();
             if !removals.is_empty()
                 && let Err(error) = self.proposer.propose_in_parts(removals).await
             {
@@ -151,9 +150,7 @@ impl CertificateController {
             certificate.key_authorization = None;
             certificate.failure = result.as_ref().err().cloned();
             if let Ok(issued) = &result {
-                if self.proposer.view().format() >= model::FormatVersion::V5 {
-                    certificate.keep_for_revocation(issued);
-                }
+                certificate.keep_for_revocation(issued);
                 certificate.issued = Some(issued.clone());
                 certificate.finalized = None;
                 certificate.is_renewal_requested = false;

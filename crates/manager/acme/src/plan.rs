@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use control::{CertificateSource, CertificateSources};
 use instant_acme::ChallengeType::{self, Dns01, Http01, TlsAlpn01};
-use model::{AcmeSettings, Certificate, CertificateId, FormatVersion, Revocation, Timestamp, Version};
+use model::{AcmeSettings, Certificate, CertificateId, Revocation, Timestamp, Version};
 use store::{Change, Key, View};
 
 use crate::error::BACKOFF;
@@ -111,8 +111,8 @@ pub(crate) fn plan(
 }
 
 /// Returns the change that takes an unused certificate from the nodes, or deletes it once it cannot be revoked.
-pub(crate) fn removal(unused: &Certificate, format: FormatVersion, now: Timestamp) -> Option<Change> {
-    match unused.retired(now).filter(|_| format >= FormatVersion::V5) {
+pub(crate) fn removal(unused: &Certificate, now: Timestamp) -> Option<Change> {
+    match unused.retired(now) {
         Some(retired) if retired == *unused => None,
         Some(retired) => Some(Change::Put(retired.into())),
         None => Some(Change::Delete(Key::Certificate(unused.id), unused.meta.version)),
@@ -229,10 +229,9 @@ mod tests {
         let retired = served.retired(time(500)).unwrap();
 
         assert!(retired.is_retired() && !served.is_retired());
-        assert!(matches!(removal(&served, FormatVersion::V5, time(500)), Some(Change::Put(_))));
-        assert!(removal(&retired, FormatVersion::V5, time(899)).is_none());
-        assert!(matches!(removal(&retired, FormatVersion::V5, time(900)), Some(Change::Delete(..))));
-        assert!(matches!(removal(&served, FormatVersion::new(4), time(500)), Some(Change::Delete(..))));
+        assert!(matches!(removal(&served, time(500)), Some(Change::Put(_))));
+        assert!(removal(&retired, time(899)).is_none());
+        assert!(matches!(removal(&retired, time(900)), Some(Change::Delete(..))));
     }
 
     #[test]

@@ -119,8 +119,7 @@ pub(crate) fn handle_waiting(
                 let addresses =
                     networks.and_then(|networks| allocate_addresses(draft.view(), &networks, address_pools));
                 let Err(reason) = addresses else { continue };
-                let detail = reason.detail().filter(|_| draft.view().format() >= model::FormatVersion::V5);
-                StatusText::with_detail(&reason.to_string(), detail)
+                StatusText::with_detail(&reason.to_string(), reason.detail())
             }
         };
         if task.status.err != reason {

@@ -227,9 +227,8 @@ mod tests {
 
     /// Observes a cluster in which only node `a` reports: 3 requests, and one CPU for each task of any node.
     fn observe(nodes: &str, service: &str, change: fn(&mut ReceivedReport)) -> Observation {
-        let mut view = parse(&format!(
-            "node a format=4 | {nodes} | web drover.autoscale=1..9 drover.autoscale.target={service}"
-        ));
+        let mut view =
+            parse(&format!("node a | {nodes} | web drover.autoscale=1..9 drover.autoscale.target={service}"));
         for task in view.clone().tasks() {
             let meta = model::Meta { updated_at: task.status.at, ..task.meta };
             view.apply_unchecked(&store::Change::Put(Task { meta, ..Task::clone(task) }.into()));
@@ -258,7 +257,7 @@ mod tests {
         let blocker = |nodes, change| observe(nodes, "requests=1 : 1→a running", change).blocker;
 
         assert_eq!(blocker("node b down", |_| {}), None);
-        assert_eq!(blocker("node b format=4", |_| {}), unmeasured("b", "it does not report"));
+        assert_eq!(blocker("node b", |_| {}), unmeasured("b", "it does not report"));
         assert_eq!(
             blocker("node b down", |it| it.at = Duration::ZERO),
             unmeasured("a", "it does not report")
@@ -298,7 +297,7 @@ mod tests {
             (": 1→a starting", None, Some(ScaleDownBlocker::NoneReady)),
             ("status=paused : 1→a running", Some(1.0), Some(ScaleDownBlocker::Update)),
         ] {
-            let observed = observe("node b format=4", &format!("cpu=1 {rest}"), |_| {});
+            let observed = observe("node b", &format!("cpu=1 {rest}"), |_| {});
 
             assert_eq!(
                 (observed.load.get(&LoadSignal::Cpu).copied(), observed.blocker),

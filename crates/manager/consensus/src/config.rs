@@ -7,7 +7,7 @@ use identity::KeyStore;
 
 use crate::InitialState;
 
-/// The largest entry that can be proposed. With its headers, it fits the largest message that managers of format 5 accept.
+/// The largest entry that can be proposed. With its headers, it fits the largest message that managers accept.
 pub const ENTRY_BYTES_MAX: usize = crate::transport::MESSAGE_BYTES_MAX - (1 << 20);
 
 /// The settings of one manager's consensus. Times apply to a LAN, and grow with the latency between managers.

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use tokio::task::JoinSet;
-use tonic::Code;
 use wire::pb;
 
 use crate::handle::Raft;
@@ -37,8 +36,6 @@ where
     while let Some(result) = calls.join_next().await {
         match result {
             Ok(Ok(Ok(response))) if response.get_ref().members.iter().any(is_sender) => return true,
-            // Managers of earlier releases cannot be asked, and this one must still be able to catch up.
-            Ok(Ok(Err(status))) if status.code() == Code::Unimplemented => return true,
             Ok(_) | Err(_) => {}
         }
     }

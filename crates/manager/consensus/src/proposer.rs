@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use model::{NodeId, Role, Timestamp};
 use prometheus_text::DurationHistogram;
-use store::{Change, Conflict, View};
+use store::{AwaitsMigration, Change, Conflict, View};
 use tokio::sync::watch;
 use wire::pb::raft_server::RaftServer;
 
@@ -36,6 +36,9 @@ pub enum UpdateError {
     /// The linearizable read before the decision failed.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The state has an earlier format than this binary writes.
+    #[error(transparent)]
+    AwaitsMigration(#[from] AwaitsMigration),
     /// The managers could not decode the entry, or this one cannot decode its outcome.
     #[error("{0}")]
     Outcome(String),
@@ -76,6 +79,7 @@ impl Proposer {
 
     /// Proposes changes, with a term only if this manager still leads in it.
     async fn propose_in_term(&self, term: Option<u64>, changes: Vec<Change>) -> Result<u64, UpdateError> {
+        self.view().check_migrated(&changes)?;
         let entry = self.encode(changes);
         let started_at = Instant::now();
         let applied = match term {

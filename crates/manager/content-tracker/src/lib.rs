@@ -2,15 +2,15 @@
 //!
 //! * [`ContentTracker`] serves the sessions of nodes.
 //! * `tracker` decides from which node content is read, so that each blob is downloaded from its registry only once.
-//! * `format4` has the tags and copies of clusters that do not have them in the log yet.
+//! * `tag_conversion` writes the tags that nodes report into the log of a cluster that was migrated from format 4.
 //!
 //! The index is only in memory: nodes report their content again to a new leader. Nodes transfer the content among
 //! themselves, and verify it by its digest.
 
-mod format4;
 mod holders;
 mod relay;
 mod service;
+mod tag_conversion;
 mod tracker;
 
 pub use service::ContentTracker;

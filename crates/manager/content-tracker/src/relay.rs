@@ -16,14 +16,12 @@ use wire::pb;
 use wire::pb::content_notice::Kind as Notice;
 use wire::pb::content_tracker_client::ContentTrackerClient;
 
-use crate::format4;
-
 /// The metadata with the id of the node whose session a manager relays.
 const NODE_KEY: &str = "drover-relayed-node";
 
-/// Returns `true` if followers relay sessions. A leader of format version 4 would take them for those of the follower.
+/// Returns `true` if followers relay sessions.
 pub(crate) fn is_active(view: &View) -> bool {
-    ContentTiming::is_relayed(view.node_count()) && !format4::is_active(view)
+    ContentTiming::is_relayed(view.node_count())
 }
 
 /// Returns the node whose session the caller relays, which only a current manager may do.

@@ -20,22 +20,16 @@ use wire::pb::content_notice::Kind as Notice;
 use wire::pb::content_report::Kind as Report;
 use wire::pb::content_tracker_server::{self, ContentTrackerServer};
 
-use crate::format4;
-use crate::format4::copies::{AnnouncedCopies, ImageCopy, Scope};
-use crate::format4::disconnected::DisconnectedNodes;
 use crate::relay::{self, Relay};
+use crate::tag_conversion;
 use crate::tracker::{Answer, InventoryChange, Request, Source, TaggedImage, Tracker};
 
 /// The maximum number of queued messages to a node. A node that does not read them loses its session.
 const OUTBOX_CAPACITY: usize = 4096;
 /// The maximum size of a message: the inventory of 200,000 digests.
 const MESSAGE_BYTES_MAX: usize = 16 << 20;
-/// Longer than the name of any image.
-const NAME_BYTES_MAX: usize = 1024;
-/// The interval in which leadership and the copies of images are checked.
+/// The interval in which leadership and the nodes are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval after which nodes are told again which images to keep.
-const COPIES_INTERVAL: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// The gRPC service for the content sessions of nodes.
 #[derive(Clone)]
@@ -52,17 +46,12 @@ struct Leadership {
     since: Instant,
     tracker: Tracker,
     sessions: BTreeMap<NodeId, Session>,
-    disconnected: DisconnectedNodes,
     last_session: u64,
-    announced: AnnouncedCopies,
-    announced_at: Instant,
     /// An expected node that has not reported. While that is so, the others need no check.
     awaited: Option<NodeId>,
     latency: Latency,
     /// The view of the last periodic check.
     checked_view: View,
-    /// Nodes or their content have changed since the copies of all services were planned.
-    are_copies_stale: bool,
 }
 
 struct Session {
@@ -72,7 +61,6 @@ struct Session {
     outbox: mpsc::Sender<Box<Notice>>,
     /// The first inventory has arrived.
     has_reported: bool,
-    waiting_queries: Vec<pb::ImageNameQuery>,
 }
 
 impl ContentTracker {
@@ -91,16 +79,24 @@ impl ContentTracker {
         let mut statuses = self.proposer.statuses();
         let mut tick = tokio::time::interval(CHECK_INTERVAL);
         loop {
-            let scope = tokio::select! {
+            let is_periodic = tokio::select! {
                 // The status changes with each write.
-                changed = statuses.changed() => if changed.is_ok() { Scope::Written } else { return },
-                _ = tick.tick() => Scope::All,
+                changed = statuses.changed() => if changed.is_ok() { false } else { return },
+                _ = tick.tick() => true,
             };
             let view = self.proposer.view();
             let conversion = self.lock_current().as_mut().and_then(|leadership| {
-                leadership.check(&view, scope);
-                let has_all_tags = leadership.tracker.is_complete() && leadership.disconnected.is_empty();
-                has_all_tags.then(|| format4::conversion(&view, &leadership.tracker)).flatten()
+                if !leadership.tracker.is_complete() {
+                    leadership.check_reports(&view);
+                }
+                if is_periodic {
+                    leadership.check_nodes(&view);
+                }
+                leadership
+                    .tracker
+                    .is_complete()
+                    .then(|| tag_conversion::conversion(&view, &leadership.tracker))
+                    .flatten()
             });
             if let Some(changes) = conversion
                 && let Err(error) = self.proposer.propose(changes).await
@@ -161,20 +157,15 @@ impl ContentTracker {
 
 impl Leadership {
     fn new(term: u64, latency: Latency) -> Self {
-        let now = Instant::now();
         Self {
             term,
-            since: now,
+            since: Instant::now(),
             tracker: Tracker::default(),
             sessions: BTreeMap::new(),
-            disconnected: DisconnectedNodes::default(),
             last_session: 0,
-            announced: AnnouncedCopies::default(),
-            announced_at: now,
             awaited: None,
             latency,
             checked_view: View::default(),
-            are_copies_stale: true,
         }
     }
 
@@ -182,19 +173,9 @@ impl Leadership {
     fn connect(&mut self, node: NodeId, outbox: mpsc::Sender<Box<Notice>>) -> u64 {
         self.last_session += 1;
         let number = self.last_session;
-        self.disconnected.insert(node, self.tracker.tags_of(node), Instant::now());
         let answers = self.tracker.connect(node);
-        let session = Session {
-            number,
-            address: String::new(),
-            outbox,
-            has_reported: false,
-            waiting_queries: Vec::new(),
-        };
+        let session = Session { number, address: String::new(), outbox, has_reported: false };
         self.sessions.insert(node, session);
-        // The node may have restarted before it had the images.
-        self.announced.remove_node(node);
-        self.are_copies_stale = true;
         self.send(answers);
         number
     }
@@ -204,45 +185,27 @@ impl Leadership {
     }
 
     fn apply(&mut self, node: NodeId, report: Report) -> Result<(), Status> {
-        self.are_copies_stale |= matches!(report, Report::Inventory(_) | Report::End(_));
         let answers = match report {
             Report::Inventory(inventory) => {
-                self.disconnected.remove(node);
                 if let Some(session) = self.sessions.get_mut(&node) {
                     session.has_reported = true;
                     if !inventory.address.is_empty() {
                         session.address.clone_from(&inventory.address);
                     }
                 }
-                let change = inventory_change(inventory)?;
-                self.announced.remove_content(node, &change);
-                self.tracker.update(node, change)
+                self.tracker.update(node, inventory_change(inventory)?)
             }
             Report::Request(request) => self.tracker.request(node, content_request(request)?),
             Report::End(pb::RequestEnd { id, is_complete }) => {
                 self.tracker.end_request(node, id, is_complete)
             }
-            Report::Query(query) => {
-                self.answer_query(node, query);
+            Report::Query(pb::Probe { id }) => {
+                self.notify(node, Notice::Answer(pb::ProbeAnswer { query_id: id }));
                 Vec::new()
             }
         };
         self.send(answers);
         Ok(())
-    }
-
-    /// Answers a query, or keeps it while the node with the newest image may not have reported. One without a name is a probe.
-    fn answer_query(&mut self, node: NodeId, query: pb::ImageNameQuery) {
-        let known = self.tracker.find_image(&query.name);
-        let may_wait = (1..=NAME_BYTES_MAX).contains(&query.name.len())
-            && (!self.tracker.is_complete() || self.disconnected.have_newer_image(&query.name, known));
-        match self.sessions.get_mut(&node).filter(|_| may_wait) {
-            Some(session) if session.waiting_queries.len() < OUTBOX_CAPACITY => {
-                session.waiting_queries.push(query)
-            }
-            Some(_) => self.disconnect(node),
-            None => self.notify(node, Notice::Answer(name_answer(query.id, known))),
-        }
     }
 
     fn send(&mut self, answers: Vec<Answer>) {
@@ -269,8 +232,7 @@ impl Leadership {
     }
 
     fn disconnect(&mut self, node: NodeId) {
-        self.are_copies_stale |= self.sessions.remove(&node).is_some();
-        self.disconnected.insert(node, self.tracker.tags_of(node), Instant::now());
+        self.sessions.remove(&node);
         let answers = self.tracker.disconnect(node);
         self.send(answers);
     }
@@ -284,36 +246,14 @@ impl Leadership {
             self.awaited.into_iter().for_each(warn_of_missing_report);
             let answers = self.tracker.set_complete();
             self.send(answers);
-            self.answer_waiting_queries();
         }
     }
 
-    /// Ends the wait for disconnected nodes that have reported again, are down, or had the time to reconnect.
-    fn check_disconnected(&mut self, view: &View, now: Instant) {
-        let timeout = self.report_timeout(view);
-        self.disconnected.retain(|node, since| {
-            let (is_expected, is_late) = (is_expected(view, node), now >= since + timeout);
-            if is_expected && is_late {
-                warn_of_missing_report(node);
-            }
-            is_expected && !is_late
-        });
-        self.answer_waiting_queries();
-    }
-
-    /// Returns the time after which a node that has not reported delays no requests. Nodes of earlier versions never report.
+    /// Returns the time after which a node that has not reported delays no requests.
     fn report_timeout(&self, view: &View) -> Duration {
         let period = view.cluster().map_or(Timing::PERIOD_MIN, |cluster| cluster.spec.heartbeat_period);
         Timing::new(period, view.node_count(), view.managers().count(), self.latency.to_any_node())
             .content_report_timeout()
-    }
-
-    fn answer_waiting_queries(&mut self) {
-        let sessions = self.sessions.iter_mut();
-        let queries: Vec<_> = sessions
-            .flat_map(|(node, it)| it.waiting_queries.drain(..).map(|query| (*node, query)))
-            .collect();
-        queries.into_iter().for_each(|(node, query)| self.answer_query(node, query));
     }
 
     /// Ends the sessions of nodes that have gone down, whose connections may take longer to time out.
@@ -324,37 +264,10 @@ impl Leadership {
         }
         for difference in store::named_object_differences(&previous, view) {
             let Key::Node(id) = difference.key() else { continue };
-            self.are_copies_stale = true;
             let was_up = state_of(&previous, id).is_some_and(|state| state != NodeState::Down);
             if was_up && state_of(view, id) == Some(NodeState::Down) {
                 self.disconnect(id);
             }
-        }
-    }
-
-    /// Follows the state of nodes, and announces images to keep.
-    fn check(&mut self, view: &View, mut scope: Scope) {
-        if !self.tracker.is_complete() {
-            self.check_reports(view);
-        }
-        if self.announced_at.elapsed() >= COPIES_INTERVAL {
-            self.announced = AnnouncedCopies::default();
-            self.announced_at = Instant::now();
-        }
-        if let Scope::All = scope {
-            self.check_nodes(view);
-            self.check_disconnected(view, Instant::now());
-            if !std::mem::take(&mut self.are_copies_stale) {
-                scope = Scope::Written;
-            }
-        }
-        if !format4::is_active(view) {
-            // Its view would keep old state in memory.
-            self.announced = AnnouncedCopies::default();
-            return;
-        }
-        for ImageCopy { node, owner, image, digest: _ } in self.announced.update(view, &self.tracker, scope) {
-            self.notify(node, Notice::Keep(pb::ImageToKeep { service_id: owner, image }));
         }
     }
 }
@@ -413,13 +326,6 @@ fn digest(bytes: &[u8]) -> Result<Digest, Status> {
     Digest::from_bytes(bytes).ok_or_else(|| Status::invalid_argument("a digest has 32 bytes"))
 }
 
-fn name_answer(query_id: u64, tagged: Option<TaggedImage>) -> pb::ImageNameAnswer {
-    let Some(TaggedImage { tagged_at_ms, image, is_from_registry }) = tagged else {
-        return pb::ImageNameAnswer { query_id, ..pb::ImageNameAnswer::default() };
-    };
-    pb::ImageNameAnswer { query_id, image: image.as_bytes().to_vec().into(), tagged_at_ms, is_from_registry }
-}
-
 fn inventory_change(inventory: pb::ContentInventory) -> Result<InventoryChange, Status> {
     let pb::ContentInventory { address: _, added, removed, tagged, untagged } = inventory;
     let tagged = tagged.into_iter().map(|tagged| {
@@ -446,30 +352,6 @@ mod tests {
 
     use super::*;
 
-    fn query(name: &str) -> pb::ImageNameQuery {
-        pb::ImageNameQuery { id: 1, name: name.into() }
-    }
-
-    #[test]
-    fn new_leader_resolves_tags_only_after_all_reports() {
-        let view = notation::parse("node a | node b");
-        let (mut leadership, node) =
-            (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
-        let (outbox, notices) = mpsc::channel(2);
-        view.node_ids().for_each(|node| _ = leadership.connect(node, outbox.clone()));
-
-        leadership.answer_query(node, query("shop:1"));
-        leadership.answer_query(node, query(""));
-        leadership.check_reports(&view);
-        assert_eq!(notices.len(), 1, "only the probe is answered");
-
-        for node in view.node_ids() {
-            leadership.apply(node, Report::Inventory(pb::ContentInventory::default())).unwrap();
-        }
-        leadership.check_reports(&view);
-        assert_eq!(notices.len(), 2);
-    }
-
     #[test]
     fn new_leader_waits_until_an_idle_or_distant_node_can_have_reconnected() {
         let is_complete = [(0, 5), (0, 11), (400, 11), (400, 23)].map(|(round_trip_ms, seconds)| {
@@ -494,66 +376,6 @@ mod tests {
         assert_eq!(is_complete, [false, true]);
     }
 
-    fn report_tag(leadership: &mut Leadership, node: NodeId, version: u8) {
-        let (name, image) = ("shop:1".into(), vec![version; 32].into());
-        let tagged =
-            vec![pb::TaggedImage { name, image, tagged_at_ms: version.into(), is_from_registry: false }];
-        leadership
-            .apply(node, Report::Inventory(pb::ContentInventory { tagged, ..Default::default() }))
-            .unwrap();
-    }
-
-    #[test]
-    fn tag_is_not_resolved_while_the_node_with_its_newest_image_reconnects() {
-        let [a, b] = ["a", "b"].map(|name| NodeId::from_bits(notation::id_bits(name)));
-        let view = notation::parse("node a | node b");
-        // The version on b, whether it reports again, its later state, the seconds that pass, and the answer.
-        for (version, reports, later, seconds, expected) in [
-            (3, false, "node b", 5, None),
-            (3, true, "node b", 5, Some(3)),
-            (3, false, "node b down", 5, Some(2)),
-            (3, false, "node b", 60, Some(2)),
-            (1, false, "node b", 0, Some(2)),
-        ] {
-            let (mut leadership, (outbox, mut notices)) =
-                (Leadership::new(1, Latency::default()), mpsc::channel(2));
-            for (node, version) in [(a, 2), (b, version)] {
-                leadership.connect(node, outbox.clone());
-                report_tag(&mut leadership, node, version);
-            }
-            leadership.check_reports(&view);
-            let (later, now) = (notation::parse(later), Instant::now());
-
-            leadership.disconnect(b);
-            leadership.answer_query(a, query("shop:1"));
-            leadership.connect(b, outbox);
-            if reports {
-                report_tag(&mut leadership, b, version);
-            }
-            leadership.check_disconnected(&later, now + Duration::from_secs(seconds));
-
-            let answer = notices.try_recv().ok().map(|notice| *notice);
-            let answer =
-                answer.map(|it| if let Notice::Answer(it) = it { it.image[0] } else { panic!("{it:?}") });
-            assert_eq!(answer, expected);
-        }
-    }
-
-    #[test]
-    fn node_with_too_many_waiting_queries_loses_its_session() {
-        let view = notation::parse("node a | node b");
-        let (mut leadership, node) =
-            (Leadership::new(1, Latency::default()), view.node_ids().next().unwrap());
-        let session = leadership.connect(node, mpsc::channel(1).0);
-
-        let refused = (0..=OUTBOX_CAPACITY).find(|_| {
-            leadership.answer_query(node, query("shop:1"));
-            !leadership.has_session(node, session)
-        });
-
-        assert_eq!(refused, Some(OUTBOX_CAPACITY));
-    }
-
     #[test]
     fn node_is_disconnected_when_it_goes_down_and_can_return_before_it_is_ready() {
         let (mut leadership, node) =
@@ -562,7 +384,7 @@ mod tests {
         let is_connected = ["node a", "node a down", "node a down drain"].map(|cluster| {
             let view = notation::parse(cluster);
             let session = leadership.connect(node, mpsc::channel(1).0);
-            leadership.check(&view, Scope::All);
+            leadership.check_nodes(&view);
             leadership.has_session(node, session)
         });
 

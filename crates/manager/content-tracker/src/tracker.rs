@@ -213,12 +213,6 @@ impl Tracker {
         &self.images
     }
 
-    /// Returns the tags that a node has reported.
-    pub fn tags_of(&self, node: NodeId) -> BTreeMap<String, TaggedImage> {
-        let names = self.nodes.get(&node).into_iter().flat_map(|inventory| &inventory.names);
-        names.filter_map(|name| Some((name.clone(), *self.images.get(name)?.get(&node)?))).collect()
-    }
-
     /// Returns `true` if a digest is known as the id of an image, also after its tag has moved.
     pub fn is_image_id(&self, digest: Digest) -> bool {
         self.contents.get(&digest).is_some_and(|content| content.is_image_id)
@@ -227,11 +221,6 @@ impl Tracker {
     /// Returns the nodes that have this content.
     pub fn holders(&self, digest: Digest) -> impl Iterator<Item = NodeId> {
         self.contents.get(&digest).into_iter().flat_map(|content| content.holders.by_id())
-    }
-
-    /// Returns the connected nodes.
-    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.nodes.keys().copied()
     }
 
     fn remove_name(&mut self, node: NodeId, name: &str) {

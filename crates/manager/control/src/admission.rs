@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use consensus::{Member, Proposer};
 use identity::{Authority, CaSource, JoinToken, NewNode, RootCa, Tokens};
-use model::{Availability, Cluster, FormatVersion, Node, NodeId, NodeState, Role, Timestamp, Version};
+use model::{Availability, FormatVersion, Node, NodeId, NodeState, Role, Timestamp, Version};
 use store::{Change, Object, View};
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -39,7 +39,7 @@ impl CaSource for Admission {
     }
 
     async fn admit(&self, node: NewNode) -> Result<(), Status> {
-        let NewNode { node_id, role, availability, supports_encryption, format_version } = node;
+        let NewNode { node_id, role, availability, format_version } = node;
         let id = parse_node_id(&node_id)?;
         let availability = match availability.as_str() {
             "" | "active" => Availability::Active,
@@ -55,12 +55,6 @@ impl CaSource for Admission {
                 return Ok::<_, Error>(Vec::new());
             }
             crate::format::check_node(view, "this node", format_version)?;
-            let is_encrypted =
-                |cluster: &Cluster| cluster.spec.requests_encryption() || cluster.encryption.is_some();
-            if !supports_encryption && view.cluster().is_some_and(|cluster| is_encrypted(cluster)) {
-                let text = "this cluster encrypts its data path: upgrade Drover on this node";
-                return Err(Error::new(ErrorKind::FailedPrecondition, text));
-            }
             let node = Node { spec_based_on: Version(view.index()), ..node.clone() };
             // An older node also writes the cluster, unchanged. It then conflicts with a concurrent rise of the format.
             let cluster = view.cluster().filter(|_| is_older).cloned();

@@ -1,9 +1,7 @@
 //! The backup target of the cluster, and requests for backups.
 
 use authorization::Operation;
-use model::{
-    BackupRecord, BackupSecret, BackupSubject, BackupTarget, Cluster, FormatVersion, TargetAccess, Timestamp,
-};
+use model::{BackupRecord, BackupSecret, BackupSubject, BackupTarget, Cluster, TargetAccess, Timestamp};
 use store::{BackupGroup, Change, View};
 
 use crate::user::find_cluster;
@@ -68,13 +66,6 @@ impl Control {
 }
 
 fn set(view: &View, mut target: BackupTarget, now: Timestamp) -> Result<Vec<Change>, Error> {
-    if view.format() < FormatVersion::V5 {
-        return Err(refusal(format!(
-            "a backup target requires format 5, and the active format of the cluster is {}: `drover info` shows what it \
-             waits for",
-            view.format()
-        )));
-    }
     target.validate()?;
     if view.is_rehearsal() {
         target.access = TargetAccess::Restored;

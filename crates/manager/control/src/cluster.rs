@@ -82,7 +82,7 @@ pub fn initial_changes(initial: InitialCluster) -> Vec<Change> {
         upgrade_lock: None,
         encryption,
         path_mtu: None,
-        has_image_tags: format >= FormatVersion::V5,
+        has_image_tags: true,
         format,
         users: Default::default(),
     };

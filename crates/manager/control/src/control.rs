@@ -11,7 +11,6 @@ use store::View;
 use tokio::sync::Mutex;
 
 use crate::authorized_proposer::AuthorizedProposer;
-use crate::volume_operation::LocalOperations;
 use crate::{Error, RiskFacts};
 
 /// The operations of the Engine API on cluster objects, on one manager.
@@ -29,7 +28,6 @@ pub struct Control {
     pub(crate) accepted_risks: BTreeSet<Risk>,
     /// Held from the check of routes until their commit.
     pub(crate) route_lock: Arc<Mutex<()>>,
-    pub(crate) local_operations: Arc<LocalOperations>,
 }
 
 thread_safe::declare!(Control {
@@ -41,8 +39,7 @@ thread_safe::declare!(Control {
     skips_request_check,
     risk_facts,
     accepted_risks,
-    route_lock,
-    local_operations
+    route_lock
 });
 
 impl Control {
@@ -59,7 +56,6 @@ impl Control {
             risk_facts: RiskFacts::default(),
             accepted_risks: BTreeSet::new(),
             route_lock: Arc::default(),
-            local_operations: Arc::default(),
         }
     }
 

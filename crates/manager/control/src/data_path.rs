@@ -33,7 +33,7 @@ fn check_enabling(view: &View, port: u16) -> Result<(), Error> {
             ));
         }
     }
-    encryption::upgrade_advice(view).map_or(Ok(()), refuse)
+    Ok(())
 }
 
 /// The creation of a network with options writes the cluster object, so that it conflicts with this update.

@@ -1,7 +1,7 @@
 //! The names whose address records follow the nodes. `dns-records` writes these records.
 
 use engine_json::DnsNameAdded;
-use model::{DnsName, DnsStatus, FormatVersion, Role};
+use model::{DnsName, DnsStatus, Role};
 use store::{Change, View};
 
 use crate::{Control, Error, ErrorKind};
@@ -51,14 +51,6 @@ fn parse(text: &str) -> Result<String, Error> {
 }
 
 fn addition(view: &View, name: &str, secret: &str) -> Result<Vec<Change>, Error> {
-    let (active, required) = (view.format(), FormatVersion::V6);
-    if active < required {
-        let text = format!(
-            "DNS records that follow the nodes require format {required}, and the active format of the cluster is \
-             {active}: `drover info` shows what it waits for"
-        );
-        return Err(Error::new(ErrorKind::FailedPrecondition, text));
-    }
     crate::dns_config(view, secret)?;
     let mut cluster = cluster(view)?;
     let entry = cluster.dns_names.entry(name.to_owned()).or_default();
@@ -129,15 +121,6 @@ mod tests {
 
         assert!(addition(&view, "0.test", "dns").is_ok());
         assert!(addition(&view, "further.test", "dns").unwrap_err().message.contains("at most 32"));
-    }
-
-    #[test]
-    fn name_needs_the_active_format() {
-        let mut view = view_with_secret();
-        let previous = model::Cluster { format: FormatVersion::V5, ..cluster(&view).unwrap() };
-        view.apply_unchecked(&Change::Put(previous.into()));
-
-        assert!(addition(&view, "a.test", "dns").unwrap_err().message.contains("require format 6"));
     }
 
     #[test]

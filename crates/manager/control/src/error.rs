@@ -69,20 +69,16 @@ impl From<UpdateError> for Error {
     fn from(error: UpdateError) -> Self {
         match error {
             UpdateError::Conflict(conflict) => conflict.into(),
-            // A leader of format 5 has a lower limit than this manager.
-            UpdateError::Propose(ProposeError::TooLarge { size, limit }) if size <= limit => Self::new(
-                ErrorKind::Unimplemented,
-                format!("the changes take {size} bytes, which the leader accepts only after its upgrade"),
-            ),
             UpdateError::Propose(ProposeError::TooLarge { size, limit }) => Self::new(
                 ErrorKind::Invalid,
                 format!(
                     "the changes take {size} bytes, and may take {limit}: change fewer objects at a time"
                 ),
             ),
-            UpdateError::Propose(_) | UpdateError::Read(_) | UpdateError::Outcome(_) => {
-                Self::new(ErrorKind::Unavailable, error.to_string())
-            }
+            UpdateError::Propose(_)
+            | UpdateError::Read(_)
+            | UpdateError::AwaitsMigration(_)
+            | UpdateError::Outcome(_) => Self::new(ErrorKind::Unavailable, error.to_string()),
         }
     }
 }

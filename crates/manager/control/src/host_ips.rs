@@ -1,36 +1,13 @@
-//! The checks and warnings about host addresses of ports that depend on the cluster.
+//! The warnings about host addresses of ports that depend on the cluster.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use model::{PortSpec, Role, ServiceSpec};
+use model::{PortSpec, ServiceSpec};
 use store::View;
-
-use crate::{Error, ErrorKind};
 
 /// The limit of each kind of warning, since a range has many ports.
 const WARNINGS_MAX: usize = 5;
-
-/// Refuses restricted ports while a manager would drop their addresses. Not every binary of format version 4 knows them.
-pub(crate) fn check(view: &View, spec: &ServiceSpec, current: Option<&ServiceSpec>) -> Result<(), Error> {
-    let ports = &spec.endpoint.ports;
-    if !ports.iter().any(PortSpec::is_restricted)
-        || current.is_some_and(|current| current.endpoint.ports == *ports)
-    {
-        return Ok(());
-    }
-    let managers = view.nodes().filter(|node| node.role == Role::Manager || node.spec.role == Role::Manager);
-    let older = managers.filter(|node| node.description.is_some() && !node.supports_host_ips());
-    let names: Vec<String> = older.map(|node| node.name()).collect();
-    if names.is_empty() {
-        return Ok(());
-    }
-    let text = format!(
-        "all managers have to support host addresses of ports: upgrade Drover on {}",
-        names.join(", ")
-    );
-    Err(Error::new(ErrorKind::FailedPrecondition, text))
-}
 
 /// Warns of ports that lose their restriction, and of new addresses that no node may have.
 pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
@@ -67,15 +44,6 @@ mod tests {
     use testkit::notation;
 
     use super::*;
-
-    #[test]
-    fn manager_that_would_drop_an_address_prevents_it() {
-        let view = notation::parse("node a manager plugin=Ports:host-ip | node b manager format=4 | node c");
-        let spec = notation::service("db publish=81:80@127.0.0.1").spec;
-
-        assert!(check(&view, &spec, None).unwrap_err().message.ends_with("upgrade Drover on b"));
-        assert_eq!(check(&view, &spec, Some(&spec)), Ok(()));
-    }
 
     #[test]
     fn opened_ports_and_unknown_addresses_get_a_warning() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consensus::{Proposer, UpdateError};
 use image_reference::{Digest, Reference};
-use model::{FormatVersion, ImageTag, KeptImage, NodeId, ResolvedImage, TagChange, TagLookup, Version};
+use model::{ImageTag, KeptImage, NodeId, ResolvedImage, TagChange, TagLookup, Version};
 use store::{Change, Key, View};
 use tonic::{Request, Response, Status};
 use wire::pb;
@@ -95,7 +95,7 @@ impl Control {
 }
 
 fn require_tags(view: &View) -> Result<(), Error> {
-    let missing = || Error::new(ErrorKind::Unimplemented, "the tags of the cluster need format 5");
+    let missing = || Error::new(ErrorKind::Unavailable, "the nodes have not reported their images yet");
     view.has_image_tags().then_some(()).ok_or_else(missing)
 }
 
@@ -188,13 +188,8 @@ fn publish(
         let old = view.image_tag(name).map_or_else(|| ImageTag::new(name), |tag| ImageTag::clone(tag));
         let mut new = old.clone();
         let change = &old.effect_of(node, requested);
-        // Commands during the conversion from format 4 take precedence over it, but offers must not.
-        let is_accepted = match change {
-            TagChange::Assign(_) | TagChange::Pull(_) | TagChange::Withdraw => {
-                view.format() >= FormatVersion::V5
-            }
-            TagChange::Offer(_) => view.has_image_tags(),
-        };
+        // Commands during the conversion of tags take precedence over it, but offers must not.
+        let is_accepted = view.has_image_tags() || !matches!(change, TagChange::Offer(_));
         if is_accepted && is_valid(name, change) && (count < count_max || !old.targets.is_empty()) {
             // A removed node never withdraws its tags.
             for target in new.targets.iter_mut().filter(|target| target.nodes.contains(&node)) {

@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use model::{
-    AnonymousVolumes, FormatVersion, HostDirectories, Labels, Mount, MountKind, ProjectArchive,
-    ProjectFallbacks, Risk, ServiceSpec,
+    AnonymousVolumes, HostDirectories, Labels, Mount, MountKind, ProjectArchive, ProjectFallbacks, Risk,
+    ServiceSpec,
 };
-use store::View;
 
 const DELIVERY: &str = "only `drover stack deploy` delivers edits, or changes that";
 
@@ -31,7 +30,7 @@ pub fn drops_project_paths(spec: &ServiceSpec, present: &ServiceSpec) -> bool {
 /// Like [`keep_settings`], for `docker stack deploy`. That client sends a relative source as a path of its own computer,
 /// which gets the project volume or the binding that has its data, or the uploaded files on nodes that lack it. Returns a
 /// warning for each project volume and upload.
-pub fn keep_project_data(view: &View, spec: &mut ServiceSpec, present: &ServiceSpec) -> Vec<String> {
+pub fn keep_project_data(spec: &mut ServiceSpec, present: &ServiceSpec) -> Vec<String> {
     let (extensions, mut warnings) = (present.labels.extensions(), Vec::new());
     let mut sources = extensions.project_paths.clone();
     let mut fallbacks = ProjectFallbacks::default();
@@ -39,7 +38,7 @@ pub fn keep_project_data(view: &View, spec: &mut ServiceSpec, present: &ServiceS
         let Some(earlier) = present.mounts().find(|it| it.target == mount.target) else { continue };
         let uploaded = Some(&earlier.source).filter(|source| ProjectArchive::parse(source).is_some());
         let archive = uploaded.or(extensions.task.project_fallbacks.0.get(&mount.target));
-        if let Some(archive) = archive.filter(|_| mount.read_only && view.format() >= FormatVersion::V6) {
+        if let Some(archive) = archive.filter(|_| mount.read_only) {
             fallbacks.0.insert(mount.target.clone(), archive.clone());
             warnings.extend(uploaded.map(|_| {
                 format!(

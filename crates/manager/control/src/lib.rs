@@ -126,8 +126,7 @@ pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestore
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
 pub use release::{
-    ReleaseRequest, RunningJobs, blocking_job, check_release_format, find_release, release_remedy,
-    release_wait_reason,
+    ReleaseRequest, RunningJobs, blocking_job, find_release, release_remedy, release_wait_reason,
 };
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{

@@ -61,18 +61,6 @@ impl Control {
 pub(crate) fn create_changes(view: &View, id: NetworkId, spec: NetworkSpec) -> Result<Vec<Change>, Error> {
     spec.validate()?;
     unsupported::check_network(&spec)?;
-    let (active, required) = (view.format(), model::FormatVersion::V5);
-    if !spec.is_overlay() && active < required {
-        let text = format!(
-            "the driver {} requires format {required}, and the active format is {active}: use overlay",
-            spec.driver
-        );
-        return Err(Error::new(ErrorKind::FailedPrecondition, text));
-    }
-    if spec.ipam.pools.len() > 1 && active < required {
-        let text = format!("several subnets require format {required}, and the active format is {active}");
-        return Err(Error::new(ErrorKind::FailedPrecondition, text));
-    }
     data_path::check_network(view, &spec)?;
     check_conflicts(view, &spec)?;
     let meta = Meta::default();

@@ -1,10 +1,10 @@
 //! The drain of a node before maintenance.
 
 use consensus::Member;
-use model::{Availability, DrainMode, FormatVersion, Node, NodeId, NodeSpec, NodeState};
+use model::{Availability, DrainMode, Node, NodeId, NodeSpec, NodeState};
 use store::{Change, View};
 
-use crate::{Control, Error, ErrorKind, find};
+use crate::{Control, Error, find};
 
 /// The quorum of the managers while a host is off.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,23 +31,9 @@ impl Control {
 
 pub(crate) fn drain_changes(view: &View, name: &str, drain_mode: DrainMode) -> Result<Vec<Change>, Error> {
     let node = find::node(view, name)?;
-    check_drain_mode(view, drain_mode)?;
     let spec = NodeSpec { availability: Availability::Drain, ..node.spec.clone() };
     let next = Node { spec, spec_based_on: node.meta.version, drain_mode, ..Node::clone(node) };
     Ok(vec![Change::Put(next.into())])
-}
-
-/// Refuses a mode that needs a higher format than the active one.
-fn check_drain_mode(view: &View, mode: DrainMode) -> Result<(), Error> {
-    let (active, required) = (view.format(), FormatVersion::V5);
-    if mode == DrainMode::Immediate || active >= required {
-        return Ok(());
-    }
-    let text = format!(
-        "a drain that waits for jobs and replacements requires format {required}, and the active format of the \
-         cluster is {active}: use --immediate, or see `drover info` for what the format waits for"
-    );
-    Err(Error::new(ErrorKind::FailedPrecondition, text))
 }
 
 fn quorum_without(view: &View, members: &[Member], id: NodeId) -> Quorum {

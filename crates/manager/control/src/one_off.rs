@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 
 use authorization::Operation;
 use model::{
-    ContainerSpec, EndpointSpec, FormatVersion, Meta, Mount, MountKind, NodeId, OneOff, Restarts, Service,
-    ServiceId, Task, TaskId, TaskState, TaskStatus, TaskTemplate, TaskTemplateId, Timestamp,
+    ContainerSpec, EndpointSpec, Meta, Mount, MountKind, NodeId, OneOff, Restarts, Service, ServiceId, Task,
+    TaskId, TaskState, TaskStatus, TaskTemplate, TaskTemplateId, Timestamp,
 };
 use store::{Change, View};
 
@@ -43,7 +43,6 @@ impl Control {
         let result = self.proposer.inner.update(|view| {
             let (service, now) = (find::service(view, name)?, self.proposer.now());
             self.proposer.authorize(view, Operation::Access(&new_task(service, id, now)))?;
-            check_format(view)?;
             command.changes(view, service, (id, own_service), now)
         });
         result.await.map(|_| id)
@@ -127,18 +126,6 @@ impl OneOffCommand {
         // As with `exec`, the values have no placeholders.
         container.env.extend(env.iter().map(|variable| variable.replace("{{", r#"{{"{{"}}"#)));
     }
-}
-
-fn check_format(view: &View) -> Result<(), Error> {
-    let (active, required) = (view.format(), FormatVersion::V5);
-    if active >= required {
-        return Ok(());
-    }
-    let text = format!(
-        "a one-off task requires format {required}, and the active format of the cluster is {active}: `drover info` \
-         shows what it waits for"
-    );
-    Err(Error::new(ErrorKind::FailedPrecondition, text))
 }
 
 /// Returns a task with the template that is in effect for a service.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{Cluster, FormatVersion, RegistryAuth, RegistryLogin};
+use model::{Cluster, RegistryAuth, RegistryLogin};
 use store::{Change, View};
 
 use crate::user::find_cluster;
@@ -34,7 +34,6 @@ impl Control {
         };
         let mut written = Vec::new();
         let stored = self.proposer.update(|view| {
-            check_format(view.format())?;
             written = for_grants(view.registry_logins(), &login, grants)?;
             replacement(view, merge(view.registry_logins(), &written)?)
         });
@@ -53,17 +52,6 @@ impl Control {
 
 fn replacement(view: &View, registry_logins: Vec<RegistryLogin>) -> Result<Vec<Change>, Error> {
     Ok(vec![Change::Put(Cluster { registry_logins, ..find_cluster(view)?.clone() }.into())])
-}
-
-fn check_format(active: FormatVersion) -> Result<(), Error> {
-    if active >= FormatVersion::V5 {
-        return Ok(());
-    }
-    let text = format!(
-        "registry logins require format 5, and the active format of the cluster is {active}: `drover info` shows what \
-         it waits for"
-    );
-    Err(Error::new(ErrorKind::FailedPrecondition, text))
 }
 
 /// Returns a copy of a login for each grant.
@@ -176,10 +164,5 @@ mod tests {
         assert!(log_in(&full, ["r", "ci", "2", ""]).is_ok());
         assert!(log_in(&full, ["r", "ci", "2", "more"]).is_err());
         assert!(log_in(&full, ["r", "ci", &"2".repeat(2000), ""]).is_err());
-    }
-
-    #[test]
-    fn logins_wait_for_format_5() {
-        assert!(check_format(FormatVersion::V4).is_err() && check_format(FormatVersion::V5).is_ok());
     }
 }

@@ -24,11 +24,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use authorization::Operation;
-use model::{FormatVersion, Release, ReleaseId, ReleaseKind, ReleaseState};
+use model::{Release, ReleaseId, ReleaseKind, ReleaseState};
 use orchestrator::revision::Rollback;
 use store::View;
 
-use crate::{Control, Error, ErrorKind, RiskFacts};
+use crate::{Control, Error, RiskFacts};
 pub(crate) use later_write::adjusted_releases;
 pub use queue::release_wait_reason;
 pub use remedy::{blocking_job, release_remedy};
@@ -41,19 +41,8 @@ const INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// The shortest one, since every status of a task changes the view.
 const INTERVAL_MIN: Duration = Duration::from_millis(20);
 
-/// Refuses releases below their format.
-pub fn check_release_format(view: &View) -> Result<(), Error> {
-    if view.format() >= FormatVersion::V5 {
-        return Ok(());
-    }
-    let text =
-        format!("releases require format 5, and the active format of the cluster is {}", view.format());
-    Err(Error::new(ErrorKind::Unimplemented, text))
-}
-
 /// Returns a release of a stack.
 pub fn find_release(view: &View, stack: &str, id: ReleaseId) -> Result<Arc<Release>, Error> {
-    check_release_format(view)?;
     let release = view.release(id).filter(|release| release.stack == stack);
     release.cloned().ok_or_else(|| Error::not_found("release", &id.to_string()))
 }
@@ -102,9 +91,6 @@ impl Control {
         let mut submitted = None;
         let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
             let release = release(&transaction.view);
-            if release.kind == ReleaseKind::Deploy {
-                check_release_format(&transaction.view)?;
-            }
             self.authorize_release(&transaction.view, &release.stack)?;
             submitted = Some(transaction.submit(release, facts, running_jobs)?);
             Ok(())

@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use model::FormatVersion;
-use store::{Change, Object, View};
+use store::{Change, Object};
 
 use crate::Control;
 
@@ -14,8 +13,8 @@ impl Control {
         self
     }
 
-    pub(crate) fn mark_skipped_checks(&self, view: &View, mut changes: Vec<Change>) -> Vec<Change> {
-        if self.skips_request_check && view.format() >= FormatVersion::V5 {
+    pub(crate) fn mark_skipped_checks(&self, mut changes: Vec<Change>) -> Vec<Change> {
+        if self.skips_request_check {
             for change in &mut changes {
                 if let Change::Put(Object::Service(service)) = change {
                     Arc::make_mut(service).skip_request_check();

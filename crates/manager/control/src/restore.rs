@@ -71,6 +71,8 @@ pub fn restored_view(mut view: View, manager: NewManager, now: Timestamp) -> Res
     );
     if let Some(cluster) = view.cluster() {
         let mut cluster = (**cluster).clone();
+        // No older manager shares the new log, so the migration waits for none.
+        cluster.format = cluster.format.max(model::FormatVersion::PREVIOUS);
         for node in view.nodes().filter(|node| is_manager(node)) {
             cluster.record_removed_node(node.id, now);
         }

@@ -163,7 +163,6 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
             parts.extend(spec.task.placement.iter().flat_map(|placement| placement.constraints.clone()));
             parts.push(spec.labels.extensions().has_volumes_per_node.to_string());
         }
-        // Clients of format 5 report it, and read it back.
         Risk::OutdatedImage => {
             parts = spec.task.images().map(str::to_owned).collect();
             parts.push(spec.task.force_update.to_string());
@@ -195,8 +194,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::UnfencedVolume
         | Risk::SeparateCopies
         | Risk::SplitDirectory
-        | Risk::OpenEntryPoint
-        | Risk::OlderCopy => return None,
+        | Risk::OpenEntryPoint => return None,
     }
     parts.sort();
     Some(parts.join("\n"))

@@ -130,7 +130,7 @@ impl Control {
         if let Some(stack) = target.stack() {
             let view = self.linearizable_view().await?;
             let release = self.release_rollback(stack, &plan(&view)?).await?;
-            return Ok(release::check_release_format(&view).is_ok().then_some(release));
+            return Ok(Some(release));
         }
         let mut proposer = self.proposer.for_rollback();
         proposer.author.deployment = rand::random::<u64>().to_string();

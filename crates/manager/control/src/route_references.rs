@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use model::{ClusterLabels, Definitions, FormatVersion, Service, ServiceId, ServiceSpec, UserRole};
+use model::{ClusterLabels, Definitions, Service, ServiceId, ServiceSpec, UserRole};
 use route::Reference;
 use route_resolution::Resolution;
 use store::View;
@@ -60,7 +60,7 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
 
 /// Refuses settings of the cluster that lack an option set which is in use.
 pub(crate) fn check_sets(view: &View, current: &ClusterLabels, next: &ClusterLabels) -> Result<(), Error> {
-    check_bound_sets(view, current, next)?;
+    check_bound_sets(current, next)?;
     let [current, next] = [current, next].map(|labels| &labels.extensions().option_sets);
     for reference @ (Reference::Set(name) | Reference::Middleware(name)) in
         current.keys().filter(|name| !next.contains_key(*name))
@@ -81,13 +81,8 @@ pub(crate) fn check_sets(view: &View, current: &ClusterLabels, next: &ClusterLab
 }
 
 /// Refuses a bound set without options, and the removal of a set together with its hosts.
-fn check_bound_sets(view: &View, current: &ClusterLabels, next: &ClusterLabels) -> Result<(), Error> {
+fn check_bound_sets(current: &ClusterLabels, next: &ClusterLabels) -> Result<(), Error> {
     let (current, next) = (current.extensions(), next.extensions());
-    // Earlier nodes would serve the hosts without the set.
-    if !next.bound_sets.is_empty() && view.format() < FormatVersion::V5 {
-        let text = "option sets cannot be bound to hosts before the active format is 5: upgrade all nodes";
-        return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
-    }
     let exists = |sets: &Definitions, name: &str| sets.contains_key(&Reference::Set(name.to_owned()));
     let effective = current.bound_sets.iter().filter(|set| exists(&current.option_sets, &set.name));
     let Some(set) = effective.chain(&next.bound_sets).find(|set| !exists(&next.option_sets, &set.name))

@@ -52,7 +52,7 @@ impl Control {
         let updated = self.proposer.update(|view| {
             let service = self.find_for_update(view, id, version)?;
             let changes = self.update_changes(view, service, version, spec.clone())?;
-            Ok::<_, Error>(self.mark_skipped_checks(view, changes))
+            Ok::<_, Error>(self.mark_skipped_checks(changes))
         });
         updated.await.map(|_| ())
     }
@@ -84,7 +84,6 @@ impl Control {
             let is_possible = network_references::resolve(view, &mut spec)
                 .and_then(|()| secret::check_references(view, &spec))
                 .and_then(|()| crate::reserved_ports::check(view, &spec, Some(&service.spec)))
-                .and_then(|()| crate::host_ips::check(view, &spec, Some(&service.spec)))
                 .and_then(|()| crate::format::check_service(view, &spec, Some(&service.spec)))
                 .and_then(|()| self.check_routes(view, &spec, Some(service)))
                 .and_then(|()| volume_options::check(view, &spec, Some(&service.spec)));
@@ -312,7 +311,6 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     spec.endpoint.shares_middlewares = crate::route_references::shares_middlewares(view, &spec, previous);
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
-    crate::host_ips::check(view, &spec, previous.map(|service| &service.spec))?;
     crate::format::check_service(view, &spec, previous.map(|service| &service.spec))?;
     match spec.mode {
         Mode::Replicated { replicas: count } | Mode::ReplicatedJob { total_completions: count, .. }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{FormatVersion, ServiceId, ServiceSpec, StackRecord, StackRecordId};
+use model::{ServiceId, ServiceSpec, StackRecord, StackRecordId};
 use store::{Change, Key, Object, View};
 
 /// The number of removed stacks whose records are kept.
@@ -79,7 +79,7 @@ pub(crate) fn specs<'v>(view: &'v View, stack: &str) -> BTreeMap<ServiceId, &'v 
 fn put(view: &View, stack: &str, mut record: StackRecord) -> Option<Change> {
     record.truncate();
     let stored = view.stack_record(stack).map(|it| it.paths.as_slice()).unwrap_or_default();
-    (view.format() >= FormatVersion::V5 && record.paths != stored).then(|| Change::Put(record.into()))
+    (record.paths != stored).then(|| Change::Put(record.into()))
 }
 
 /// Removes the least recently changed records of removed stacks.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Blocker, FormatVersion, Service, ServiceId, ServiceSpec, Wait};
+use model::{Blocker, Service, ServiceId, ServiceSpec, Wait};
 use orchestrator::revision::{self, Event};
 use store::{Change, View};
 
@@ -42,8 +42,7 @@ impl StackWrites {
     pub fn add(&mut self, control: &Control, spec: &ServiceSpec) -> Option<Control> {
         let (view, mut control) = (control.view(), control.clone());
         let author = &mut control.proposer.author;
-        let is_part = view.format() >= FormatVersion::V5
-            && !author.is_deployment
+        let is_part = !author.is_deployment
             && spec.stack() == Some(self.stack.as_str())
             && self.written.insert(spec.name.clone());
         if !is_part {
@@ -87,7 +86,7 @@ impl Control {
             let deadline = writes.lacks_dependency(view, service.id, spec).then_some(deadline);
             return wait_for(self.proposer.author.deployment.clone(), deadline);
         }
-        if self.is_deployment() || view.format() < FormatVersion::V5 {
+        if self.is_deployment() {
             return None;
         }
         let [old, new] =

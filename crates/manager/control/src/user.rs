@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use identity::{RootCa, UserCredentials};
-use model::{Cluster, FormatVersion, Timestamp, User, UserEdit, UserRole};
+use model::{Cluster, Timestamp, User, UserEdit, UserRole};
 use store::{Change, View};
 
 use crate::{Control, Error, error::ErrorKind};
@@ -91,13 +91,9 @@ impl Control {
             let user = cluster.users.get_mut(name).ok_or_else(|| Error::not_found("user", name))?;
             match renewal {
                 UserRenewal::Revoke => user.previous_certificates.clear(),
-                UserRenewal::Overlap if view.format() < FormatVersion::V5 => {
-                    let text = "a user has one certificate before the active format is 5: add --revoke";
-                    return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
-                }
                 UserRenewal::Overlap => user.keep_certificate(now)?,
             }
-            store_addresses(view, user, addresses)?;
+            store_addresses(user, addresses)?;
             user.certificate_digest = digest.to_vec();
             (user.created_at, user.expires_at) = (now, now.plus(validity));
             Ok::<_, Error>(vec![Change::Put(cluster.into())])
@@ -109,12 +105,6 @@ impl Control {
     /// Changes the stacks and grants of a user, who keeps the certificate.
     pub async fn update_user(&self, name: &str, edit: &UserEdit) -> Result<(), Error> {
         let updated = self.proposer.update(|view| {
-            if (!edit.add_grants.is_empty() || edit.restrict_reads == Some(true))
-                && view.format() < FormatVersion::V5
-            {
-                let text = "grants and restricted reads need the active format 5: upgrade all nodes";
-                return Err(Error::new(ErrorKind::FailedPrecondition, text.to_owned()));
-            }
             let mut cluster = find_cluster(view)?.clone();
             let user = cluster.users.get_mut(name).ok_or_else(|| Error::not_found("user", name))?;
             *user = user.edited(edit)?;
@@ -137,9 +127,9 @@ impl Control {
     }
 }
 
-/// Stores the addresses that a request names, if the active format has them.
-fn store_addresses(view: &View, user: &mut User, addresses: &[String]) -> Result<(), Error> {
-    if !addresses.is_empty() && view.format() >= FormatVersion::V5 {
+/// Stores the addresses that a request names.
+fn store_addresses(user: &mut User, addresses: &[String]) -> Result<(), Error> {
+    if !addresses.is_empty() {
         user.set_addresses(addresses)?;
     }
     Ok(())

@@ -72,7 +72,7 @@ fn bind(view: &View, request: &BindRequest) -> Result<(Vec<Change>, Vec<String>)
         )));
     }
     // Nodes do not report host directories. The first binding of one leaves nothing behind.
-    let is_first = is_new && model::is_host_directory(name) && view.format() >= model::FormatVersion::V5;
+    let is_first = is_new && model::is_host_directory(name);
     if !is_first
         && view.volume_binding(name).is_none()
         && view.nodes().all(|node| node.volume(name).is_none())

@@ -1,22 +1,16 @@
-//! Volume operations. A command submits them and waits for their outcomes, and the controller executes them.
-//!
-//! From format 6 on they are in the log, and the leader executes them. Before that, the manager of the command keeps them
-//! in memory and executes them itself, so that they end with it.
+//! Volume operations. A command submits them and waits for their outcomes, and the leader executes them.
 
 mod controller;
 mod execution;
 mod schedule;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{
-    CutoverStep, FailureKind, FormatVersion, OperationFailure, VolumeAction, VolumeOperation,
-    VolumeOperationId,
-};
+use model::{CutoverStep, FailureKind, OperationFailure, VolumeAction, VolumeOperation, VolumeOperationId};
 use store::{Change, Key, View};
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub(crate) use self::execution::Execution;
@@ -26,14 +20,6 @@ use crate::{Control, CutoverProgress, Error, ErrorKind};
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The time without a leader after which a command stops waiting.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The operations that are not in the log.
-#[derive(Debug, Default)]
-pub(crate) struct LocalOperations {
-    table: watch::Sender<BTreeMap<VolumeOperationId, Arc<VolumeOperation>>>,
-    /// Orders the changes, as the versions of objects do in the log.
-    write_lock: Mutex<()>,
-}
 
 /// The client of a command.
 #[derive(Clone, Copy)]
@@ -77,7 +63,7 @@ impl Control {
         client: OperationClient<'_>,
     ) -> Result<Outcomes, Error> {
         let view = self.linearizable_view().await?;
-        let ids = match schedule::same_batch(&self.operations(&view), &actions) {
+        let ids = match schedule::same_batch(&operations(&view), &actions) {
             Some(ids) => {
                 (client.progress)(CutoverStep::new("", "this restore is under way already"));
                 ids
@@ -94,7 +80,7 @@ impl Control {
             }
             own.push(operation);
         }
-        let earlier = schedule::unreported(&self.operations(&self.view()), &own);
+        let earlier = schedule::unreported(&operations(&self.view()), &own);
         if (client.state)() == ClientState::Waiting {
             // After an error, `drover why` shows them too.
             let _remain = self.mark_reported(own.iter().chain(&earlier)).await;
@@ -113,17 +99,11 @@ impl Control {
     ) -> Result<Vec<VolumeOperationId>, Error> {
         let names = BTreeSet::from_iter(actions.iter().flat_map(VolumeAction::volume_names));
         let overlaps = |other: &VolumeAction| other.volume_names().iter().any(|name| names.contains(name));
-        let format = self.wait_for_operations(overlaps, client).await?.format();
+        self.wait_for_operations(overlaps, client).await?;
         let first = VolumeOperationId::from_bits(rand::random::<u128>() >> 1);
         let ids = Vec::from_iter((first.bits()..).take(actions.len()).map(VolumeOperationId::from_bits));
         let batch = ids.iter().zip(actions).map(|(id, action)| VolumeOperation::new(*id, first, action));
-        if format >= FormatVersion::V6 {
-            self.proposer().propose_in_parts(batch.map(|it| Change::Put(it.into())).collect()).await?;
-        } else {
-            self.local_operations
-                .table
-                .send_modify(|table| table.extend(batch.map(|it| (it.id, Arc::new(it)))));
-        }
+        self.proposer().propose_in_parts(batch.map(|it| Change::Put(it.into())).collect()).await?;
         Ok(ids)
     }
 
@@ -135,7 +115,7 @@ impl Control {
     ) -> Result<View, Error> {
         while (client.state)() != ClientState::Cancelled {
             let view = self.linearizable_view().await?;
-            let all = self.operations(&view);
+            let all = operations(&view);
             let Some(earlier) = all.iter().find(|it| it.outcome.is_none() && is_concerned(&it.action)) else {
                 return Ok(view);
             };
@@ -154,9 +134,9 @@ impl Control {
         id: VolumeOperationId,
         client: OperationClient<'_>,
     ) -> Result<Arc<VolumeOperation>, Error> {
-        let (mut changes, mut shown, mut had_leader_at) = (self.watch_operations(), None, Instant::now());
+        let (mut views, mut shown, mut had_leader_at) = (self.proposer.views(), None, Instant::now());
         loop {
-            let operation = self.operation(&self.view(), id)?;
+            let operation = find_operation(&self.view(), id)?;
             if !operation.progress.action.is_empty() && shown.as_ref() != Some(&operation.progress) {
                 (client.progress)(shown.insert(operation.progress.clone()).clone());
             }
@@ -174,13 +154,13 @@ impl Control {
                 }
                 Some(_) => {}
             }
-            changes.wait().await;
+            wait_for_change(&mut views).await;
         }
     }
 
     /// Cancels the last operation first, so that none begins after an earlier one has been cancelled.
     async fn cancel_batch(&self, batch: VolumeOperationId) -> Result<(), Error> {
-        for operation in self.operations(&self.view()).iter().rev() {
+        for operation in operations(&self.view()).iter().rev() {
             if operation.batch == batch && operation.outcome.is_none() {
                 let cancel = |_: &View, operation: &mut VolumeOperation| {
                     operation.is_cancelled = true;
@@ -192,44 +172,25 @@ impl Control {
         Ok(())
     }
 
-    fn operation(&self, view: &View, id: VolumeOperationId) -> Result<Arc<VolumeOperation>, Error> {
-        let found = view.volume_operation(id).cloned();
-        let found = found.or_else(|| self.local_operations.table.borrow().get(&id).cloned());
-        found.ok_or_else(|| Error::not_found("volume operation", &id.to_string()))
-    }
-
-    /// Returns all operations. Those of a batch are in order.
-    fn operations(&self, view: &View) -> Vec<Arc<VolumeOperation>> {
-        let local = self.local_operations.table.borrow();
-        view.volume_operations().chain(local.values()).cloned().collect()
-    }
-
     /// Commits the changes that `decide` returns together with those that it makes to an operation.
     async fn update_operation(
         &self,
         id: VolumeOperationId,
         mut decide: impl FnMut(&View, &mut VolumeOperation) -> Result<Vec<Change>, Error> + Send,
     ) -> Result<Arc<VolumeOperation>, Error> {
-        let local = &self.local_operations;
-        let is_local = local.table.borrow().contains_key(&id);
-        let _lock = if is_local { Some(local.write_lock.lock().await) } else { None };
         let mut updated = None;
         let update = |view: &View| {
-            let former = self.operation(view, id)?;
+            let former = find_operation(view, id)?;
             let mut operation = VolumeOperation::clone(&former);
             let mut changes = decide(view, &mut operation)?;
-            if !is_local && operation != *former {
+            if operation != *former {
                 changes.push(Change::Put(operation.clone().into()));
             }
             updated = Some(Arc::new(operation));
             Ok::<_, Error>(changes)
         };
         self.proposer().update(update).await?;
-        let updated = updated.expect("an update is decided before it succeeds");
-        if is_local {
-            local.table.send_modify(|table| drop(table.insert(id, updated.clone())));
-        }
-        Ok(updated)
+        Ok(updated.expect("an update is decided before it succeeds"))
     }
 
     async fn mark_reported(&self, ended: impl Iterator<Item = &Arc<VolumeOperation>>) -> Result<(), Error> {
@@ -243,40 +204,33 @@ impl Control {
         Ok(())
     }
 
-    /// Removes the expired operations that this manager executes.
     async fn remove_expired_operations(&self) -> Result<(), Error> {
         let mut changes = Vec::new();
-        for operation in schedule::expired(&self.operations(&self.view()), self.proposer.now()) {
-            if !self.local_operations.table.send_if_modified(|table| table.remove(&operation.id).is_some()) {
-                changes.push(Change::Delete(Key::VolumeOperation(operation.id), operation.meta.version));
-            }
+        for operation in schedule::expired(&operations(&self.view()), self.proposer.now()) {
+            changes.push(Change::Delete(Key::VolumeOperation(operation.id), operation.meta.version));
         }
         if !changes.is_empty() && self.proposer.status().is_leader() {
             self.proposer().propose_in_parts(changes).await?;
         }
         Ok(())
     }
-
-    fn watch_operations(&self) -> OperationChanges {
-        OperationChanges { views: self.proposer.views(), local: self.local_operations.table.subscribe() }
-    }
 }
 
-/// The events after which an operation may differ.
-struct OperationChanges {
-    views: watch::Receiver<View>,
-    local: watch::Receiver<BTreeMap<VolumeOperationId, Arc<VolumeOperation>>>,
+fn find_operation(view: &View, id: VolumeOperationId) -> Result<Arc<VolumeOperation>, Error> {
+    view.volume_operation(id).cloned().ok_or_else(|| Error::not_found("volume operation", &id.to_string()))
 }
 
-impl OperationChanges {
-    /// Waits for the next event, or for [`POLL_INTERVAL`].
-    async fn wait(&mut self) {
-        tokio::select! {
-            biased;
-            Ok(()) = self.views.changed() => {}
-            Ok(()) = self.local.changed() => {}
-            () = tokio::time::sleep(POLL_INTERVAL) => {}
-        }
+/// Returns all operations. Those of a batch are in order.
+fn operations(view: &View) -> Vec<Arc<VolumeOperation>> {
+    view.volume_operations().cloned().collect()
+}
+
+/// Waits for the next view, or for [`POLL_INTERVAL`].
+async fn wait_for_change(views: &mut watch::Receiver<View>) {
+    tokio::select! {
+        biased;
+        Ok(()) = views.changed() => {}
+        () = tokio::time::sleep(POLL_INTERVAL) => {}
     }
 }
 

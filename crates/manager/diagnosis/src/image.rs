@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engine_json::MissingCopy;
-use model::{FormatVersion, KeptImage, KeptImageId, Node, ProjectArchive, Service};
+use model::{KeptImage, KeptImageId, Node, ProjectArchive, Service};
 use orchestrator::Copies;
 use problem::{Detected, Kind, Object, Remedy, Severity, name_some};
 use store::{ImageNeed, NodeGroup, View};
@@ -37,9 +37,7 @@ pub(crate) fn problems(view: &View, other: &[Detected]) -> Vec<Detected> {
             }));
         }
     }
-    if view.format() >= FormatVersion::V5 {
-        found.extend(view.services().filter_map(|service| unexpanded_source(view, service)));
-    }
+    found.extend(view.services().filter_map(|service| unexpanded_source(view, service)));
     found.retain(|it| !it.problem.is(Kind::ImageUnavailable) || !affected.contains(&it.problem.object.id));
     found
 }
@@ -132,9 +130,6 @@ fn single_copy(copies: &Copies) -> (Duration, &'static str, &'static str) {
 
 /// Returns the images of the requested spec that lack a copy. A single node needs only its own.
 pub fn missing_copies(view: &View, service: &Service) -> Vec<MissingCopy> {
-    if view.format() < FormatVersion::V5 {
-        return Vec::new();
-    }
     let spec = &service.requested_spec().task;
     let images = spec.images().filter(|name| !view.has_filled_volumes(spec, name));
     let version = service.requested_version();

@@ -29,7 +29,6 @@ struct Failure<'a> {
 struct Ports<'a> {
     node_count: usize,
     failures: BTreeMap<Port, Vec<Failure<'a>>>,
-    without_host_ips: Vec<&'a Node>,
 }
 
 impl<'a> Ports<'a> {
@@ -39,7 +38,6 @@ impl<'a> Ports<'a> {
         for node in view.nodes().map(|node| &**node).filter(|node| node.status.state != NodeState::Down) {
             ports.node_count += 1;
             let Some(description) = &node.description else { continue };
-            ports.without_host_ips.extend((!node.supports_host_ips()).then_some(node));
             for it in &description.port_failures {
                 let port = (it.port, it.protocol);
                 let failure =
@@ -53,18 +51,7 @@ impl<'a> Ports<'a> {
     /// Returns the failures of each published port of a service that has any.
     fn unavailable(&self, service: &Service) -> Vec<Vec<Failure<'a>>> {
         let published = service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress);
-        let all = published.map(|it| {
-            let port = (it.published, it.protocol);
-            let outdated =
-                self.without_host_ips.iter().take_while(|_| it.is_restricted()).map(|&node| Failure {
-                    node,
-                    since: service.meta.updated_at,
-                    reason: reason(port, "it does not support host addresses"),
-                    help: "upgrade Drover on it".into(),
-                });
-            Vec::from_iter(self.failures.get(&port).into_iter().flatten().cloned().chain(outdated))
-        });
-        all.filter(|failures| !failures.is_empty()).collect()
+        published.filter_map(|port| self.failures.get(&(port.published, port.protocol))).cloned().collect()
     }
 
     fn problem(&self, object: Object, failures: &[Failure<'_>], advice: &str) -> Detected {
@@ -80,9 +67,7 @@ impl<'a> Ports<'a> {
 pub(crate) fn problems(view: &View) -> Vec<Detected> {
     let (ports, mut found) = (Ports::of(view), Vec::new());
     let mut routed: BTreeMap<Port, Vec<Object>> = BTreeMap::new();
-    for service in
-        view.services().take_while(|_| !ports.failures.is_empty() || !ports.without_host_ips.is_empty())
-    {
+    for service in view.services().take_while(|_| !ports.failures.is_empty()) {
         if let [first, others @ ..] = &ports.unavailable(service)[..] {
             let problem = ports.problem(Object::service(service), first, &first[0].help);
             found.push(problem.evidence(others.iter().map(|other| describe(other))));

@@ -128,7 +128,7 @@ fn recent_failures(
     let last = slot.failed.filter(|it| {
         is_counted(it) && (!is_running || now.duration_since(it.status.at) <= FAILURE_REPORT_PERIOD)
     })?;
-    // Managers below format version 4 do not count restarts.
+    // Stored tasks of early formats have no count of restarts.
     let stored = history.iter().filter(|task| is_counted(task) && task.has_ended_unexpectedly()).count();
     let count = stored.max(last.restarts.total as usize + 1);
     let times = if count == 1 { "once".to_owned() } else { format!("{count} times") };

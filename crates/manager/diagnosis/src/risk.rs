@@ -21,10 +21,6 @@ pub(crate) struct Risks {
 impl Risks {
     /// Returns a problem for each service and name of a risk.
     pub fn problems(&mut self, view: &View, now: Timestamp) -> Vec<Detected> {
-        // Nobody could accept them yet.
-        if view.format() < label::ACCEPT_RISKS.since {
-            return Vec::new();
-        }
         let versions: Vec<Version> = view.services().map(|service| service.spec_based_on).collect();
         if versions != self.versions || !(self.checked_at..self.checked_at.plus(REUSE_PERIOD)).contains(&now)
         {

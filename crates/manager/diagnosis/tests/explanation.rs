@@ -140,18 +140,6 @@ fn nodes_that_cannot_listen_on_a_published_port_are_named() {
 }
 
 #[test]
-fn nodes_without_support_for_host_addresses_are_named() {
-    says(
-        "node a plugin=Ports:host-ip | node b | web x1 has=8080:80@127.0.0.1 : 1→a running",
-        &[
-            "1 of 1",
-            "all port unavailable: clients of these nodes do not reach the service",
-            "- b cannot listen on port 8080/tcp: it does not support host addresses",
-        ],
-    );
-}
-
-#[test]
 fn global_service_without_an_eligible_node_names_the_reason_of_each() {
     let finding = "all no eligible node: no node is available and fulfils its constraints; tasks start as soon as one does";
     for mode in ["global", "global-job"] {

@@ -25,7 +25,7 @@ struct Cluster {
 
 impl Cluster {
     fn new(services: &str) -> Self {
-        let nodes = ["a", "b", "c"].map(|node| format!("node {node} format=4 address={}", address(node)));
+        let nodes = ["a", "b", "c"].map(|node| format!("node {node} address={}", address(node)));
         let networks = "ingress subnet=10.0.0.0/24 | net back subnet=10.0.5.0/24 | net front";
         Self {
             view: parse(&format!("{} | {networks} | {services}", nodes.join(" | "))),

@@ -152,7 +152,7 @@ fn no_command_gives_up_the_data_of_a_volume() {
         [("down volume=data:x", ""), ("drain volume=data:x", "drover node update"), ("removed=x", "")]
     {
         let view = cluster(&format!(
-            "node a | node b format=4 {node} | web volume=data : 1 pending err=no | bound data b:x=web.1"
+            "node a | node b {node} | web volume=data : 1 pending err=no | bound data b:x=web.1"
         ));
 
         let [problem] = &problems(&view, &Reports::new())[..] else { panic!("{node}") };

@@ -51,15 +51,10 @@ impl Hello {
         Report::Hello { node: self.node, description: self.description.clone(), address: self.address }
     }
 
-    /// Refuses a node that does not support the active format, or that would send clear text in an encrypted cluster.
+    /// Refuses a node that does not support the active format.
     pub fn check(&self, view: &View) -> Result<(), Status> {
         if let Err(error) = self.description.format_version().check_supports(view.format(), "this node") {
             return Err(Status::failed_precondition(error.to_string()));
-        }
-        if has_tunnels(view) && !self.description.supports_encryption() {
-            return Err(Status::failed_precondition(
-                "this cluster encrypts its data path: upgrade Drover on this node",
-            ));
         }
         Ok(())
     }
@@ -138,8 +133,8 @@ mod tests {
 
     #[test]
     fn version_is_stored_again_after_a_late_report_from_before_the_upgrade() {
-        let view = testkit::notation::parse("node a format=4");
-        let upgraded = testkit::notation::node("a format=5");
+        let view = testkit::notation::parse("node a format=6");
+        let upgraded = testkit::notation::node("a format=7");
 
         let hello = Hello {
             node: upgraded.id,

@@ -1,7 +1,7 @@
 //! Planned restarts: a node whose daemon has announced one is not down before its deadline.
 //!
 //! Any manager stores the deadline, and removes it when the node opens its next session. The leader removes one that has passed,
-//! and one whose node sends heartbeats: an announcement can be committed late, and managers of format version 4 remove none.
+//! and one whose node sends heartbeats: an announcement can be committed late.
 
 use std::collections::BTreeMap;
 

@@ -181,18 +181,14 @@ fn has_valid_size(change: &Change) -> bool {
 /// already later.
 fn status_change(view: &View, key: &TaskKey, node: NodeId, status: &TaskStatus) -> Option<Change> {
     let task = view.task_by_key(key)?;
-    let mut status = status.clone();
-    if status.err.detail().is_some() && view.format() < model::FormatVersion::V5 {
-        status.err = model::StatusText::with_detail(&status.err, None);
-    }
     let is_owner = task.node == Some(node);
     // The node has yet to receive the verdict of the orchestrator.
     let is_outdated = task.is_unhealthy() && status.check_failure == Some(model::CheckFailure::Unresponsive);
-    if !is_owner || is_outdated || status.state < task.status.state || status == task.status {
+    if !is_owner || is_outdated || status.state < task.status.state || *status == task.status {
         return None;
     }
     let mut task = (**task).clone();
-    task.apply_status(status);
+    task.apply_status(status.clone());
     Some(Change::Put(Object::from(task)))
 }
 

@@ -12,6 +12,6 @@ mod step;
 #[cfg(test)]
 mod tests;
 
-pub use nodes::{is_probing, upgrade_advice};
+pub use nodes::is_probing;
 pub use progress::{Progress, State, progress};
 pub use step::next_state;

@@ -76,11 +76,3 @@ pub(crate) fn has_applied(node: &Node, encryption: &Encryption) -> bool {
             status.error.is_empty() && (status.unreachable.is_empty() || is_testing_clear_text(encryption))
         })
 }
-
-/// Returns the message for users if nodes run a release that cannot encrypt.
-pub fn upgrade_advice(view: &View) -> Option<String> {
-    let names: Vec<String> = members(view).filter(|node| node.lacks_encryption()).map(Node::name).collect();
-    (!names.is_empty()).then(|| {
-        format!("data path encryption is not supported by all nodes: upgrade Drover on {}", names.join(", "))
-    })
-}

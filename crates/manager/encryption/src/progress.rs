@@ -5,7 +5,7 @@ use store::View;
 
 use crate::nodes::{
     down_after_failure, has_applied, has_reported, is_down, is_testing_clear_text, live, members,
-    unreachable_peers, upgrade_advice, without_clear_path,
+    unreachable_peers, without_clear_path,
 };
 
 /// The maximum length of [`Progress::errors`].
@@ -57,7 +57,7 @@ pub fn progress(view: &View) -> Option<Progress> {
         is_replacing_keys: false,
         pending,
         down: Vec::new(),
-        errors: upgrade_advice(view).filter(|_| is_enabling).into_iter().collect(),
+        errors: Vec::new(),
     })
 }
 

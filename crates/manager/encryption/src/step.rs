@@ -1,7 +1,7 @@
 //! The transitions between phases, and between generations of keys.
 
 use model::EncryptionPhase::{Enforced, Prepared, Probing, Sending};
-use model::{Encryption, EncryptionPhase, Node, TunnelSettings};
+use model::{Encryption, EncryptionPhase, TunnelSettings};
 use store::View;
 
 use crate::nodes::{down_after_failure, has_applied, has_reported, live, members, without_clear_path};
@@ -11,8 +11,7 @@ pub fn next_state(view: &View) -> Option<Encryption> {
     let cluster = view.cluster()?;
     let requested_port = cluster.requested_tunnel_port();
     let Some(current) = cluster.encryption else {
-        let port = requested_port.filter(|_| !members(view).any(Node::lacks_encryption))?;
-        return Some(Encryption::new(Prepared, port, view.index() + 1));
+        return Some(Encryption::new(Prepared, requested_port?, view.index() + 1));
     };
     // A switch starts again for another port.
     let next = if requested_port == Some(current.tunnel.port) {

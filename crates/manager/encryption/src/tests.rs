@@ -165,14 +165,9 @@ fn next_keys_are_used_once_all_live_nodes_have_them() {
 }
 
 #[test]
-fn switch_needs_a_request_and_the_support_of_all_nodes() {
-    let mut view = notation::parse("node a plugin=DataPath:encryption");
+fn switch_needs_a_request() {
+    let mut view = notation::parse("node a");
     assert_eq!((step(&mut view), progress(&view)), (None, None));
     request(&mut view, "true");
     assert!(next_state(&view).is_some());
-
-    view.apply_unchecked(&Change::Put(notation::node("b down").into()));
-
-    assert_eq!(step(&mut view), None);
-    assert!(progress(&view).unwrap().errors[0].ends_with("upgrade Drover on b"));
 }

@@ -20,11 +20,10 @@ fn next_settings(view: &View) -> Option<Cluster> {
     is_changed.then(|| Cluster { encryption, path_mtu, ..(**cluster).clone() })
 }
 
-/// Returns the smallest path MTU of live nodes, unless one of them would not adapt: the others would drop its packets.
+/// Returns the smallest path MTU of live nodes.
 fn path_mtu(view: &View) -> Option<u32> {
-    let live = || view.nodes().filter(|node| node.status.state != NodeState::Down);
-    let smallest = live().filter_map(|node| node.description.as_ref()?.path_mtu).min()?;
-    (!live().any(|node| node.lacks_encryption())).then_some(smallest)
+    let live = view.nodes().filter(|node| node.status.state != NodeState::Down);
+    live.filter_map(|node| node.description.as_ref()?.path_mtu).min()
 }
 
 #[cfg(test)]
@@ -35,14 +34,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn path_mtu_is_the_smallest_of_live_nodes_if_all_of_them_adapt() {
-        let mut view = notation::parse("node a plugin=DataPath:encryption");
+    fn path_mtu_is_the_smallest_of_live_nodes() {
+        let mut view = notation::parse("node a");
 
         for (words, reported, expected) in [
-            ("b plugin=DataPath:encryption", Some(1400), Some(1400)),
-            ("c plugin=DataPath:encryption", Some(1300), Some(1300)),
+            ("b", Some(1400), Some(1400)),
+            ("c", Some(1300), Some(1300)),
             ("c down", Some(1300), Some(1400)),
-            ("d", None, None),
+            ("d", None, Some(1400)),
         ] {
             let mut node = notation::node(words);
             node.description.as_mut().unwrap().path_mtu = reported;

@@ -1,4 +1,4 @@
-//! Raises the active format of the cluster when [`store::FormatStatus`] says so.
+//! Migrates state of an earlier format, and raises the active format, when [`store::FormatStatus`] says so.
 
 use std::time::Duration;
 
@@ -18,7 +18,13 @@ pub async fn raise_format(proposer: Proposer) {
             return;
         }
         if status.is_leader() {
-            match raise_if_due(&proposer, &proposer.view()).await {
+            let view = proposer.view();
+            let result = if view.awaits_migration() {
+                migrate_if_due(&proposer, &view).await
+            } else {
+                raise_if_due(&proposer, &view).await
+            };
+            match result {
                 // After a conflict, the next check uses the new view.
                 Ok(()) | Err(UpdateError::Conflict(_)) => {}
                 Err(error) => tracing::warn!(%error, "could not raise the active format"),
@@ -27,6 +33,18 @@ pub async fn raise_format(proposer: Proposer) {
         tokio::time::sleep(CHECK_INTERVAL).await;
     }
     let _closed = statuses.wait_for(|status| status.stopped.is_some()).await;
+}
+
+/// Only the format changes. The decoders have returned the present model, and what it lacks, such as the numbers of
+/// revisions and the tags of images, is added by the loops that write it.
+async fn migrate_if_due(proposer: &Proposer, view: &View) -> Result<(), UpdateError> {
+    let is_due = view.format_status(proposer.now(), &[]).is_some_and(|status| status.is_migration_due());
+    let Some(cluster) = view.cluster().filter(|_| is_due) else { return Ok(()) };
+    let migrated = Cluster { format: FormatVersion::PREVIOUS, ..Cluster::clone(cluster) };
+    proposer.propose(vec![Change::Put(migrated.into())]).await?;
+    tracing::info!(from = %cluster.format, to = %FormatVersion::PREVIOUS, "migrated the state");
+    // The first entry with the new format, before which older binaries stop.
+    proposer.propose(Vec::new()).await.map(drop)
 }
 
 async fn raise_if_due(proposer: &Proposer, view: &View) -> Result<(), UpdateError> {
@@ -67,16 +85,16 @@ mod tests {
     #[test]
     fn format_rises_once_every_node_has_reported_it() {
         for (other, is_due) in [
-            ("format=6", true),
-            ("format=6 down", false),
             ("format=7", true),
-            ("format=5", false),
-            ("format=5 manager", false),
-            ("format=5 down drain", false),
+            ("format=7 down", false),
+            ("format=8", true),
+            ("format=6", false),
+            ("format=6 manager", false),
+            ("format=6 down drain", false),
             ("format=1 down", false),
             ("blank", false),
         ] {
-            let view = view(&format!("node a manager format=6 | node b {other}"), |_| {});
+            let view = view(&format!("node a manager format=7 | node b {other}"), |_| {});
 
             assert_eq!(next(&view, NOW), is_due.then_some(FormatVersion::CURRENT), "{other}");
             assert_eq!(view.format_status(NOW, &[]).unwrap().awaited_nodes.is_empty(), is_due, "{other}");
@@ -84,19 +102,42 @@ mod tests {
     }
 
     #[test]
-    fn format_rises_by_one_version_at_a_time() {
-        for (other, expected) in [(4, None), (5, Some(FormatVersion::V5)), (6, Some(FormatVersion::V5))] {
-            let nodes = format!("node a manager format=6 | node b format={other}");
+    fn earlier_format_is_migrated_despite_a_hold_once_no_older_daemon_runs() {
+        for (other, is_due) in [
+            ("format=7", true),
+            ("format=5 down", true),
+            ("blank", true),
+            ("format=5", false),
+            ("format=6 manager", false),
+        ] {
+            let view = view(&format!("node a manager format=7 | node b {other}"), |cluster| {
+                cluster.format = FormatVersion::V5;
+                cluster.spec.labels.insert(label::HOLD_FORMAT.into(), "true".into());
+            });
 
-            let view = view(&nodes, |cluster| cluster.format = FormatVersion::V4);
+            let status = view.format_status(NOW, &[]).unwrap();
 
-            assert_eq!(next(&view, NOW), expected, "{other}");
+            assert_eq!((status.is_migration_due(), status.next()), (is_due, None), "{other}");
         }
     }
 
     #[test]
+    fn only_reports_of_nodes_and_the_migration_are_written_to_an_earlier_format() {
+        let earlier = view("node a format=7 | web x1", |cluster| cluster.format = FormatVersion::V5);
+        let cluster = Cluster::clone(earlier.cluster().unwrap());
+        let migrated = Cluster { format: FormatVersion::PREVIOUS, ..cluster.clone() };
+        let (node, service) = (testkit::notation::node("a"), testkit::notation::service("web x2"));
+        let objects: [store::Object; 4] = [node.into(), migrated.into(), cluster.into(), service.into()];
+        let are_written =
+            |view: &View| objects.clone().map(|it| view.check_migrated(&[Change::Put(it)]).is_ok());
+
+        assert_eq!(are_written(&earlier), [true, true, false, false]);
+        assert_eq!(are_written(&view("node a format=7", |_| {})), [true; 4]);
+    }
+
+    #[test]
     fn format_waits_for_a_manager_of_which_only_the_worker_has_started() {
-        let view = view("node a manager format=6 | node b manager format=6", |_| {});
+        let view = view("node a manager format=7 | node b manager format=7", |_| {});
 
         let status = view.format_status(NOW, &[testkit::notation::node("b").id]).unwrap();
 
@@ -110,7 +151,7 @@ mod tests {
                 drop(cluster.spec.labels.insert(label::HOLD_FORMAT.into(), text.into()))
             };
 
-            assert_eq!(next(&view("node a format=6", hold), NOW).is_some(), is_due, "{text}");
+            assert_eq!(next(&view("node a format=7", hold), NOW).is_some(), is_due, "{text}");
         }
     }
 
@@ -119,15 +160,15 @@ mod tests {
         let expires_at = NOW.plus(Duration::from_secs(30));
         let lock = UpgradeLock { holder: UpgradeHolder::Client("1".into()), expires_at };
 
-        let view = view("node a format=6", |cluster| cluster.upgrade_lock = Some(lock));
+        let view = view("node a format=7", |cluster| cluster.upgrade_lock = Some(lock));
 
         assert_eq!([NOW, expires_at].map(|now| next(&view, now)), [None, Some(FormatVersion::CURRENT)]);
     }
 
     #[test]
-    fn format_stays_when_an_older_manager_writes_the_cluster_without_it() {
-        let mut view = view("node a format=6", |cluster| cluster.format = FormatVersion::CURRENT);
-        let dropped = Cluster { format: Cluster::FORMAT_MIN, ..(**view.cluster().unwrap()).clone() };
+    fn format_never_falls() {
+        let mut view = view("node a format=7", |cluster| cluster.format = FormatVersion::CURRENT);
+        let dropped = Cluster { format: FormatVersion::V4, ..(**view.cluster().unwrap()).clone() };
 
         view.apply(view.index() + 1, NOW, [Change::Put(dropped.into())]).unwrap();
 

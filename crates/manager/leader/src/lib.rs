@@ -5,7 +5,7 @@
 //! * [`reconcile_roles`] promotes and demotes nodes.
 //! * [`finish_ca_rotations`] ends rotations of the certificate authority.
 //! * [`reconcile_data_path`] switches encryption, and sets the path MTU.
-//! * [`raise_format`] raises the active format.
+//! * [`raise_format`] migrates state of an earlier format, and raises the active format.
 //! * [`STAGES`] is the ordered list of planning stages.
 //! * [`plan`] runs all stages on a view, without side effects.
 //! * [`PLANNING_DURATION`] measures the planning loop.

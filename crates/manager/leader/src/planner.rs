@@ -83,6 +83,9 @@ impl<P: Fn(&View, &Touched, &mut Env<'_>) -> Plan> PlanningLoop<P> {
     /// Plans until the stream of views ends.
     async fn lead(&self) {
         let mut views = self.proposer.views();
+        if views.wait_for(|view| !view.awaits_migration()).await.is_err() {
+            return;
+        }
         let mut last_view: Option<View> = None;
         let mut schedule = Schedule::default();
         let mut conflicts = 0;

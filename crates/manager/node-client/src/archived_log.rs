@@ -24,7 +24,7 @@ const CONCURRENT_CALLS_MAX: usize = 128;
 const SERVICES_MAX: usize = 200;
 
 impl NodeClient {
-    /// Asks nodes for their archived logs. A node below format version 5 has none.
+    /// Asks nodes for their archived logs.
     pub async fn archived_logs(
         &self,
         nodes: Vec<NodeId>,
@@ -40,7 +40,6 @@ impl NodeClient {
         let lists = stream::iter(nodes).map(|node| async move {
             match self.get::<Vec<ArchivedLog>>(node, path, TIMEOUT).await {
                 Ok(logs) => (node, Ok(logs.into_iter().filter(|log| filter.matches(log)).collect())),
-                Err(Error::Refused { status: StatusCode::NOT_FOUND, .. }) => (node, Ok(Vec::new())),
                 Err(error) => (node, Err(error)),
             }
         });

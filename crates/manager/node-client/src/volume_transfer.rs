@@ -1,4 +1,4 @@
-//! The transfer of a volume between nodes, in passes that send only differences. It needs format 5.
+//! The transfer of a volume between nodes, in passes that send only differences.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{FormatVersion, PredefinedNetwork, Risk, Service, ServiceSpec};
+use model::{PredefinedNetwork, Risk, Service, ServiceSpec};
 use route::Middleware;
 use route_resolution::{
     Address, ChangeSet, Comparison, EntryPoint, Exposure, UnrestrictedEntryPoint, restriction_name,
@@ -27,9 +27,6 @@ pub struct AutomaticRollback {
 impl AutomaticRollback {
     /// Decides on the return from the services of a view to earlier specs.
     pub fn decide(view: &View, specs: &Specs) -> Self {
-        if view.format() < FormatVersion::V5 {
-            return Self { is_refused: false, note: String::new() };
-        }
         let after = view_with(view, specs);
         let mut opened = Vec::from_iter(removed_restrictions([view, &after], specs));
         let is_refused = !opened.is_empty();

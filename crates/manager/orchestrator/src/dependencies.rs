@@ -15,8 +15,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    BlockReason, Blocker, Condition, FormatVersion, RevisionState, Service, ServiceId, ServiceSpec,
-    TaskState, Timestamp, Wait,
+    BlockReason, Blocker, Condition, RevisionState, Service, ServiceId, ServiceSpec, TaskState, Timestamp,
+    Wait,
 };
 use store::{Draft, ServiceExtent, Touched, View};
 
@@ -232,8 +232,7 @@ fn blockers(
                 .or_else(|| state::unmet_condition(view, target, edge.dependency.condition).filter(counts)),
         }?;
         let name = edge.target.map_or(&edge.dependency.service, |target| &target.spec.name);
-        let numbered = edge.target.filter(|_| view.format() >= FormatVersion::V5);
-        let revision = numbered.map(|target| revision::requested(view, target).number);
+        let revision = edge.target.map(|target| revision::requested(view, target).number);
         named.insert(name).then(|| Blocker { revision, ..Blocker::new(name, reason) })
     });
     blockers.collect()

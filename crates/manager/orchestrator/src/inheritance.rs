@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{FormatVersion, Inheritance, NodeId, Service, ServiceSpec, Task, TaskId, TaskState};
+use model::{Inheritance, NodeId, Service, ServiceSpec, Task, TaskId, TaskState};
 use store::View;
 
 /// Returns the inheritance of the next task of a slot, whose earlier tasks are ordered from the newest.
@@ -13,7 +13,7 @@ pub(crate) fn of_next_task(
     earlier: &[Arc<Task>],
 ) -> Option<Arc<Inheritance>> {
     let spec = &service.spec;
-    if view.format() < FormatVersion::V6 || spec.mode.is_job() {
+    if spec.mode.is_job() {
         return None;
     }
     // A running task knows more than a replacement that has failed beside it.

@@ -59,7 +59,7 @@ pub fn is_stopped_by_user(task: &Task) -> bool {
 
 /// Returns `true` if a job has exited with 0 on the stop signal of a host shutdown, with or without finishing its work.
 pub fn may_have_finished(task: &Task) -> bool {
-    // Nodes of format 5 also report the code 0 for a lost container. It then has a process id, or has never run.
+    // Stored statuses of format 5 also have the code 0 for a lost container. It then has a process id, or has never run.
     task.is_job
         && task.end_cause() == Some(EndCause::HostShutdown)
         && task.status.container == Some(ContainerStatus { pid: 0, exit_code: 0 })

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use model::{FormatVersion, NodeState, Service, ServiceId, StopCause, Task, TaskState, TaskVolume};
+use model::{NodeState, Service, ServiceId, StopCause, Task, TaskState, TaskVolume};
 use store::{Draft, Env, ServiceExtent, Touched, View};
 
 use crate::scope::Scope;
@@ -26,7 +26,6 @@ pub(crate) fn may_return(view: &View, task: &Task) -> bool {
         && task.run.is_none()
         // A node that does not get the request would renew the lease.
         && view.template(task.template_id()).is_some_and(|spec| model::fencing_delay(spec).is_none())
-        && view.format() >= FormatVersion::V5
 }
 
 /// Cancels or confirms the provisional stops of a service.

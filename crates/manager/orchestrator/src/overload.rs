@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{EndpointPhase, FailureAction, FormatVersion, Task, TaskState, UpdateConfig, UpdateState};
+use model::{EndpointPhase, FailureAction, Task, TaskState, UpdateConfig, UpdateState};
 
 use crate::eviction::SCHEDULING_TIMEOUT;
 use crate::service_plan::ServicePlan;
@@ -117,9 +117,7 @@ fn can_add_task(service_plan: &ServicePlan<'_, '_>) -> bool {
     let ServicePlan { service, slots, evictions, .. } = service_plan;
     let view = service_plan.view();
     let changing_count = slots.iter().filter(|(_, slot)| is_changing(slot)).count();
-    // An older leader would stop the successor.
-    view.format() >= FormatVersion::V5
-        && view.template(service.template_id()).is_some_and(|spec| spec.is_stateless())
+    view.template(service.template_id()).is_some_and(|spec| spec.is_stateless())
         // Clients of a host port would not follow it to another node.
         && service.spec.endpoint.host_ports().next().is_none()
         && !rollout::is_singleton(service)

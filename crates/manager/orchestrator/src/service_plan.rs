@@ -102,7 +102,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let is_provisional = node_return::may_return(self.view(), task);
         let is_job = self.service.spec.mode.is_job();
         self.slots.edit(self.draft, task, |task| {
-            // Tasks of format version 4 lack the field.
+            // Tasks that were stored in format 4 lack the field.
             task.is_job = is_job;
             task.request_stop(TaskState::Shutdown, cause);
             task.stop_request.iter_mut().for_each(|request| request.is_provisional = is_provisional);

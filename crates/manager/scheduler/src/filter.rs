@@ -2,7 +2,6 @@
 
 mod constraint;
 mod disk_space;
-mod host_ip;
 mod host_port;
 mod image;
 mod max_replicas;
@@ -60,7 +59,6 @@ pub(crate) const FILTERS: &[&dyn Filter] = &[
     &ready::Ready,
     &resource::Resource,
     &plugin::Plugin,
-    &host_ip::HostIps,
     &constraint::Constraints,
     &platform::Platforms,
     &image::Images,

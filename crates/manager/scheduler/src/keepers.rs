@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Availability, FormatVersion, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, ResolvedImage,
-    Service, ServiceId, Version,
+    Availability, KeeperState, KeptImage, KeptImageId, Node, NodeId, NodeState, ResolvedImage, Service,
+    ServiceId, Version,
 };
 use store::{Draft, Env, ImageNeed, ServiceExtent, Touched, View};
 
@@ -17,9 +17,6 @@ const FAILED_KEEPERS_MAX: usize = 4;
 
 /// Keeps an object with two keepers per group of nodes for each needed image, and deletes the others.
 pub fn reconcile_images(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
-    if draft.view().format() < FormatVersion::V5 {
-        return;
-    }
     let mut images = BTreeSet::new();
     for service in affected_services(draft.view(), touched) {
         expansion::reconcile(draft, service);

@@ -40,8 +40,6 @@ pub(crate) struct SchedulingRequest {
     /// The maximum number of tasks of the service per node; 0 means unlimited.
     pub(crate) max_replicas: u64,
     pub(crate) volumes: Vec<VolumeRequirement>,
-    /// Set if a host-mode port is open on single addresses.
-    pub(crate) has_host_ips: bool,
     pub(crate) tolerates_disk_pressure: bool,
     /// The placement preferences, outermost first.
     pub(crate) spread: Vec<String>,
@@ -65,7 +63,6 @@ impl SchedulingRequest {
             drivers: drivers(&spec.task),
             max_replicas: placement.max_replicas,
             volumes,
-            has_host_ips: spec.endpoint.host_ports().any(model::PortSpec::is_restricted),
             tolerates_disk_pressure: false,
             spread: placement.spread,
         }

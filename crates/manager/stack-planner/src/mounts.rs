@@ -20,7 +20,6 @@ mod volume_source;
 use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::{DeploymentFacts, PlannedMount, ProjectMount, ServiceSpec};
-use model::FormatVersion;
 
 use self::conversion::Converter;
 pub use self::facts::stack_project;
@@ -87,15 +86,6 @@ impl Planner<'_> {
         let project = &self.request.project;
         if project.mounts.len().max(project.host_paths.len()) > MOUNTS_MAX {
             self.output.refusals.push(format!("a stack can have at most {MOUNTS_MAX} mounts of a project"));
-            return ProjectFiles::default();
-        }
-        if self.view.format() < FormatVersion::V5 {
-            let text = "files of the project are not uploaded before the active format of the cluster is 5, and a task \
-                        fails on a node that lacks their paths: upgrade all nodes, or use `configs` and named volumes";
-            self.warn_of_mounts(
-                project.mounts.iter().take(1).map(|it| MountMessage::new(it, text)).collect(),
-            );
-            self.warn_of_host_paths(&[]);
             return ProjectFiles::default();
         }
         if project.mounts.is_empty() && project.host_paths.is_empty() {

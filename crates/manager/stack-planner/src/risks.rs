@@ -51,7 +51,7 @@ impl Planner<'_> {
             mut notes,
             second_writers,
             is_enforced: _,
-            stores_acceptance,
+            stores_acceptance: _,
             mut reports,
         } = assessment;
         // No flag accepts a second server that is not in the files, as after the rename of a database.
@@ -93,7 +93,7 @@ impl Planner<'_> {
         self.output.notes = notes.iter().map(|note| escape::line(note).into_owned()).collect();
         self.output.notes.extend(ServiceRisk::describe(&open, can_accept));
         self.output.risks = open;
-        if stores_acceptance { RiskRecords { acceptances, reports } } else { RiskRecords::default() }
+        RiskRecords { acceptances, reports }
     }
 
     /// Returns a note for each variable that runs with the literal text of an env file, and gets its interpreted value.

@@ -130,7 +130,7 @@ impl Engine {
         let archive = ProjectArchive::parse(&source).ok_or_else(invalid)?;
         self.images().fetch_archive_for_task(&archive).await.map_err(archive_error)?;
         let (files, (_, last)) = (self.project_files(&archive).await?, self.last_delivery(name).await?);
-        // Clients of format 5 send no status. They have told their users that an existing volume keeps its files.
+        // Stored archives of format 5 have no status. Their users were told that an existing volume keeps its files.
         if files.iter().chain(&last).all(|file| file.git_status.is_none()) {
             return Ok(());
         }

@@ -305,7 +305,6 @@ impl Agent {
     fn on_message(&mut self, kind: pb::manager_message::Kind) {
         match kind {
             pb::manager_message::Kind::Welcome(welcome) => {
-                // Managers of earlier versions do not send the role.
                 if let Ok(role) = welcome.role.parse() {
                     let certificate = DesiredCertificate { role, roots_pem: welcome.trusted_roots_pem };
                     self.desired_certificate.send_replace(Some(certificate));

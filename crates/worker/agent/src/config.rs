@@ -43,6 +43,6 @@ pub struct Connection {
 pub struct DesiredCertificate {
     /// The role stated in the certificate.
     pub role: Role,
-    /// The CA certificates to trust, PEM; empty if the manager runs an earlier version that does not send them.
+    /// The CA certificates to trust, PEM.
     pub roots_pem: String,
 }

@@ -9,7 +9,7 @@ use identity::Tls;
 use model::{NodeId, TaskId};
 use tokio::sync::watch;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Request, Response, Status};
 use wire::assignment::{AssignmentItem, AssignmentItems};
 use wire::pb;
 use wire::pb::peer_client::PeerClient;
@@ -114,14 +114,7 @@ impl PeerPoller {
         });
         let answer =
             self.tls.latency().timeout(CALL_TIMEOUT, client.get_status(pb::PeerStatusRequest {})).await;
-        let status = match answer.ok()? {
-            Ok(response) => response.into_inner(),
-            // A node of an earlier release may have a session.
-            Err(error) if error.code() == Code::Unimplemented => {
-                pb::PeerStatus { has_session: true, ..Default::default() }
-            }
-            Err(_) => return None,
-        };
+        let status = answer.ok()?.ok()?.into_inner();
         Some((id, client, status))
     }
 }

@@ -31,8 +31,7 @@ pub async fn announce_restart(tls: &Tls, managers: &[String]) -> Result<(), Stat
             let Err(status) = result else { return Ok(()) };
             error = status;
             // After a refusal, waiting for further managers would use up the time until this node is down.
-            if matches!(error.code(), Code::Unimplemented | Code::FailedPrecondition | Code::PermissionDenied)
-            {
+            if matches!(error.code(), Code::FailedPrecondition | Code::PermissionDenied) {
                 break;
             }
         }

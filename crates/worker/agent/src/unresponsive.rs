@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use model::Task;
 
-/// The time for managers to store the report. It expires without a leader, and with one of format version 4.
+/// The time for managers to store the report. It expires without a leader.
 const CONFIRMATION_TIMEOUT: Duration =
     if cfg!(test) { Duration::from_millis(200) } else { Duration::from_secs(5) };
 /// The replacements of other replicas may never become ready, for example because this task holds a lock.

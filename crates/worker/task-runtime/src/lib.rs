@@ -17,7 +17,6 @@ pub mod embedded_image;
 mod end_cause;
 mod evidence;
 mod expansion;
-mod format4;
 pub mod host;
 pub mod image_gc;
 mod ingress_table;

@@ -45,7 +45,7 @@ pub(crate) async fn run(
     if dry_run {
         return restore_preview::print(context, route).await;
     }
-    // An earlier daemon has no list, and the restore reports all other errors itself.
+    // The restore reports errors itself.
     let _unlisted = restore_preview::announce(context, route.clone()).await;
     let lines = context.engine.post_lines(route).await?;
     let RestoreReport { notes, remaining, rehearsal } =

@@ -16,7 +16,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let route = Route::new("/drover/backups/resume");
     let route = if arguments.force { route.with("force", "1") } else { route };
-    let body = context.engine.post_empty(route).await.map_err(super::explain_missing_route)?;
+    let body = context.engine.post_empty(route).await?;
     let response: Value = serde_json::from_slice(&body)?;
     for warning in response["Warnings"].as_array().into_iter().flatten().filter_map(Value::as_str) {
         context.console.write_error_line(&format!("warning: {warning}"));

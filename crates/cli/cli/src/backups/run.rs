@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::{Context, ExitError, Route, operation};
 
-use super::{explain_missing_route, stack_route};
+use super::stack_route;
 
 /// Arguments of `backup run` and `backup verify`.
 #[derive(Debug, Args)]
@@ -33,7 +33,7 @@ pub(super) async fn verify(context: &mut Context, arguments: Arguments) -> Resul
 }
 
 pub(super) async fn follow(context: &mut Context, route: Route, verb: &str) -> Result<()> {
-    let lines = context.engine.post_lines(route).await.map_err(explain_missing_route)?;
+    let lines = context.engine.post_lines(route).await?;
     let subjects: Vec<String> = operation::follow(&mut context.console, lines).await?;
     for subject in subjects {
         context.console.write_line(&format!("{verb} {subject}"))?;

@@ -44,12 +44,3 @@ async fn target_of_another_cluster_gets_a_warning() {
     assert_eq!(output.requests[1].1["Target"]["Passphrase"], "secret");
     assert!(output.err.contains("belongs to another cluster"), "{}", output.err);
 }
-
-#[tokio::test]
-async fn older_daemon_is_named() {
-    for line in ["backup ls", "backup verify", "backup resume", "backup target show"] {
-        let output = run(line, responses([])).await;
-
-        assert!(output.code == 1 && output.err.contains("drover upgrade"), "{line}: {}", output.err);
-    }
-}

@@ -75,14 +75,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 
 async fn show_forecast(context: &mut Context, path: &str, options: &Options) -> Result<()> {
     let route = Route::new(format!("{path}/forecast")).with_flag("immediate", options.immediate);
-    let DrainForecast { warnings, changes } = match context.engine.get(route).await {
-        Err(error) if error.is_not_found() => {
-            bail!(
-                "the daemon lacks this command: upgrade it, or use `drover node update --availability drain`"
-            )
-        }
-        forecast => forecast?,
-    };
+    let DrainForecast { warnings, changes } = context.engine.get(route).await?;
     if warnings.is_empty() && changes.is_empty() {
         context.console.write_line("Nothing becomes unavailable.")?;
     }

@@ -59,7 +59,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments, role: &'sta
     .await
 }
 
-/// Names the users and contexts that depend on a manager. dockerd and earlier releases have no users.
+/// Names the users and contexts that depend on a manager. dockerd has no users.
 async fn lockout_warnings(context: &Context, node: &str, address: Option<&str>) -> Option<Vec<String>> {
     let node: Node = context.engine.get(Route::new(format!("/nodes/{}", percent_encode(node)))).await.ok()?;
     node.manager_status.as_ref()?;

@@ -52,7 +52,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
 }
 
 /// Returns a warning for each service that would lose replicas. A node is drained also without a forecast, which
-/// dockerd and earlier releases do not have.
+/// dockerd does not have.
 async fn drain_warnings(context: &Context, node: &str) -> Vec<String> {
     let request = DryRunRequest {
         availability: [(node.to_owned(), "drain".to_owned())].into(),

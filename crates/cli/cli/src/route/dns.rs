@@ -67,10 +67,7 @@ pub struct RemoveArguments {
 
 impl Command {
     pub(super) async fn run(self, context: &mut Context) -> Result<()> {
-        let known = match list(context).await {
-            Err(error) if error.is_not_found() => bail!("the daemon lacks this command: upgrade it"),
-            known => known?,
-        };
+        let known = list(context).await?;
         match self {
             Self::Add(AddArguments { names, secret }) => {
                 let mut warned = Vec::new();

@@ -12,7 +12,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The time for which a command waits for a rise that is due.
 const RISE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sets the hold. It is a label, which managers of format version 4 store too.
+/// Sets the hold.
 pub(crate) async fn hold(context: &Context) -> Result<()> {
     let swarm: Swarm = context.engine.get(Route::new("/swarm")).await?;
     let edit =
@@ -21,14 +21,14 @@ pub(crate) async fn hold(context: &Context) -> Result<()> {
 }
 
 /// Returns `true` if the cluster has the label of the hold.
-pub(crate) fn is_held(swarm: &Swarm) -> bool {
+fn is_held(swarm: &Swarm) -> bool {
     model::ClusterLabels::from(swarm.spec.labels.clone()).extensions().holds_format
 }
 
-/// Returns `true` if the active format rises once all nodes run this program. Managers of format version 4 report none.
+/// Returns `true` if the active format rises once all nodes run this program.
 pub(crate) fn would_rise(swarm: &Swarm) -> bool {
     let current = model::FormatVersion::CURRENT.number();
-    !is_held(swarm) && swarm.format.as_ref().is_none_or(|status| status.active < current)
+    !is_held(swarm) && swarm.format.as_ref().is_some_and(|status| status.active < current)
 }
 
 /// Prints the active format, after a rise that is due. It prints nothing if the manager does not report one.

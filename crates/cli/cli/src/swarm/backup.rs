@@ -29,9 +29,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     // Fails on a host that is not a manager, before the user types anything.
     context.engine.get_raw(Route::new("/swarm")).await?;
     let passphrase = arguments.passphrase.read_new(&mut context.console).await?;
-    let route = Route::new("/drover/swarm/backup")
-        .with("formatVersion", model::FormatVersion::CURRENT.number().to_string())
-        .with_header(Passphrase::HEADER, passphrase.to_header());
+    let route = Route::new("/drover/swarm/backup").with_header(Passphrase::HEADER, passphrase.to_header());
     let bytes = context.engine.post_empty(route).await?;
     let encrypted = EncryptedBackup::parse(bytes.into()).context("verify the new backup")?;
     match destination {

@@ -55,7 +55,7 @@ pub(super) async fn wait(context: &mut Context, desired: DesiredState, output: O
             Status::Blocked(reason) if unblocked_at.elapsed() >= OBSTACLE_TIMEOUT => bail!(reason),
             Status::Blocked(_) => {}
             Status::Cancelled => {
-                bail!("another update has cancelled the switch, or the daemon is too old to encrypt")
+                bail!("another update has cancelled the switch")
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -12,7 +12,7 @@ use super::encryption::{self, DesiredState, Output};
 use super::node_options::NodeOptions;
 use super::restore::RestoreOptions;
 use super::settings::Settings;
-use super::{advertised_address, join_token, patch, restore, trusted_proxies, unlock_key};
+use super::{advertised_address, join_token, restore, trusted_proxies, unlock_key};
 
 /// Returns the flags for what a backup determines. The group that clap derives for [`Settings`] cannot stand for its
 /// flags: it is empty for a struct with a flattened field.
@@ -64,7 +64,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     arguments.restore_options.check_unused()?;
     let mut spec = SwarmSpec::default();
     arguments.settings.apply(&mut spec);
-    patch::check_supported(context, &spec.labels).await?;
     let is_locking = arguments.settings.autolock.unwrap_or(false);
     let request = InitRequest {
         listen_addr: arguments.membership.listen_addr,

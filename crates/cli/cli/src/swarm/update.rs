@@ -36,9 +36,6 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let was_locking = swarm.spec.has_autolock();
     let mut spec = if arguments.rotate_data_path_keys {
         // One request, so that a refused rotation changes no setting.
-        let mut named = SwarmSpec::default();
-        arguments.settings.apply(&mut named);
-        patch::check_supported(context, &named.labels).await?;
         let route = |version| Rotate::Nothing.route(version).with("rotateDataPathKeys", "true");
         store(context, swarm, route, |spec| arguments.settings.apply(spec)).await?
     } else {

@@ -1,6 +1,6 @@
 //! The settings of the webhook, and `swarm test-webhook`.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, Route};
 use engine_json::SwarmSpec;
@@ -50,12 +50,8 @@ pub(super) async fn test(context: &mut Context) -> Result<()> {
 
 /// Sends a trial, and returns the line that reports its success.
 async fn send(context: &Context) -> Result<String> {
-    let result: TrialResult = match context.engine.post_empty(Route::new("/drover/problems/trial")).await {
-        Err(error) if error.is_not_found() => {
-            bail!("this daemon cannot send a trial notification: upgrade it")
-        }
-        body => serde_json::from_slice(&body?)?,
-    };
+    let result: TrialResult =
+        serde_json::from_slice(&context.engine.post_empty(Route::new("/drover/problems/trial")).await?)?;
     ensure!(
         result.error.is_empty(),
         "the trial notification has failed: {}. Check the receiver, --webhook-url and --webhook-format, then run \

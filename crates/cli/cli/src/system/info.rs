@@ -71,16 +71,12 @@ impl Page {
         self.line(2, "Log", info.plugins.log.join(" "));
     }
 
-    /// A manager of format version 4 has no active format, but stores the hold.
     fn active_format(&mut self, cluster: &engine_json::ClusterInfo) {
-        let is_held = crate::swarm::active_format::is_held(cluster);
-        if cluster.format.is_none() && !is_held {
-            return;
-        }
+        let Some(status) = &cluster.format else { return };
         self.line(2, "Format", "");
-        cluster.format.iter().for_each(|status| self.line(3, "Active", status.active));
-        self.line(3, "Held", is_held);
-        if let Some(status) = cluster.format.as_ref().filter(|status| !status.waiting_for.is_empty()) {
+        self.line(3, "Active", status.active);
+        self.line(3, "Held", status.held);
+        if !status.waiting_for.is_empty() {
             self.line(3, "Waiting For", status.waiting_for.join(", "));
         }
     }

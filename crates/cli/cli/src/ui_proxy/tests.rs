@@ -21,11 +21,7 @@ async fn send_head(address: SocketAddr, head: &str) -> String {
 #[tokio::test]
 async fn browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
     let dir = tempfile::tempdir().unwrap();
-    let responses = client::fake::responses([
-        ("GET /services", json!(["web"])),
-        ("GET /info", json!({})),
-        ("GET /ui/api.js", json!("await fetch(path, { method })")),
-    ]);
+    let responses = client::fake::responses([("GET /services", json!(["web"])), ("GET /info", json!({}))]);
     let output = client::fake::run::<Box<dyn std::error::Error + Send + Sync>>(
         dir.path(),
         responses,
@@ -38,7 +34,6 @@ async fn browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
             let secret = link.strip_prefix(&format!("http://{address}")).unwrap().strip_suffix(PATH).unwrap();
             let services = send(address, &format!("{secret}/v1.50/services")).await;
             let refused = send(address, "/v1.50/services").await;
-            let earlier_script = send(address, &format!("{secret}/v1.50/ui/api.js")).await;
 
             for (site, is_refused) in [("cross-site", true), ("same-site", true), ("same-origin", false)] {
                 let head = format!("POST {secret}/client/stack HTTP/1.1\r\nSec-Fetch-Site: {site}");
@@ -51,7 +46,6 @@ async fn browser_with_the_link_reaches_the_daemon_and_stores_no_secret() {
             assert!(services.starts_with("HTTP/1.1 200") && services.ends_with("[\"web\"]"), "{services}");
             assert!(!services.contains(secret) && !services.contains("set-cookie"), "{services}");
             assert!(services.contains("referrer-policy: no-referrer"), "{services}");
-            assert!(earlier_script.contains("await fetch(`..${path}`, { method })"), "{earlier_script}");
             Ok(())
         },
     )

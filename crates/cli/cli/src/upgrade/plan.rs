@@ -6,12 +6,6 @@ use engine_json::Node;
 use engine_json::extension::RunningBinary;
 use model::{FormatVersion, Plugin};
 
-const MANUAL_STEPS: &str = "\
-To upgrade a node by hand, run `apt install ./drover_*.deb` there, or without the package:
-    install FILE /usr/local/bin/drover.new
-    mv /usr/local/bin/drover.new /usr/local/bin/drover
-    systemctl restart drover";
-
 /// The state of a node.
 #[derive(Debug, Clone)]
 pub(super) struct NodeState {
@@ -63,11 +57,6 @@ impl NodeState {
             }
             Some(_) | None => Ok(()),
         }
-    }
-
-    /// Returns `true` if the node has answered that its release lacks the routes for upgrades.
-    pub fn is_earlier_release(&self) -> bool {
-        self.running().is_some_and(|binary| binary.digest.is_empty())
     }
 
     fn is_voter(&self) -> bool {
@@ -125,11 +114,6 @@ impl Plan {
         if order.iter().any(|state| state.is_voter() && self.is_outdated(state)) {
             lines.extend(self.check_quorum(nodes).err());
         }
-        // The first releases accept no connections of managers, and so do not answer.
-        let needs_manual_steps = |state: &&NodeState| {
-            state.is_earlier_release() || (is_ready(&state.node) && matches!(state.binary, Some(Err(_))))
-        };
-        lines.extend(order.iter().any(needs_manual_steps).then(|| MANUAL_STEPS.to_owned()));
         if lines.is_empty() { Ok(()) } else { Err(lines.join("\n")) }
     }
 
@@ -138,9 +122,6 @@ impl Plan {
             .check_health()
             .map_err(|reason| format!("{reason}; repair it, or leave it out with --exclude"))?;
         let Some(binary) = state.running().filter(|_| self.is_outdated(state)) else { return Ok(()) };
-        if state.is_earlier_release() {
-            return Err("its release lacks `drover upgrade`; upgrade it by hand, or use --exclude".into());
-        }
         if binary.upgrade_disabled {
             return Err("its daemon has --remote-upgrade=false; upgrade it by hand, or use --exclude".into());
         }
@@ -180,7 +161,7 @@ pub(super) fn check_skipped_version(nodes: &[NodeState]) -> Result<(), String> {
     }
     Err(format!(
         "{}: its format version is below {previous}, and that of the file is {current}; first upgrade it to format \
-         version {previous}",
+         version {previous}, or stop all daemons and replace their binaries by hand",
         names.join(", ")
     ))
 }
@@ -192,11 +173,6 @@ pub(super) fn group_by_reason<'a>(refusals: impl Iterator<Item = (&'a str, Strin
         names.entry(reason).or_default().push(name);
     }
     names.into_iter().map(|(reason, names)| format!("{}: {reason}", names.join(", "))).collect()
-}
-
-/// Returns the message for a manager whose release lacks the routes.
-pub(super) fn earlier_release_message() -> String {
-    format!("The release of this manager lacks `drover upgrade`.\n{MANUAL_STEPS}")
 }
 
 #[cfg(test)]
@@ -219,14 +195,7 @@ mod tests {
                 ManagerStatus { leader: has("leader"), reachability: reachability.into(), addr: "".into() };
             node.manager_status = words[0].starts_with('m').then_some(manager);
             let binary = RunningBinary {
-                digest: if has("earlier") {
-                    ""
-                } else if has("new") {
-                    "new"
-                } else {
-                    "old"
-                }
-                .into(),
+                digest: if has("new") { "new" } else { "old" }.into(),
                 packaged: has("packaged"),
                 upgrade_disabled: has("disabled"),
                 caught_up: !has("behind"),
@@ -250,14 +219,14 @@ mod tests {
     #[test]
     fn live_node_of_a_skipped_version_is_named() {
         let mut nodes = nodes("m1 leader | w1 excluded | w2 down | w3");
-        for (state, version) in nodes.iter_mut().zip(["5", "4", "4"]) {
+        for (state, version) in nodes.iter_mut().zip(["6", "5", "5"]) {
             let plugin = engine_json::Plugin { kind: Plugin::FORMAT.into(), name: version.into() };
             state.node.description.engine.plugins = vec![plugin];
         }
 
         let refusal = check_skipped_version(&nodes).unwrap_err();
 
-        assert!(refusal.starts_with("w1, w3: its format version is below 5"), "{refusal}");
+        assert!(refusal.starts_with("w1, w3: its format version is below 6"), "{refusal}");
         assert_eq!(check_skipped_version(&nodes[..1]), Ok(()));
     }
 
@@ -284,9 +253,7 @@ mod tests {
             ("m1 | m2 | m3 behind excluded", "1 of 3 would be available, and the quorum is 2"),
             ("m1", "0 of 1 would be available"),
             ("m1 | m2 | m3 unknown excluded", "1 of 2 would be available"),
-            ("m1 new | w1 earlier", "w1: its release lacks"),
-            ("m1 new | w1 earlier", "systemctl restart drover"),
-            ("m1 new | w1 silent", "systemctl restart drover"),
+            ("m1 new | w1 silent", "w1: it does not answer"),
             ("m1 new | w1 disabled", "--remote-upgrade=false"),
             ("m1 new | w1 packaged", "--overwrite-package"),
         ] {
@@ -302,7 +269,7 @@ mod tests {
     fn nodes_that_are_not_restarted_are_no_obstacle() {
         for cluster in [
             "m1 | m2 | m3 | w1 down excluded",
-            "m1 | m2 | m3 earlier excluded",
+            "m1 | m2 | m3 disabled excluded",
             "m1 | m2 | m3 | m4 | m5 down unreachable excluded",
             "m1 new | w1",
             "m1 excluded | w1 | w2 new disabled packaged",

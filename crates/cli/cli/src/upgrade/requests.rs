@@ -27,13 +27,7 @@ pub(super) async fn node_states(
     let state = async |node: Node| {
         let mut binary = None;
         if is_ready(&node) && (node.manager_status.is_some() || is_asked(&node)) {
-            binary = Some(match running_binary(engine, &node.id).await {
-                // The manager itself has gone back to a release without the route, and has just listed the nodes.
-                Err(error) if error.is_not_found() => {
-                    Ok(RunningBinary { caught_up: true, ..Default::default() })
-                }
-                result => result.map_err(reason),
-            });
+            binary = Some(running_binary(engine, &node.id).await.map_err(reason));
         }
         NodeState { node, binary }
     };

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, anyhow, bail};
 use client::{Context, EngineClient};
-use engine_json::extension::StagedBinary;
 
 use super::lock::Lock;
 use super::plan::{NodeState, Plan};
@@ -16,7 +15,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct Rollout<'a> {
     pub plan: &'a Plan,
     pub lock: &'a Lock,
-    pub binary: StagedBinary,
     /// The time limit of each wait.
     pub timeout: Duration,
 }
@@ -25,15 +23,7 @@ impl Rollout<'_> {
     /// Waits until the cluster can do without a node, restarts it with the new binary, and waits until it is back.
     pub async fn upgrade(&self, context: &mut Context, target: &NodeState) -> Result<()> {
         let (name, id) = (target.name(), &target.node.id);
-        // A binary without the routes makes the nodes that have it look like obstacles.
-        let is_done = |state: &NodeState| !self.binary.supports_upgrade && state.is_earlier_release();
-        let is_safe = |nodes: &[NodeState]| {
-            let mut plan = self.plan.clone();
-            for state in nodes.iter().filter(|state| is_done(state) && state.check_health().is_ok()) {
-                plan.selected.remove(&state.node.id);
-            }
-            plan.check(nodes)
-        };
+        let is_safe = |nodes: &[NodeState]| self.plan.check(nodes);
         if let Err(obstacles) = self.wait(&context.engine, id, is_safe).await {
             bail!("The upgrade has stopped before {name}:\n{obstacles}");
         }
@@ -46,7 +36,7 @@ impl Rollout<'_> {
             let state = nodes.iter().find(|state| state.node.id == *id).ok_or("it was removed")?;
             was_down |= state.node.status.state == "down";
             state.check_health()?;
-            if self.plan.is_outdated(state) && !is_done(state) {
+            if self.plan.is_outdated(state) {
                 return Err("it still runs the former binary".into());
             }
             Ok(())

@@ -73,12 +73,6 @@ impl ResponseStream {
         }
     }
 
-    /// Waits for further bytes, and returns `true` if there are none.
-    pub async fn is_at_end(&mut self) -> Result<bool, Error> {
-        while self.buffer.is_empty() && self.read_more().await? {}
-        Ok(self.buffer.is_empty())
-    }
-
     /// Returns the next bytes, or `None` at the end.
     pub async fn next_chunk(&mut self) -> Result<Option<Bytes>, Error> {
         if self.buffer.is_empty() && !self.read_more().await? {

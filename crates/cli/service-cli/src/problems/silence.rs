@@ -44,10 +44,7 @@ pub(super) async fn run(
     severity: Option<&str>,
     template: Option<&str>,
 ) -> Result<()> {
-    let silences = match context.engine.get::<Vec<SilenceEntry>>(Route::new(PATH)).await {
-        Err(error) if error.is_not_found() => bail!("this daemon cannot silence problems: upgrade it"),
-        silences => silences?,
-    };
+    let silences = context.engine.get::<Vec<SilenceEntry>>(Route::new(PATH)).await?;
     let words: Vec<&str> = arguments.words.iter().map(String::as_str).collect();
     let output = match (words.as_slice(), &arguments.duration) {
         (["ls" | "list"], None) => {

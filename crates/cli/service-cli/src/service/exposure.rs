@@ -28,14 +28,7 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, Arguments { service, format }: Arguments) -> Result<()> {
     let route = Route::new(format!("/drover/services/{}/exposure", percent_encode_path(&service)));
-    let entry_points: Vec<EntryPoint> = match context.engine.get(route).await {
-        Err(error) if error.is_not_found() => {
-            let route = Route::new(format!("/services/{}", percent_encode_path(&service)));
-            context.engine.get::<Value>(route).await?;
-            anyhow::bail!("this daemon lists no entry points: upgrade it")
-        }
-        result => result?,
-    };
+    let entry_points: Vec<EntryPoint> = context.engine.get(route).await?;
     let rows = entry_points.iter().map(row).collect();
     Ok(context.console.write(&Listing { columns: COLUMNS, extra: &[], rows }.render(format.as_deref())?)?)
 }

@@ -51,7 +51,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.exit_code && has_problem { Err(ExitError::silent(1).into()) } else { Ok(()) }
 }
 
-/// Findings count too, since they precede their problem by seconds, and older daemons have nothing else.
+/// Findings count too, since they precede their problem by seconds.
 fn needs_attention(explanation: &Explanation) -> bool {
     let has_remedy = |finding: &Finding| !finding.help.is_empty() || !finding.nodes.is_empty();
     !explanation.problems.iter().all(problem::Problem::is_advisory)

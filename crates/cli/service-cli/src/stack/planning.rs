@@ -8,7 +8,6 @@ use build_cli::{BuiltImage, Placement};
 use client::{Context, Error, Route, percent_encode};
 use compose::Stack;
 use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
-use model::FormatVersion;
 
 use super::git;
 use super::options::DeployOptions;
@@ -146,11 +145,5 @@ async fn check_manager(context: &Context) -> Result<()> {
              node to swarm and try again"
         );
     }
-    let Some(cluster) = info.swarm.cluster else { return Ok(()) };
-    ensure!(
-        cluster.format.is_some_and(|format| format.supported >= FormatVersion::V6.number()),
-        "this manager is too old to plan a stack for this client: run `drover upgrade`, or deploy with the former \
-         client or with `docker stack deploy`"
-    );
     Ok(())
 }

@@ -11,9 +11,6 @@ use http::StatusCode;
 use super::planning::Planning;
 use crate::service::converge::poll;
 
-pub(super) const UNSUPPORTED: &str =
-    "the cluster has no releases until it is upgraded to the active format 5";
-
 fn route(stack: &str, suffix: &str) -> Route {
     Route::new(format!("/drover/stacks/{}/releases{suffix}", percent_encode(stack)))
 }
@@ -26,7 +23,7 @@ pub(super) fn new_id() -> String {
 /// Returns the releases of a stack, oldest first, or `None` if the cluster stores none.
 pub(super) async fn list(context: &Context, stack: &str) -> Result<Option<Vec<Release>>, Error> {
     match context.engine.get(route(stack, "")).await {
-        // Earlier daemons do not have the route, and refuse it to users.
+        // dockerd does not have the route.
         Err(Error::ErrorResponse {
             status: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN | StatusCode::NOT_IMPLEMENTED,
             ..
@@ -37,12 +34,7 @@ pub(super) async fn list(context: &Context, stack: &str) -> Result<Option<Vec<Re
 
 /// Returns the release with this revision or id, or without a name all releases. Fails if there is none.
 pub(super) async fn select(context: &Context, stack: &str, name: Option<&str>) -> Result<Vec<Release>> {
-    let mut releases: Vec<Release> = match context.engine.get(route(stack, "")).await {
-        Err(Error::ErrorResponse { status: StatusCode::NOT_FOUND | StatusCode::NOT_IMPLEMENTED, .. }) => {
-            bail!(UNSUPPORTED)
-        }
-        result => result?,
-    };
+    let mut releases: Vec<Release> = context.engine.get(route(stack, "")).await?;
     if let Some(name) = name {
         releases.retain(|it| it.id == name || it.revision.is_some_and(|number| number.to_string() == name));
     }

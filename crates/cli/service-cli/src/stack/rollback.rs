@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::{release, wait};
+use super::wait;
 use crate::revision::Subject;
 use crate::rollback::{Rollback, RollbackOptions};
 
@@ -44,16 +44,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if detach == Some(true) {
         return Ok(());
     }
-    if let Some(id) = started.release_id {
-        return wait::until_ended(context, &stack, &id, quiet).await;
-    }
-    // A rollback that has succeeded at once has no id either.
-    let is_written = plan.steps.iter().any(|step| step.spec.is_some());
-    let releases = release::list(context, &stack).await?.unwrap_or_default();
-    if is_written && releases.last().is_none_or(|last| last.restored_revision != Some(plan.to)) {
-        context.console.write_error_line(&format!(
-            "WARNING: the cluster reports the outcome of such a rollback only after its upgrade; see `drover stack ps {stack}`"
-        ));
-    }
-    Ok(())
+    // A rollback that has succeeded at once has no id.
+    let Some(id) = started.release_id else { return Ok(()) };
+    wait::until_ended(context, &stack, &id, quiet).await
 }

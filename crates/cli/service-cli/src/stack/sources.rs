@@ -10,8 +10,7 @@ use engine_json::{
     ClientQueries, LocalPath, PackedSource, PathKind, ProjectArchives, ProjectFile, SourceContent,
     SourceQuery,
 };
-use model::FormatVersion;
-use project_archive::{FILE_NAME, Packed, PrivateFiles, Tree, tree};
+use project_archive::{FILE_NAME, Packed, Tree, tree};
 
 use super::git::FileStatuses;
 use super::volume_source::{VolumeSource, has_database_files};
@@ -77,8 +76,7 @@ impl Archives {
     }
 
     fn pack_tree(&self, content: &Tree, queries: &ClientQueries) -> Result<Packed> {
-        let private = if has_format_6(queries) { PrivateFiles::Marked } else { PrivateFiles::Unmarked };
-        Ok(project_archive::pack(&self.stack, &queries.salt, content, private)?)
+        Ok(project_archive::pack(&self.stack, &queries.salt, content)?)
     }
 
     /// Returns `None` if there are no files.
@@ -103,9 +101,6 @@ impl Archives {
         }
         if file_name.is_some() {
             content = tree::single_file(FILE_NAME, content);
-        }
-        if !has_format_6(queries) {
-            return self.pack_tree(&content, queries).map(Some);
         }
         let status_of = |path: &str| statuses.of(file_name.as_deref().unwrap_or(path));
         Ok(Some(project_archive::pack_with_git_status(&self.stack, &queries.salt, &content, status_of)?))
@@ -133,8 +128,4 @@ impl Archives {
         }
         Ok(())
     }
-}
-
-fn has_format_6(queries: &ClientQueries) -> bool {
-    queries.format >= FormatVersion::V6.number()
 }

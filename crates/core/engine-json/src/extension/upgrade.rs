@@ -27,6 +27,6 @@ pub struct RunningBinary {
 pub struct StagedBinary {
     /// The version that it reports.
     pub version: String,
-    /// `true` if its release has these routes, and takes over the unlock key from the daemon that it replaces.
+    /// Always `true`. Without it, clients of format 6 refuse to upgrade managers with autolock.
     pub supports_upgrade: bool,
 }

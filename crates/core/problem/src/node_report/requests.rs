@@ -21,8 +21,6 @@ pub enum RequestFault {
     /// The application has answered with this 4xx status, or with a redirect to the same URL. 499 stands for a client that
     /// had given up.
     ClientError(u16),
-    /// The same as `ClientError(404)`, from nodes of format 5.
-    NotFound,
     /// An option of the route has refused the request with this status. 404 also stands for a removed host, and 308
     /// for a redirect to HTTPS that the client has followed already.
     RouteReply(u16),

@@ -1,7 +1,7 @@
 //! The JSON of a policy, which a daemon reads from the proxy of another build after an upgrade or a downgrade.
 //!
-//! Format version 3 has an object with a field per option, and ignores unknown fields. Policies that this object cannot
-//! express are the array `[4, POLICY]`, which that version fails to read, so that it serves no route without its options.
+//! It is the array `[4, POLICY]`. A proxy of format 6 writes an object with a field per option instead, if that can express
+//! the policy.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -11,10 +11,11 @@ use crate::{BasicAuth, Middleware, Policy, RateLimit, Redirect, User};
 #[serde(untagged)]
 enum Encoded {
     Versioned(u8, #[serde(with = "Policy")] Policy),
+    #[serde(skip_serializing)]
     Version3(Version3),
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(default)]
 struct Version3 {
     redirect: Option<Redirect>,
@@ -28,26 +29,6 @@ struct Version3 {
 }
 
 impl Version3 {
-    fn of(policy: &Policy) -> Option<Self> {
-        let mut fields = Self { sticky_cookie: policy.sticky_cookie.clone(), ..Self::default() };
-        for middleware in policy.middlewares.iter().cloned() {
-            match middleware {
-                Middleware::Redirect(redirect @ (Redirect::Https { .. } | Redirect::Url(_))) => {
-                    fields.redirect = Some(redirect)
-                }
-                Middleware::StripPrefix(prefixes) => fields.strip_prefixes = prefixes,
-                Middleware::BasicAuth(auth) => fields.users = auth.users,
-                Middleware::RateLimit(limit) => fields.rate_limit = Some(limit),
-                Middleware::BodyLimit(bytes) => fields.body_limit_bytes = Some(bytes),
-                Middleware::Compress => fields.compresses = true,
-                Middleware::Hsts(seconds) => fields.hsts_seconds = Some(seconds),
-                // This also holds for all that are added later.
-                _ => return None,
-            }
-        }
-        (fields.clone().into_policy() == *policy).then_some(fields)
-    }
-
     fn into_policy(self) -> Policy {
         let middlewares = [
             self.hsts_seconds.map(Middleware::Hsts),
@@ -64,9 +45,7 @@ impl Version3 {
 
 impl Serialize for Policy {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        Version3::of(self)
-            .map_or_else(|| Encoded::Versioned(4, self.clone()), Encoded::Version3)
-            .serialize(serializer)
+        Encoded::Versioned(4, self.clone()).serialize(serializer)
     }
 }
 
@@ -85,20 +64,13 @@ mod tests {
     use crate::options::tests::{example, policy};
 
     #[test]
-    fn version_3_reads_a_policy_completely_or_not_at_all() {
-        let (earlier, later): (Vec<_>, Vec<_>) =
-            label::Group::Route.options().partition(|it| it.since == label::ROUTE.since);
-        let earlier: Vec<_> = earlier.into_iter().flat_map(example).collect();
-
-        for (options, is_readable) in
-            later.into_iter().map(|it| (example(it), false)).chain([(earlier, true)])
-        {
+    fn policy_with_any_option_round_trips() {
+        for options in label::Group::Route.options().map(example) {
             let policy = policy(&options).unwrap();
+
             let json = serde_json::to_string(&policy).unwrap();
 
             assert_eq!(serde_json::from_str::<Policy>(&json).unwrap(), policy);
-            let read = serde_json::from_str(&json).ok().map(Version3::into_policy);
-            assert_eq!(read, is_readable.then_some(policy), "{json}");
         }
     }
 

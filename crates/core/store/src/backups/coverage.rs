@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{
-    BackupMode, BackupPolicy, BackupRecordId, BackupSubject, BoundCopy, FormatVersion, NodeId, Replicas,
-    Retention, VolumeId, is_host_directory,
+    BackupMode, BackupPolicy, BackupRecordId, BackupSubject, BoundCopy, NodeId, Replicas, Retention,
+    VolumeId, is_host_directory,
 };
 
 use super::policy::Users;
@@ -90,13 +90,13 @@ impl CoveredCopy {
 }
 
 impl View {
-    /// Returns the id of a copy that can be saved. A host directory has none of its own, and needs nodes of format 6.
+    /// Returns the id of a copy that can be saved. A host directory has none of its own.
     pub fn id_for_backups(&self, name: &str, node: NodeId, copy: &BoundCopy) -> Option<VolumeId> {
         if !is_host_directory(name) {
             return copy.state.id();
         }
         let subject = BackupSubject::Volume { name: name.to_owned(), node };
-        (self.format() >= FormatVersion::V6 && self.is_directory_in_use(name, copy))
+        self.is_directory_in_use(name, copy)
             .then(|| VolumeId::from_bits(BackupRecordId::of_subject(&subject).bits()))
     }
 }

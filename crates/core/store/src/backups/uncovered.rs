@@ -150,7 +150,6 @@ fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, Uncovere
 /// Returns `true` if a mount is in a host directory that backups save, or will once a task has used it.
 fn is_in_saved_directory(view: &View, spec: &ServiceSpec, mount: &Mount) -> bool {
     let directories = view.bound_directories(spec, std::slice::from_ref(mount));
-    view.format() >= model::FormatVersion::V6
-        && view.binds_replicas(spec)
+    view.binds_replicas(spec)
         && directories.iter().any(|directory| Path::new(&mount.source).starts_with(directory))
 }

@@ -122,7 +122,8 @@ impl TryFrom<pb::Cluster> for Cluster {
             encryption: convert_optional(encryption, "encryption")?,
             path_mtu,
             has_image_tags,
-            format: FormatVersion::new(format).max(Self::FORMAT_MIN),
+            // Logs of the versions 1 to 4 state none.
+            format: FormatVersion::new(format).max(FormatVersion::V4),
         })
     }
 }

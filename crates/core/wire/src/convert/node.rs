@@ -184,7 +184,7 @@ impl TryFrom<pb::NodeDescription> for NodeDescription {
             memory_bytes,
             generic: convert_list(generic, "generic")?,
             engine: convert_required(engine, "engine")?,
-            // Agents of earlier versions do not report it.
+            // Stored descriptions may lack it.
             tls_info: tls_info.map(Into::into).unwrap_or_default(),
             volumes: model::VolumeInventory { volumes, removed },
             port_failures: convert_list(port_failures, "port_failures")?,

@@ -1,12 +1,12 @@
 //! Conversion of the revisions and the tuning of a service.
 //!
-//! The messages have the layout of format 5, which keeps the numbers apart from the specs, and a wait in three fields.
+//! The messages keep the numbers apart from the specs, and a wait in three fields.
 
 use std::sync::Arc;
 
 use model::{
-    BlockReason, Blocker, DeferredScaleDown, RevisionRef, Service, ServiceRevisions, ServiceSpec,
-    SpecVersion, Timestamp, Tuning, Wait,
+    BlockReason, Blocker, DeferredScaleDown, RevisionRef, ServiceRevisions, ServiceSpec, SpecVersion,
+    Timestamp, Tuning, Wait,
 };
 
 use crate::field::{convert_enum, convert_list, convert_required, to_messages};
@@ -20,15 +20,6 @@ pub(super) struct RevisionFields {
     pub pending: Option<Box<pb::PendingUpdate>>,
     pub hold: Option<pb::DeploymentHold>,
     pub is_awaiting_dependencies: bool,
-}
-
-/// Returns a service as format 5 stores it: each target of a rollback has the tuning in its spec.
-pub(crate) fn for_format_5(service: &Service) -> Service {
-    let mut stored = Service { tuning: Tuning::default(), ..service.clone() };
-    for target in stored.revisions.previous.iter_mut().chain(&mut stored.revisions.last_good) {
-        *target = service.tuned(target);
-    }
-    stored
 }
 
 impl From<&ServiceRevisions> for RevisionFields {

@@ -47,7 +47,7 @@ fn read(data_root: &Path) -> Result<FormatVersion, Error> {
                 ErrorKind::NotFound | ErrorKind::NotADirectory | ErrorKind::PermissionDenied
             ) =>
         {
-            Ok(FormatVersion::V1)
+            Ok(FormatVersion::default())
         }
         Err(error) => Err(Error::file("read", &path)(error)),
     }

@@ -37,14 +37,13 @@ pub(crate) async fn probe(
             failure(&output)
         )));
     }
-    let supports_upgrade = run(program, ["upgrade", "--help"]).await?.status.success();
-    Ok(StagedBinary { version: version.to_owned(), supports_upgrade })
+    Ok(StagedBinary { version: version.to_owned(), supports_upgrade: true })
 }
 
-/// Returns the format version in the output of `--version`. Binaries below version 4 name none.
+/// Returns the format version in the output of `--version`. Early binaries name none, and count as the first.
 fn named_format(text: &str) -> FormatVersion {
     let named = text.split_once(", format ").and_then(|(_, rest)| rest.split(')').next()?.parse().ok());
-    named.map_or(FormatVersion::V3, FormatVersion::new)
+    named.map(FormatVersion::new).unwrap_or_default()
 }
 
 /// Refuses a file that cannot be in a cluster with the active format.
@@ -114,7 +113,7 @@ mod tests {
     #[test]
     fn file_has_the_active_format_or_the_next_one() {
         for (text, active, expected) in [
-            ("drover 0.1.0\n", 4, "is 4, and the file supports up to 3: to go back, restore a backup"),
+            ("drover 0.1.0\n", 4, "is 4, and the file supports up to 1: to go back, restore a backup"),
             ("drover 0.1.0 (commit 1a2b, format 4)\n", 4, "accepted"),
             ("drover 0.1.0 (commit 1a2b, format 5)\n", 4, "accepted"),
             ("drover 0.1.0 (commit 1a2b, format 4)\n", 5, "is 5, and the file supports up to 4"),
@@ -131,7 +130,7 @@ mod tests {
     fn upgrade_that_skips_a_version_is_refused() {
         let refusal = check_replaced(named_format("drover 0.1.0\n")).unwrap_err().to_string();
 
-        assert!(refusal.contains("first upgrade all nodes to format version 5"), "{refusal}");
+        assert!(refusal.contains("first upgrade all nodes to format version 6"), "{refusal}");
         assert!(check_replaced(FormatVersion::PREVIOUS).is_ok());
     }
 }

@@ -215,7 +215,7 @@ mod tests {
         for (digest, reason) in
             [(Digest::of(b"text"), "not an executable"), (Digest::of(b"other"), "instead of")]
         {
-            let error = updater.stage(digest, &b"text"[..], FormatVersion::V1).await.unwrap_err();
+            let error = updater.stage(digest, &b"text"[..], FormatVersion::PREVIOUS).await.unwrap_err();
 
             assert!(error.to_string().contains(reason), "{error}");
             assert!(matches!(updater.install(digest).await, Err(Error::NotStaged)));
@@ -237,7 +237,7 @@ mod tests {
         };
         let result = tokio::select! {
             biased;
-            result = updater.stage(digest, endless, FormatVersion::V1) => panic!("{result:?}"),
+            result = updater.stage(digest, endless, FormatVersion::PREVIOUS) => panic!("{result:?}"),
             result = file_exists => result,
         };
 
@@ -264,7 +264,10 @@ mod tests {
             assert_eq!([read("drover"), read("drover.previous")], ["new", "old"]);
             assert_eq!(fs::metadata(updater.path()).unwrap().permissions().mode() & 0o777, 0o755);
             assert_eq!(updater.running().await.unwrap().digest, Digest::of(b"old").to_string());
-            assert!(matches!(updater.stage(digest, &b"new"[..], FormatVersion::V1).await, Err(Error::Busy)));
+            assert!(matches!(
+                updater.stage(digest, &b"new"[..], FormatVersion::PREVIOUS).await,
+                Err(Error::Busy)
+            ));
         }
     }
 
@@ -274,7 +277,10 @@ mod tests {
         let updater = Updater::new(Config { is_enabled: false, ..enabled.0.config.clone() });
         let digest = Digest::of(b"new");
 
-        assert!(matches!(updater.stage(digest, &b"new"[..], FormatVersion::V1).await, Err(Error::Disabled)));
+        assert!(matches!(
+            updater.stage(digest, &b"new"[..], FormatVersion::PREVIOUS).await,
+            Err(Error::Disabled)
+        ));
         assert!(matches!(updater.install(digest).await, Err(Error::Disabled)));
         assert!(updater.running().await.unwrap().upgrade_disabled);
     }

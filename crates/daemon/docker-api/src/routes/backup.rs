@@ -4,7 +4,6 @@ use axum::body::Body;
 use backup::{Backup, EncryptedBackup, OpenError, Passphrase, Restored};
 use engine_json::{InitRequest, Time};
 use http::HeaderMap;
-use model::FormatVersion;
 use tokio_util::io::{StreamReader, SyncIoBridge};
 
 use super::route_table::Routes;
@@ -26,11 +25,10 @@ pub(super) fn routes() -> Routes {
         .merge(backup_target::routes())
 }
 
-async fn create(app: App, query: Query, headers: HeaderMap) -> RouteResult {
-    let client = query.text("formatVersion").parse::<u32>().map_or(FormatVersion::V4, FormatVersion::new);
+async fn create(app: App, headers: HeaderMap) -> RouteResult {
     let passphrase = passphrase(&headers)?;
     let backup = Backup::new(app.control()?.linearizable_view().await?, Time::now());
-    let encrypted = run_blocking(move || EncryptedBackup::for_client(&backup, &passphrase, client)).await?;
+    let encrypted = run_blocking(move || EncryptedBackup::new(&backup, &passphrase)).await?;
     Ok(respond::typed(http::StatusCode::OK, "application/octet-stream", encrypted.into_bytes().into()))
 }
 

@@ -28,10 +28,10 @@ async fn set(app: App, Json(update): Json<BackupTargetUpdate>) -> RouteResult {
     let (control, backups) = (app.control()?, app.backend.backups()?);
     let view = current_view(&app).await?;
     // A target that is claimed and not stored would belong to no cluster.
-    if view.format() < model::FormatVersion::V5 {
+    if view.awaits_migration() {
         return Err(ApiError::new(
             Status::Unavailable,
-            "a backup target needs format version 5: see `drover upgrade`",
+            "the cluster awaits its migration: see `drover info`",
         ));
     }
     let target = updated(view.backup_target(), update)?;
@@ -59,11 +59,6 @@ async fn set(app: App, Json(update): Json<BackupTargetUpdate>) -> RouteResult {
 async fn change_passphrase(app: App, Json(change): Json<PassphraseChange>) -> RouteResult {
     let (control, backups) = (app.control()?, app.backend.backups()?);
     let passphrase = Passphrase::parse(change.passphrase.as_bytes()).map_err(invalid)?;
-    // The retention of an earlier manager would delete the former passphrase, which opens the earlier states.
-    if current_view(&app).await?.format() < model::FormatVersion::V6 {
-        let message = "changing the passphrase needs format version 6: see `drover upgrade`";
-        return Err(ApiError::new(Status::Unavailable, message));
-    }
     Ok(operation::respond(OnDisconnect::Continue, move |reporter| async move {
         let report = |step: Step| reporter.report(OperationProgress::new(step.subject, step.action));
         Ok(backups.change_passphrase(&control, passphrase.as_str(), &report).await?)

@@ -73,13 +73,11 @@ async fn running(app: App, Name(name): Name) -> RouteResult {
 async fn ask_running(app: &App, node: &Node) -> Result<Result<RunningBinary, Response>, ApiError> {
     let get = async |path: String| send(app, node.id, Method::GET, &path, Body::empty()).await;
     let response = get(format!("/drover/nodes/{THIS_HOST}/binaries/running")).await?;
-    let mut binary = match response.status() {
-        StatusCode::OK => decode(response).await?,
-        // Its release lacks the route.
-        StatusCode::NOT_FOUND => RunningBinary::default(),
-        _ => return Ok(Err(response)),
-    };
-    // In every release, this is a linearizable read.
+    if response.status() != StatusCode::OK {
+        return Ok(Err(response));
+    }
+    let mut binary: RunningBinary = decode(response).await?;
+    // This is a linearizable read.
     binary.caught_up =
         node.role == Role::Manager && get(format!("/nodes/{}", node.id)).await?.status().is_success();
     Ok(Ok(binary))

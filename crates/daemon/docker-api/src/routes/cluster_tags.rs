@@ -85,7 +85,7 @@ async fn remove(app: App, Name(name): Name) -> RouteResult {
 async fn view_with_tags(app: &App) -> Result<View, ApiError> {
     let view = app.control()?.linearizable_view().await?;
     if !view.has_image_tags() {
-        let text = "the cluster stores tags once format version 5 is active and its nodes have reported their images";
+        let text = "the cluster stores tags once its nodes have reported their images";
         return Err(ApiError::new(Status::Unavailable, text));
     }
     Ok(view)

@@ -105,7 +105,7 @@ fn node_json(
     let id = node.id.to_string();
     let member = status.members.iter().find(|member| member.node_id == id);
     let leads = status.leader.as_ref().is_some_and(|leader| leader.node_id == id);
-    // A leader of format version 4 does not remove a deadline that has passed.
+    // Without a leader, a deadline that has passed stays.
     let is_restarting =
         node.status.restart_deadline.is_some_and(|deadline| control.proposer().now() < deadline);
     // Followers only receive heartbeats from the leader. For other followers, they use the node status that the

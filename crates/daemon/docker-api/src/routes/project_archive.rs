@@ -7,7 +7,7 @@ use axum::extract::rejection::PathRejection;
 use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives};
 use futures_util::future::join_all;
 use image_reference::{Digest, ProjectArchive};
-use model::{FormatVersion, Node, NodeState};
+use model::{Node, NodeState};
 
 use super::route_table::Routes;
 use crate::forward::node_client;
@@ -119,10 +119,6 @@ fn authorize(app: &App, stack: &str) -> Result<(), ApiError> {
     let view = app.control()?.view();
     if let Some(principal) = &app.principal {
         authorization::authorize(&view, principal.find(&view)?, Operation::AccessStack(stack))?;
-    }
-    if view.format() < FormatVersion::V5 {
-        let text = "the cluster stores the files of projects once format version 5 is active";
-        return Err(ApiError::new(Status::Unavailable, text));
     }
     Ok(())
 }

@@ -32,7 +32,6 @@ pub(super) fn routes() -> Routes {
 async fn list(app: App, Name(stack): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
-    control::check_release_format(&view)?;
     let releases = view.releases_of_stack(&stack).map(|release| release_json(&control, &view, release));
     Ok(respond::ok(&releases.collect::<Vec<_>>()))
 }
@@ -71,7 +70,6 @@ async fn create(
     StackJson(body): StackJson<json::ReleaseRequest>,
 ) -> RouteResult {
     let view = control.linearizable_view().await?;
-    control::check_release_format(&view)?;
     control.authorize_release(&view, &stack)?;
     let mut request = without_services(&stack, &body)?;
     let lookups: Vec<_> = body.services.into_iter().map(|it| prepare(&app, &view, it, version)).collect();

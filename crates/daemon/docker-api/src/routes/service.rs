@@ -257,7 +257,7 @@ async fn complete_update(
     let is_by_docker = !service_overrides::is_own_client(headers)
         && control::drops_project_paths(spec, service.requested_spec());
     if app.stack_deploy.is_active() || is_by_docker {
-        warnings = control::keep_project_data(view, spec, service.requested_spec());
+        warnings = control::keep_project_data(spec, service.requested_spec());
     }
     warnings.extend(super::risk::spec_warnings(view, spec));
     Ok(warnings)

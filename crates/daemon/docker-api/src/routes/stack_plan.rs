@@ -7,7 +7,7 @@ use engine_json::{self as json, ClientQueries, PlanAction, StackDeployment, Stac
 use futures_util::{StreamExt as _, stream};
 use http::StatusCode;
 use image_reference::ProjectArchive;
-use model::{FormatVersion, Risk};
+use model::Risk;
 use stack_planner::{ArchiveStatus, CommitError, NodeQueries, Observations, Outcome, Plan, plan_stack};
 
 use super::revision::RecordingControl;
@@ -62,7 +62,6 @@ async fn deploy(
     StackJson(request): StackJson<StackRequest, { StackRequest::BYTES_MAX }>,
 ) -> RouteResult {
     let (request, view) = (check_request(request, version)?, control.linearizable_view().await?);
-    control::check_release_format(&view)?;
     control.authorize_release(&view, &stack)?;
     let options = release::without_services(&stack, &request.release)?;
     // The client has repeated its request.
@@ -123,7 +122,7 @@ async fn observe_and_plan(app: &App, stack: &str, request: &Arc<StackRequest>) -
     control.authorize_release(dry_run.view(), stack)?;
     let mut observed =
         Observations { now: control.proposer().now(), seed: rand::random(), ..Observations::default() };
-    if !request.project.mounts.is_empty() && dry_run.view().format() >= FormatVersion::V5 {
+    if !request.project.mounts.is_empty() {
         // Users cannot write the key of the cluster.
         observed.salt = control.with_principal(None).archive_salt(stack).await?;
     }

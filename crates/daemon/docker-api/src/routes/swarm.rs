@@ -150,7 +150,7 @@ async fn update(
     let root_ca = spec.ca_config.take_root()?;
     let mut base = cluster.spec.clone();
     let mut response = respond::empty();
-    // Up to format version 4, that client sends back all labels, and removes a setting by omitting its label.
+    // In a rotation, that client sends back all labels, and removes a setting by omitting its label.
     if is_own_client(&headers) {
         base.labels = LabelUpdate::Complete(std::mem::take(&mut spec.labels)).apply(&base.labels).into();
     } else if base.labels.keys().any(|name| label::is_setting(name) && !spec.labels.contains_key(name)) {

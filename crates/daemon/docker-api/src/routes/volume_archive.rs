@@ -37,26 +37,22 @@ async fn export(app: App, Name(name): Name, query: Query) -> RouteResult {
     let view = membership.control.map(|control| control.view());
     let cluster = view.as_ref().zip(membership.node).filter(|_| node.is_empty());
     let mut warnings: Vec<String> = Vec::new();
-    let ((archive, inconsistency), source) = match remote {
-        Some(remote) => (app.backend.export_remote_volume(&remote).await?, Some(remote.node)),
+    let (archive, inconsistency) = match remote {
+        Some(remote) => app.backend.export_remote_volume(&remote).await?,
         None => match (app.engine.export_volume(&name).await, cluster) {
             (Ok(archive), cluster) => {
                 warnings
                     .extend(cluster.and_then(|(view, own)| volume_choice::export_warning(view, &name, own)));
-                (archive, membership.node)
+                archive
             }
             (Err(error), Some((view, own))) if may_locate && error.kind() == ErrorKind::NotFound => {
                 let node = volume_choice::locate(view, &name, own)?.ok_or(error)?;
                 let remote = RemoteVolume { name: name.clone(), node: node.id, node_name: node.name() };
-                (app.backend.export_remote_volume(&remote).await?, Some(node.id))
+                app.backend.export_remote_volume(&remote).await?
             }
             (Err(error), _) => return Err(error.into()),
         },
     };
-    // Another node may run a release that exports live files without a warning.
-    let earlier =
-        view.as_ref().filter(|view| view.format() < model::FormatVersion::V5 && source != membership.node);
-    let inconsistency = inconsistency.or_else(|| volume_choice::writer_warning(earlier?, &name, source?));
     // The reason may contain the name of a file, and a header with control characters would be left out.
     let inconsistency = inconsistency.map(|text| {
         text.chars()

@@ -1,6 +1,6 @@
-//! Which copy of a volume an export reads, and the warnings for a copy that replicas do not use, or write to.
+//! Which copy of a volume an export reads, and the warnings for a copy that replicas do not use.
 
-use model::{Node, NodeId, TaskState};
+use model::{Node, NodeId};
 use store::View;
 
 use crate::{ApiError, Status};
@@ -36,27 +36,6 @@ pub(super) fn export_warning(view: &View, name: &str, own: NodeId) -> Option<Str
     })
 }
 
-/// Returns a warning if a running task can write to the copy on a node.
-pub(super) fn writer_warning(view: &View, name: &str, node: NodeId) -> Option<String> {
-    let mut started = view
-        .tasks_on_node(node)
-        .filter(|task| matches!(task.status.state, TaskState::Starting | TaskState::Running));
-    started.find_map(|task| {
-        let spec = view.template(task.template_id())?;
-        let is_bound = task.volumes.iter().any(|volume| volume.name == name);
-        let mut writable = spec.mounts().filter(|mount| mount.named_volume().is_some() && !mount.read_only);
-        let can_write =
-            writable.any(|mount| mount.source == name || (is_bound && mount.source.contains("{{")));
-        can_write.then(|| {
-            format!(
-                "service {} is running and can write to volume {name}, so the archive may be inconsistent: \
-                 stop the service first, or use its own backup tool",
-                spec.service_name
-            )
-        })
-    })
-}
-
 /// Returns a warning if replicas will not use what is imported on a node.
 pub(super) fn import_warning(view: &View, name: &str, node: &Node) -> Option<String> {
     let consequence = match bound_elsewhere(view, name, node)? {
@@ -83,29 +62,4 @@ fn names(nodes: Vec<&Node>) -> String {
     let mut names: Vec<String> = nodes.into_iter().map(Node::name).collect();
     names.sort();
     names.join(", ")
-}
-
-#[cfg(test)]
-mod tests {
-    use testkit::notation;
-
-    use super::*;
-
-    #[test]
-    fn export_warns_of_a_running_writer_of_its_copy() {
-        for (service, is_writer) in [
-            ("volume=data : 1→a running", true),
-            ("volume=data : 1→b running", false),
-            ("volume=data : 1→a failed", false),
-            ("volume-ro=data volume=other : 1→a running", false),
-        ] {
-            let view = notation::parse(&format!("node a | node b | db {service}"));
-
-            assert_eq!(
-                writer_warning(&view, "data", notation::node("a").id).is_some(),
-                is_writer,
-                "{service}"
-            );
-        }
-    }
 }

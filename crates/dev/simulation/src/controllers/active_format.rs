@@ -1,4 +1,4 @@
-//! The upgrade of a cluster that starts with a hold on format 4.
+//! The upgrade of a cluster that starts with a hold on the previous format.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const SETTLING_TIME: Duration = Duration::from_secs(1);
 
 /// Checks that the format waits for the hold and for an older node, and that this node cannot return after the rise.
 pub fn upgrade(cluster: &mut Cluster) {
-    assert_eq!(latest_view().format(), FormatVersion::V4, "the format has risen despite the hold");
+    assert_eq!(latest_view().format(), FormatVersion::PREVIOUS, "the format has risen despite the hold");
     let node = cluster.host(WORKER).node().expect("it has joined");
     let stored = move || latest_view().node(node).expect("it is not removed").clone();
     restart_worker(cluster, FormatVersion::PREVIOUS);
@@ -30,11 +30,8 @@ pub fn upgrade(cluster: &mut Cluster) {
     let release =
         |spec: &mut model::ClusterSpec| drop(spec.labels.insert(label::HOLD_FORMAT.into(), "false".into()));
     update_cluster(cluster, release, Rotation::default());
-    cluster.run_until(LIMIT, |_| {
-        require!(latest_view().format() == FormatVersion::PREVIOUS, "the format of {WORKER} is not active");
-        Ok(())
-    });
     cluster.run_for(SETTLING_TIME);
+    assert_eq!(latest_view().format(), FormatVersion::PREVIOUS, "the format has risen without {WORKER}");
 
     restart_worker(cluster, FormatVersion::CURRENT);
     cluster.run_until(LIMIT, |_| {

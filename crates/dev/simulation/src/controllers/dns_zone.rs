@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use dns_provider::{Action, Address, Addresses, Config, Error};
 use dns_records::{Connector, Zone};
-use model::{DnsStatus, FormatVersion, NodeSpec, SecretData, SecretKind, SecretSpec};
+use model::{DnsStatus, NodeSpec, SecretData, SecretKind, SecretSpec};
 use tonic::async_trait;
 
 use crate::cluster::Cluster;
@@ -44,9 +44,6 @@ impl Zone for Provider {
 
 /// Adds the name, and gives a node two public addresses in turn.
 pub fn check_records(cluster: &mut Cluster) {
-    if history::with(|history| history.latest_view()).format() < FormatVersion::V6 {
-        return;
-    }
     RECORDS.take();
     cluster.on_manager(|control| async move {
         let data = SecretData(b"provider=http\nurl=http://dns.test".to_vec());

@@ -24,7 +24,7 @@ pub const WORKER: HostId = HostId(4);
 #[derive(Clone, Copy)]
 pub enum Procedure {
     BeforeFaults(fn(&mut Cluster)),
-    /// Before the faults, in a cluster that starts with a hold on format 4.
+    /// Before the faults, in a cluster that starts with a hold on the previous format.
     Upgrade(fn(&mut Cluster)),
     AfterFaults(fn(&mut Cluster)),
 }

@@ -36,9 +36,6 @@ pub struct Content {
     /// The last of these images has the tag [`PUSHED`].
     pub registry: BTreeSet<Digest>,
     pub is_registry_refusing: bool,
-    pub is_format4: bool,
-    /// In format 4, the leader's last answer to each host for [`BUILT`].
-    pub answers: BTreeMap<HostId, Option<Digest>>,
     /// For each tag, the latest image whose build or resolution a manager has acknowledged.
     pub acknowledged: BTreeMap<&'static str, Digest>,
 }

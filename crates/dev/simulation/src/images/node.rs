@@ -12,7 +12,6 @@ use wire::pb;
 use wire::pb::image_tags_client::ImageTagsClient;
 
 use super::content::{self, BUILT};
-use super::format4;
 use crate::fake_runtime::delay;
 use crate::host::HostId;
 use crate::{clock, network};
@@ -41,11 +40,7 @@ impl NodeImages {
             has_run: false,
         });
         let request = pb::TagChanges { changes: vec![(&BUILT.to_owned(), &change).into()] };
-        if format4::is_active() {
-            while self.ask_leader().await != Some(image) {}
-        } else {
-            self.call(request, |mut client, request| async move { client.publish(request).await }).await;
-        }
+        self.call(request, |mut client, request| async move { client.publish(request).await }).await;
         content::with(|content| content.acknowledge(BUILT, image));
         image
     }
@@ -89,9 +84,6 @@ impl NodeImages {
     async fn fetch(&self, tag: &'static str, pinned: Option<Digest>) -> Result<Digest, RuntimeError> {
         if pinned.is_some() {
             return self.copy(pinned).await;
-        }
-        if format4::is_active() {
-            return self.copy(self.ask_leader().await).await;
         }
         loop {
             let (lookup, fallback) = match self.look_up(tag, TagUse::Task).await {

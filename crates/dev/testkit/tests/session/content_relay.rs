@@ -39,7 +39,7 @@ async fn serve_tracker(tracker: ContentTracker, tls: Tls) -> String {
 }
 
 async fn probe(address: &str, tls: &Tls, relayed_node: Option<&str>) -> Result<Notice, Code> {
-    let probe = pb::ContentReport { kind: Some(Report::Query(pb::ImageNameQuery::default())) };
+    let probe = pb::ContentReport { kind: Some(Report::Query(pb::Probe::default())) };
     let mut call = Request::new(stream::iter([probe]).chain(stream::pending()));
     if let Some(name) = relayed_node {
         call.metadata_mut().insert("drover-relayed-node", node_id(name).to_string().parse().unwrap());
@@ -68,8 +68,7 @@ async fn node_of_a_large_cluster_reaches_the_leader_over_the_connection_of_its_a
     let ids: BTreeSet<_> = cluster.view().node_ids().map(|id| id.to_string()).collect();
     let (managers, nodes) = (watch::channel(Vec::new()).1, watch::channel(ids).1);
     let (peers, local) = (ContentExchange::default(), SocketAddr::from(([127, 0, 0, 1], 0)));
-    let (exchange, _images) =
-        peers.join(local, local.ip(), tls, managers, nodes, Arc::new([])).await.unwrap();
+    let exchange = peers.join(local, local.ip(), tls, managers, nodes, Arc::new([])).await.unwrap();
     let answered = async {
         while !peers.announce().await {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -130,9 +129,8 @@ async fn holder_that_fails_at_first_is_tried_again_unless_its_content_was_wrong(
         nodes.clone(),
         vec![store].into(),
     );
-    let (holding, _images) = joined.await.unwrap();
-    let (reading, _images) =
-        reader.join(local, local.ip(), tls, managers, nodes, Arc::new([])).await.unwrap();
+    let holding = joined.await.unwrap();
+    let reading = reader.join(local, local.ip(), tls, managers, nodes, Arc::new([])).await.unwrap();
 
     let requests = async {
         while !holder.announce().await {

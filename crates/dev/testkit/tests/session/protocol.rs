@@ -246,11 +246,11 @@ async fn node_below_the_active_format_gets_no_session() {
     let cluster = Cluster::bootstrap().await;
     let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
 
-    let refusal = RawSession::open_with_format(&server, &tls, FormatVersion::V5).await.err().unwrap();
+    let refusal = RawSession::open_with_format(&server, &tls, FormatVersion::PREVIOUS).await.err().unwrap();
 
     assert_eq!(
         refusal.message(),
-        "the active format of the cluster is 6, and this node supports up to 5: upgrade Drover on it"
+        "the active format of the cluster is 7, and this node supports up to 6: upgrade Drover on it"
     );
     RawSession::open(&server, &tls).await.unwrap().next_assignment().await;
 }

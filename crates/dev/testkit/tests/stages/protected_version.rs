@@ -123,13 +123,10 @@ fn tick(cluster: &mut TestCluster) {
 
 fn start_update(replicas: u32, settings: &str) -> TestCluster {
     let tasks: Vec<_> = (1..=replicas).map(|slot| format!("{slot}→a running 99s made=100s v1")).collect();
-    let mut cluster = TestCluster::parse(&format!(
+    TestCluster::parse(&format!(
         "cluster history=5 | node a | node b | node c | web x{replicas} v2 previous=v1 {SETTINGS} {settings} : {}",
         tasks.join(", ")
-    ));
-    let settings = Cluster::clone(cluster.view.cluster().expect("it is in the notation"));
-    cluster.edit(|draft| draft.put(Cluster { format: FormatVersion::V5, ..settings }));
-    cluster
+    ))
 }
 
 fn check(replicas: u32, events: &[(u32, Event)]) {

@@ -28,7 +28,7 @@ impl Job {
     fn new(words: &str) -> Self {
         let words = format!(" {words}").replace(" .", " drover.schedule.");
         let mut cluster = TestCluster::parse(&format!(
-            "cluster history=0 | node a format=4 | node b format=4 | dump job drover.schedule=@hourly {words}"
+            "cluster history=0 | node a | node b | dump job drover.schedule=@hourly {words}"
         ));
         cluster.now = time(0);
         let mut job = Self { cluster, planned: View::default(), wakeups: Wakeups::default() };
@@ -477,7 +477,7 @@ fn fencing_delays_the_run_after_one_on_a_lost_node() {
 
 #[test]
 fn drain_fails_a_run_and_the_next_one_waits_for_its_volume() {
-    let mut job = Job::new("volume=dumps | node c volume=dumps:x format=4");
+    let mut job = Job::new("volume=dumps | node c volume=dumps:x");
     job.run_until(HOUR);
 
     job.change_node("c", |node| node.spec.availability = Availability::Drain);

@@ -5,27 +5,26 @@ use std::sync::{Arc, Mutex};
 use async_trait::async_trait;
 use image::{
     ContentRequest, Digest, Fallback, Force, Image, ImageStore, NoLeader, NoRequest, Peers, ProgressReporter,
-    Reference, TaggedImage,
+    Reference,
 };
+use model::TagLookup;
 
-use crate::peers::{Corruption, pull, store_beside};
+use crate::peers::{Corruption, lookup_of, pull, store_beside};
 use crate::support::proxy::{Interruptions, Proxy};
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive};
 
-/// A cluster that has the same answer for every tag.
+/// A cluster without a leader.
 #[derive(Debug)]
-struct FixedAnswer(Result<Option<TaggedImage>, NoLeader>);
-
-const IN_A_CENTURY_MS: u64 = 5_000_000_000_000;
+struct Leaderless;
 
 #[async_trait]
-impl Peers for FixedAnswer {
+impl Peers for Leaderless {
     fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        self.0
+    async fn look_up_tag(&self, _name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+        Err(NoLeader)
     }
 
     async fn announce(&self) -> bool {
@@ -43,11 +42,11 @@ impl Peers for ConcurrentRemoval {
         Box::new(NoRequest(fallback))
     }
 
-    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
+    async fn look_up_tag(&self, name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
         let Some(images) = self.0.lock().unwrap().take() else { return Ok(None) };
-        let answer = images.inventory().tagged.remove(&name.to_string());
+        let answer = lookup_of(&images, name);
         images.remove(&name.to_string(), Force::No, Vec::new()).await.unwrap();
-        Ok(answer)
+        Ok(Some(answer))
     }
 
     async fn announce(&self) -> bool {
@@ -90,47 +89,6 @@ async fn task_leaves_no_tag_that_hides_a_later_build() {
     assert_eq!((version(&first).as_str(), manager.images.find(&name)), ("old", None));
     assert_eq!(pinned(&manager, &name).await.unwrap(), rebuilt);
     assert_eq!(version(&task(&manager, &name).await), "new");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn service_gets_the_image_that_was_tagged_last_on_any_node() {
-    let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
-    let manager = store_beside(&worker, Corruption::None).await;
-    manager.load(archive(&name, "old")).await.unwrap();
-    let of_worker = worker.load(archive(&name, "new")).await.unwrap()[0].id;
-
-    let (first_pin, first_task) = (pinned(&manager, &name).await.unwrap(), task(&manager, &name).await);
-    let of_manager = manager.load(archive(&name, "old")).await.unwrap()[0].id;
-
-    assert_eq!((first_pin, first_task.id), (of_worker, of_worker));
-    assert_eq!(pinned(&manager, &name).await.unwrap(), of_manager, "the same image is tagged again");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn new_tag_outranks_that_of_a_node_whose_clock_is_ahead() {
-    let (_registry, name) = unpublished_name();
-    let answer = Ok(Some(TaggedImage {
-        id: Digest::of(b"other"),
-        tagged_at_ms: IN_A_CENTURY_MS,
-        is_from_registry: false,
-    }));
-    let store = TestStore::open_with(|config| config.peers = Arc::new(FixedAnswer(answer))).await;
-
-    let id = store.load(archive(&name, "new")).await.unwrap()[0].id;
-
-    assert!(store.images.inventory().tagged[&name].tagged_at_ms > IN_A_CENTURY_MS);
-    assert_eq!(pinned(&store, &name).await.unwrap(), id);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn tag_that_is_pulled_from_a_node_keeps_its_time() {
-    let ((_registry, name), worker) = (unpublished_name(), TestStore::open().await);
-    let manager = store_beside(&worker, Corruption::None).await;
-    worker.load(archive(&name, "old")).await.unwrap();
-
-    pull(&manager, &name).await.unwrap();
-
-    assert_eq!(manager.images.inventory().tagged, worker.images.inventory().tagged);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -296,7 +254,7 @@ async fn service_is_not_pinned_to_the_build_of_another_node_if_the_registry_fail
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader_a_local_image_starts_tasks_but_pins_no_service() {
     let (_registry, name) = unpublished_name();
-    let store = TestStore::open_with(|config| config.peers = Arc::new(FixedAnswer(Err(NoLeader)))).await;
+    let store = TestStore::open_with(|config| config.peers = Arc::new(Leaderless)).await;
 
     store.load(archive(&name, "old")).await.unwrap();
 

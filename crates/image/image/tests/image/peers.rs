@@ -10,6 +10,7 @@ use image::{
     Content, ContentRequest, ContentSource, Digest, ErrorKind, Fallback, Image, ImageStore, NoLeader,
     NoRequest, Peers, ProgressReporter, PruneFilter, Reference, TaggedImage,
 };
+use model::{TagLookup, TagTarget, Timestamp};
 
 use crate::support::{LayerBuilder, Registry, RegistryMode, TestStore, docker_archive, host_architecture};
 
@@ -42,13 +43,28 @@ impl Peers for OtherNode {
         Box::new(Request { images, corruption, digest, fallback, is_repeated: false })
     }
 
-    async fn find_image(&self, name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        Ok(self.images.inventory().tagged.remove(&name.to_string()))
+    async fn look_up_tag(&self, name: &Reference) -> Result<Option<TagLookup>, NoLeader> {
+        Ok(Some(lookup_of(&self.images, name)))
     }
 
     async fn announce(&self) -> bool {
         true
     }
+}
+
+/// Returns what the log says about a name if this node has published its tag.
+pub fn lookup_of(images: &ImageStore, name: &Reference) -> TagLookup {
+    let target = |tagged: TaggedImage| TagTarget {
+        architecture: image::Platform::host().architecture,
+        image: tagged.id,
+        nodes: Vec::new(),
+        tagged_at: Timestamp::default(),
+        is_from_registry: tagged.is_from_registry,
+        superseded: None,
+        has_run: false,
+    };
+    let targets = Vec::from_iter(images.inventory().tagged.remove(&name.to_string()).map(target));
+    TagLookup { targets, ..TagLookup::default() }
 }
 
 /// A leader that counts the announcements of a node.
@@ -59,10 +75,6 @@ struct Leader(AtomicUsize);
 impl Peers for Leader {
     fn request(&self, _digest: Digest, fallback: Fallback) -> Box<dyn ContentRequest> {
         Box::new(NoRequest(fallback))
-    }
-
-    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        Ok(None)
     }
 
     async fn announce(&self) -> bool {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use image::{ContentRequest, Digest, Fallback, Force, NoLeader, NoRequest, Peers, Reference, TaggedImage};
+use image::{ContentRequest, Digest, Fallback, Force, NoLeader, NoRequest, Peers, Reference};
 use model::{ImageTag, NodeId, ResolvedImage, TagChange, TagLookup, Timestamp, Version};
 
 use crate::cluster_tags::archive;
@@ -18,7 +18,6 @@ const SHOP: &str = "localhost:1/shop:1";
 struct Log {
     tag: Mutex<ImageTag>,
     has_leader: AtomicBool,
-    is_format4: AtomicBool,
     version: Mutex<Version>,
     resolved: Mutex<Option<Digest>>,
     /// An archive that is pushed as `shop:1` when the next download begins.
@@ -66,9 +65,6 @@ impl Peers for Log {
         if !self.has_leader.load(Ordering::Relaxed) {
             return Err(NoLeader);
         }
-        if self.is_format4.load(Ordering::Relaxed) {
-            return Ok(None);
-        }
         let Some(change) = tags.get(SHOP) else { return Ok(Some(Vec::new())) };
         self.tag.lock().unwrap().apply(NodeId::from_bits(1), change);
         self.tag.lock().unwrap().remove_withdrawn();
@@ -81,10 +77,6 @@ impl Peers for Log {
         Ok(true)
     }
 
-    async fn find_image(&self, _name: &Reference) -> Result<Option<TaggedImage>, NoLeader> {
-        Ok(None)
-    }
-
     async fn announce(&self) -> bool {
         self.has_leader.load(Ordering::Relaxed)
     }
@@ -95,7 +87,6 @@ async fn node() -> (Arc<Log>, TestStore) {
     let log = Arc::new(Log {
         tag: Mutex::new(ImageTag::new(SHOP)),
         has_leader: AtomicBool::new(true),
-        is_format4: AtomicBool::new(false),
         version: Mutex::default(),
         resolved: Mutex::default(),
         concurrent_push: Mutex::default(),
@@ -144,20 +135,6 @@ async fn lost_image_is_an_error_although_the_node_has_an_older_one() {
     let error = store.images.pull_for_task(&SHOP.parse().unwrap(), None).await.unwrap_err();
 
     assert!(error.to_string().ends_with("was last on w2"), "{error}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn later_build_that_the_conversion_has_missed_is_reported() {
-    for (converted_at, reported) in [(0, 1), (i64::MAX, 0)] {
-        let (log, store) = node().await;
-        log.is_format4.store(true, Ordering::Relaxed);
-        store.load(archive(SHOP, "new")).await.unwrap();
-
-        log.tag.lock().unwrap().targets[0].tagged_at = Timestamp(converted_at);
-        log.is_format4.store(false, Ordering::Relaxed);
-
-        assert_eq!(store.images.offer_tags("w1").await.unwrap().len(), reported);
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -14,7 +14,7 @@ fn planned(text: &str) -> String {
 fn default_ingress_network_holds_5000_routed_services() {
     let services: String =
         (0..5000).map(|n| format!("| s{n} drover.route=http://s{n}.test : 1 new")).collect();
-    let mut cluster = TestCluster::parse(&format!("node a format=4 | ingress {services}"));
+    let mut cluster = TestCluster::parse(&format!("node a | ingress {services}"));
     cluster.edit(|draft| {
         let view = draft.view().clone();
         for (service, template) in view.services().zip(view.templates()) {
@@ -38,8 +38,7 @@ fn default_ingress_network_holds_5000_routed_services() {
 fn overflow_wraps_around_and_skips_held_addresses() {
     let tasks = "1→a running ip=ingress:198.19.0.1, 2 new";
 
-    let plan =
-        planned(&format!("node a format=4 | {TINY} last=198.19.255.253 | web x2 publish=80:80 : {tasks}"));
+    let plan = planned(&format!("node a | {TINY} last=198.19.255.253 | web x2 publish=80:80 : {tasks}"));
 
     assert!(plan.contains("198.19.255.254") && plan.contains("198.19.0.2"), "{plan}");
 }
@@ -48,8 +47,7 @@ fn overflow_wraps_around_and_skips_held_addresses() {
 fn task_beyond_the_overflow_subnet_waits() {
     let held: String = (1..65_535).map(|n| format!(" ip=ingress:198.19.{}.{}", n / 256, n % 256)).collect();
 
-    let plan =
-        planned(&format!("node a format=4 | {TINY} | web x2 publish=80:80 : 1→a running{held}, 2 new"));
+    let plan = planned(&format!("node a | {TINY} | web x2 publish=80:80 : 1→a running{held}, 2 new"));
 
     assert!(plan.contains("the 65535 addresses of its subnet and its overflow subnet are used up"), "{plan}");
 }

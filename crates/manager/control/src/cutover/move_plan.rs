@@ -6,8 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    CopyState, CutoverAttempt, FormatVersion, Node, NodeId, ReplacedCopy, Task, Timestamp, VolumeContent,
-    VolumeId,
+    CopyState, CutoverAttempt, Node, NodeId, ReplacedCopy, Task, Timestamp, VolumeContent, VolumeId,
 };
 use store::{Change, Key, View};
 
@@ -73,11 +72,6 @@ pub(super) fn plan(view: &View, name: &str, route: Transfer, now: Timestamp) -> 
     let has_left = group.names.is_empty() && (is_obsolete || (is_absent && arrived.len() > 1));
     if source == target || (has_left && !arrived.is_empty()) {
         return Ok(MovePlan::CleanUp(arrived.into_iter().collect()));
-    }
-    if view.format() < FormatVersion::V5 {
-        // The leader may not stop replicas for a cutover yet.
-        Users { stopping: BTreeSet::new(), ..Users::of(view, name, source, &[]) }
-            .check(view, name, source)?;
     }
     let (directories, mut names): (Vec<String>, Vec<String>) =
         group.names.iter().cloned().partition(|name| model::is_host_directory(name));

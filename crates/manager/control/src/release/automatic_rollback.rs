@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{FormatVersion, Release, ReleaseState, Revision, Service, ServiceSpec, SpecPart, StepAction};
+use model::{Release, ReleaseState, Revision, Service, ServiceSpec, SpecPart, StepAction};
 use orchestrator::AutomaticRollback;
 use orchestrator::revision::{Action, Rollback, Step};
 use store::View;
@@ -53,10 +53,7 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
 /// Gives a service back the replicas that the failed release has removed, unless a user has scaled it since.
 fn restore_capacity(view: &View, step: &mut Step) {
     let Some(current) = view.service_by_name(&step.name) else { return };
-    // Format 5 does not store who has scaled.
-    let is_set_by_release = view.format() >= FormatVersion::V6
-        && !current.tuning.is_scaled_manually
-        && !current.has_pending_update();
+    let is_set_by_release = !current.tuning.is_scaled_manually && !current.has_pending_update();
     let Some((before, _)) = current.automatic_rollback_target() else { return };
     if !is_set_by_release || step.runs_once || before.replicas() <= current.spec.replicas() {
         return;

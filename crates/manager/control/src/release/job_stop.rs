@@ -4,8 +4,8 @@ use model::{Release, Service, StopCause, Task, TaskState};
 use orchestrator::revision;
 use store::Change;
 
+use super::queue;
 use super::transaction::Transaction;
-use super::{check_release_format, queue};
 use crate::{Control, Error};
 
 impl Control {
@@ -13,7 +13,6 @@ impl Control {
     pub async fn stop_jobs(&self, stack: &str) -> Result<Vec<String>, Error> {
         let mut jobs = Vec::new();
         let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
-            check_release_format(&transaction.view)?;
             self.authorize_release(&transaction.view, stack)?;
             jobs = queue::active_jobs(&transaction.view, stack, transaction.now);
             jobs.iter().try_for_each(|job| transaction.stop_job(job))

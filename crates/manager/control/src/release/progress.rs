@@ -61,10 +61,6 @@ impl Transaction {
         if release.kind == ReleaseKind::Deploy {
             self.restrict_earlier_specs(&release)?;
         }
-        if let Err(unsupported) = super::check_release_format(&self.view) {
-            // Format 4 cannot store a release. A rollback needs that only if one of its steps has to wait.
-            return if release.steps.is_empty() { Ok(release) } else { Err(unsupported) };
-        }
         if release.state != ReleaseState::Succeeded
             || !is_observer(&release)
             || !is_last_outcome_success(&self.view, &release.stack)

@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use model::{
-    FormatVersion, PredefinedNetwork, PublishMode, Release, ReleaseStep, Service, ServiceSpec, Timestamp,
-    UpdateOrder,
+    PredefinedNetwork, PublishMode, Release, ReleaseStep, Service, ServiceSpec, Timestamp, UpdateOrder,
 };
 use store::{Change, View};
 
@@ -21,7 +20,6 @@ pub(super) fn is_removed_last(view: &View, release: &Release, removal: &ReleaseS
     };
     // The client asks for early removals by not letting them wait for migrations.
     removal.awaits_migrations
-        && view.format() >= FormatVersion::V6
         && release.steps.iter().filter_map(ReleaseStep::spec).any(moves_clients)
         && may_run_beside_successor(view, old)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine_json::{ReportedRisks, RiskAssessment, ServiceRisk};
-use model::{FormatVersion, Risk, ServiceSpec};
+use model::{Risk, ServiceSpec};
 use store::View;
 
 use super::deployment::deployment_report;
@@ -53,7 +53,7 @@ pub fn assess(initial: &View, removed: &[String], writes: &[TriedWrite], view: &
         notes: lines,
         second_writers: Some(second_writers),
         is_enforced: true,
-        stores_acceptance: view.format() >= FormatVersion::V5,
+        stores_acceptance: true,
         reports,
     }
 }

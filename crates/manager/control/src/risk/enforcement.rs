@@ -35,7 +35,7 @@ impl Control {
         let is_import = service.is_none()
             && spec.labels.contains_key(label::IMPORT_ID.name)
             && view.nodes().any(|node| node.spec.labels.contains_key(label::IMPORT_ID.name));
-        if is_import || view.format() < label::ACCEPT_RISKS.since {
+        if is_import {
             return Ok(Vec::new());
         }
         if spec.labels.extensions().accepted_risks.is_none()

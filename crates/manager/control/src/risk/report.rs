@@ -49,12 +49,6 @@ fn changes(
     found: &[RiskFinding],
     ended: &[RiskFinding],
 ) -> Result<Vec<Change>, Error> {
-    if view.format() < label::ACCEPT_RISKS.since {
-        return Err(Error::new(
-            ErrorKind::FailedPrecondition,
-            "risks are not recorded before the active format is 5".to_owned(),
-        ));
-    }
     let mut service = Service::clone(find::service(view, name)?);
     service.recorded_risks.retain(|it| !ended.contains(&it.finding));
     for finding in found {
@@ -62,7 +56,6 @@ fn changes(
             let text = format!("risk {} has more than {FINDING_BYTES_MAX} bytes", finding.risk);
             return Err(Error::new(ErrorKind::Invalid, text));
         }
-        // Earlier clients report further names.
         let Some(settings) = settings(finding.risk, planned.unwrap_or(service.requested_spec())) else {
             continue;
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use engine_json::DeploymentFacts;
-use model::{FormatVersion, PathMount, Risk, RiskFinding, ServiceSpec, WrittenPath};
+use model::{PathMount, Risk, RiskFinding, ServiceSpec, WrittenPath};
 use store::View;
 
 use super::note::restore_command;
@@ -59,7 +59,7 @@ pub(super) fn has_ended(view: &View, spec: &ServiceSpec, recorded: &RiskFinding)
 
 impl<'a> MountChange<'a> {
     fn new(view: &'a View, spec: &'a ServiceSpec) -> Option<Self> {
-        let stack = spec.stack().filter(|_| view.format() >= FormatVersion::V5)?;
+        let stack = spec.stack()?;
         let service = view.service_by_name(&spec.name);
         let current = service.map(|service| service.requested_spec());
         let mounts = &spec.task.container.mounts;

@@ -7,24 +7,23 @@ use model::VolumeOperationId;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Execution, POLL_INTERVAL, schedule};
+use super::{Execution, POLL_INTERVAL, operations, schedule, wait_for_change};
 use crate::{BackupSource, Control, NodeVolumes};
 
 /// The operations that a manager executes.
 type Running = JoinSet<VolumeOperationId>;
 
 impl Control {
-    /// Executes the operations in the log while this manager is the leader, and always its local ones.
+    /// Executes the operations while this manager is the leader.
     pub async fn run_operation_controller(self, nodes: Arc<dyn NodeVolumes>, backups: Arc<dyn BackupSource>) {
-        let (mut running, mut started, mut changes) =
-            (Running::new(), BTreeSet::new(), self.watch_operations());
+        let (mut running, mut started, mut views) = (Running::new(), BTreeSet::new(), self.proposer.views());
         while self.proposer.status().stopped.is_none() {
             let (status, view) = (self.proposer.status(), self.view());
-            for operation in schedule::due(&self.operations(&view)) {
-                let (id, is_stored) = (operation.id, view.volume_operation(operation.id).is_some());
-                if (status.is_leader() || !is_stored) && started.insert(id) {
+            for operation in schedule::due(&operations(&view)) {
+                let id = operation.id;
+                if status.is_leader() && started.insert(id) {
                     let (control, nodes, backups) = (self.clone(), nodes.clone(), backups.clone());
-                    let (term, progress) = (is_stored.then_some(status.term), watch::Sender::default());
+                    let (term, progress) = (status.term, watch::Sender::default());
                     running.spawn(execute(Execution { control, nodes, backups, id, term, progress }));
                 }
             }
@@ -35,7 +34,7 @@ impl Control {
             tokio::select! {
                 biased;
                 Some(Ok(id)) = running.join_next() => drop(started.remove(&id)),
-                () = changes.wait() => {}
+                () = wait_for_change(&mut views) => {}
             }
         }
     }

@@ -15,7 +15,7 @@ use store::{Change, View};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::{POLL_INTERVAL, cancelled_error};
+use super::{POLL_INTERVAL, cancelled_error, find_operation, operations, wait_for_change};
 use crate::cutover::{self, Records, is_gone};
 use crate::{BackupSource, Control, Error, ErrorKind, NodeVolumes, stack_restore};
 
@@ -30,8 +30,8 @@ pub(crate) struct Execution {
     pub nodes: Arc<dyn NodeVolumes>,
     pub backups: Arc<dyn BackupSource>,
     pub(super) id: VolumeOperationId,
-    /// The term in which this manager leads, unless the operation is local.
-    pub(super) term: Option<u64>,
+    /// The term in which this manager leads.
+    pub(super) term: u64,
     pub(super) progress: watch::Sender<CutoverStep>,
 }
 
@@ -118,17 +118,17 @@ impl Execution {
     }
 
     fn batch(&self, view: &View, operation: &VolumeOperation) -> Vec<Arc<VolumeOperation>> {
-        let mut all = self.control.operations(view);
+        let mut all = operations(view);
         all.retain(|other| other.batch == operation.batch);
         all
     }
 
     async fn wait_for_cancellation(&self) {
-        let mut changes = self.control.watch_operations();
+        let mut views = self.control.proposer.views();
         let is_cancelled =
             |operation: Arc<VolumeOperation>| operation.is_cancelled && operation.is_reversible();
-        while !self.control.operation(&self.control.view(), self.id).is_ok_and(is_cancelled) {
-            changes.wait().await;
+        while !find_operation(&self.control.view(), self.id).is_ok_and(is_cancelled) {
+            wait_for_change(&mut views).await;
         }
     }
 
@@ -185,7 +185,7 @@ impl Execution {
     }
 
     pub(super) fn may_write(&self, status: &Status) -> bool {
-        self.term.is_none_or(|term| status.is_leader() && status.term == term)
+        status.is_leader() && status.term == self.term
     }
 
     /// Commits the changes that `decide` returns together with those that it makes to the operation.
@@ -224,7 +224,7 @@ impl Execution {
     }
 
     async fn read(&self) -> Result<Arc<VolumeOperation>, Error> {
-        self.control.operation(&self.control.linearizable_view().await?, self.id)
+        find_operation(&self.control.linearizable_view().await?, self.id)
     }
 }
 

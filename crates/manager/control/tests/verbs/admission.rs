@@ -13,7 +13,6 @@ pub fn newcomer(id: NodeId, role: identity::Role, availability: &str) -> NewNode
         node_id: id.to_string(),
         role,
         availability: availability.into(),
-        supports_encryption: true,
         format_version: model::FormatVersion::CURRENT,
     }
 }

@@ -1,9 +1,8 @@
-use control::{Admission, Error, Rotation};
-use identity::{CaSource, NewNode};
-use model::{Encryption, EncryptionPhase, NetworkSpec, NodeId, Protocol};
+use control::{Error, Rotation};
+use identity::CaSource;
+use model::{Encryption, EncryptionPhase, NetworkSpec, Protocol};
 use store::Change;
 
-use crate::admission::newcomer;
 use crate::support::{Cluster, spec};
 
 const SETTING: &str = label::DATA_PATH_ENCRYPTION.name;
@@ -94,22 +93,6 @@ async fn tunnel_shares_its_port_with_nothing() {
     set(&cluster, PORT, "5001").await.unwrap();
     set(&cluster, SETTING, "true").await.unwrap();
     assert_refused(publish(5001).await, "is reserved");
-}
-
-#[tokio::test]
-async fn nodes_that_cannot_encrypt_prevent_the_switch_and_cannot_join_after_it() {
-    let cluster = Cluster::new().await;
-    cluster.propose_notation("node old down format=3").await;
-    assert_refused(set(&cluster, SETTING, "true").await, "upgrade Drover on old");
-    cluster.control.remove_node("old", true).await.unwrap();
-    set(&cluster, SETTING, "true").await.unwrap();
-    let admission = Admission::new(cluster.control.proposer().clone());
-    let node = || newcomer(NodeId::from_bits(100), identity::Role::Worker, "");
-
-    let refusal = admission.admit(NewNode { supports_encryption: false, ..node() }).await.unwrap_err();
-
-    assert!(refusal.message().contains("encrypts its data path"), "{refusal}");
-    admission.admit(node()).await.unwrap();
 }
 
 #[tokio::test]

@@ -269,24 +269,20 @@ async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
 }
 
 #[tokio::test]
-async fn rollback_of_a_failed_update_names_its_removed_restrictions_from_format_5_on() {
-    for (format, other, name) in [
-        (FormatVersion::V5, "drover.route.port=81", "drover.route.allow"),
-        (FormatVersion::V4, "drover.route.port=81", "drover.route.allow"),
-    ] {
-        let web = "web drover.route=http://a.test";
-        let mut cluster = PlannedCluster::with_format(format, &[&format!("{web} image=v1")]).await;
+async fn rollback_of_a_failed_update_names_its_removed_restrictions() {
+    let (web, name) = ("web drover.route=http://a.test", "drover.route.allow");
+    let mut cluster =
+        PlannedCluster::with_format(FormatVersion::PREVIOUS, &[&format!("{web} image=v1")]).await;
 
-        cluster.update(&format!("{web} x2 image=bad on-failure=rollback {other} {name}=::1")).await;
-        cluster.run(40).await;
+    cluster.update(&format!("{web} x2 image=bad on-failure=rollback drover.route.port=81 {name}=::1")).await;
+    cluster.run(40).await;
 
-        let service = cluster.manager.service("web");
-        assert_eq!(cluster.running("web"), "v1", "{name}");
-        assert!(!service.spec.labels.contains_key(name));
-        let states = revision_states(&cluster);
-        assert_eq!(states.contains("loses its option allow"), format == FormatVersion::V5, "{states}");
-        assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
-    }
+    let service = cluster.manager.service("web");
+    assert_eq!(cluster.running("web"), "v1");
+    assert!(!service.spec.labels.contains_key(name));
+    let states = revision_states(&cluster);
+    assert!(states.contains("loses its option allow"), "{states}");
+    assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
 }
 
 #[tokio::test]
@@ -294,7 +290,7 @@ async fn rollback_of_a_failed_update_restores_its_entry_points() {
     let web = "web drover.route=http://a.test drover.route.port=80 drover.route.allow=::1";
     for open in ["publish=9000:80", "drover.routes.b=http://b.test drover.routes.b.port=80"] {
         let mut cluster =
-            PlannedCluster::with_format(FormatVersion::V5, &[&format!("{web} image=v1 {open}")]).await;
+            PlannedCluster::with_format(FormatVersion::PREVIOUS, &[&format!("{web} image=v1 {open}")]).await;
 
         cluster.update(&format!("{web} image=bad on-failure=rollback")).await;
         cluster.run(40).await;

@@ -11,12 +11,13 @@ fn labels(name: &str, text: &str) -> Labels {
     [(name.to_owned(), text.to_owned())].into()
 }
 
-pub async fn cluster_at_format_4() -> Cluster {
-    Cluster::with_format(FormatVersion::V4, || model::Timestamp(1_000)).await
+async fn held_cluster() -> Cluster {
+    Cluster::with_format(FormatVersion::PREVIOUS, || model::Timestamp(1_000)).await
 }
 
-async fn admit_version_4(cluster: &Cluster, id: u128, role: identity::Role) -> Result<(), tonic::Status> {
-    let node = NewNode { format_version: FormatVersion::V4, ..newcomer(NodeId::from_bits(id), role, "") };
+async fn admit_previous(cluster: &Cluster, id: u128, role: identity::Role) -> Result<(), tonic::Status> {
+    let node =
+        NewNode { format_version: FormatVersion::PREVIOUS, ..newcomer(NodeId::from_bits(id), role, "") };
     Admission::new(cluster.control.proposer().clone()).admit(node).await
 }
 
@@ -29,14 +30,14 @@ async fn promote(cluster: &Cluster, name: &str) -> Result<(), Error> {
 #[tokio::test]
 async fn node_below_the_active_format_neither_joins_nor_is_promoted() {
     let cluster = Cluster::new().await;
-    cluster.propose_notation("node old format=4 | node new format=6").await;
+    cluster.propose_notation("node old format=6 | node new format=7").await;
 
-    let worker = admit_version_4(&cluster, 100, identity::Role::Worker).await.unwrap_err();
-    let manager = admit_version_4(&cluster, 101, identity::Role::Manager).await.unwrap_err();
+    let worker = admit_previous(&cluster, 100, identity::Role::Worker).await.unwrap_err();
+    let manager = admit_previous(&cluster, 101, identity::Role::Manager).await.unwrap_err();
     let promotion = promote(&cluster, "old").await.unwrap_err();
 
     let message = |node| {
-        format!("the active format of the cluster is 6, and {node} supports up to 4: upgrade Drover on it")
+        format!("the active format of the cluster is 7, and {node} supports up to 6: upgrade Drover on it")
     };
     assert_eq!([worker.message(), manager.message()], [message("this node"), message("this node")]);
     assert_eq!(promotion.message, message("node old"));
@@ -46,23 +47,23 @@ async fn node_below_the_active_format_neither_joins_nor_is_promoted() {
 
 #[tokio::test]
 async fn cluster_accepts_older_nodes_that_support_its_active_format() {
-    let cluster = cluster_at_format_4().await;
-    cluster.propose_notation("node old format=4").await;
+    let cluster = held_cluster().await;
+    cluster.propose_notation("node old format=6").await;
 
-    admit_version_4(&cluster, 100, identity::Role::Manager).await.unwrap();
+    admit_previous(&cluster, 100, identity::Role::Manager).await.unwrap();
     promote(&cluster, "old").await.unwrap();
 
-    assert_eq!(cluster.view().format(), FormatVersion::V4);
+    assert_eq!(cluster.view().format(), FormatVersion::PREVIOUS);
 }
 
 #[tokio::test]
 async fn many_older_nodes_join_at_once() {
-    let cluster = cluster_at_format_4().await;
+    let cluster = held_cluster().await;
     let admission = Admission::new(cluster.control.proposer().clone());
     let join = |id| {
         let (admission, node) =
             (admission.clone(), newcomer(NodeId::from_bits(id), identity::Role::Worker, ""));
-        async move { admission.admit(NewNode { format_version: FormatVersion::V4, ..node }).await }
+        async move { admission.admit(NewNode { format_version: FormatVersion::PREVIOUS, ..node }).await }
     };
 
     let results = tokio::task::JoinSet::from_iter((100..200).map(join)).join_all().await;
@@ -73,15 +74,30 @@ async fn many_older_nodes_join_at_once() {
 
 #[tokio::test]
 async fn rise_that_was_decided_before_the_join_of_an_older_node_conflicts() {
-    let cluster = cluster_at_format_4().await;
+    let cluster = held_cluster().await;
     let raised =
-        model::Cluster { format: FormatVersion::V5, ..(**cluster.view().cluster().unwrap()).clone() };
+        model::Cluster { format: FormatVersion::CURRENT, ..(**cluster.view().cluster().unwrap()).clone() };
 
-    admit_version_4(&cluster, 100, identity::Role::Worker).await.unwrap();
+    admit_previous(&cluster, 100, identity::Role::Worker).await.unwrap();
     let result = cluster.control.proposer().propose(vec![Change::Put(raised.into())]).await;
 
     assert!(matches!(result, Err(consensus::UpdateError::Conflict(_))), "{result:?}");
-    assert_eq!(cluster.view().format(), FormatVersion::V4);
+    assert_eq!(cluster.view().format(), FormatVersion::PREVIOUS);
+}
+
+#[tokio::test]
+async fn cluster_that_awaits_its_migration_refuses_writes_with_the_remedy() {
+    let cluster = Cluster::with_format(FormatVersion::V5, || model::Timestamp(1_000)).await;
+    let index = cluster.view().index();
+    let network = model::NetworkSpec { name: "shop".into(), driver: "overlay".into(), ..Default::default() };
+
+    let refusal = cluster.control.create_network(network).await.unwrap_err();
+
+    assert!(
+        refusal.message.contains("has format 5") && refusal.message.contains("stop the daemons"),
+        "{refusal}"
+    );
+    assert_eq!(cluster.view().index(), index);
 }
 
 #[tokio::test]

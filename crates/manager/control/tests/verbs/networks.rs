@@ -1,8 +1,7 @@
 use control::ErrorKind;
-use model::{FormatVersion, IpamPool, NetworkSpec, UpdateState, UpdateStatus};
+use model::{IpamPool, NetworkSpec, UpdateState, UpdateStatus};
 use store::Change;
 
-use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec};
 
 fn named(name: &str) -> NetworkSpec {
@@ -253,26 +252,6 @@ async fn concurrent_network_removal_and_service_creation_never_both_succeed() {
             (Ok(_), Err(error)) => assert!(error.message.contains("is in use by service"), "{error}"),
             (Err(error), Ok(_)) => assert_eq!(error.kind, ErrorKind::NotFound, "{error}"),
             both => panic!("round {round}: {both:?}"),
-        }
-    }
-}
-
-#[tokio::test]
-async fn drivers_other_than_overlay_need_format_5() {
-    for (format, expected) in
-        [(FormatVersion::V4, Some(ErrorKind::FailedPrecondition)), (FormatVersion::V5, None)]
-    {
-        let cluster = PlannedCluster::with_format(format, &[]).await;
-        for driver in ["bridge", "macvlan"] {
-            let network = NetworkSpec {
-                driver: driver.into(),
-                config_from: "lan".into(),
-                ..named(&format!("on-{driver}"))
-            };
-
-            let result = cluster.manager.control.create_network(network).await;
-
-            assert_eq!(result.err().map(|error| error.kind), expected, "{driver}");
         }
     }
 }

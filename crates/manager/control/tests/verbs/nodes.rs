@@ -3,7 +3,6 @@ use model::{Availability, DrainMode, NodeId, Role, TaskState, Version};
 use store::Change;
 use testkit::notation::id_bits;
 
-use crate::format_versions::cluster_at_format_4;
 use crate::support::Cluster;
 
 fn id(name: &str) -> NodeId {
@@ -51,20 +50,9 @@ async fn drain_stays_graceful_until_the_availability_changes() {
 }
 
 #[tokio::test]
-async fn only_an_immediate_drain_works_at_format_4() {
-    let cluster = cluster_at_format_4().await;
-    cluster.propose_notation("node w1").await;
-
-    let refused = cluster.control.drain_node("w1", DrainMode::Graceful).await.unwrap_err();
-
-    assert!(refused.message.contains("requires format 5"), "{refused}");
-    cluster.control.drain_node("w1", DrainMode::Immediate).await.unwrap();
-}
-
-#[tokio::test]
 async fn worker_is_promoted_and_the_last_manager_cannot_be_demoted() {
     let cluster = Cluster::new().await;
-    cluster.propose_notation("node w1 format=6").await;
+    cluster.propose_notation("node w1 format=7").await;
     let update = async |id, role| {
         let node = (**cluster.view().node(id).unwrap()).clone();
         let spec = model::NodeSpec { role, ..node.spec.clone() };

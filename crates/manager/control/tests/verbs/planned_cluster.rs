@@ -33,9 +33,8 @@ impl PlannedCluster {
     /// Like [`Self::with`], at this active format.
     pub async fn with_format(format: FormatVersion, services: &[&str]) -> Self {
         let manager = Cluster::with_format(format, || NOW.get()).await;
-        let mut node = notation::node("m manager format=4");
+        let mut node = notation::node("m manager");
         (node.id, node.meta) = (manager.node, manager.view().node(manager.node).unwrap().meta);
-        node.description.as_mut().unwrap().engine.plugins.push(model::Plugin::host_ip());
         manager.put(vec![Change::Put(node.into())]).await;
         let mut cluster = Self {
             planned: manager.view(),

@@ -434,7 +434,7 @@ fn first_revision() -> RollbackTarget {
 #[tokio::test]
 async fn large_stack_is_deployed_and_rolled_back_in_one_entry_each_up_to_its_limit() {
     for (count, size_bytes) in [(4, 1_000_000), (400, 10_000)] {
-        let cluster = Cluster::with_format(FormatVersion::V5, || testkit::notation::NOW).await;
+        let cluster = Cluster::with_format(FormatVersion::CURRENT, || testkit::notation::NOW).await;
         let (control, index) = (&cluster.control, cluster.view().index());
 
         for image in ["v1", "v2"] {
@@ -447,20 +447,6 @@ async fn large_stack_is_deployed_and_rolled_back_in_one_entry_each_up_to_its_lim
         assert_eq!((cluster.view().index(), rollback.services.len()), (index + 3, count));
         assert!(refusal.message.contains("split the stack"), "{refusal}");
     }
-}
-
-#[tokio::test]
-async fn stack_is_rolled_back_in_format_4_without_a_stored_release() {
-    let mut cluster = PlannedCluster::with_format(FormatVersion::V4, &["web image=v1"]).await;
-    cluster.deploy(&["web image=v2", "worker"]).await;
-    cluster.run(20).await;
-
-    let release = cluster.manager.control.roll_back(&first_revision(), None).await.unwrap();
-    cluster.run(20).await;
-
-    let view = cluster.manager.view();
-    assert_eq!((release, view.releases().count(), view.services().count()), (None, 0, 1));
-    assert_eq!(cluster.running("web"), "v1");
 }
 
 #[tokio::test]

@@ -1,8 +1,7 @@
 //! The states of revisions, their finality, and the references to them.
 
-use model::{Cluster, FailureCause, FormatVersion, RevisionState};
+use model::{FailureCause, RevisionState};
 use orchestrator::revision;
-use store::Change;
 
 use crate::planned_cluster::PlannedCluster;
 
@@ -30,11 +29,6 @@ async fn cancel(cluster: &PlannedCluster, name: &str) {
     assert!(changes().is_empty());
 }
 
-async fn set_format(cluster: &PlannedCluster, format: FormatVersion) {
-    let settings = Cluster { format, ..Cluster::clone(cluster.manager.view().cluster().unwrap()) };
-    cluster.manager.put(vec![Change::Put(settings.into())]).await;
-}
-
 async fn runs_within_a_minute(cluster: &mut PlannedCluster, name: &str) -> bool {
     for _ in 0..60 {
         cluster.run(1).await;
@@ -59,28 +53,25 @@ fn numbers(cluster: &PlannedCluster) -> [Option<u32>; 4] {
 
 #[tokio::test]
 async fn failed_migration_is_not_retried_and_its_dependent_never_starts_by_itself() {
-    for format in [FormatVersion::V4, FormatVersion::V5] {
-        let mut cluster = PlannedCluster::with_format(format, &[]).await;
-        for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
-            cluster.deploy(&[&format!("migrate job restart=none image={migration}"), &web(image)]).await;
-            cluster.run(60).await;
-        }
-        assert!(!runs_within_a_minute(&mut cluster, "migrate").await);
-        assert!(needs_retry(&cluster, "migrate") && needs_retry(&cluster, "web"));
-
-        cluster.update("migrate job image=v2").await;
-        cluster.run(20).await;
-        cluster.update(&web("image=v2 x2")).await;
-        set_format(&cluster, FormatVersion::V5).await;
-        cluster.run(20).await;
-        assert_eq!(cluster.running("web"), "v1 v1");
-        assert_eq!(numbers(&cluster), [Some(1), Some(2), None, None]);
-
-        cluster.deploy(&[&web("image=v2 x2")]).await;
-        cluster.run(20).await;
-        assert_eq!(cluster.running("web"), "v2 v2");
-        assert_eq!(numbers(&cluster), [Some(3), None, Some(1), None]);
+    let mut cluster = PlannedCluster::with(&[]).await;
+    for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
+        cluster.deploy(&[&format!("migrate job restart=none image={migration}"), &web(image)]).await;
+        cluster.run(60).await;
     }
+    assert!(!runs_within_a_minute(&mut cluster, "migrate").await);
+    assert!(needs_retry(&cluster, "migrate") && needs_retry(&cluster, "web"));
+
+    cluster.update("migrate job image=v2").await;
+    cluster.run(20).await;
+    cluster.update(&web("image=v2 x2")).await;
+    cluster.run(20).await;
+    assert_eq!(cluster.running("web"), "v1 v1");
+    assert_eq!(numbers(&cluster), [Some(1), Some(2), None, None]);
+
+    cluster.deploy(&[&web("image=v2 x2")]).await;
+    cluster.run(20).await;
+    assert_eq!(cluster.running("web"), "v2 v2");
+    assert_eq!(numbers(&cluster), [Some(3), None, Some(1), None]);
 }
 
 #[tokio::test]
@@ -115,16 +106,14 @@ async fn release_stops_a_migration_after_five_failures_unless_it_has_its_own_lim
 
 #[tokio::test]
 async fn migration_outside_of_a_release_is_retried_while_its_dependent_waits() {
-    for format in [FormatVersion::V4, FormatVersion::V5] {
-        let mut cluster = PlannedCluster::with_format(format, &[]).await;
-        for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
-            cluster.deploy(&[&format!("migrate job image={migration}"), &web(image)]).await;
-            cluster.run(60).await;
-        }
-
-        assert!(runs_within_a_minute(&mut cluster, "migrate").await);
-        assert!(!cluster.manager.service("web").pending_update().unwrap().has_failed());
+    let mut cluster = PlannedCluster::with(&[]).await;
+    for (migration, image) in [("v1", "image=v1"), ("bad", "image=v2")] {
+        cluster.deploy(&[&format!("migrate job image={migration}"), &web(image)]).await;
+        cluster.run(60).await;
     }
+
+    assert!(runs_within_a_minute(&mut cluster, "migrate").await);
+    assert!(!cluster.manager.service("web").pending_update().unwrap().has_failed());
 }
 
 #[tokio::test]

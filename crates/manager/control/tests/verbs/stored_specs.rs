@@ -1,7 +1,7 @@
 //! Specs in the log and in snapshots, and updates that were stored in format 4.
 
 use consensus::Proposer;
-use model::{Cluster, FormatVersion, Revision, Service, Timestamp};
+use model::{Revision, Service, Timestamp};
 use store::{Change, Draft};
 
 use crate::planned_cluster::PlannedCluster;
@@ -10,12 +10,20 @@ fn web(image: &str) -> String {
     format!("web after=migrate:service_completed_successfully image={image}")
 }
 
-/// Raises the format, and checks the snapshots before and afterwards.
+/// Stores the services as format 4 has them, without the numbers of revisions, and checks the snapshots before and after
+/// the next pass.
 async fn upgrade(cluster: &mut PlannedCluster) {
+    let mut changes = Vec::new();
+    for service in cluster.manager.view().services() {
+        let mut service = Service::clone(service);
+        service.revisions.clear_numbers();
+        for blocker in service.revisions.wait.iter_mut().flat_map(|wait| &mut wait.blockers) {
+            blocker.revision = None;
+        }
+        changes.push(Change::Put(service.into()));
+    }
+    cluster.manager.put(changes).await;
     let before = cluster.manager.view();
-    assert!(before.services().all(|service| service.revisions.requested().is_none()));
-    let raised = Cluster { format: FormatVersion::V5, ..Cluster::clone(before.cluster().unwrap()) };
-    cluster.manager.put(vec![Change::Put(raised.into())]).await;
     cluster.run(1).await;
     for view in [before, cluster.manager.view()] {
         let decoded = wire::snapshot::decode(&wire::snapshot::encode(&view)).unwrap();
@@ -32,7 +40,7 @@ async fn pending_update_of_format_4_follows_its_migration_after_the_upgrade() {
     for (migration, expected) in [("v2", "v2"), ("bad", "v1")] {
         for has_revisions in [true, false] {
             let services = ["migrate job image=v1", &web("v1")];
-            let mut cluster = PlannedCluster::with_format(FormatVersion::V4, &services).await;
+            let mut cluster = PlannedCluster::with(&services).await;
             cluster.deploy(&[&format!("migrate job restart=none image={migration}"), &web("v2")]).await;
             let view = cluster.manager.view();
             let deleted = view.revisions().filter(|_| !has_revisions);
@@ -40,7 +48,6 @@ async fn pending_update_of_format_4_follows_its_migration_after_the_upgrade() {
                 .manager
                 .put(deleted.map(|it| Change::Delete(it.id.into(), it.meta.version)).collect())
                 .await;
-            cluster.run(1).await;
 
             upgrade(&mut cluster).await;
 
@@ -56,7 +63,7 @@ async fn pending_update_of_format_4_follows_its_migration_after_the_upgrade() {
 
 #[tokio::test]
 async fn paused_update_of_format_4_keeps_its_rollback_target_and_stores_each_spec_once() {
-    let mut cluster = PlannedCluster::with_format(FormatVersion::V4, &["web x3 image=good-image"]).await;
+    let mut cluster = PlannedCluster::with(&["web x3 image=good-image"]).await;
     for image in ["bad-first", "bad-second"] {
         cluster.update(&format!("web x3 image={image}")).await;
         cluster.run(20).await;
@@ -67,8 +74,7 @@ async fn paused_update_of_format_4_keeps_its_rollback_target_and_stores_each_spe
     upgrade(&mut cluster).await;
     cluster.run(20).await;
 
-    let mut after = cluster.manager.service("web");
-    after.revisions.clear_numbers();
+    let after = cluster.manager.service("web");
     assert_eq!(Service { meta: before.meta, ..after }, before);
     for image in ["good-image", "bad-first", "bad-second"] {
         assert_eq!(copies_in_snapshot(&cluster, image), 2, "the revision and the task template of {image}");
@@ -109,23 +115,17 @@ async fn plan_is_not_split_between_a_service_and_its_revision() {
 }
 
 #[tokio::test]
-async fn rollback_keeps_the_tuning_of_unfinished_updates_in_each_format() {
-    for format in [FormatVersion::V5, FormatVersion::V6] {
-        let mut cluster = PlannedCluster::with_format(format, &["web x2 image=v1"]).await;
-        let tuned = "x3 drover.drain.timeout=7s";
-        for words in ["image=bad x2", &format!("image=bad {tuned}"), &format!("image=bad-too {tuned}")] {
-            cluster.update(&format!("web {words}")).await;
-            cluster.run(20).await;
-        }
-        cluster.update(&format!("web image=bad-too {tuned} drover.retries=0")).await;
-
-        let service = cluster.manager.service("web");
-
-        let (target, _) = service.automatic_rollback_target().unwrap();
-        assert_eq!(
-            target,
-            crate::support::spec(&format!("web image=v1 {tuned} drover.retries=0 stack=shop"))
-        );
-        assert_eq!(service.tuning == model::Tuning::default(), format == FormatVersion::V5);
+async fn rollback_keeps_the_tuning_of_unfinished_updates() {
+    let mut cluster = PlannedCluster::with(&["web x2 image=v1"]).await;
+    let tuned = "x3 drover.drain.timeout=7s";
+    for words in ["image=bad x2", &format!("image=bad {tuned}"), &format!("image=bad-too {tuned}")] {
+        cluster.update(&format!("web {words}")).await;
+        cluster.run(20).await;
     }
+    cluster.update(&format!("web image=bad-too {tuned} drover.retries=0")).await;
+
+    let service = cluster.manager.service("web");
+
+    let (target, _) = service.automatic_rollback_target().unwrap();
+    assert_eq!(target, crate::support::spec(&format!("web image=v1 {tuned} drover.retries=0 stack=shop")));
 }

@@ -144,8 +144,8 @@ async fn last_node_with_the_mount_options_of_a_volume_needs_force() {
 
 #[tokio::test]
 async fn volume_with_mount_options_is_not_replaced_by_an_empty_one() {
-    let nodes = Nodes::new("node a format=4").await;
-    nodes.cluster.propose_notation("node b format=4 mounted=data").await;
+    let nodes = Nodes::new("node a").await;
+    nodes.cluster.propose_notation("node b mounted=data").await;
 
     let refused = bind(&nodes, "a force").await.unwrap_err();
 
@@ -177,7 +177,7 @@ async fn binding_to_the_copy_of_another_replica_names_it() {
 
 #[tokio::test]
 async fn name_that_no_node_has_is_not_bound() {
-    let nodes = Nodes::new("node a format=4").await;
+    let nodes = Nodes::new("node a").await;
 
     let refused = bind(&nodes, "a force").await.unwrap_err();
 

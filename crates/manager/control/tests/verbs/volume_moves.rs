@@ -4,11 +4,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use control::{ClientState, Error, MoveRequest, OperationClient};
-use model::{CutoverStep, FormatVersion};
+use model::CutoverStep;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use crate::support::Cluster;
 use crate::volume_nodes::{NAME, Nodes, id};
 
 const CLIENT: OperationClient<'_> = OperationClient { progress: &|_| {}, state: &|| ClientState::Waiting };
@@ -105,21 +104,6 @@ async fn failed_move_leaves_a_bound_copy_and_is_finished_by_its_repetition() {
         assert_eq!(failed.matches("=a db.1").count(), 1, "call {call}: {failed}");
         assert_eq!(nodes.describe(), "b=a db.1", "call {call}");
         assert!(nodes.binding().unwrap().obsolete.is_empty(), "call {call}");
-    }
-}
-
-#[tokio::test]
-async fn move_of_an_earlier_format_is_not_in_the_log() {
-    for format in [FormatVersion::V4, FormatVersion::V5] {
-        let cluster = Cluster::with_format(format, || model::Timestamp(1_000)).await;
-        let nodes = Arc::new(Nodes::in_cluster(cluster, "node a volume=data | node b").await);
-        nodes.place(1, "a").await;
-        start_controller(&nodes);
-
-        let is_not_stored = async { assert_eq!(nodes.cluster.view().volume_operations().count(), 0) };
-        move_during(&nodes, number_of("export").await, is_not_stored).await.unwrap();
-
-        assert_eq!(nodes.describe(), "b=a db.1");
     }
 }
 

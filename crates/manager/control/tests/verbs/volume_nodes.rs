@@ -8,8 +8,8 @@ use control::{
     NodeVolumes, TransferRound, VolumeContainer,
 };
 use model::{
-    CopyState, CutoverStep, FormatVersion, Node, NodeId, NodeVolume, Plugin, StandbyAction, TaskId,
-    TaskVolume, VolumeBinding, VolumeId,
+    CopyState, CutoverStep, Node, NodeId, NodeVolume, StandbyAction, TaskId, TaskVolume, VolumeBinding,
+    VolumeId,
 };
 use store::{Change, View};
 use testkit::notation::id_bits;
@@ -96,7 +96,6 @@ impl Nodes {
         self.change_node(id, |node| {
             let description =
                 node.description.get_or_insert_with(|| testkit::notation::node("m").description.unwrap());
-            description.engine.plugins = vec![Plugin::format(FormatVersion::V4)];
             description.volumes.volumes = Vec::from_iter(volume.clone());
         })
         .await;

@@ -48,14 +48,7 @@ impl<'a> Failures<'a> {
         reports.retain(|_, it| {
             let lacks_replicas = it.faults.iter().any(|(fault, _)| *fault == NoReplica);
             let is_current = replicas.service.is_updating() || !it.last_versions.is_disjoint(&versions);
-            // Nodes of format 5 also report requests that are too few for a decision.
-            let is_decided = it.is_outage || it.is_unanswered || it.successes > 0;
-            is_decided
-                && if lacks_replicas {
-                    !has_ready_replica
-                } else {
-                    is_current && !is_stopped(replicas.service)
-                }
+            if lacks_replicas { !has_ready_replica } else { is_current && !is_stopped(replicas.service) }
         });
         let faults = sum_faults(reports.values().flat_map(|it| &it.faults));
         let named: BTreeSet<TaskId> =
@@ -78,9 +71,8 @@ impl<'a> Failures<'a> {
     }
 
     pub fn severity(&self) -> Severity {
-        let may_be_intended =
-            matches!(self.main_fault(), Some(ClientError(400..499) | NotFound | RouteReply(400..)))
-                || is_stopped(self.replicas.service);
+        let may_be_intended = matches!(self.main_fault(), Some(ClientError(400..499) | RouteReply(400..)))
+            || is_stopped(self.replicas.service);
         if self.is_outage() && !may_be_intended { Severity::Critical } else { Severity::Warning }
     }
 
@@ -88,7 +80,7 @@ impl<'a> Failures<'a> {
     pub fn are_responses(&self) -> bool {
         matches!(
             self.main_fault(),
-            Some(Status(_) | Grpc | NotFound | ClientError(..499) | RouteReply(_) | Authentication)
+            Some(Status(_) | Grpc | ClientError(..499) | RouteReply(_) | Authentication)
         )
     }
 
@@ -154,7 +146,7 @@ impl<'a> Failures<'a> {
             Some(ClientError(400)) => {
                 "check that the program accepts the host name, and expects no TLS on the target port"
             }
-            Some(ClientError(..499) | NotFound) => {
+            Some(ClientError(..499)) => {
                 "check the paths of its routes, its files, and the origins that it accepts"
             }
             Some(Closed) => {
@@ -199,7 +191,6 @@ fn describe(fault: Option<RequestFault>) -> String {
         Some(ClientError(499)) => "clients give up before the response (499)",
         Some(ClientError(..400)) => "the application redirects them to the same URL, in a loop",
         Some(ClientError(status)) => &format!("the application refuses them with status {status}"),
-        Some(NotFound) => "the application refuses them with status 404",
         Some(RouteReply(..400)) => {
             "they are redirected to HTTPS in a loop, since TLS ends at a proxy that is not trusted"
         }

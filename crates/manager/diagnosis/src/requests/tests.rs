@@ -110,10 +110,3 @@ fn requests_without_a_replica_fail_until_one_is_ready() {
         assert_eq!(Failures::all(&view, &reports).pop().map(|it| it.severity()), expected, "{web}");
     }
 }
-
-#[test]
-fn undecided_report_of_an_earlier_release_is_no_problem() {
-    let found = problems(|failing, _, _| failing.faults = vec![(RequestFault::Status(500), 2)]);
-
-    assert!(!found.iter().any(|it| it.is(Kind::RequestsFailing)), "{found:?}");
-}

@@ -150,8 +150,7 @@ impl Publisher {
     /// Adds the difference of each topic to the updates of its subscribers. Returns the keys of the nodes that were sent: each
     /// of these replaces the item that the node has of itself.
     fn publish_differences(&mut self, before: &Snapshot, keys: &ChangedKeys, updates: &mut Updates) -> Keys {
-        let topics = self.topics.keys().copied().take_while(|topic| topic.network().is_none());
-        let proxies: Vec<_> = topics.filter(|topic| matches!(topic, Topic::Proxy { .. })).collect();
+        let proxies = self.topics.contains_key(&Topic::Proxy).then_some(Topic::Proxy);
         let mut sent_nodes = Keys::new();
         for (&topic, keys) in keys.topics.iter().chain(proxies.iter().map(|topic| (topic, &keys.proxies))) {
             let Some(state) = self.topics.get_mut(&topic) else { continue };

@@ -27,8 +27,7 @@ pub(super) struct Snapshot {
     pub view: View,
     /// Not part of the view, since they come from the Raft group.
     pub managers: ManagerAddresses,
-    /// For nodes without and with support for host addresses.
-    ports: [OnceCell<Ports>; 2],
+    ports: OnceCell<Ports>,
     attached_networks: OnceCell<BTreeMap<NodeId, Vec<NetworkId>>>,
     named_services: OnceCell<BTreeMap<NetworkId, Vec<ServiceId>>>,
     is_probing: OnceCell<bool>,
@@ -44,14 +43,13 @@ impl Snapshot {
     /// Returns the topics of a node. Its networks are the ingress network, and those of its tasks and standalone containers.
     pub fn topics(&self, node: NodeId) -> BTreeSet<Topic> {
         let view = &self.view;
-        let has_host_ips = view.node(node).is_some_and(|node| node.supports_host_ips());
         let addresses =
             view.tasks_on_node(node).filter(|task| is_active(task)).flat_map(|task| &task.addresses);
         let networks = addresses
             .map(|address| address.network)
             .chain(view.ingress_network().map(|network| network.id))
             .chain(self.attached_networks(node).iter().copied());
-        networks.map(Topic::Network).chain([Topic::Nodes, Topic::Proxy { has_host_ips }]).collect()
+        networks.map(Topic::Network).chain([Topic::Nodes, Topic::Proxy]).collect()
     }
 
     /// Returns all items of a topic. The index may have more entries than this snapshot needs.
@@ -59,8 +57,8 @@ impl Snapshot {
         let view = &self.view;
         match topic {
             Topic::Nodes => view.nodes().map(|node| AssignmentItem::Node(self.peer(node))).collect(),
-            Topic::Proxy { has_host_ips } => {
-                let ports = self.ports(has_host_ips).values().cloned().map(AssignmentItem::Port);
+            Topic::Proxy => {
+                let ports = self.ports().values().cloned().map(AssignmentItem::Port);
                 let keys = routes::keys(view).chain(policy::keys(view));
                 ports.chain(keys.filter_map(|key| self.item(topic, key))).collect()
             }
@@ -79,20 +77,17 @@ impl Snapshot {
             (Topic::Nodes, ItemKey::Node(id)) => Some(AssignmentItem::Node(self.peer(view.node(id)?))),
             (Topic::Network(_), ItemKey::Endpoint(network, task)) => self.endpoint(network, view.task(task)?),
             (Topic::Network(_), ItemKey::Service(network, service)) => self.service(network, service),
-            (Topic::Proxy { has_host_ips }, ItemKey::Port(published, protocol)) => {
+            (Topic::Proxy, ItemKey::Port(published, protocol)) => {
                 let services = oldest_first(view.services_using_port(published));
                 services.into_iter().find_map(|service| {
-                    let mut ports =
-                        ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted());
+                    let mut ports = ingress_ports(service);
                     let port = ports.find(|port| (port.published, port.protocol) == (published, protocol))?;
                     Some(AssignmentItem::Port(assigned_port(service, port)))
                 })
             }
-            (Topic::Proxy { .. }, ItemKey::Policy(id)) => policy::item(view.service(id)?),
-            (Topic::Proxy { .. }, ItemKey::Routes(id)) => routes::routes(view, view.service(id)?),
-            (Topic::Proxy { .. }, ItemKey::Certificate(id)) => {
-                Some(routes::certificate(view.certificate(id)?))
-            }
+            (Topic::Proxy, ItemKey::Policy(id)) => policy::item(view.service(id)?),
+            (Topic::Proxy, ItemKey::Routes(id)) => routes::routes(view, view.service(id)?),
+            (Topic::Proxy, ItemKey::Certificate(id)) => Some(routes::certificate(view.certificate(id)?)),
             (_, _) => None,
         }
     }
@@ -246,12 +241,11 @@ impl Snapshot {
         Placeholders::new(context).expand_hostname(hostname).unwrap_or_default()
     }
 
-    fn ports(&self, has_host_ips: bool) -> &Ports {
-        self.ports[usize::from(has_host_ips)].get_or_init(|| {
+    fn ports(&self) -> &Ports {
+        self.ports.get_or_init(|| {
             let mut ports = BTreeMap::new();
             for service in oldest_first(self.view.services_with_ports()) {
-                // Other nodes would open a restricted port on all addresses.
-                for port in ingress_ports(service).filter(|port| has_host_ips || !port.is_restricted()) {
+                for port in ingress_ports(service) {
                     ports
                         .entry((port.published, port.protocol))
                         .or_insert_with(|| assigned_port(service, port));

@@ -5,8 +5,8 @@ mod withdrawal;
 use std::net::{IpAddr, Ipv4Addr};
 
 use model::{
-    Attachment, AttachmentId, Availability, NetworkId, NodeState, Protocol, SecretId, ServiceId, Task,
-    TaskAddress, TaskId, TaskState, Timestamp,
+    Attachment, AttachmentId, Availability, NetworkId, NodeState, SecretId, ServiceId, Task, TaskAddress,
+    TaskId, TaskState, Timestamp,
 };
 use store::{Change, Object, View};
 use testkit::notation::{self, id_bits};
@@ -149,18 +149,13 @@ fn routes_and_certificates_reach_a_node_without_tasks() {
 }
 
 #[test]
-fn restricted_port_reaches_only_nodes_that_honour_its_address() {
-    let views = ["format=4", "plugin=Ports:host-ip"]
-        .map(|node| notation::parse(&format!("node a {node} | db has=81:80@127.0.0.1")));
-    let (managers, node) = (ManagerAddresses::new(), node_id("a"));
-    let [old, new] = views.each_ref().map(|view| AssignmentInput { view, managers: &managers });
+fn restricted_port_is_assigned_with_its_address() {
+    let (view, managers) = (&notation::parse("node a | db has=81:80@127.0.0.1"), &ManagerAddresses::new());
 
-    let sent = difference(old, new, node).unwrap().put;
+    let items = complete(AssignmentInput { view, managers }, node_id("a"));
 
-    assert_eq!(describe(&complete(old, node)), ["node a"]);
-    assert!(matches!(&sent[..], [AssignmentItem::Port(port)] if port.host_ips == [Ipv4Addr::LOCALHOST]));
-    assert!(matches!(wire::pb::Item::from(&sent[0]).kind, Some(wire::pb::item::Kind::RestrictedPort(_))));
-    assert_eq!(difference(new, old, node).unwrap().removed, [ItemKey::Port(81, Protocol::Tcp)]);
+    let is_restricted = |item: &AssignmentItem| matches!(item, AssignmentItem::Port(port) if port.host_ips == [Ipv4Addr::LOCALHOST]);
+    assert!(items.values().any(is_restricted), "{items:?}");
 }
 
 #[test]

@@ -7,9 +7,8 @@ pub(super) enum Topic {
     /// The addresses and keys of nodes. Each node needs all: it answers their proxies, serves image content to them, and
     /// keeps its containers from sending VXLAN packets to them.
     Nodes,
-    /// Published ports, routes, certificates and policies. Early builds of format version 4 would open a port with host
-    /// addresses on all of them.
-    Proxy { has_host_ips: bool },
+    /// Published ports, routes, certificates and policies.
+    Proxy,
     /// The endpoints and DNS names of a network.
     Network(NetworkId),
 }

@@ -4,8 +4,7 @@
 //! starts no update: the revisions of the dependency have to show that a new version has succeeded.
 
 use model::{
-    BlockReason, Blocker, Condition, FormatVersion, RevisionAction, RevisionState, Service, ServiceSpec,
-    TaskSpec, Timestamp,
+    BlockReason, Blocker, Condition, RevisionAction, RevisionState, Service, ServiceSpec, TaskSpec, Timestamp,
 };
 use store::View;
 
@@ -22,7 +21,7 @@ pub(super) fn missing_success(
 ) -> Option<BlockReason> {
     use BlockReason::{Failed, NotUpdated, Paused, RolledBack};
     let last_reason = listed.reason;
-    // Format 4 does not store the number.
+    // A wait that was stored in format 4 lacks the number.
     let awaited = listed.revision.unwrap_or_else(|| {
         view.revisions_of_service(service.id).rfind(|it| it.at <= since).map_or(0, |it| it.id.number)
     });
@@ -55,10 +54,7 @@ pub(super) fn lost_migration(
     edge: &Edge<'_>,
     deployments: &[&str],
 ) -> Option<BlockReason> {
-    if edge.dependency.condition != Condition::Completed
-        || deployments.is_empty()
-        || view.format() < FormatVersion::V5
-    {
+    if edge.dependency.condition != Condition::Completed || deployments.is_empty() {
         return None;
     }
     let (reason, lost_by) = match edge.target {

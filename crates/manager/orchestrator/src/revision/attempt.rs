@@ -66,7 +66,7 @@ pub fn replica_state(view: &View, service: &Service, since: Timestamp, now: Time
 }
 
 /// Returns the changes after which nothing of a revision starts by itself: its pending update or first start never
-/// begins, its update pauses, and its job starts no further task. Running tasks and rollbacks continue. It needs format 5.
+/// begins, its update pauses, and its job starts no further task. Running tasks and rollbacks continue.
 pub fn cancel(view: &View, id: RevisionId, now: Timestamp) -> Vec<Change> {
     let Some(service) = requesting_service(view, id) else { return Vec::new() };
     let revision = view.revision(id).cloned().unwrap_or_else(|| history::latest(view, service, now));

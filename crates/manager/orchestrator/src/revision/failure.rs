@@ -93,13 +93,6 @@ pub(super) fn of_tasks(
     let (message, task) = slots.iter().find_map(|(_, slot)| {
         given_up(view, service, slot).or_else(|| crash_loop(service, slot, since).filter(|_| !keeps_policy))
     })?;
-    // Format 4 stores no cause, so that the failure would stop the other slots.
-    if keeps_policy
-        && !super::references::are_stored(view)
-        && view.tasks_of_service(service.id).any(|task| task.is_live())
-    {
-        return None;
-    }
     let cause = if !keeps_policy && is_migration(view, service) {
         FailureCause::JobStopped
     } else {

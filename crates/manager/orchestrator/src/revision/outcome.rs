@@ -6,7 +6,7 @@ use std::time::Duration;
 use model::{Mode, Revision, RevisionEvent, RevisionState, Service, Task, TaskState, Timestamp, UpdateState};
 use store::{Env, View};
 
-use crate::revision::{failure, history, references};
+use crate::revision::{failure, history};
 use crate::rollout;
 use crate::scope::Scope;
 
@@ -35,11 +35,6 @@ pub(super) fn next_state(
         (!service.is_blocked()).then_some(RevisionEvent::Started)
     };
     event.into_iter().fold(state, RevisionState::after)
-}
-
-/// Returns a state as the active format stores it.
-pub(super) fn stored(view: &View, state: RevisionState) -> RevisionState {
-    if references::are_stored(view) { state } else { state.outcome().into() }
 }
 
 /// Returns the time from which the spec counts as a success, unless a task changes before.

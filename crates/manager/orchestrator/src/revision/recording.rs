@@ -45,9 +45,7 @@ pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Ch
         if let Change::Put(Object::Service(service)) = change {
             let service = Arc::make_mut(service);
             let revisions = recorder.record_write(service);
-            if !references::are_stored(view)
-                || revisions.is_empty() && view.latest_revision(service.id).is_none()
-            {
+            if revisions.is_empty() && view.latest_revision(service.id).is_none() {
                 service.revisions.clear_numbers();
             }
             added.extend(revisions);
@@ -89,9 +87,6 @@ pub(crate) fn record_automatic_rollback(
         let recorder = Recorder { view: &view, author, now };
         apply(draft, recorder.append(&service, ended, RevisionAction::AutomaticRollback));
     }
-    if !references::are_stored(&view) {
-        service.revisions.clear_numbers();
-    }
     service
 }
 
@@ -107,6 +102,10 @@ pub(crate) fn apply(draft: &mut Draft, changes: impl IntoIterator<Item = Change>
 /// Returns the deletions of all revisions of a service, oldest first.
 pub fn discard(view: &View, service: ServiceId) -> impl Iterator<Item = Change> {
     view.revisions_of_service(service).map(delete)
+}
+
+fn put(revision: Revision) -> Change {
+    Change::Put(revision.into())
 }
 
 fn delete(revision: &Arc<Revision>) -> Change {
@@ -125,13 +124,7 @@ impl Recorder<'_> {
         let action = |regular| if self.author.is_rollback { RevisionAction::Rollback } else { regular };
         let Some(current) = self.view.service(service.id) else {
             service.created_by.clone_from(&self.author.user);
-            // Without references, the first revision would be a copy. It is stored with the second.
-            let is_implicit = service.spec.stack().is_none() && !references::are_stored(self.view);
-            return if is_implicit {
-                Vec::new()
-            } else {
-                self.begin(service, action(RevisionAction::Create))
-            };
+            return self.begin(service, action(RevisionAction::Create));
         };
         let spec = service.requested_spec();
         if self.author.restored_stack_number.is_some() && history::is_unscheduled_job(spec) {
@@ -151,7 +144,7 @@ impl Recorder<'_> {
     fn begin(&self, service: &mut Service, action: RevisionAction) -> Vec<Change> {
         service.revisions.clear_numbers();
         references::refer_to(service, 1);
-        discard(self.view, service.id).chain([self.put(self.new_revision(service, None, action))]).collect()
+        discard(self.view, service.id).chain([put(self.new_revision(service, None, action))]).collect()
     }
 
     /// Stops a job that has not completed. If its pending update is discarded, the spec in effect is a new revision.
@@ -161,7 +154,7 @@ impl Recorder<'_> {
         if !current.has_pending_update() {
             let latest = Arc::unwrap_or_clone(history::latest(self.view, current, self.now));
             references::refer_to(job, latest.id.number);
-            return vec![self.put(Revision { state: latest.state.after(event), ..latest })];
+            return vec![put(Revision { state: latest.state.after(event), ..latest })];
         }
         let ended = self.ended(current);
         let next = self.new_revision(job, Some(&ended), RevisionAction::Rollback);
@@ -188,10 +181,6 @@ impl Recorder<'_> {
         Revision { state, registry_auth: history::registry_auth(self.view, service), ..revision }
     }
 
-    fn put(&self, revision: Revision) -> Change {
-        Change::Put(Revision { state: outcome::stored(self.view, revision.state), ..revision }.into())
-    }
-
     /// Returns the changes that let the spec of a service follow a revision.
     fn append(&self, service: &Service, ended: Revision, action: RevisionAction) -> Vec<Change> {
         let next = self.new_revision(service, Some(&ended), action);
@@ -204,9 +193,9 @@ impl Recorder<'_> {
         let mut expired = retention::expired(self.view, &ended, &next);
         expired.retain(|revision| !used.as_ref().is_some_and(|used| used.contains(revision.id.number)));
         let mut changes: Vec<_> = expired.into_iter().map(delete).collect();
-        changes.push(self.put(next));
+        changes.push(put(next));
         if self.view.revision(ended.id).is_none_or(|stored| **stored != ended) {
-            changes.push(self.put(ended));
+            changes.push(put(ended));
         }
         changes
     }

@@ -1,6 +1,6 @@
 //! The revisions to which a service refers.
 
-use model::{FormatVersion, RevisionId, Service, ServiceRevisions, ServiceSpec};
+use model::{RevisionId, Service, ServiceRevisions, ServiceSpec};
 use store::View;
 
 use crate::revision::history::is_same_revision;
@@ -10,7 +10,8 @@ pub fn requested(view: &View, service: &Service) -> RevisionId {
     view.latest_revision(service.id).map_or(RevisionId { service: service.id, number: 1 }, |latest| latest.id)
 }
 
-/// Returns the revisions of a service with their numbers. Format 4 stores none, so there they are found by the specs.
+/// Returns the revisions of a service with their numbers. One that was stored in format 4 has none, so they are found
+/// by the specs.
 pub(crate) fn numbered(view: &View, service: &Service) -> ServiceRevisions {
     let mut revisions = service.revisions.clone();
     if revisions.requested().is_some() {
@@ -40,9 +41,4 @@ pub(super) fn refer_to(service: &mut Service, number: u32) {
         Some(pending) => pending.number = Some(number),
         None => service.revisions.active = Some(number),
     }
-}
-
-/// Returns `true` if the active format stores references, and all states of revisions.
-pub(crate) fn are_stored(view: &View) -> bool {
-    view.format() >= FormatVersion::V5
 }

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Condition, FormatVersion, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction,
-    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict,
-    VerdictState,
+    Condition, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction, RevisionOutcome,
+    SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict, VerdictState,
 };
 use store::View;
 
@@ -193,7 +192,7 @@ pub fn is_abandoned(view: &View, job: &Service) -> bool {
     if own.outcome() != RevisionOutcome::Failed {
         return false;
     }
-    // A rollback that changes no spec has no revision, and format 4 has no releases.
+    // A rollback that changes no spec has no revision.
     let releases = view.releases_of_stack(stack).filter(|it| it.meta.created_at >= own.at);
     let of_releases = releases.filter_map(|release| match release.kind {
         ReleaseKind::Rollback { to } | ReleaseKind::AutomaticRollback { to } => Some(to),
@@ -405,11 +404,7 @@ impl<'a> Stack<'a> {
     /// Returns the action for a service that the revision does not have.
     fn remove(&self, service: &Arc<Service>) -> Option<Action> {
         let current = Arc::clone(service);
-        // Only a release can wait for the end of a job.
-        let would_stop_job = self.view.format() < FormatVersion::V5
-            && service.spec.mode.is_job()
-            && self.view.tasks_of_service(service.id).any(|task| task.is_live() && task.may_be_running());
-        if self.scope == Scope::Images || would_stop_job {
+        if self.scope == Scope::Images {
             return self.may_still_run(service).then_some(Action::Cancel { current });
         }
         Some(Action::Remove { current })
@@ -444,8 +439,7 @@ impl<'a> Stack<'a> {
     fn may_still_run(&self, service: &Service) -> bool {
         let latest = self.revisions.iter().rfind(|revision| revision.id.service == service.id);
         // A rollback without any other step is stored only for this one, and ends the problem of the job.
-        let is_settled = history::is_cancelled(self.view, service)
-            && (self.view.format() < FormatVersion::V5 || is_abandoned(self.view, service));
+        let is_settled = history::is_cancelled(self.view, service) && is_abandoned(self.view, service);
         service.has_pending_update()
             || history::is_unscheduled_job(&service.spec)
                 && !is_settled

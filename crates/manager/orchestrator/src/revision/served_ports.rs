@@ -1,6 +1,6 @@
 //! The ports that revisions have served. They outlast their tasks, which an update may stop before it starts others.
 
-use model::{FormatVersion, PortSet, Revision, RevisionId, RevisionState, Service, ServiceId};
+use model::{PortSet, Revision, RevisionId, RevisionState, Service, ServiceId};
 use store::{Draft, View};
 
 use crate::scope::Scope;
@@ -10,9 +10,6 @@ use crate::{readiness, rollout};
 /// through its frontends, on ports that nothing declares.
 pub(super) fn record(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
     let view = draft.view();
-    if view.format() < FormatVersion::V6 {
-        return;
-    }
     let Some(service) = view.service(id) else { return };
     let Some(number) = service.revisions.active else { return };
     let Some(revision) = view.revision(RevisionId { service: id, number }) else { return };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{FailureCause, Revision, RevisionAction, RevisionState, Service, ServiceId, Timestamp};
+use model::{Revision, RevisionAction, RevisionState, Service, ServiceId, Timestamp};
 use store::{Draft, Env, ServiceExtent, Touched, View, changed_services};
 
 use crate::revision::recording::{apply, discard};
@@ -42,7 +42,6 @@ fn affected_services(draft: &Draft, touched: &Touched) -> BTreeSet<ServiceId> {
 fn add_references(draft: &mut Draft, id: ServiceId) {
     let view = draft.view();
     if let Some(service) = view.service(id).filter(|service| service.revisions.requested().is_none())
-        && references::are_stored(view)
         && view.latest_revision(id).is_some()
     {
         let service = Service { revisions: references::numbered(view, service), ..Service::clone(service) };
@@ -54,13 +53,6 @@ fn advance(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
     let (view, now) = (draft.view(), env.now);
     let Some((revision, service)) = view.latest_revision(id).zip(view.service(id)) else { return };
     let state = outcome::next_state(view, service, revision, scope, now);
-    // In format 4, a stored failure stops a job, and deployments make no new attempt for other services.
-    if !references::are_stored(view)
-        && matches!(state.cause(), Some(FailureCause::Tasks | FailureCause::Image))
-    {
-        return;
-    }
-    let state = outcome::stored(view, state);
     let is_changed = state != revision.state;
     if is_changed && state == RevisionState::Succeeded && outcome::is_stale(view, service, env) {
         return draft.wake_at(now.plus(Env::SILENCE_POLL), without_tasks(id));

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{
-    FailureAction, FormatVersion, Service, Task, Timestamp, UpdateConfig, UpdateOrder, Verdict, VerdictState,
-};
+use model::{FailureAction, Service, Task, Timestamp, UpdateConfig, UpdateOrder, Verdict, VerdictState};
 use store::View;
 
 use super::progress::{UpdateProgress, has_overlap, running_since};
@@ -22,7 +20,6 @@ pub fn needs_verdict(view: &View, service: &Service) -> bool {
         && service.update_status.as_ref().is_some_and(|status| status.started_at.is_some())
         && (service.spec.has_proxied_requests() || has_request_check(view, service))
         && !service.is_awaiting_dependencies()
-        && view.format() >= FormatVersion::V5
 }
 
 /// Returns `true` during an update that fails if its version answers worse.
@@ -45,7 +42,7 @@ pub(crate) fn frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Se
 
 /// Returns the frontends whose requests judge a service that has no proxied requests of its own.
 pub fn http_frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Service>> {
-    if service.spec.has_proxied_requests() || view.format() < FormatVersion::V6 {
+    if service.spec.has_proxied_requests() {
         return Vec::new();
     }
     let mut frontends = frontends(view, service);
@@ -61,7 +58,6 @@ fn checks_requests(service: &Service) -> bool {
 pub(crate) fn is_check_enabled(view: &View, service: &Service) -> bool {
     checks_requests(service)
         && !service.is_awaiting_dependencies()
-        && view.format() >= FormatVersion::V5
         && service.request_check.skipped_version != Some(service.spec_version)
         && config_of(service).failure_action != FailureAction::Continue
 }

@@ -3,7 +3,7 @@
 use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
 use model::UpdateState::{self, Completed, Paused, RollbackStarted, Updating};
 use model::VerdictState::{Collecting, Due, Passed, TooLittleEvidence, Worse};
-use model::{Cluster, FormatVersion, SpecVersion};
+use model::{Cluster, SpecVersion};
 use testkit::TestCluster;
 use testkit::notation::NOW;
 
@@ -13,11 +13,9 @@ const CHECKED: &str = "drover.update.check_requests=true";
 const REPLACED: &str = "status=updating/20s : 1→a shutdown to-shutdown v1, 1→a running 9s made=10s";
 
 fn cluster(words: &str, tasks: &str) -> TestCluster {
-    let mut cluster = TestCluster::parse(&format!(
+    TestCluster::parse(&format!(
         "cluster history=5 | node a | web v2 previous=v1 drover.balance_requests=80 {words} {tasks}"
-    ));
-    edit_settings(&mut cluster, |settings| settings.format = FormatVersion::V5);
-    cluster
+    ))
 }
 
 fn edit_settings(cluster: &mut TestCluster, change: fn(&mut Cluster)) {
@@ -297,7 +295,6 @@ fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last
              | web stack=s v2 previous=v1 {CHECKED} status=updating/60s \
              : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s"
         ));
-        edit_settings(cluster, |settings| settings.format = FormatVersion::V6);
         let mut service = web(cluster);
         service.request_check.skipped_version = Some(SpecVersion(skipped));
         if case == "bad correction" {
@@ -331,7 +328,6 @@ fn old_replica_behind_a_frontend_hides_no_errors_of_the_new_one() {
          | web x2 stack=s v2 previous=v1 {CHECKED} status=updating/62s \
          : 1→a shutdown to-shutdown v1, 1→a running 61s made=61s, 2→a running 99s made=100s v1"
     ));
-    edit_settings(cluster, |settings| settings.format = FormatVersion::V6);
     // A visitor comes every 5 s, and each second one has reached the new replica.
     let sample = |index: u32| ResponseSample {
         age_ms: index * 5000,

@@ -171,18 +171,6 @@ fn short_id_is_kept_only_by_nodes_that_may_run_it() {
     }
 }
 
-#[test]
-fn format_4_has_no_keepers() {
-    let mut cluster = TestCluster::parse("node a | node b | web");
-    let held = model::Cluster {
-        format: FormatVersion::V4,
-        ..model::Cluster::clone(cluster.view.cluster().unwrap())
-    };
-    cluster.view.apply_unchecked(&store::Change::Put(held.into()));
-
-    assert!(cluster.plan(reconcile_images).is_empty());
-}
-
 /// Pins one version of `web` to an image of a registry that a and b hold, and returns the name of that image.
 fn pin(cluster: &mut TestCluster, version: u32) -> String {
     let (mut service, name) = (web(cluster), format!("img:latest@sha256:{}", "1".repeat(64)));

@@ -1,8 +1,6 @@
 //! The host names of databases, which bindings keep while no task exists.
 
-use model::{
-    BoundDatabase, FormatVersion, Mount, Service, ServiceSpec, Task, TaskId, VolumeBinding, is_host_directory,
-};
+use model::{BoundDatabase, Mount, Service, ServiceSpec, Task, TaskId, VolumeBinding, is_host_directory};
 use store::View;
 
 use super::Bindings;
@@ -11,9 +9,7 @@ use super::names::binding_name;
 /// Records the host name of a task with each of its databases that has none yet.
 pub(super) fn record(bindings: &mut Bindings<'_>, spec: &ServiceSpec, task: &Task) {
     let view = bindings.view();
-    let Some(report) =
-        task.status.mounts.as_ref().filter(|_| view.format() >= FormatVersion::V6 && !task.is_job)
-    else {
+    let Some(report) = task.status.mounts.as_ref().filter(|_| !task.is_job) else {
         return;
     };
     let (slot, hostname_id) = (task.slot, task.inherited().hostname_id.unwrap_or(task.id));

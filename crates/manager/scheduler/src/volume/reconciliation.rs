@@ -116,7 +116,7 @@ fn successor<'a>(
         let volume = other.volume(name).filter(|volume| volume.is_local())?;
         let is_same = match state.id() {
             Some(id) => volume.id == Some(id),
-            // Earlier releases report no ids.
+            // A copy that was bound before volumes had ids has none.
             None => volume.content != model::VolumeContent::Empty,
         };
         is_same.then_some((other.id, volume))

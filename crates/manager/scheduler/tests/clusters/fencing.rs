@@ -9,14 +9,13 @@ fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     scheduler::plan(draft, touched, env);
 }
 
-const CLUSTER: &str =
-    "node a format=4 number=1 | node b format=4 number=2 | db fencing=8s allocated : 1→a running";
+const CLUSTER: &str = "node a number=1 | node b number=2 | db fencing=8s allocated : 1→a running";
 /// The timeout, the grace period of 10 s, a ninth of both, and the margin.
 const WAITS: &str = "(waits until db.1 on a has stopped, or is fenced after 25 s)";
 
 #[test]
 fn replacement_waits_for_the_timeout_the_grace_period_and_the_margin() {
-    let down = ("node a format=4 number=1 down", "db.1→a to-shutdown | +db.1 running");
+    let down = ("node a number=1 down", "db.1→a to-shutdown | +db.1 running");
 
     scenario(plan, CLUSTER, &[down, ("pass 24.9s", ""), ("pass 0.1s", "db.1→b")]);
     scenario(plan, CLUSTER, &[down, ("db.1→a failed", "db.1→b")]);
@@ -62,7 +61,7 @@ fn task_of_a_removed_service_with_the_same_name_counts() {
 
 #[test]
 fn task_without_fencing_waits_for_a_predecessor_with_it() {
-    let update = ("node a format=4 number=1 down, service db v2", "db.1→a to-shutdown | +db.1 running v2");
+    let update = ("node a number=1 down, service db v2", "db.1→a to-shutdown | +db.1 running v2");
 
     scenario(plan, CLUSTER, &[update, ("pass 24s", ""), ("pass 1s", "db.1→b")]);
 }
@@ -71,9 +70,8 @@ fn task_without_fencing_waits_for_a_predecessor_with_it() {
 fn other_slots_wait_only_for_a_task_whose_slot_is_gone() {
     for (desired, expected) in [("shutdown", "db.2→b".to_owned()), ("remove", format!("db.2 {WAITS}"))] {
         let tasks = format!("1→a running to-{desired}, 2 pending");
-        let mut cluster = testkit::TestCluster::parse(&format!(
-            "node a down | node b format=4 | db x2 fencing=8s : {tasks}"
-        ));
+        let mut cluster =
+            testkit::TestCluster::parse(&format!("node a down | node b | db x2 fencing=8s : {tasks}"));
         cluster.change_tasks(|task| task.slot == 1, |task| task.status.message = "written now".into());
 
         assert_eq!(cluster.run_stage(scheduler::plan), [expected]);

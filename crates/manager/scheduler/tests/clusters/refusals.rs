@@ -93,7 +93,7 @@ fn advice_for_a_down_node_with_data_states_the_data_loss() {
              `volume import`: `volume bind --force` to c gives up its data, and starts here on the files that it has now",
         ],
     );
-    for cluster in ["node a volume=other down | web", "node a format=4 mounted=data down | web volume=data"] {
+    for cluster in ["node a volume=other down | web", "node a mounted=data down | web volume=data"] {
         says(cluster, &["a is down: check its daemon and its connection to the managers"]);
     }
 }

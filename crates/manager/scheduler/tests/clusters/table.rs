@@ -223,12 +223,6 @@ mod filtering {
     }
 
     #[test]
-    fn node_that_would_ignore_a_host_address_gets_no_task() {
-        let reason = "no support for host addresses of ports on 1 node";
-        refuses("format=4", "plugin=Ports:host-ip", "host=81:80@127.0.0.1", reason);
-    }
-
-    #[test]
     fn named_resource_is_freed_when_its_task_ends() {
         let cluster_with =
             |task: &str| format!("node a gpu=card1 | ml gpu=1 : 1→a {task} gpu=card1, 1 pending");

@@ -248,7 +248,7 @@ fn volumes_that_belong_to_a_node_a_task_or_a_file_server_are_not_bound() {
         "node a | db volume=d-{{.Node.Hostname}} volume=d-{{.Task.ID}} volume={{.Task.Name}} : 1 pending",
         "db.1→a",
     );
-    plans("node a format=4 | node b format=4 mounted=data | db volume=data : 1 pending", "db.1→b");
+    plans("node a | node b mounted=data | db volume=data : 1 pending", "db.1→b");
 }
 
 #[test]

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use engine_json::PathKind;
-use project_archive::{FILE_NAME, PrivateFiles, tree};
+use project_archive::{FILE_NAME, tree};
 
 use super::facts::{Facts, Running, Source, has, has_other_content, lacks, overlaps, rebase};
 use super::orphans;
@@ -175,7 +175,7 @@ fn stays_uploaded(facts: &Facts, source: &Source) -> bool {
 /// If so, a missing source fails the deployment instead of replacing them with an empty directory.
 pub(super) fn has_uploaded_files(facts: &Facts, source: &Source) -> bool {
     let Some(Running::Uploaded(old)) = facts.running(source) else { return false };
-    project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty(), PrivateFiles::Unmarked)
+    project_archive::pack(&facts.names.stack, &facts.project.salt, &tree::empty())
         .is_ok_and(|empty| empty.archive != *old)
 }
 

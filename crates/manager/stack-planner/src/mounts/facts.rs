@@ -7,7 +7,6 @@ use engine_json::{
     LocalPath, Mount, NodePaths, PathKind, PathStatus, ProjectMount, Risk, ServiceSpec, StackProject,
 };
 use image_reference::ProjectArchive;
-use model::FormatVersion;
 use store::View;
 
 use super::names::Names;
@@ -148,12 +147,7 @@ pub fn stack_project(view: &View, stack: &str, salt: String) -> StackProject {
     let sources =
         sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect();
     let failed = view.services_of_stack(stack).flat_map(|service| view.failed_project_sources(service));
-    StackProject {
-        salt,
-        paths,
-        sources: (view.format() >= FormatVersion::V6).then_some(sources),
-        failed_sources: failed.map(str::to_owned).collect(),
-    }
+    StackProject { salt, paths, sources: Some(sources), failed_sources: failed.map(str::to_owned).collect() }
 }
 
 /// Returns the facts without those of the nodes.

@@ -140,8 +140,8 @@ async fn client_resolves_each_name_and_a_failed_registry_keeps_the_digest() {
 }
 
 #[tokio::test]
-async fn stack_is_deployed_while_format_5_is_held() {
-    let manager = TestManager::with_format(FormatVersion::V5, || Timestamp(1_000)).await;
+async fn stack_is_deployed_while_the_previous_format_is_held() {
+    let manager = TestManager::with_format(FormatVersion::PREVIOUS, || Timestamp(1_000)).await;
 
     deploy(&manager, &with_secret(request(&[("web", json!({}))]), "a")).await;
 

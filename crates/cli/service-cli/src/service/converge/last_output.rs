@@ -22,7 +22,6 @@ const ARCHIVE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Prints the last log lines of a task to standard error, as far as they can be read.
 pub(crate) async fn print(context: &mut Context, service_name: &str, task: &Task) {
-    // Older daemons answer with an error if the task never had a container.
     if task.status.container_status.as_ref().is_none_or(|status| status.container_id.is_empty()) {
         return;
     }

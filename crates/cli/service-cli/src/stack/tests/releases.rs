@@ -139,15 +139,3 @@ async fn failure_of_no_single_service_names_the_rollback() {
 
     assert!(outcome.err.contains("`drover stack rollback shop`"), "{}", outcome.err);
 }
-
-#[tokio::test]
-async fn manager_of_the_previous_release_is_told_to_upgrade() {
-    let mut all = manager();
-    let cluster = json!({"Format": {"Active": 5, "Supported": 5}});
-    all.insert("GET /info".into(), (200, json!({"Swarm": {"ControlAvailable": true, "Cluster": cluster}})));
-    all.remove(PLAN);
-
-    let outcome = run(DEPLOY, SHOP, all).await;
-
-    assert!(outcome.code == 1 && outcome.err.contains("run `drover upgrade`"), "{}", outcome.err);
-}

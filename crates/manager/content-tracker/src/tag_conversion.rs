@@ -1,15 +1,9 @@
-//! Tags and copies in format 4, where the leader derives them from the reports of nodes, and their conversion.
-
-pub(crate) mod copies;
-pub(crate) mod disconnected;
+//! The tags and keepers of a cluster that was migrated from format 4, in which only the nodes had them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use image_reference::{Reference, RegistryLocation};
-use model::{
-    Cluster, FormatVersion, ImageTag, KeeperState, KeptImage, NodeId, Platform, TagChange, TagTarget,
-    Timestamp,
-};
+use image_reference::{Digest, Reference, RegistryLocation};
+use model::{Cluster, ImageTag, KeeperState, KeptImage, NodeId, Platform, TagChange, TagTarget, Timestamp};
 use store::{Change, View};
 
 use crate::tracker::{TaggedImage, Tracker};
@@ -19,13 +13,9 @@ const OBJECTS_PER_ENTRY: usize = 200;
 /// Each node has an image of its own with this name.
 const EMBEDDED_IMAGE: &str = "docker.io/drover/whoami:latest";
 
-pub(crate) fn is_active(view: &View) -> bool {
-    view.format() < FormatVersion::V5
-}
-
 /// Returns the next entry of the conversion, if one is due. The last one directs lookups to the log.
 pub(crate) fn conversion(view: &View, tracker: &Tracker) -> Option<Vec<Change>> {
-    let cluster = view.cluster().filter(|cluster| !is_active(view) && !cluster.has_image_tags)?;
+    let cluster = view.cluster().filter(|cluster| !view.awaits_migration() && !cluster.has_image_tags)?;
     // Images without a tag are reported under their ids.
     let is_missing = |name: &str| {
         name.contains('/')
@@ -58,10 +48,23 @@ fn images_of_revisions(view: &View, tracker: &Tracker) -> impl Iterator<Item = K
         let name: Reference = image.name.parse().ok()?;
         let is_pulled = name.registry_location() == RegistryLocation::Outside
             && tracker.find_image(&image.name).is_some_and(|tagged| tagged.is_from_registry);
-        let holders = tracker.holders(copies::local_digest(tracker, &name)?).take(KeptImage::COPIES);
+        let holders = tracker.holders(local_digest(tracker, &name)?).take(KeptImage::COPIES);
         image.keepers.extend(holders.map(|node| (node, KeeperState::Wanted)));
         (!is_pulled && !image.keepers.is_empty()).then_some(image)
     })
+}
+
+/// Returns the digest of an image if no external registry has it.
+fn local_digest(tracker: &Tracker, image: &Reference) -> Option<Digest> {
+    let is_in_cluster = image.registry_location() != RegistryLocation::Outside;
+    let tagged = image.tag().map(|tag| format!("{}:{tag}", image.name()));
+    match (image.digest(), tagged) {
+        (Some(digest), _) if is_in_cluster => Some(digest),
+        // Images that were never in a registry are pinned to their ids.
+        (Some(digest), _) => tracker.is_image_id(digest).then_some(digest),
+        (None, Some(name)) => tracker.find_image(&name).map(|tagged| tagged.image),
+        (None, None) => None,
+    }
 }
 
 /// Replays the tags of nodes in the order of their times. Reports lack the architecture, so that of the node is taken.
@@ -88,7 +91,6 @@ fn convert(view: &View, name: &str, images: &BTreeMap<NodeId, TaggedImage>) -> I
 
 #[cfg(test)]
 mod tests {
-    use image_reference::Digest;
     use testkit::notation::{NOW, parse};
 
     use super::*;
