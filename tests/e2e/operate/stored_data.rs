@@ -90,7 +90,13 @@ fn compare(path: &str, reported: &Value, current: &Value, differences: &mut Vec<
 }
 
 fn opens_with_all_objects(version: u32) -> Lab {
-    let lab = open(&format!("stored{version}"), &stored(version), 0, |_| ());
+    variant_opens_with_all_objects(version, "")
+}
+
+/// `suffix` is the end of the name of the directory.
+fn variant_opens_with_all_objects(version: u32, suffix: &str) -> Lab {
+    let directory = tests_dir().join(format!("stored/format-{version}{suffix}"));
+    let lab = open(&format!("stored{version}{suffix}"), &directory, 0, |_| ());
     let task = ["drover", "ps", "--quiet", "--filter", "name=web.1"];
     let (container, _) = eventually("the task is replaced", || {
         Some(lab.run("m1", &task).into_result()?).filter(|id| !id.is_empty()).ok_or("no container".into())
@@ -98,7 +104,7 @@ fn opens_with_all_objects(version: u32) -> Lab {
     Service::named(&lab, "m1", "web").wait_until_running(1);
 
     let reported: Value =
-        serde_json::from_slice(&fs::read(stored(version).join("reported.json")).unwrap()).unwrap();
+        serde_json::from_slice(&fs::read(directory.join("reported.json")).unwrap()).unwrap();
     let mut differences = Vec::new();
     for (url, value) in reported.as_object().unwrap() {
         compare(url, value, &get(&lab, url), &mut differences);
@@ -174,6 +180,24 @@ fn data_of_format_5_opens_with_all_objects() {
     lab.drover("m1", "service inspect shop_api --format '{{json .Spec}}'").prints(&["VERSION=1"]);
     lab.drover("m1", "node rm w1").success();
     Client { lab: &lab, host: "m1", program: "drover" }.wait_for_output("info", "Active: 7");
+}
+
+#[test]
+fn data_of_format_6_opens_with_all_objects_and_is_protected() {
+    for suffix in ["", "-preset"] {
+        let lab = variant_opens_with_all_objects(6, suffix);
+        let client = Client { lab: &lab, host: "m1", program: "drover" };
+        // Fails when format version 8 begins: version 7 is then released, and needs a data root and a test of its own.
+        client.run("--version").prints(&["format 7)"]);
+
+        client.run("node rm w1").success();
+
+        client.wait_for_output("info", "Active: 7");
+        assert!(!get(&lab, "/swarm").to_string().contains("drover.refuse_risks"));
+        client.run("service scale --detach db=2").fails_with(&["risk two-writers"]);
+        client.run("service scale db=1").success();
+        assert_eq!(client.run("exec db.1 /busybox cat /tables/PG_VERSION").success(), "17");
+    }
 }
 
 #[test]
