@@ -51,12 +51,7 @@ async fn raise_if_due(proposer: &Proposer, view: &View) -> Result<(), UpdateErro
     let unreachable = proposer.status().unreachable_nodes();
     let next = view.format_status(proposer.now(), &unreachable).and_then(|status| status.next());
     let Some((format, cluster)) = next.zip(view.cluster()) else { return Ok(()) };
-    let changes = if format == FormatVersion::V7 {
-        view.migration_to_format_7(cluster)
-    } else {
-        vec![Change::Put(Cluster { format, ..(**cluster).clone() }.into())]
-    };
-    proposer.propose(changes).await?;
+    proposer.propose(view.migration_to_format_7(cluster)).await?;
     tracing::info!(%format, "raised the active format");
     // Older binaries ignore the field. This is the first entry with the new format, before which they stop.
     proposer.propose(Vec::new()).await.map(drop)
