@@ -55,7 +55,7 @@ impl Control {
             created_at: now,
             expires_at: now.plus(validity),
         };
-        store_addresses(&view, &mut user, addresses)?;
+        store_addresses(&mut user, addresses)?;
         let roots_pem = cluster.trusted_roots_pem();
         let inserted = self.proposer.update(|view| {
             let cluster = find_cluster(view)?;

@@ -63,7 +63,7 @@ impl ServicePlan<'_, '_> {
                 let id = service.revisions.active.map(|number| RevisionId { service: service.id, number });
                 // No verdict is needed, so a plain TCP port counts too.
                 is_checked()
-                    || service.spec.is_proxied() && rollout::is_check_enabled(view, service)
+                    || service.spec.is_proxied() && rollout::is_check_enabled(service)
                     || service.is_version_rejected(service.spec_version)
                     || id
                         .and_then(|id| view.revision(id))

@@ -104,7 +104,7 @@ pub(super) fn only_true(text: &str) -> Result<bool, &'static str> {
     }
 }
 
-fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
+pub(super) fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
     match value {
         Some("") => drop(spec.labels.remove(name)),
         Some(value) => drop(spec.labels.insert(name.to_owned(), value.to_owned())),

@@ -39,7 +39,7 @@ pub(crate) fn before_update(view: &View, service: &Service) -> PortSet {
     let revision = last_good(service.id).or_else(|| last_good(view.replaced_service(service)?.id));
     let served = revision.map(|revision| revision.served_ports.clone()).unwrap_or_default();
     let targets = service.spec.target_ports();
-    if targets.is_empty() && rollout::is_check_enabled(view, service) && has_frontend(view, service) {
+    if targets.is_empty() && rollout::is_check_enabled(service) && has_frontend(view, service) {
         return served;
     }
     served.intersection(&targets)

@@ -29,7 +29,7 @@ pub fn enforces_verdict(view: &View, service: &Service) -> bool {
 
 /// Returns `true` if the update to the current version depends on its verdict, whatever its state.
 pub(crate) fn has_request_check(view: &View, service: &Service) -> bool {
-    is_check_enabled(view, service)
+    is_check_enabled(service)
         && (service.spec.has_proxied_requests() || !http_frontends(view, service).is_empty())
 }
 
@@ -55,7 +55,7 @@ fn checks_requests(service: &Service) -> bool {
 }
 
 /// Returns `true` if the settings ask for a check of the update to the current version.
-pub(crate) fn is_check_enabled(view: &View, service: &Service) -> bool {
+pub(crate) fn is_check_enabled(service: &Service) -> bool {
     checks_requests(service)
         && !service.is_awaiting_dependencies()
         && service.request_check.skipped_version != Some(service.spec_version)
