@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::{Context, Route};
-use engine_json::{ClusterSettings, Swarm};
+use engine_json::ClusterSettings;
 use format::Listing;
 use serde_json::{Value, json};
 
@@ -18,16 +18,8 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let settings = match context
-        .engine
-        .get::<ClusterSettings>(Route::new(super::patch::PATH).with("defaults", "true"))
-        .await
-    {
-        Err(error) if error.is_not_found() => {
-            ClusterSettings::masked(&context.engine.get::<Swarm>(Route::new("/swarm")).await?.spec)
-        }
-        result => result?,
-    };
+    let route = Route::new(super::patch::PATH).with("defaults", "true");
+    let settings: ClusterSettings = context.engine.get(route).await?;
     let entries = settings.entries();
     let rows = entries.iter().map(|(key, value)| json!({"Name": key, "Value": text(key, value)})).collect();
     let listing = Listing { columns: COLUMNS, extra: &[], rows };
