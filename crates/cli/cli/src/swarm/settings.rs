@@ -93,8 +93,7 @@ pub struct Settings {
     release_failure_action: Option<String>,
 }
 
-/// Applies the value of a flag; an empty one removes its label.
-pub(super) fn only_true(text: &str) -> Result<bool, &'static str> {
+fn only_true(text: &str) -> Result<bool, &'static str> {
     match format::boolean::parse(text) {
         Ok(true) => Ok(true),
         Ok(false) | Err(_) => {
@@ -104,6 +103,7 @@ pub(super) fn only_true(text: &str) -> Result<bool, &'static str> {
     }
 }
 
+/// Applies the value of a flag; an empty one removes its label.
 pub(super) fn set_label(spec: &mut SwarmSpec, name: &str, value: Option<&str>) {
     match value {
         Some("") => drop(spec.labels.remove(name)),
