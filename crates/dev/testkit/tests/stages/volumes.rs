@@ -71,7 +71,7 @@ fn split_directories() -> TestCluster {
 }
 
 fn raise_format(cluster: &mut TestCluster) {
-    for change in cluster.view.migration_to_format_7(cluster.view.cluster().unwrap()) {
+    for change in cluster.view.migration_to_format_7(cluster.view.cluster().expect("it is in the notation")) {
         cluster.view.apply_unchecked(&change);
     }
 }

@@ -1,5 +1,4 @@
 use control::{Error, Rotation};
-use identity::CaSource;
 use model::{Encryption, EncryptionPhase, NetworkSpec, Protocol};
 use store::Change;
 

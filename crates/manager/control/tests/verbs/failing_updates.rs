@@ -3,7 +3,6 @@
 use model::FormatVersion;
 use rand::{Rng, SeedableRng};
 
-use crate::exposure::set_cluster_label;
 use crate::planned_cluster::PlannedCluster;
 
 #[tokio::test]

@@ -3,7 +3,6 @@
 use control::{RiskFacts, StackWrites, WriteProgress};
 use model::Risk;
 use orchestrator::revision::STACK_IMAGE_LABEL;
-use store::Change;
 
 use crate::planned_cluster::{PlannedCluster, write};
 use crate::support::spec;

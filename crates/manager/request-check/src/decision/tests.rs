@@ -1,9 +1,9 @@
 //! The decisions together with the orchestrator.
 
 use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
+use model::SpecVersion;
 use model::UpdateState::{self, Completed, Paused, RollbackStarted, Updating};
 use model::VerdictState::{Collecting, Due, Passed, TooLittleEvidence, Worse};
-use model::{Cluster, SpecVersion};
 use testkit::TestCluster;
 use testkit::notation::NOW;
 
@@ -16,12 +16,6 @@ fn cluster(words: &str, tasks: &str) -> TestCluster {
     TestCluster::parse(&format!(
         "cluster history=5 | node a | web v2 previous=v1 drover.balance_requests=80 {words} {tasks}"
     ))
-}
-
-fn edit_settings(cluster: &mut TestCluster, change: fn(&mut Cluster)) {
-    let mut settings = Cluster::clone(cluster.view.cluster().expect("it is in the notation"));
-    change(&mut settings);
-    cluster.edit(|draft| draft.put(settings));
 }
 
 fn web(cluster: &TestCluster) -> Service {

@@ -1,5 +1,5 @@
 use engine_json::{PinnedImage, StackImages};
-use model::{ClusterSpec, FormatVersion, RevisionState, Timestamp};
+use model::{FormatVersion, RevisionState, Timestamp};
 use store::Change;
 
 use super::*;
