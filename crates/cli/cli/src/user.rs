@@ -152,7 +152,6 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
         addresses: credentials.addresses.clone(),
     };
     let user: UserCreated = context.engine.post(Route::new("/drover/users/create"), &body).await?;
-    // An older daemon refuses this request, whereas it would ignore a field of the first.
     let body = UserUpdate { add_grants: grants, restrict_reads, ..UserUpdate::default() };
     if body != UserUpdate::default()
         && let Err(error) = context.engine.post_raw(route(&user.name, "/update"), &body).await

@@ -14,7 +14,7 @@ use problem::ProblemList;
 
 pub use text::{incomplete_note, render, render_silenced};
 
-/// Returns all problems, or those of a service, stack or node; `None` if the daemon is too old to know any.
+/// Returns all problems, or those of a service, stack or node; `None` for dockerd, which lacks the route.
 pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Result<Option<ProblemList>> {
     let route = || Route::new("/drover/problems").with("risks", "true").with("advisory", "true");
     match (engine.get(route()).await, service) {
@@ -34,7 +34,7 @@ pub async fn fetch(engine: &EngineClient, service: Option<&str>) -> anyhow::Resu
     }
 }
 
-/// Returns the list that stands for the problems of a daemon that is too old to know any.
+/// Returns the list that stands for the problems of dockerd.
 pub fn unknown() -> ProblemList {
-    ProblemList { incomplete: "this daemon has an older binary".to_owned(), ..ProblemList::default() }
+    ProblemList { incomplete: "this daemon lists no problems".to_owned(), ..ProblemList::default() }
 }

@@ -216,9 +216,9 @@ async fn doctor_prints_a_common_difference_once_and_numbers_as_numbers() {
 
 #[tokio::test]
 async fn doctor_does_not_take_unknown_problems_for_none() {
-    let old_daemon = responses([("GET /drover/networks/report", json!([])), ("GET /networks", list())]);
+    let without_problems = responses([("GET /drover/networks/report", json!([])), ("GET /networks", list())]);
 
-    let output = run("network doctor --exit-code", old_daemon).await;
+    let output = run("network doctor --exit-code", without_problems).await;
 
     assert!(output.code == 1 && output.err.contains("incomplete"), "{}", output.err);
 }

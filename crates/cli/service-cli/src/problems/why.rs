@@ -111,8 +111,7 @@ async fn conclusive_list(
     let deadline = Instant::now() + COMPLETION_TIMEOUT;
     loop {
         let list = fetch(engine, service).await?;
-        let list =
-            list.context("this daemon lists no problems: upgrade it, or use `drover service why SERVICE`")?;
+        let list = list.context("this daemon lists no problems")?;
         let has_problem = list.problems.iter().any(|it| !it.is_advisory() && it.severity <= lowest);
         if list.is_complete() || has_problem || Instant::now() >= deadline {
             return Ok(list);

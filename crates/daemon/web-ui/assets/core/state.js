@@ -33,7 +33,7 @@ export class ClusterState {
     /** How far the clock of the manager is ahead of this computer's. */
     this.clockOffset = 0;
     /**
-     * Absent on managers of earlier releases, and in past states.
+     * Absent in past states.
      *
      * @type {ProblemList | undefined}
      */

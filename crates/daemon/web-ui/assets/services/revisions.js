@@ -44,7 +44,6 @@ export function readRevisions(app, kind, name) {
  * @param {string | undefined} stack
  */
 export function revisions(app, kind, name, stack) {
-  // A cluster of an earlier format has no releases.
   const releases = stack ? app.resource(`/drover/stacks/${encodeURIComponent(stack)}/releases`).value : undefined;
   return loaded(readRevisions(app, kind, name), (all) => {
     const rows = revisionRows(kind, all, releases);

@@ -57,10 +57,7 @@ function acceptances(accepted) {
  */
 export async function exportStack(Stack) {
   if (!hasClient()) throw new Error(NEEDS_CLIENT);
-  const { Output } = await run({ Command: "export", Stack }).catch((reason) => {
-    // A client of an earlier release does not know the command.
-    throw reason.status === 400 ? new Error(NEEDS_CLIENT) : reason;
-  });
+  const { Output } = await run({ Command: "export", Stack });
   return JSON.parse(Output);
 }
 
