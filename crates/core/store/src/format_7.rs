@@ -9,16 +9,15 @@ use model::{Cluster, FormatVersion, NodeId, Service};
 
 use crate::{Change, View};
 
+/// The setting with which a cluster of format 6 protects its volumes. It stays until the migration.
+const PROTECTION_LABEL: &str = "drover.refuse_risks";
+
 impl View {
-    /// Returns `true` if the replicas of a service have used the host directories of several nodes since format 6.
-    /// Binding them would end their failover, or take all but one node's files from them.
+    /// Returns `true` if host directories do not bind several replicas of this service, as in an unprotected cluster of
+    /// format 6. Binding them would end their failover, or take all but one node's files from them.
     pub fn has_split_directories(&self, name: &str) -> bool {
-        let Some(service) = self.service_by_name(name) else { return false };
-        if self.format() >= FormatVersion::V7 {
-            service.has_split_directories
-        } else {
-            self.runs_on_unbound_directories(service)
-        }
+        self.is_unprotected_format_6()
+            || self.service_by_name(name).is_some_and(|service| service.has_split_directories)
     }
 
     /// Returns the changes that raise the active format from 6 to 7. They change no spec and no task.
@@ -26,25 +25,28 @@ impl View {
         let mut cluster = Cluster { format: FormatVersion::V7, ..cluster.clone() };
         cluster.spec.labels.edit(|labels| labels.retain(|name, _| !label::is_removed_setting(name)));
         let mut changes = vec![Change::Put(cluster.into())];
-        for service in self.services().filter(|service| self.runs_on_unbound_directories(service)) {
-            changes
-                .push(Change::Put(Service { has_split_directories: true, ..Service::clone(service) }.into()));
+        if self.is_unprotected_format_6() {
+            for service in self.services().filter(|service| self.has_directories_on_several_nodes(service)) {
+                let recorded = Service { has_split_directories: true, ..Service::clone(service) };
+                changes.push(Change::Put(recorded.into()));
+            }
         }
         changes
     }
 
-    fn runs_on_unbound_directories(&self, service: &Service) -> bool {
-        let spec = &service.spec;
-        let paths = spec.labels.extensions().host_directories.mounted_by(&spec.task.container.mounts);
-        if paths.is_empty() || !spec.keeps_one_copy() || spec.replicas() < Some(2) {
-            return false;
-        }
-        let tasks = self.tasks_of_service(service.id).filter(|task| task.is_live());
-        let nodes: BTreeSet<NodeId> = tasks.filter_map(|task| task.node).collect();
-        let is_bound = |path: &String, node: &NodeId| {
-            let copy = self.volume_binding(path).and_then(|binding| binding.copies.get(node));
-            copy.is_some_and(|copy| copy.replicas.contains_key(&spec.name))
-        };
-        nodes.len() > 1 && !paths.iter().all(|path| nodes.iter().all(|node| is_bound(path, node)))
+    fn is_unprotected_format_6(&self) -> bool {
+        let setting = || self.cluster()?.spec.labels.get(PROTECTION_LABEL);
+        self.format() < FormatVersion::V7
+            && setting().and_then(|text| label::value::boolean(text)) != Some(true)
+    }
+
+    /// Ended tasks count too, so that a drain or an update at the time of the migration does not hide a node.
+    fn has_directories_on_several_nodes(&self, service: &Service) -> bool {
+        let (spec, mounts) = (&service.spec, &service.spec.task.container.mounts);
+        let has_unbound_directory = !spec.labels.extensions().host_directories.mounted_by(mounts).is_empty()
+            && spec.bound_directories_of(mounts).is_empty();
+        let nodes: BTreeSet<NodeId> =
+            self.tasks_of_service(service.id).filter_map(|task| task.node).collect();
+        has_unbound_directory && spec.keeps_one_copy() && nodes.len() > 1
     }
 }

@@ -85,10 +85,13 @@ fn directories_that_were_split_in_format_6_bind_no_replica() {
         }
         assert!(cluster.plan_stages(STAGES, &Touched::Everything).changes.is_empty(), "{is_raised}");
 
-        apply_event(&mut cluster, "node b down");
-        cluster.apply(&cluster.plan_stages(STAGES, &Touched::Everything));
+        for event in ["app.1 failed", "pass 9s", "node b down", "pass 9s"] {
+            apply_event(&mut cluster, event);
+            cluster.apply(&cluster.plan_stages(STAGES, &Touched::Everything));
+        }
 
         assert!(live_tasks(&cluster).iter().all(|task| task.node.is_some()), "{is_raised}");
+        assert!(cluster.view.volume_binding("/data").is_none(), "{is_raised}");
     }
 }
 
@@ -98,7 +101,8 @@ fn migration_records_only_replicas_on_several_unbound_directories() {
     for (state, is_recorded) in [
         (format!("app x2 {listed} : 1→a running, 2→b running"), true),
         (format!("bound /data a:?=app.1 | app x2 {listed} : 1→a running, 2→b running"), true),
-        (format!("bound /data a:?=app.1 b:?=app.2 | app x2 {listed} : 1→a running, 2→b running"), false),
+        (format!("app x2 {listed} : 1→a running, 2→b shutdown to-shutdown, 2→a running"), true),
+        (format!("app {listed} : 1→b shutdown to-shutdown, 1→a running"), false),
         (format!("app x2 {listed} : 1→a running, 2→a running"), false),
         ("app x2 bind=/var/log : 1→a running, 2→b running".to_owned(), false),
     ] {
@@ -109,6 +113,20 @@ fn migration_records_only_replicas_on_several_unbound_directories() {
         assert_eq!(cluster.view.format(), model::FormatVersion::V7);
         assert_eq!(cluster.view.has_split_directories("app"), is_recorded, "{state}");
     }
+}
+
+#[test]
+fn migration_records_nothing_in_a_protected_cluster_and_removes_its_setting() {
+    let mut cluster = split_directories();
+    let mut settings = model::Cluster::clone(cluster.view.cluster().unwrap());
+    settings.spec.labels.insert("drover.refuse_risks".into(), "true".into());
+    cluster.edit(|draft| draft.put(settings));
+    assert!(!cluster.view.has_split_directories("app"));
+
+    raise_format(&mut cluster);
+
+    assert!(!cluster.view.has_split_directories("app"));
+    assert!(cluster.view.cluster().unwrap().spec.labels.is_empty());
 }
 
 #[test]

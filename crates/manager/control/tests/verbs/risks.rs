@@ -87,6 +87,7 @@ fn data_that_replicas_may_not_get_is_a_risk() {
     for (state, words, expected) in [
         ("bound /d a:?=db.1 | db DIR", "db DIR", ""),
         ("db DIR", "db x2 DIR", ""),
+        ("cluster format=6 | db DIR", "db x2 DIR", "split-directory"),
         ("db DIR", "db x2 DIR drover.accept_risks=separate-copies", "split-directory"),
         ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
         ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
