@@ -164,7 +164,7 @@ fn validate(config: Config) -> anyhow::Result<()> {
     daemon::data_root::version::check(&config.data_root)?;
     daemon::self_update::check_replaced_daemon()?;
     if let Some(socket) = running_daemon_socket(&config) {
-        tokio::runtime::Runtime::new()?.block_on(cli::check_traefik_routes(socket))?;
+        tokio::runtime::Runtime::new()?.block_on(cli::check_running_daemon(socket))?;
     }
     if let daemon::Tls::Files(files) = &config.api.tls {
         daemon::tls_acceptor(files)?;

@@ -45,7 +45,7 @@ pub use command::Command;
 pub use completion::complete;
 pub use connection_flags::ConnectionFlags;
 pub use container_cli::RunArguments;
-pub use upgrade::check_traefik_routes;
+pub use upgrade::check_running_daemon;
 pub use usage::{allow_hyphen_values, print_usage_error, suggest_subcommands};
 
 /// Runs a command and returns the exit code. `program` builds the definition of the whole command line, for shell

@@ -4,6 +4,7 @@
 
 mod lock;
 mod plan;
+mod preflight;
 mod requests;
 mod rollout;
 mod traefik_routes;
@@ -25,8 +26,8 @@ use serde_json::json;
 use crate::swarm::active_format;
 use lock::Lock;
 use plan::{NodeState, Plan, Role};
+pub use preflight::check_running_daemon;
 use rollout::Rollout;
-pub use traefik_routes::check_traefik_routes;
 
 const CONCURRENT_UPLOADS: usize = 4;
 const RISE_NOTICE: &str = "Once all nodes run this file, the active format rises, and none can go back. --hold-format prevents that.";
@@ -78,12 +79,10 @@ pub(crate) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         Bytes::from(tokio::fs::read(&arguments.file).await.with_context(|| format!("read {file}"))?);
     let plan = create_plan(&context.engine, &arguments, Digest::of(&content)).await?;
     let engine = context.engine.clone();
-    let lock = Lock::take(&engine).await.map_err(|error| refusal(requests::reason(error)))?;
-    if !lock.is_supported() {
-        context.console.write_error_line(
-            "WARNING: the release of this manager does not keep upgrades from running at the same time: start no other one.",
-        );
+    if is_own_binary(&content).await {
+        preflight::check_cluster(&engine).await.map_err(|error| refusal(format!("{error:#}")))?;
     }
+    let lock = Lock::take(&engine).await.map_err(|error| refusal(requests::reason(error)))?;
     if let Some(result) = lock.hold(&engine, upgrade(context, &arguments, plan, &lock, content)).await? {
         // The format rises only after the release of the lock.
         active_format::print(context).await?;
@@ -111,11 +110,6 @@ async fn upgrade(
     context.console.write(&listing(&plan, &order).render(arguments.format.as_deref())?)?;
     plan.check(&nodes).map_err(refusal)?;
     order.retain(|state| plan.is_outdated(state));
-    if let Err(obstacle) = plan::check_skipped_version(&nodes)
-        && is_own_binary(&content).await
-    {
-        return Err(refusal(obstacle));
-    }
     if order.is_empty() {
         hold_format(context, arguments).await?;
         let result = "All selected nodes run this binary already.";

@@ -28,9 +28,9 @@ const FRAME_BYTES_MAX: u32 = 64 * 1024 - 9;
 const WINDOW_BYTES: u32 = 4 * 1024 * 1024;
 /// Enough for 100 MB/s within a data center.
 const SMALL_WINDOW_BYTES: u32 = 128 * 1024;
-/// The server name (SNI) of connections for Raft messages. Managers of earlier versions ignore it.
+/// The server name (SNI) of connections for Raft messages.
 pub(crate) const RAFT_SERVER_NAME: &str = "raft.drover";
-/// The server name of connections for which both ends use [`KeepAlive::LONG`]. Nodes of earlier versions ignore it.
+/// The server name of connections for which both ends use [`KeepAlive::LONG`].
 pub(crate) const TRANSFER_SERVER_NAME: &str = "transfer.drover";
 
 #[derive(Clone, Copy)]

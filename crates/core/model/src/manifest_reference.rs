@@ -33,7 +33,7 @@ pub enum ManifestReferenceKind {
     Tag(Tag),
 }
 
-/// Optional facts about a manifest. Managers of earlier releases drop them, which only keeps the manifest longer.
+/// Optional facts about a manifest. Without them, the manifest is only kept longer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ManifestHints {
     /// `true` if it has lost a tag since it was last pushed.

@@ -28,7 +28,7 @@ impl VolumeInventory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeVolume {
     pub name: String,
-    /// Absent from nodes before format version 4.
+    /// Absent from descriptions that were stored in format 3 or lower.
     pub id: Option<VolumeId>,
     pub content: VolumeContent,
     /// The length of the stack in its label if the name is `STACK_…`, and otherwise 0. This keeps the report small.

@@ -19,7 +19,7 @@ pub(crate) fn boolean(text: &str) -> Result<bool, Reason> {
     value::boolean(text).ok_or_else(|| expected(text, "true or false"))
 }
 
-/// Parses a boolean in Traefik's labels as nodes of format version 3 do.
+/// Parses a boolean in Traefik's labels that must be a whole word.
 pub(crate) fn boolean_word(text: &str) -> Result<bool, Reason> {
     value::boolean_word(text).ok_or_else(|| expected(text, "true or false"))
 }

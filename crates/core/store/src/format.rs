@@ -63,9 +63,11 @@ impl View {
     /// Refuses all writes before the migration, except for the migration itself and for the reports of nodes, from which
     /// the leader learns their versions. Older binaries can read those.
     pub fn check_migrated(&self, changes: &[Change]) -> Result<(), AwaitsMigration> {
-        let is_allowed = |change: &Change| {
-            matches!(change, Change::Put(Object::Node(_) | Object::Task(_) | Object::KeptImage(_)))
-                || matches!(change, Change::Put(Object::Cluster(next)) if next.format >= FormatVersion::PREVIOUS)
+        let is_allowed = |change: &Change| match change {
+            Change::Put(Object::Node(next)) => self.node(next.id).is_some_and(|node| node.spec == next.spec),
+            Change::Put(Object::Task(_) | Object::KeptImage(_)) => true,
+            Change::Put(Object::Cluster(next)) => next.format >= FormatVersion::PREVIOUS,
+            _ => false,
         };
         if self.awaits_migration() && !changes.iter().all(is_allowed) {
             return Err(AwaitsMigration { active: self.format() });

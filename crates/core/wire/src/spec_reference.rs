@@ -144,7 +144,7 @@ mod tests {
 
         #[test]
         fn spec_without_an_equal_revision_is_kept(objects in samples::service_with_revisions()) {
-            let entry = entry_of( &objects[..1]);
+            let entry = entry_of(&objects[..1]);
 
             for view in [View::default(), with_changed_revision(objects, |it| it.spec.name.push('x'))] {
                 prop_assert_eq!(&entry::decode(&entry::encode(&entry, &view), &view).unwrap(), &entry);
@@ -154,7 +154,7 @@ mod tests {
         #[test]
         fn reference_to_a_deleted_or_replaced_revision_is_refused(objects in samples::service_with_revisions()) {
             let view = View::restore(1, objects.clone()).unwrap();
-            let bytes = entry::encode(&entry_of( &objects[..1]), &view);
+            let bytes = entry::encode(&entry_of(&objects[..1]), &view);
 
             for later in [View::default(), with_changed_revision(objects, |it| it.at.0 ^= 1)] {
                 prop_assert!(matches!(entry::decode(&bytes, &later), Err(Error::MissingRevision(_))));

@@ -6,10 +6,6 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: risks, in: query, schema: {type: boolean}, description: Includes the problems of the kind `risk`.}
-        - name: advisory
-          in: query
-          schema: {type: boolean}
-          description: With `risks`, also includes the kinds `recurring-crash` and `volume-operation`.
       responses:
         '200':
           description: The explanation.

@@ -9,10 +9,6 @@ paths:
         - {name: service, in: query, schema: {type: string}, description: Only those of the service with this name or id.}
         - {name: orStackOrNode, in: query, schema: {type: boolean}, description: Lets `service` also name a stack or a node.}
         - {name: risks, in: query, schema: {type: boolean}, description: Includes the problems of the kind `risk`.}
-        - name: advisory
-          in: query
-          schema: {type: boolean}
-          description: With `risks`, also includes the kinds `recurring-crash` and `volume-operation`.
       responses:
         '200':
           description: The problems.

@@ -53,11 +53,12 @@ where
     }
 }
 
-/// Asks a manager for the port. Those below format version 4 do not send it.
-pub async fn request(manager: &str, tls: &Tls) -> Result<Option<u16>, NodeError> {
+/// Asks a manager for the port.
+pub async fn request(manager: &str, tls: &Tls) -> Result<u16, NodeError> {
     let mut client = CaClient::new(identity::channel(manager, tls));
     let response = tokio::time::timeout(TIMEOUT, client.get_root(GetRootRequest {})).await;
     let response = response.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no response")));
     let response = response.map_err(NodeError::AskDataPathPort)?;
-    Ok(response.metadata().get(METADATA_KEY).and_then(|port| port.to_str().ok()?.parse().ok()))
+    let port = response.metadata().get(METADATA_KEY).and_then(|port| port.to_str().ok()?.parse().ok());
+    port.ok_or_else(|| NodeError::AskDataPathPort(tonic::Status::unavailable("the response lacks the port")))
 }

@@ -56,9 +56,8 @@ impl Member {
             if needs_advertised_address(joined.identity.role(), addresses.advertise.ip(), &contacted) {
                 check_managers(&contacted, &joined.managers).await?;
             }
-            if swarm.is_some()
-                && let Some(port) = data_path_port::request(&contacted, &tls).await?
-            {
+            if swarm.is_some() {
+                let port = data_path_port::request(&contacted, &tls).await?;
                 check_data_path_port(port, swarm.as_ref())?;
             }
             self.save_and_start(joined, addresses, remotes).await

@@ -42,7 +42,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(600);
 /// The status details with which a removed member is rejected.
 pub(crate) const REMOVED: &[u8] = identity::NODE_REMOVED_DETAILS;
-/// The metadata key for the address of the manager that opens a stream. Earlier versions do not send it.
+/// The metadata key for the address of the manager that opens a stream.
 pub(crate) const SENDER_ADDRESS_KEY: &str = "drover-sender-address";
 /// The metadata keys for the fork point in that status.
 pub(crate) const FORK_INDEX_KEY: &str = "drover-held-index";

@@ -122,12 +122,14 @@ mod tests {
         let cluster = Cluster::clone(earlier.cluster().unwrap());
         let migrated = Cluster { format: FormatVersion::PREVIOUS, ..cluster.clone() };
         let (node, service) = (testkit::notation::node("a"), testkit::notation::service("web x2"));
-        let objects: [store::Object; 4] = [node.into(), migrated.into(), cluster.into(), service.into()];
+        let drained = testkit::notation::node("a drain");
+        let objects: [store::Object; 5] =
+            [node.into(), migrated.into(), cluster.into(), service.into(), drained.into()];
         let are_written =
             |view: &View| objects.clone().map(|it| view.check_migrated(&[Change::Put(it)]).is_ok());
 
-        assert_eq!(are_written(&earlier), [true, true, false, false]);
-        assert_eq!(are_written(&view("node a format=7", |_| {})), [true; 4]);
+        assert_eq!(are_written(&earlier), [true, true, false, false, false]);
+        assert_eq!(are_written(&view("node a format=7", |_| {})), [true; 5]);
     }
 
     #[test]

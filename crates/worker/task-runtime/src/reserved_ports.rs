@@ -1,6 +1,6 @@
 //! The ports of this daemon, which are not published for any service.
 //!
-//! Managers refuse such services, but those of earlier releases did not, and a daemon can be given a port that is
+//! Managers refuse such services, but stored ones may have such a port, and a daemon can be given a port that is
 //! published already. The proxy would take it as soon as the daemon restarts.
 
 use std::collections::BTreeSet;

@@ -13,8 +13,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The lock of this command.
 pub(super) struct Lock {
-    /// `None` if the release of the manager has no lock.
-    id: Option<String>,
+    id: String,
 }
 
 impl Lock {
@@ -22,29 +21,18 @@ impl Lock {
     pub async fn take(engine: &EngineClient) -> Result<Self, Error> {
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let id = format!("{}-{}", now.as_nanos(), std::process::id());
-        match post(engine, &id, "lock").await {
-            Ok(()) => Ok(Self { id: Some(id) }),
-            Err(error) if error.is_not_found() => Ok(Self { id: None }),
-            Err(error) => Err(error),
-        }
-    }
-
-    /// Returns `true` unless the manager has no lock.
-    pub fn is_supported(&self) -> bool {
-        self.id.is_some()
+        post(engine, &id, "lock").await?;
+        Ok(Self { id })
     }
 
     /// Marks a request as one of this upgrade.
     pub fn add_to(&self, route: Route) -> Route {
-        match &self.id {
-            Some(id) => route.with("upgrade", id),
-            None => route,
-        }
+        route.with("upgrade", &self.id)
     }
 
     /// Renews the lock until `work` has ended, and then releases it.
     pub async fn hold<T>(&self, engine: &EngineClient, work: impl Future<Output = T>) -> T {
-        let Some(id) = &self.id else { return work.await };
+        let id = &self.id;
         let (end, mut ended) = oneshot::channel::<()>();
         let work = async move {
             let result = work.await;

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engine_json::Node;
 use engine_json::extension::RunningBinary;
-use model::{FormatVersion, Plugin};
 
 /// The state of a node.
 #[derive(Debug, Clone)]
@@ -147,25 +146,6 @@ impl Plan {
     }
 }
 
-/// Checks that no live node is too old to be in one cluster with this program, also among those that are not selected.
-pub(super) fn check_skipped_version(nodes: &[NodeState]) -> Result<(), String> {
-    let (previous, current) = (FormatVersion::PREVIOUS, FormatVersion::CURRENT);
-    let is_too_old = |state: &&NodeState| {
-        let mut plugins =
-            state.node.description.engine.plugins.iter().filter(|plugin| plugin.kind == Plugin::FORMAT);
-        is_ready(&state.node) && plugins.find_map(|plugin| plugin.name.parse().ok()) < Some(previous.number())
-    };
-    let names: Vec<&str> = nodes.iter().filter(is_too_old).map(NodeState::name).collect();
-    if names.is_empty() {
-        return Ok(());
-    }
-    Err(format!(
-        "{}: its format version is below {previous}, and that of the file is {current}; first upgrade it to format \
-         version {previous}, or stop all daemons and replace their binaries by hand",
-        names.join(", ")
-    ))
-}
-
 /// Returns a line for each reason, with the names of its nodes.
 pub(super) fn group_by_reason<'a>(refusals: impl Iterator<Item = (&'a str, String)>) -> Vec<String> {
     let mut names: BTreeMap<String, Vec<&str>> = BTreeMap::new();
@@ -214,20 +194,6 @@ mod tests {
             serving: ids().find(|id| id.contains("serving")).unwrap_or_default(),
             ..Plan::default()
         }
-    }
-
-    #[test]
-    fn live_node_of_a_skipped_version_is_named() {
-        let mut nodes = nodes("m1 leader | w1 excluded | w2 down | w3");
-        for (state, version) in nodes.iter_mut().zip(["6", "5", "5"]) {
-            let plugin = engine_json::Plugin { kind: Plugin::FORMAT.into(), name: version.into() };
-            state.node.description.engine.plugins = vec![plugin];
-        }
-
-        let refusal = check_skipped_version(&nodes).unwrap_err();
-
-        assert!(refusal.starts_with("w1, w3: its format version is below 6"), "{refusal}");
-        assert_eq!(check_skipped_version(&nodes[..1]), Ok(()));
     }
 
     #[test]

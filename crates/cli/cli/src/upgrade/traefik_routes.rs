@@ -1,19 +1,16 @@
 //! Refuses an upgrade that would change routes in Traefik's labels.
 //!
 //! Up to format version 6, a cluster could read these labels without strict mode. Only a running manager knows which
-//! routes it serves, so `daemon --validate` of the new binary asks it. `drover upgrade` and the package run that first.
+//! routes it serves.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use client::{DaemonHost, EngineClient};
+use client::EngineClient;
 use engine_json::{RouteSummary, Service, Swarm};
 use model::{ClusterLabels, FormatVersion, Labels};
 use route::{LabelFormat, Middleware, Route, Scheme};
 
-const TIMEOUT: Duration = Duration::from_secs(20);
 const STEPS: &str = "Add traefik.enable=true to each service that should be served, and entrypoints=web to each router \
     for plain HTTP. Then run `drover swarm update --traefik-strict`, and `drover service update --force` for each service";
 
@@ -25,20 +22,16 @@ struct RoutedService {
     urls: BTreeSet<String>,
 }
 
-/// Fails if the daemon at a socket is a manager of routes that this binary would close or change.
-pub async fn check_traefik_routes(socket: PathBuf) -> Result<()> {
-    let engine = EngineClient::new(DaemonHost::Unix(socket));
-    let changes = tokio::time::timeout(TIMEOUT, read_changes(&engine)).await.map_err(anyhow::Error::from);
-    let changes = changes.flatten().context("read the routes of the running daemon")?;
+/// Fails if a manager has routes that this binary would close or change.
+pub(super) async fn check(manager: &EngineClient, swarm: &Swarm) -> Result<()> {
+    let changes = read_changes(manager, swarm).await.context("read the routes of the cluster")?;
     if !changes.is_empty() {
         bail!("this version reads Traefik's labels only in strict mode: {}. {STEPS}", changes.join("; "));
     }
     Ok(())
 }
 
-async fn read_changes(engine: &EngineClient) -> Result<Vec<String>> {
-    // Only managers respond to this.
-    let Ok(swarm) = engine.get::<Swarm>(client::Route::new("/swarm")).await else { return Ok(Vec::new()) };
+async fn read_changes(engine: &EngineClient, swarm: &Swarm) -> Result<Vec<String>> {
     let is_upgraded = swarm.format.as_ref().is_some_and(|it| it.active >= FormatVersion::V7.number());
     let settings = ClusterLabels::from(swarm.spec.labels.clone());
     if is_upgraded || !settings.extensions().accepts_traefik_labels {

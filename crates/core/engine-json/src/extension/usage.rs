@@ -205,8 +205,7 @@ impl UsageReport {
             total.sum.add(&sum);
         }
         self.disks.extend(disks);
-        // Nodes of an earlier release have fewer bounds.
-        if self.duration_bounds.len() < duration_bounds.len() {
+        if self.duration_bounds.is_empty() {
             self.duration_bounds = duration_bounds;
         }
         self.missing_nodes.extend(missing_nodes);

@@ -80,7 +80,7 @@ impl Router {
         })
     }
 
-    /// A proxy of format version 3 would redirect HTTPS to itself.
+    /// Only a route for HTTP has the redirect to HTTPS.
     fn policy_for(&self, scheme: Scheme) -> Policy {
         let mut policy = self.policy.clone();
         policy.middlewares.retain(|it| {

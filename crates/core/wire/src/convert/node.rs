@@ -140,8 +140,7 @@ impl From<&NodeDescription> for pb::NodeDescription {
             generic: to_messages(generic),
             engine: Some(engine.into()),
             tls_info: Some(tls_info.into()),
-            // Managers before format version 4 read only the names.
-            volumes: volumes.local().map(|volume| volume.name.clone()).collect(),
+            volumes: Vec::new(),
             volume_details: to_messages(&volumes.volumes),
             removed_volumes: volumes.removed.iter().map(|id| (*id).into()).collect(),
             port_failures: to_messages(port_failures),

@@ -73,13 +73,9 @@ async fn trial(app: App) -> RouteResult {
     Ok(respond::ok(&TrialResult { manager: webhook.manager, error }))
 }
 
-/// Returns the problems, with advisory ones only on request: a client that does not know them takes them for failures.
+/// Returns the problems, with risks only on request.
 pub(super) fn requested_list(app: &App, query: &Query) -> ProblemList {
-    let mut list = ProblemList::clone(&app.backend.problems().list());
-    if !query.flag("advisory") {
-        // The clients of format 5, which ask for risks, know all other advisory kinds.
-        list.problems.retain(|it| !it.is(Kind::RecurringCrash) && !it.is(Kind::VolumeOperation));
-    }
+    let list = ProblemList::clone(&app.backend.problems().list());
     if query.flag("risks") { list } else { list.without_risks() }
 }
 

@@ -20,7 +20,7 @@ import { href } from "../core/router.js";
  */
 
 export const COMPOSE_FILE = "compose.yaml";
-export const NEEDS_CLIENT = "Stacks are edited, deployed and removed by the client: open the link of a current “drover ui”, or use the command line.";
+export const NEEDS_CLIENT = "Stacks are edited, deployed and removed by the client: open the link of “drover ui”, or use the command line.";
 
 const STACK_LABEL = "com.docker.stack.namespace";
 /** @type {Record<string, import("../components/page.js").Meaning>} */
@@ -36,19 +36,7 @@ export function hasClient() {
  * @returns {Promise<{ Output: string, Warnings: string }>}
  */
 function run(command) {
-  return request("POST", "/client/stack", command).catch((reason) => {
-    // A client of an earlier release has passed the request on to the daemon.
-    throw reason.status === 404 ? new Error(NEEDS_CLIENT) : reason;
-  });
-}
-
-/**
- * Returns the field of a command with these risks. A client of an earlier release refuses even an empty one.
- *
- * @param {string[]} accepted
- */
-function acceptances(accepted) {
-  return accepted.length > 0 ? { AcceptRisks: accepted } : {};
+  return request("POST", "/client/stack", command);
 }
 
 /**
@@ -84,7 +72,7 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth, exportIn
     acceptsRisks: true,
     fields: () => [isOutdated() && checkbox("Plan anyway, which may undo the other change", options, "overwrite")],
     preview: async (accepted) => {
-      const { Output, Warnings } = await run({ Command: "plan", Stack, Project: { ...Project, ...acceptances(accepted) } });
+      const { Output, Warnings } = await run({ Command: "plan", Stack, Project: { ...Project, AcceptRisks: accepted } });
       /** @type {{ Index: string, Steps: Step[] }} */
       const plan = JSON.parse(Output);
       [Index, shownWarnings] = [plan.Index, Warnings];
@@ -93,7 +81,7 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth, exportIn
     },
     command: () => commandLine("stack", "deploy", "-c", COMPOSE_FILE, ...flags().flatMap((flag) => flag || []), Stack),
     apply: async (accepted) => {
-      const command = { Command: "deploy", Stack, Project: { ...Project, ...acceptances(accepted) }, Index, WithRegistryAuth };
+      const command = { Command: "deploy", Stack, Project: { ...Project, AcceptRisks: accepted }, Index, WithRegistryAuth };
       const { Warnings } = await app.navigateAfter(run(command), href("stacks", Stack));
       const unseen = Warnings.split("\n").filter((line) => !shownWarnings.includes(line));
       if (unseen.length > 0) app.showError(`${Stack} is deployed, with warnings:\n${unseen.join("\n")}`);
@@ -144,6 +132,6 @@ export function openRemoveDialog(app, name) {
       return [warning, "Named volumes stay.", ...removed.flat()];
     },
     command: () => commandLine("stack", "rm", name),
-    apply: (accepted) => app.navigateAfter(run({ Command: "rm", Stack: name, ...acceptances(accepted) }), href("stacks")),
+    apply: (accepted) => app.navigateAfter(run({ Command: "rm", Stack: name, AcceptRisks: accepted }), href("stacks")),
   });
 }

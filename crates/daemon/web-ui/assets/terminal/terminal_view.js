@@ -40,8 +40,6 @@ export function openTerminal(task, name) {
     dialog.refresh();
   };
   socket.onmessage = ({ data }) => screen.apply(JSON.parse(data));
-  // Nodes of earlier releases keep the scrollback themselves.
-  screen.frame.addEventListener("wheel", ({ deltaY }) => !screen.latest?.Scrollback && send({ Scroll: deltaY < 0 ? 3 : -3 }), { passive: true });
   const type = (/** @type {string} */ text) => {
     send({ Input: text });
     screen.scrollToEnd();

@@ -82,8 +82,8 @@ fn paths_without_handshake<'a>(reports: &NodeReports<'a>) -> Vec<Path<'a>> {
     first_ends.filter_map(|((node, peer), end)| Some([*end, *ends.get(&(*peer, *node))?])).collect()
 }
 
-/// Returns the paths whose probes fail at both ends. One end alone also fails if the other node has just lost power, is
-/// joining, or has an older binary.
+/// Returns the paths whose probes fail at both ends. One end alone also fails if the other node has just lost power or
+/// is joining.
 fn blocked_paths<'a>(reports: &NodeReports<'a>) -> Vec<Path<'a>> {
     let by_address: BTreeMap<IpAddr, (&Node, &[IpAddr])> = reports
         .iter()

@@ -41,7 +41,7 @@ impl Webhook {
         Some(Self { url, format: settings.webhook_format, cluster: cluster.id, cluster_name, manager })
     }
 
-    /// Returns a text that changes if the open problems have to be sent again. Earlier releases use the URL.
+    /// Returns a text that changes if the open problems have to be sent again.
     pub(crate) fn identity(&self) -> String {
         let suffix = if self.format == WebhookFormat::Json { "" } else { self.format.as_str() };
         format!("{}{suffix}", self.url)
