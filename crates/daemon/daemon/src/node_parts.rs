@@ -143,19 +143,19 @@ impl WorkerEnvironment for WorkerParts {
         let manager_port = move || (tls.identity().role() == Role::Manager).then_some(port);
         Box::pin(async move {
             tokio::select! {
-                            never = overlays.release_unused_forever() => match never {},
-                            never = overlays.reattach_forever(&runtime.engine) => never,
-                            never = runtime.engine.network_service().remove_idle_instances_forever() => never,
-                            never = runtime.engine.deliver_project_files_forever() => match never {},
-                            never = host_report => never,
-                            never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
-                            never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
-                            never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port(), has_session) => never,
-                            never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
-                            never = runtime.networks.reset_connections_forever() => never,
-            never = runtime.networks.send_heartbeats_forever() => never,
-                            never = exchange_content(exchange) => never,
-                        }
+                never = overlays.release_unused_forever() => match never {},
+                never = overlays.reattach_forever(&runtime.engine) => never,
+                never = runtime.engine.network_service().remove_idle_instances_forever() => never,
+                never = runtime.engine.deliver_project_files_forever() => match never {},
+                never = host_report => never,
+                never = report_tags(&runtime.reporter, &runtime.images, runtime.node) => never,
+                never = runtime.evidence.report_forever(&runtime.engine, runtime.disk.directory(), &runtime.reporter) => never,
+                never = runtime.networks.monitor(&runtime.reporter, &manager_port, content.port(), has_session) => never,
+                never = runtime.networks.report_requests_forever(&runtime.reporter) => never,
+                never = runtime.networks.reset_connections_forever() => never,
+                never = runtime.networks.send_heartbeats_forever() => never,
+                never = exchange_content(exchange) => never,
+            }
         })
     }
 
