@@ -17,6 +17,15 @@ pub fn is_secret_name(name: &str) -> bool {
         && !has(&["public", "file", "version"])
 }
 
+/// Returns `true` for a variable whose value is to be masked. Images use more names than BuildKit warns of.
+fn is_credential(name: &str, value: &str) -> bool {
+    let name = name.to_ascii_uppercase();
+    let has_suffix = ["PASSWORD", "PASSPHRASE", "_PASS", "_PWD"].iter().any(|suffix| name.ends_with(suffix));
+    // `AUTH_ENABLED=true` is a switch.
+    let is_switch = value.eq_ignore_ascii_case("true") || value.eq_ignore_ascii_case("false");
+    (is_secret_name(&name) || has_suffix) && !is_switch
+}
+
 /// The values that quoted output must not show. It has no `Debug`, since it holds secrets.
 #[derive(Default)]
 pub struct SecretMask {
@@ -37,8 +46,7 @@ impl SecretMask {
     /// Adds the value of `NAME=VALUE` if its name suggests a credential, and the password of a URL in it.
     pub fn add_variable(&mut self, variable: &str) {
         if let Some((name, value)) = variable.split_once('=')
-            // The variable of PostgreSQL's clients is `PGPASSWORD`.
-            && (is_secret_name(name) || name.ends_with("PASSWORD"))
+            && is_credential(name, value)
         {
             value.split(char::is_control).for_each(|line| self.add_value(line.trim_matches(['"', '\''])));
         }
@@ -138,6 +146,11 @@ mod tests {
             ("PGPASSWORD=hunter2", "***"),
             ("TLS_KEY=first\nhunter2\n", "***"),
             ("DATABASE_URL=postgres://app:hunter2@db/app", "***"),
+            ("RABBITMQ_DEFAULT_PASS=hunter2", "***"),
+            ("MYSQL_PWD=hunter2", "***"),
+            ("BORG_PASSPHRASE=hunter2", "***"),
+            ("PWD=hunter2", "hunter2"),
+            ("CACHE_BYPASS=hunter2", "hunter2"),
             ("DB_HOST=hunter2", "hunter2"),
             ("DB_PASSWORD_FILE=hunter2", "hunter2"),
         ] {
@@ -147,6 +160,16 @@ mod tests {
 
             assert_eq!(mask.apply("hunter2"), expected, "{variable}");
         }
+    }
+
+    #[test]
+    fn switches_are_no_credentials() {
+        let mut mask = SecretMask::default();
+
+        mask.add_variable("AUTH_ENABLED=true");
+        mask.add_variable("ROTATE_KEY=False");
+
+        assert_eq!(mask.apply("true or False"), "true or False");
     }
 
     #[test]
