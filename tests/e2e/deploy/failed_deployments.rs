@@ -70,7 +70,7 @@ fn failure_is_quoted_without_its_secrets() {
     let deployment = drover
         .run(&format!("stack deploy --detach=false --resolve-image never -c {} s", file.path().display()));
 
-    let explanation = eventually("the explanation quotes the log", || {
+    let (explanation, _) = eventually("the explanation quotes the log", || {
         let text = drover.run("service why s_a").stdout;
         if text.contains("refused ***") { Ok(text) } else { Err(text) }
     });
