@@ -178,8 +178,8 @@ mod tests {
     #[tokio::test]
     async fn missing_authentication_service_is_a_warning() {
         for (host, is_missing) in [("auth", true), ("sso_auth", false), ("auth.test", false)] {
-            let known =
-                ["GET /swarm", "POST /swarm/update", "GET /services/sso_auth"].map(|it| (it, json!({})));
+            let known = ["GET /swarm", "POST /drover/swarm/settings", "GET /services/sso_auth"]
+                .map(|it| (it, json!({})));
 
             let output =
                 run(&format!("route options set a forward_auth=http://{host}"), responses(known)).await;

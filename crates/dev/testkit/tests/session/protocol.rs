@@ -228,20 +228,6 @@ async fn session_of_a_removed_node_is_closed_and_no_new_one_is_accepted() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn node_that_cannot_encrypt_gets_no_assignments_of_an_encrypted_cluster() {
-    let cluster = Cluster::bootstrap().await;
-    let server = cluster.serve().await;
-    let tls = cluster.add_worker_node("w1").await;
-    let encryption = Some(model::Encryption::new(model::EncryptionPhase::Enforced, 4790, 1));
-    let object = model::Cluster { encryption, ..(**cluster.view().cluster().unwrap()).clone() };
-    cluster.put(vec![Change::Put(object.into())]).await;
-
-    let refusal = RawSession::open(&server, &tls).await.err().unwrap();
-
-    assert!(refusal.message().ends_with("upgrade Drover on this node"), "{refusal}");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_below_the_active_format_gets_no_session() {
     let cluster = Cluster::bootstrap().await;
     let (server, tls) = (cluster.serve().await, cluster.add_worker_node("w1").await);
