@@ -1,9 +1,9 @@
 //! Versions that crash, and the targets of their rollbacks.
 
-use model::FormatVersion;
+use model::Risk;
 use rand::{Rng, SeedableRng};
 
-use crate::planned_cluster::PlannedCluster;
+use crate::planned_cluster::{PlannedCluster, write};
 
 #[tokio::test]
 async fn version_that_crashes_after_three_seconds_replaces_at_most_one_batch() {
@@ -268,28 +268,11 @@ async fn exit_with_zero_fails_an_update_only_if_the_old_task_was_running() {
 }
 
 #[tokio::test]
-async fn rollback_of_a_failed_update_names_its_removed_restrictions() {
-    let (web, name) = ("web drover.route=http://a.test", "drover.route.allow");
-    let mut cluster =
-        PlannedCluster::with_format(FormatVersion::PREVIOUS, &[&format!("{web} image=v1")]).await;
-
-    cluster.update(&format!("{web} x2 image=bad on-failure=rollback drover.route.port=81 {name}=::1")).await;
-    cluster.run(40).await;
-
-    let service = cluster.manager.service("web");
-    assert_eq!(cluster.running("web"), "v1");
-    assert!(!service.spec.labels.contains_key(name));
-    let states = revision_states(&cluster);
-    assert!(states.contains("loses its option allow"), "{states}");
-    assert!(!service.spec.labels.contains_key(label::ROUTE_PORT.name));
-}
-
-#[tokio::test]
 async fn rollback_of_a_failed_update_restores_its_entry_points() {
     let web = "web drover.route=http://a.test drover.route.port=80 drover.route.allow=::1";
     for open in ["publish=9000:80", "drover.routes.b=http://b.test drover.routes.b.port=80"] {
-        let mut cluster =
-            PlannedCluster::with_format(FormatVersion::PREVIOUS, &[&format!("{web} image=v1 {open}")]).await;
+        let earlier = format!("{web} image=v1 {open} drover.accept_risks=open-entry-point");
+        let mut cluster = PlannedCluster::with(&[&earlier]).await;
 
         cluster.update(&format!("{web} image=bad on-failure=rollback")).await;
         cluster.run(40).await;
@@ -300,7 +283,7 @@ async fn rollback_of_a_failed_update_restores_its_entry_points() {
 }
 
 #[tokio::test]
-async fn rollback_of_a_failed_update_drops_and_names_a_host_address() {
+async fn rollback_that_would_drop_a_host_address_is_refused() {
     let mut cluster = PlannedCluster::with(&["web image=v1 publish=9000:80"]).await;
 
     cluster
@@ -309,10 +292,9 @@ async fn rollback_of_a_failed_update_drops_and_names_a_host_address() {
     cluster.run(40).await;
 
     let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
-    assert_eq!(cluster.running("web"), "v1");
-    assert!(entry_points[0].restrictions.is_empty());
+    assert!(!entry_points[0].restrictions.is_empty());
     let states = revision_states(&cluster);
-    assert!(states.contains("removed-restriction"), "{states}");
+    assert!(states.contains("refuses a rollback with the risk removed-restriction"), "{states}");
 }
 
 /// Returns the states of the revisions of `web`, with the reasons of their failures.
@@ -347,7 +329,8 @@ async fn rollback_between_random_specs_names_what_it_opens() {
         let (earlier, failed) = (exposed(&mut rng, old.0), exposed(&mut rng, new.0));
         let mut cluster = PlannedCluster::with(&[&format!("{earlier} image=v1")]).await;
         let before = entry_points(&cluster);
-        cluster.update(&format!("{failed} image=bad on-failure=rollback")).await;
+        let control = cluster.manager.control.clone().with_accepted_risks([Risk::RemovedRestriction].into());
+        write(&control, &format!("{failed} image=bad on-failure=rollback")).await;
         let during = entry_points(&cluster);
 
         cluster.run(40).await;

@@ -9,7 +9,7 @@ use model::{FormatVersion, Listeners, Node, NodeState, Task, TaskState, TaskStat
 use store::{Change, Draft, Env, Touched, View};
 use testkit::notation;
 
-use crate::support::{Cluster, spec};
+use crate::support::{Cluster, spec_in_stack};
 
 thread_local!(static NOW: Cell<Timestamp> = const { Cell::new(notation::NOW) });
 
@@ -200,7 +200,7 @@ impl PlannedCluster {
 
 /// Creates or updates a service of a stack.
 pub async fn write(control: &Control, words: &str) {
-    let spec = spec(&format!("{words} stack=shop")).with_host_ips();
+    let spec = spec_in_stack(words).with_host_ips();
     match control.view().service_by_name(&spec.name) {
         Some(service) => control.update_service(service.id, service.meta.version, spec).await.unwrap(),
         None => drop(control.create_service(spec).await.unwrap()),

@@ -5,7 +5,7 @@ use model::ReleaseState::{self, Cancelled, Failed, Queued, Running, Succeeded, S
 use model::{FormatVersion, NetworkSpec, ReleaseFailureAction, ReleaseId, ReleaseStep};
 
 use crate::planned_cluster::PlannedCluster;
-use crate::support::{Cluster, spec};
+use crate::support::{Cluster, spec, spec_in_stack};
 use crate::users::deployer;
 
 /// Returns a release of services between `|`. `-NAME` removes one, and `MIGRATED` is a dependency on `migrate`.
@@ -13,7 +13,7 @@ pub fn request(services: &str) -> ReleaseRequest {
     let services = services.replace("MIGRATED", "after=migrate:service_completed_successfully");
     let steps = services.split(" | ").map(|words| match words.strip_prefix('-') {
         Some(name) => ReleaseStep::remove(name.to_owned()),
-        None => ReleaseStep::put(spec(&format!("{words} stack=shop"))),
+        None => ReleaseStep::put(spec_in_stack(words)),
     });
     ReleaseRequest::new(ReleaseId::from_bits(rand::random()), "shop", steps.collect())
 }
@@ -506,8 +506,10 @@ async fn changed_restriction_waits_for_its_version() {
     let web = |image, range| format!("{image} drover.route=http://a.test drover.route.allow={range}");
     let cluster = deployed(&shop("v1", &web("v1", "::1"))).await;
     let before = cluster.manager.service("web").spec.clone();
+    let control =
+        cluster.manager.control.clone().with_accepted_risks([model::Risk::RemovedRestriction].into());
 
-    release(&cluster, &shop("v2", &web("v2", "10.0.0.0/8"))).await;
+    control.create_release(request(&shop("v2", &web("v2", "10.0.0.0/8")))).await.unwrap();
 
     assert_eq!(cluster.manager.service("web").spec, before);
 }
