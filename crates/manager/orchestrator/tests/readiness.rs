@@ -387,7 +387,7 @@ fn update_from_zero_is_monitored() {
     let options = "drover.autoscale=0..2 publish=80:80";
     for (action, events, expected, outcome) in [
         ("rollback", "web.1 @a failed", "1v1.", "rolled back due to failure"),
-        ("pause", "web.1 @a failed", "1v2.", "paused due to failure"),
+        ("pause", "web.1 @a failed", "1v1.", "paused due to failure"),
         ("rollback", "web.1 @a running -80, pass 300s", "1v1.", "does not listen on port 80"),
         ("rollback", "web.1 @a running +80, pass 4s", "1v2", "in progress"),
         ("rollback", "web.1 @a running +80, pass 5s", "1v2", "update completed"),

@@ -238,7 +238,7 @@ async fn stack_rm_removes_services_before_secrets_and_networks() {
         fake_responses.insert(format!("DELETE {path}"), (200, json!("")));
     }
 
-    let outcome = run("stack rm shop", "", fake_responses).await;
+    let outcome = run("stack rm --accept-risk owned-secret shop", "", fake_responses).await;
 
     assert_eq!(
         outcome.out,

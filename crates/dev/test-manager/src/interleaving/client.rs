@@ -1,7 +1,7 @@
 //! The requests of commands.
 
 use control::{Control, Error, ErrorKind, ReleaseRequest, StackWrites, WriteProgress, find};
-use model::{Mode, ReleaseId, ReleaseStep, ServiceSpec};
+use model::{Mode, ReleaseId, ReleaseStep, Risk, ServiceSpec};
 
 use super::{
     Command, Edit, FAILING_IMAGE, MIGRATION, NOTE_LABEL, Name, Operation, RESTRICTION_LABEL, STACK,
@@ -26,6 +26,8 @@ impl Client {
 
     /// Sends a command to a manager.
     pub async fn send(&mut self, control: &Control, command: &Command) -> Result<(), Error> {
+        // Each edit of the restriction names another address, and so takes access from the earlier one.
+        let control = &control.clone().with_accepted_risks([Risk::RemovedRestriction].into());
         let result = self.request(control, command).await;
         if result.is_err() && matches!(command.operation, Operation::DockerWrite(..)) {
             self.end_docker(control, WriteProgress::Failed).await?;

@@ -5,7 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control::Control;
-use model::{FormatVersion, Listeners, Node, NodeState, Task, TaskState, TaskStatus, Timestamp};
+use model::{
+    FormatVersion, Listeners, Node, NodeState, Service, Task, TaskState, TaskStatus, Timestamp, Verdict,
+    VerdictState,
+};
 use store::{Change, Draft, Env, Touched, View};
 use testkit::notation;
 
@@ -92,7 +95,10 @@ impl PlannedCluster {
     /// Like [`Self::run`], and passes on the view after each pass.
     pub async fn run_observed(&mut self, seconds: u64, mut observe: impl FnMut(&View)) {
         for _ in 0..seconds {
-            while self.plan().await | (self.is_reporting && self.report().await) {
+            while self.plan().await
+                | (self.is_reporting && self.report().await)
+                | self.record_verdicts().await
+            {
                 observe(&self.manager.view());
             }
             if self.advances_releases {
@@ -187,6 +193,30 @@ impl PlannedCluster {
             Some(Change::Put(task.into()))
         });
         self.commit(changes.collect()).await
+    }
+
+    /// Stores the verdicts that updates wait for. No service has visitors, so none has enough evidence.
+    async fn record_verdicts(&self) -> bool {
+        let view = self.manager.view();
+        let mut changes = Vec::new();
+        for service in view.services().filter(|service| orchestrator::enforces_verdict(&view, service)) {
+            let verdict = match service.current_verdict().copied() {
+                None => Verdict {
+                    started_at: service.update_status.as_ref().and_then(|it| it.started_at).unwrap(),
+                    revision: service.revisions.active.unwrap_or_default(),
+                    version: service.spec_version,
+                    ..Verdict::default()
+                },
+                Some(due) if due.state == VerdictState::Due => {
+                    Verdict { state: VerdictState::TooLittleEvidence, ..due }
+                }
+                Some(_) => continue,
+            };
+            let mut next = Service::clone(service);
+            next.request_check.record(verdict);
+            changes.push(Change::Put(next.into()));
+        }
+        self.commit(changes).await
     }
 
     async fn commit(&self, changes: Vec<Change>) -> bool {

@@ -91,7 +91,8 @@ fn data_that_replicas_may_not_get_is_a_risk() {
         ("db DIR", "db x2 DIR drover.accept_risks=separate-copies", "split-directory"),
         ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
         ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
-        (slot, "db", "abandoned-data"),
+        (slot, "db", ""),
+        (slot, "db drover.anonymous_volumes=disposable", "abandoned-data"),
     ] {
         let expand = |text: &str| text.replace("DIR", "bind=/d drover.host_directories=/d");
         let view = testkit::notation::parse(&format!("node a | node b | {}", expand(state)));

@@ -68,7 +68,7 @@ fn only_a_worse_version_fails_its_update() {
         (CHECKED, "on-failure=rollback", 9, 9, Worse, RollbackStarted),
         (CHECKED, "on-failure=continue", 9, 9, Worse, Completed),
         (CHECKED, "", 3, 0, TooLittleEvidence, Completed),
-        ("", "", 3, 3, TooLittleEvidence, Completed),
+        ("drover.update.check_requests=false", "", 3, 3, TooLittleEvidence, Completed),
         (CHECKED, "", 30, 0, Passed, Completed),
         (CHECKED, "monitor=60s", 30, 0, Collecting, Updating),
         (CHECKED, "monitor=60s", 9, 9, Worse, Paused),

@@ -104,9 +104,9 @@ fn each_slot_returns_to_its_expanded_name() {
 }
 
 #[test]
-fn replicas_with_one_name_spread_once_and_keep_their_copies() {
+fn replicas_that_accept_separate_copies_spread_once_and_keep_their_copies() {
     plans(
-        "node a | node b | db x2 volume=data : 1 pending, 2 pending",
+        "node a | node b | db x2 volume=data drover.accept_risks=separate-copies : 1 pending, 2 pending",
         "db.1→a | db.2→b | +bound data a=db.1 b=db.2",
     );
     plans(
@@ -372,14 +372,17 @@ fn slot_volume_is_created_on_the_node_of_the_last_task() {
 const DIRECTORY: &str = "bind=/data/db drover.host_directories=/data";
 
 #[test]
-fn host_directory_binds_single_replicas_together() {
+fn host_directory_binds_replicas_together() {
     plans(
         &format!(
             "node a | node b | app bind=/data drover.host_directories=/data : 1 pending | db {DIRECTORY} : 1 pending"
         ),
         "app.1→a | db.1→a | +bound /data a=app.1+db.1",
     );
-    plans(&format!("node a | node b | db x2 {DIRECTORY} : 1 pending, 2 pending"), "db.1→a | db.2→b");
+    plans(
+        &format!("node a | node b | db x2 {DIRECTORY} : 1 pending, 2 pending"),
+        "db.1→a | db.2→a | +bound /data a=db.1+db.2",
+    );
     plans("node a | db bind=/database drover.host_directories=/data : 1 pending", "db.1→a");
 }
 
