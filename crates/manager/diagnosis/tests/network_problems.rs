@@ -444,11 +444,11 @@ fn network_settings_without_a_value_are_advised_after_the_upgrade() {
 fn node_that_joins_with_a_network_in_the_proxy_subnet_is_named() {
     for (network, is_reported) in [("10.254.3.0/24", true), ("10.253.3.0/24", false), ("10.128.0.0/9", false)]
     {
-        let mut cluster = Cluster { view: parse("node a"), reports: Reports::new() };
+        let mut cluster = Cluster { view: parse("node a | node b"), reports: Reports::new() };
         change_cluster(&mut cluster.view, |it| {
             it.spec.labels.insert(label::PROXY_SUBNET.name.into(), "10.254.0.0/16".into());
         });
-        let mut node = testkit::notation::node("b");
+        let mut node = testkit::encryption::node(&cluster.view, "b");
         node.description.as_mut().unwrap().host_networks = vec![network.parse().unwrap()];
         cluster.put(node);
 

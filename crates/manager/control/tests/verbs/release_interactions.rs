@@ -302,21 +302,21 @@ async fn automatic_rollback_keeps_the_later_edits_of_every_writer() {
 }
 
 #[tokio::test]
-async fn automatic_rollback_drops_and_names_an_added_restriction() {
+async fn automatic_rollback_does_not_drop_an_added_restriction() {
     let web = |words: &str| format!("{words} drover.route=http://a.test");
-    for (migrate, image, name) in
-        [("bad restart=none", "v2", "drover.route.allow"), ("v1", "bad", "drover.route.allow")]
-    {
+    let option = "drover.route.allow";
+    for (migrate, image) in [("bad restart=none", "v2"), ("v1", "bad")] {
         let mut cluster = deployed(&shop("v1", &web("v1"))).await;
 
-        let id = release_with_rollback(&cluster, &shop(migrate, &web(&format!("{image} {name}=::1")))).await;
+        let id =
+            release_with_rollback(&cluster, &shop(migrate, &web(&format!("{image} {option}=::1")))).await;
         cluster.run(60).await;
 
-        let rollback = cluster.manager.view().release(id).unwrap().rollback.unwrap();
-        assert_eq!((states(&cluster, [rollback]), &*cluster.running("web")), ([Succeeded], "v1"), "{image}");
-        assert!(!cluster.manager.service("web").spec.labels.contains_key(name), "{image}");
         let view = cluster.manager.view();
-        let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
+        let failed = view.release(id).unwrap();
+        let reason = &failed.failure.as_ref().unwrap().reason;
+        assert_eq!((failed.state, failed.rollback), (Failed, None), "{reason}");
+        assert!(cluster.manager.service("web").spec.labels.contains_key(option), "{reason}");
         assert!(reason.contains("loses its option allow"), "{reason}");
     }
 }
@@ -347,9 +347,9 @@ async fn outcome_outlasts_its_stack_for_a_minute() {
 }
 
 #[tokio::test]
-async fn automatic_rollback_names_a_removal_that_opens_a_path() {
+async fn automatic_rollback_does_not_remove_a_service_if_that_opens_a_path() {
     let web = "web image=v1 drover.route=http://a.test";
-    for (option, is_named) in [(" drover.route.allow=::1", true), ("", false)] {
+    for (option, is_refused) in [(" drover.route.allow=::1", true), ("", false)] {
         let mut cluster = deployed(&format!("{web} | db image=v1")).await;
         let admin = format!("admin image=v1 drover.route=http://a.test/admin{option}");
 
@@ -357,20 +357,20 @@ async fn automatic_rollback_names_a_removal_that_opens_a_path() {
             release_with_rollback(&cluster, &format!("{web} | {admin} | db after=admin image=bad")).await;
         cluster.run(90).await;
 
-        assert_eq!(cluster.running("db"), "v1");
+        assert_eq!(cluster.running("db"), if is_refused { "bad" } else { "v1" });
         let view = cluster.manager.view();
         let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
-        assert!(view.service_by_name("admin").is_none());
-        assert_eq!(reason.contains("removed-restriction: http://a.test/admin"), is_named, "{reason}");
+        assert_eq!(view.service_by_name("admin").is_some(), is_refused, "{reason}");
+        assert_eq!(reason.contains("removed-restriction: http://a.test/admin"), is_refused, "{reason}");
     }
 }
 
 #[tokio::test]
-async fn automatic_rollback_drops_and_names_the_option_of_a_removed_authentication_service() {
+async fn automatic_rollback_drops_neither_an_authentication_service_nor_its_option() {
     let web = "web image=v1 drover.route=http://a.test";
     let login = "login image=v1 drover.route=http://login.test drover.route.port=80";
     let option = "drover.route.forward_auth";
-    for (earlier, is_kept) in [(web.to_owned(), false), (format!("{web} | {login}"), true)] {
+    for earlier in [web.to_owned(), format!("{web} | {login}")] {
         let mut cluster = deployed(&format!("{earlier} | db image=v1")).await;
 
         let failing = format!("{login} | {web} {option}=http://login:80/ | db after=login image=bad");
@@ -379,9 +379,9 @@ async fn automatic_rollback_drops_and_names_the_option_of_a_removed_authenticati
 
         let view = cluster.manager.view();
         let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
-        assert_eq!(["db", "web"].map(|name| cluster.running(name)), ["v1"; 2], "{reason}");
-        assert_eq!(view.service_by_name("login").is_some(), is_kept, "{reason}");
-        assert!(!cluster.manager.service("web").spec.labels.contains_key(option), "{reason}");
+        assert_eq!(["db", "web"].map(|name| cluster.running(name)), ["bad", "v1"], "{reason}");
+        assert!(view.service_by_name("login").is_some(), "{reason}");
+        assert!(cluster.manager.service("web").spec.labels.contains_key(option), "{reason}");
         assert!(reason.contains("loses its option forward_auth"), "{reason}");
     }
 }

@@ -270,7 +270,8 @@ async fn url_that_another_service_gets_without_its_restriction_is_a_risk() {
     create(&cluster, "shop_admin", admin).await;
 
     let removed = risks(&cluster, "shop_admin", "");
-    cluster.control.remove_service("shop_admin").await.unwrap();
+    let control = cluster.control.clone().with_accepted_risks([Risk::RemovedRestriction].into());
+    control.remove_service("shop_admin").await.unwrap();
     let renamed = risks(&cluster, "shop_new", "drover.routes.r=a/admin");
 
     assert!(removed.contains("'shop_web' gets requests of https://a/admin"), "{removed}");

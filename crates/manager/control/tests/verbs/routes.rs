@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use control::{Error, Rotation, RouteStatus, route_statuses};
-use model::{LabelFormat, SecretData, SecretKind, SecretSpec, Service, ServiceSpec, Timestamp};
+use model::{LabelFormat, Risk, SecretData, SecretKind, SecretSpec, Service, ServiceSpec, Timestamp};
 use store::Change;
 
 use crate::support::{Cluster, spec};
@@ -20,6 +20,12 @@ pub fn labeled(words: &str, labels: &str) -> ServiceSpec {
 async fn update(cluster: &Cluster, spec: ServiceSpec) -> Result<(), Error> {
     let service = cluster.service(&spec.name);
     cluster.control.update_service(service.id, service.meta.version, spec).await
+}
+
+/// Creates a service, also if it lacks the protection of another.
+async fn create_open(cluster: &Cluster, spec: ServiceSpec) {
+    let control = cluster.control.clone().with_accepted_risks([Risk::OpenEntryPoint].into());
+    control.create_service(spec).await.unwrap();
 }
 
 /// Sets these labels of the cluster, each with the value `true`.
@@ -308,7 +314,7 @@ async fn unusable_authentication_service_and_a_share_without_it_are_reported() {
     expect("'sso' has no route to its port 81");
     update(&cluster, labeled("sso", "route=http://sso.test route.port=81")).await.unwrap();
     expect("'sso' has no running task");
-    cluster.control.create_service(labeled("b", open)).await.unwrap();
+    create_open(&cluster, labeled("b", open)).await;
     expect("'b' serves http://x.test without the authentication of 'a'");
 }
 
@@ -330,7 +336,7 @@ async fn share_of_a_url_without_its_password_is_reported() {
 
         for spec in specs {
             warnings.extend(control::risk_warnings(&cluster.view(), &spec, &control::RiskFacts::default()));
-            cluster.control.create_service(spec).await.unwrap();
+            create_open(&cluster, spec).await;
         }
 
         assert!(

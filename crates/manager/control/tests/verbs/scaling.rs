@@ -104,12 +104,13 @@ fn settings_without_effect_are_warned_about() {
 
     assert_eq!(warnings("drover.route=http://a.test drover.max_concurrency=4 drover.queue.length=9"), "");
     assert_eq!(warnings("publish=80:80 drover.retries=0"), "");
+    assert_eq!(warnings("volume=data drover.autoscale=1..3"), "");
     for (words, expected) in [
         ("drover.retries=0", "without a route, a tcp port"),
         ("drover.autoscale.target=cpu=1", "without --autoscale"),
         ("publish=80:80 drover.max_concurrency=4", "without a route"),
         ("drover.route=http://a.test drover.queue.length=9", "without --max-concurrency"),
-        ("volume=data drover.autoscale=1..3", "bound to local volumes"),
+        ("volume=data drover.autoscale=1..3 drover.accept_risks=separate-copies", "bound to local volumes"),
     ] {
         assert!(warnings(words).contains(expected), "{words}: {}", warnings(words));
     }

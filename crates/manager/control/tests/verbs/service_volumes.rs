@@ -132,8 +132,8 @@ fn check_warning(view: &View, spec: &ServiceSpec, expected: Option<&str>) {
 }
 
 #[test]
-fn start_first_with_a_database_gets_a_warning() {
-    let warning = Some("the old and the new task write to the database in volume data");
+fn start_first_with_a_database_gets_a_note_once() {
+    let warning = Some("volume data: updates stop the old task first");
     let words = "db image=redis volume=data order=start-first";
     let (new, existing) = (notation::parse("node a"), notation::parse(words));
     let (mut read_only, mut rollback) = (spec(words), spec(words));
@@ -143,22 +143,22 @@ fn start_first_with_a_database_gets_a_warning() {
     check_warning(&new, &spec(words), warning);
     check_warning(&new, &rollback, warning);
     check_warning(&notation::parse("db volume=data"), &spec(words), warning);
-    check_warning(&existing, &spec(&format!("{words} image=other")), warning);
-    check_warning(&existing, &spec(&format!("{words} x0")), warning);
+    check_warning(&existing, &spec(&format!("{words} image=other")), None);
+    check_warning(&existing, &spec(&format!("{words} x0")), None);
     check_warning(&new, &read_only, None);
     check_warning(&new, &spec("db volume=data"), None);
     check_warning(&new, &spec("db volume=data-{{.Task.ID}} order=start-first"), None);
 }
 
 #[test]
-fn replicas_that_get_separate_copies_get_a_warning_once() {
-    let warning = Some("gets its own copy of volume data");
+fn replicas_that_share_a_volume_get_a_note_once() {
+    let warning = Some("several tasks share volume data");
     for (cluster, words, expected) in [
         ("node a | node b", "web x2 volume=data", warning),
         ("node a | node b | web x0 volume=data", "web x2 volume=data", warning),
         ("node a | node b | node c | web x2 volume=data", "web x3 volume=data", None),
-        ("node a volume=data | node b", "web x2 volume=data", None),
-        ("node a", "web x2 volume=data", Some("several tasks share")),
+        ("node a volume=data | node b", "web x2 volume=data", warning),
+        ("node a", "web x2 volume=data", warning),
         ("node a | node b", "web x1 volume=data", None),
         ("node a | node b", "web x2 volume=data per-node", None),
         ("node a | node b", "web x2 volume=data-{{.Task.Slot}}", None),
