@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ReleaseId, ReleaseState, Risk, ServiceSpec, TaskState};
+use model::{ReleaseId, ReleaseState, ServiceSpec, TaskState};
 use store::View;
 
 use super::{
@@ -227,26 +227,12 @@ impl Oracle {
         }
     }
 
-    /// Returns `true` during an automatic rollback that names the risk. W1 checks the restrictions of later commands.
-    fn is_removal_named(&self, view: &View) -> bool {
-        let risk = Risk::RemovedRestriction.to_string();
-        let is_unfinished = |id: ReleaseId| self.view.release(id).is_none_or(|it| !it.state.has_ended());
-        let status = view.service_by_name(WEB).and_then(|it| it.update_status.as_ref());
-        status.is_some_and(|it| it.state != model::UpdateState::Paused && it.message.contains(&risk))
-            || view.releases().any(|release| {
-                release.rollback.is_some_and(is_unfinished)
-                    && release.failure.as_ref().is_some_and(|it| it.reason.contains(&risk))
-            })
-    }
-
     fn check_restriction(&self, view: &View) {
         let is_restricted =
             |view: &View| view.service_by_name(WEB).map(|it| Part::Restriction.of(&it.spec).is_some());
         let is_opened = is_restricted(&self.view) == Some(true) && is_restricted(view) == Some(false);
         assert!(
-            !is_opened
-                || matches!(self.current, Some(Operation::Rollback(WEB)))
-                || self.is_removal_named(view),
+            !is_opened || matches!(self.current, Some(Operation::Rollback(WEB))),
             "W6: the route has lost its restriction"
         );
     }
