@@ -238,8 +238,10 @@ async fn rollback_of_images_has_none_of_the_risks_of_a_whole_one() {
     cluster.deploy(&[&format!("{ROUTED} image=v2 volume=new drover.route.allow=::1"), "added"]).await;
     cluster.run(20).await;
     let (view, facts) = (cluster.manager.view(), RiskFacts { is_rollback: true, ..RiskFacts::default() });
+    let accepted = [Risk::AbandonedData, Risk::RemovedRestriction, Risk::MissingVolume];
+    let control = cluster.manager.control.clone().with_accepted_risks(accepted.into());
     let plan = |target| {
-        let steps = cluster.manager.control.plan_rollback(&view, &target).unwrap().steps;
+        let steps = control.plan_rollback(&view, &target).unwrap().steps;
         let spec = &steps[0].action.target().unwrap().spec;
         let risks = control::risks(&view, spec, &facts);
         // The node of this cluster reports no volumes.
