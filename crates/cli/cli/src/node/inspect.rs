@@ -83,14 +83,6 @@ fn pretty(node: &Node) -> String {
         line(format!(" Raft Status:\t\t{}", capitalized(&manager.reachability)));
         line(format!(" Leader:\t\t{}", if manager.leader { "Yes" } else { "No" }));
     }
-    if let Some(tunnel) = &description.tunnel {
-        line("Tunnel:".into());
-        line(format!(" WireGuard:\t\t{}", tunnel.implementation));
-        line(format!(" Public Key:\t\t{}", tunnel.public_key));
-        if !tunnel.error.is_empty() {
-            line(format!(" Error:\t\t\t{}", tunnel.error));
-        }
-    }
     line("Platform:".into());
     line(format!(" Operating System:\t{}", description.platform.os));
     line(format!(" Architecture:\t\t{}", description.platform.architecture));
@@ -109,6 +101,14 @@ fn pretty(node: &Node) -> String {
         line(format!(" TrustRoot:\n{}", description.tls_info.trust_root));
         line(format!(" Issuer Subject:\t{}", description.tls_info.cert_issuer_subject));
         line(format!(" Issuer Public Key:\t{}", description.tls_info.cert_issuer_public_key));
+    }
+    if let Some(tunnel) = &description.tunnel {
+        line("Tunnel:".into());
+        line(format!(" WireGuard:\t\t{}", tunnel.implementation));
+        line(format!(" Public Key:\t\t{}", tunnel.public_key));
+        if !tunnel.error.is_empty() {
+            line(format!(" Error:\t\t\t{}", tunnel.error));
+        }
     }
     out
 }
