@@ -60,7 +60,9 @@ fn port_follows_its_address_through_updates_and_rollbacks() {
     assert_closed(&lab, "w1", &format!("{}:30000", lab.address("m1")));
     assert_closed(&lab, "w1", "127.0.0.1:30000");
 
-    let opened = docker.run("service update --detach --label-rm drover.port.8080.host_ip web");
+    let open = "service update --detach --label-rm drover.port.8080.host_ip";
+    docker.run(&format!("{open} web")).fails_with(&["risk removed-restriction"]);
+    let opened = docker.run(&format!("{open} --label-add drover.accept_risks=removed-restriction:once web"));
     assert!(opened.stderr.contains("is now open on all addresses"), "{opened:?}");
     wait_until_open(&lab, "w1", "127.0.0.1:30000");
 

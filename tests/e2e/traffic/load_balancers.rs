@@ -40,7 +40,7 @@ fn shared_options_apply_to_the_client_that_a_trusted_proxy_names() {
 
     run("route options set office allow=192.0.2.0/24 deny=192.0.2.7").success();
     wait_for(&lab, &request, " 403");
-    run("route options set --rm deny office").success();
+    run("route options set --accept-risk removed-restriction --rm deny office").success();
     wait_for(&lab, &format!("--http2-prior-knowledge {request}"), "service: web");
     assert!(run("route options ls").stdout.contains("192.0.2.0/24"));
     run("route options rm office").fails_with(&["in use", "web"]);
@@ -110,7 +110,8 @@ fn change_of_a_set_reaches_routes_through_the_chain_of_another_service(lab: &Lab
     create("--name shared --replicas 0", &["middlewares.guard.chain.middlewares=office@file"]);
     wait_for(lab, &request, "service: app");
 
-    lab.drover("m1", "route options set office allow=198.51.100.0/24").success();
+    lab.drover("m1", "route options set --accept-risk removed-restriction office allow=198.51.100.0/24")
+        .success();
     wait_for(lab, &request, " 403");
     lab.drover("m1", "service rm shared").success();
     wait_for(lab, &request, " 503");
