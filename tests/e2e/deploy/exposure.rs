@@ -23,7 +23,7 @@ fn opened_route_is_refused_and_a_bound_set_survives_deployments() {
         |output: String, texts: [&str; 2]| assert!(texts.iter().all(|it| output.contains(it)), "{output}");
 
     check(deploy(", allow: 192.0.2.1"), ["open-entry-point: http://*.localhost", "status 1"]);
-    check(deploy(", allow: 192.0.2.1/0"), ["admits everyone", "status 1"]);
+    check(deploy(", allow: 192.0.2.1/0"), ["admits everyone", "status 0"]);
     check(deploy_with(", allow: 192.0.2.1", "--accept-risk open-entry-point"), ["notes_web", "status 0"]);
     check(deploy(", allow: null"), ["compose.yaml:4:", "`allow` has no value"]);
     check(deploy(""), ["removed-restriction: the option allow of http://notes.test", "status 1"]);

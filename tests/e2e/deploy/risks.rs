@@ -41,9 +41,11 @@ fn risk_is_refused_for_every_client_until_it_is_accepted() {
     docker.run(&format!("{create} drover/whoami")).fails_with(&["risk two-writers", "Nothing was changed"]);
     docker.run(&format!("{create} --label drover.accept_risks=two-writers drover/whoami")).success();
 
-    // A rollback is checked like an update, since the acceptance may have been withdrawn.
-    drover.run(&format!("{create} --name reverted --accept-risk two-writers drover/whoami")).success();
-    drover.run("service update -d --replicas 1 --label-add drover.accept_risks=none reverted").success();
+    // A rollback is checked like an update, so an acceptance for one change does not cover it.
+    drover
+        .run(&format!("{create} --name reverted --label drover.accept_risks=two-writers:once drover/whoami"))
+        .success();
+    drover.run("service update -d --replicas 1 reverted").success();
     drover.run("service rollback -d reverted").fails_with(&["risk two-writers"]);
     drover.run("service rollback -d --accept-risk two-writers reverted").success();
 }
