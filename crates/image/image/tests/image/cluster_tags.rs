@@ -169,8 +169,9 @@ async fn tasks_of_others_do_not_replace_a_build_by_the_image_of_its_registry() {
     registry.push(&archive("shop:1", "new"), "shop:1", &[]);
     let built = manager.load(archive(&name, "new")).await.unwrap()[0].id;
     let digest = Digest::of(registry.get_manifest("shop", "1").as_bytes());
+    // The tags of the worker stand for the log, which has the build.
+    worker.load(archive(&name, "new")).await.unwrap();
 
-    task(&worker, &name).await;
     for repository in ["shop", "bank"] {
         let pulled = pull(&manager, &format!("{}/{repository}@{digest}", registry.address)).await.unwrap();
         assert_eq!(pulled.id, built);

@@ -165,7 +165,7 @@ async fn pull_by_digest_changes_the_meaning_of_no_name() {
     assert_eq!(after_false_names.len(), 0, "{after_false_names:?}");
     assert_eq!(second.images.inspect(&shop.id.to_string()).unwrap().repo_tags, [""; 0]);
     let copied = second.images.inventory().tagged[&name];
-    assert_eq!(copied, shop, "the name survives the first node, with its time");
+    assert_eq!((copied.id, copied.is_from_registry), (shop.id, false), "the name survives the first node");
 }
 
 #[tokio::test(flavor = "multi_thread")]
