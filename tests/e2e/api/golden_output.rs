@@ -10,6 +10,8 @@ pub struct Transcripts<'a> {
     pub lab_prefix: &'a str,
     /// The directory `tests` of the release.
     pub tests_dir: &'a Path,
+    /// The commands whose output has changed on purpose since that release.
+    pub changed_commands: &'a [&'a str],
 }
 
 impl Transcripts<'_> {
@@ -25,12 +27,16 @@ impl Transcripts<'_> {
 
         let output = lab.run("m1", &[&["env"], environment, &command].concat());
 
-        output.success();
+        let heading = format!("{transcript}.txt: $ ");
+        let differing = Vec::from_iter(output.stderr.lines().filter_map(|line| line.strip_prefix(&heading)));
+        if differing.is_empty() || differing.iter().any(|command| !self.changed_commands.contains(command)) {
+            output.success();
+        }
     }
 }
 
 fn check(transcript: &str) {
-    let transcripts = Transcripts { lab_prefix: "golden", tests_dir: &tests_dir() };
+    let transcripts = Transcripts { lab_prefix: "golden", tests_dir: &tests_dir(), changed_commands: &[] };
     // An update records the output of the first.
     for program in ["drover", "docker"] {
         transcripts.check(transcript, program, &[]);

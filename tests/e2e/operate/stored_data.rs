@@ -8,6 +8,9 @@ use serde_json::Value;
 
 use crate::support::{Client, CommandOutput, Lab, Service, eventually, tests_dir};
 
+/// What the migration to format 6 changes.
+const MIGRATED_FIELDS: [&str; 3] = ["/swarm.Version.Index:", "/swarm.UpdatedAt:", "/swarm.Format.Active:"];
+
 /// Starts a lab whose manager has a stored data root, and the address of the host that wrote it. `change` runs before the
 /// daemon starts. The workers are in no cluster.
 fn open(test: &str, format: &Path, workers: u8, change: impl FnOnce(&Path)) -> Lab {
@@ -110,6 +113,9 @@ fn variant_opens_with_all_objects(version: u32, suffix: &str) -> Lab {
         compare(url, value, &get(&lab, url), &mut differences);
     }
 
+    if version < 6 {
+        differences.retain(|line| !MIGRATED_FIELDS.iter().any(|field| line.contains(field)));
+    }
     assert!(differences.is_empty(), "{}", differences.join("\n"));
     let files = "/greeting /run/secrets/password /settings /files/file";
     assert_eq!(

@@ -15,17 +15,23 @@ fn previous_client_prints_its_golden_output() {
     let directory = release.binary.parent().unwrap().display();
     let path = format!("PATH={directory}:{}", std::env::var("PATH").unwrap());
 
-    check_transcripts(&release, "previous", "drover", &[&path]);
+    // New clusters are encrypted, and that client prints the tunnel of a node before its platform.
+    let changed = "docker node inspect --pretty w1 | sed '/^Platform/,$d'";
+
+    check_transcripts(&release, "previous", "drover", &[&path], &[changed]);
 }
 
 #[test]
 fn current_client_prints_the_previous_golden_output() {
-    check_transcripts(&PreviousRelease::from_environment(), "current", "drover", &[]);
+    // It names the port of encryption, where the previous one has recommended encryption.
+    let changed = "docker swarm init";
+
+    check_transcripts(&PreviousRelease::from_environment(), "current", "drover", &[], &[changed]);
 }
 
 #[test]
 fn docker_prints_the_previous_golden_output() {
-    check_transcripts(&PreviousRelease::from_environment(), "docker", "docker", &[]);
+    check_transcripts(&PreviousRelease::from_environment(), "docker", "docker", &[], &[]);
 }
 
 #[test]
@@ -46,8 +52,14 @@ fn previous_sdk_tests_pass_and_responses_match_the_previous_openapi_document() {
     output.success();
 }
 
-fn check_transcripts(release: &PreviousRelease, lab_prefix: &str, program: &str, variables: &[&str]) {
-    let transcripts = Transcripts { lab_prefix, tests_dir: &release.tests_dir };
+fn check_transcripts(
+    release: &PreviousRelease,
+    lab_prefix: &str,
+    program: &str,
+    variables: &[&str],
+    changed_commands: &[&str],
+) {
+    let transcripts = Transcripts { lab_prefix, tests_dir: &release.tests_dir, changed_commands };
     let names = transcript_names(&release.tests_dir.join("golden"));
     assert!(!names.is_empty(), "{} has no transcripts", release.tests_dir.display());
     // The output of a release is never updated.
