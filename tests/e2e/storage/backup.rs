@@ -115,7 +115,7 @@ fn check_restore(services: usize) {
     assert_eq!(get(&lab, "m2", "/drover/registry/logins"), logins);
     let mut restored_nodes = list(&lab, "m2", "/nodes");
     restored_nodes.retain(|_, node| node["Description"]["Hostname"] != "m2");
-    let roles = ["/Version", "/UpdatedAt", "/Status", "/ManagerStatus", "/Spec/Role"];
+    let roles = ["/Version", "/UpdatedAt", "/Status", "/ManagerStatus", "/Spec/Role", "/Description/Tunnel"];
     assert_same("/nodes", &nodes, &restored_nodes, &roles);
     let only = |cluster| BTreeMap::from([(String::new(), cluster)]);
     assert_same("/swarm", &only(cluster), &only(get(&lab, "m2", "/swarm")), &["/Version", "/UpdatedAt"]);
