@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use model::{
-    Constraint, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, Task, TaskState, VolumeContent,
-    describe_binding,
+    Constraint, CopyState, Mount, Node, Risk, RiskFinding, STACK_LABEL, ServiceSpec, Task, TaskState,
+    VolumeContent, describe_binding,
 };
 use store::View;
 
@@ -50,7 +50,8 @@ fn excluded_nodes(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let listed = spec.labels.extensions().host_directories.paths();
     let (mut places, mut risk) = (Vec::new(), Risk::SplitDirectory);
     for binding in view.volume_bindings() {
-        for (node, copy) in &binding.copies {
+        // A pending copy has no data, and is released if its task cannot start there.
+        for (node, copy) in binding.copies.iter().filter(|(_, copy)| copy.state != CopyState::Pending) {
             let is_own = copy.replicas.contains_key(&spec.name);
             let Some(node) = view.node(*node).filter(|_| is_own || binding.copies.len() == 1) else {
                 continue;

@@ -86,6 +86,8 @@ fn data_that_replicas_may_not_get_is_a_risk() {
     let slot = "bound db.1.anonymous a:x=db.1 | db drover.anonymous_volumes=slot";
     for (state, words, expected) in [
         ("bound /d a:?=db.1 | db DIR", "db DIR", ""),
+        ("bound /d a:?=db.1 | db DIR", "db DIR where=node.hostname==b", "abandoned-data"),
+        ("bound /d a=db.1 | db DIR", "db DIR where=node.hostname==b", ""),
         ("db DIR", "db x2 DIR", ""),
         ("cluster format=6 | db DIR", "db x2 DIR", "split-directory"),
         ("db DIR", "db x2 DIR drover.accept_risks=separate-copies", "split-directory"),
