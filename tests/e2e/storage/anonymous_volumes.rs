@@ -26,17 +26,13 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
     };
     let log = lab.host_dir("m1").join("data/volumes/db.1.anonymous/_data/data/log");
     wait_for_rows("volume ls --retained --quiet", 2);
-    eventually("the written volume is a problem", || {
-        let text = drover("why db").stdout;
-        if text.contains("anonymous volume at /data") { Ok(()) } else { Err(text) }
-    });
 
     old.remove();
     for (change, predecessors) in [
         ("update --anonymous-volumes slot", 1),
-        ("rollback", 0),
-        ("update --anonymous-volumes slot", 2),
-        ("update --force", 3),
+        ("update --force", 2),
+        // The service keeps its slot volume without the setting.
+        ("update --force --label-rm drover.anonymous_volumes", 3),
     ] {
         db.wait_until_running(1);
         drover(&format!("service {change} --detach db")).success();
@@ -49,10 +45,9 @@ fn written_volume_outlives_its_service_and_a_slot_takes_over_the_present_data() 
     assert_eq!(fs::read_to_string(log).unwrap().matches("start").count(), 4);
     db.remove();
 
-    assert!(wait_for_rows("volume ls --quiet", 3).contains("db.1.anonymous"));
+    assert!(wait_for_rows("volume ls --quiet", 2).contains("db.1.anonymous"));
     drover("volume prune --force").success();
-    drover("volume ls --retained").prints(&["old.1", "db.1", "/data"]);
-    for name in wait_for_rows("volume ls --retained --quiet", 2).lines() {
-        drover(&format!("run --rm --volume {name}:/data busybox cat /data/log")).prints(&["start"]);
-    }
+    drover("volume ls --retained").prints(&["old.1", "/data"]);
+    let name = wait_for_rows("volume ls --retained --quiet", 1);
+    drover(&format!("run --rm --volume {}:/data busybox cat /data/log", name.trim())).prints(&["start"]);
 }

@@ -236,7 +236,9 @@ fn each_slot_keeps_its_volume_until_volumes_are_per_node() {
 
     set_availability(&lab, drained, "drain");
     service.wait_for_error("missing volume");
-    lab.drover("m1", "service update --detach --label-add drover.volumes=per-node shop_db").success();
+    let update = "service update --detach --label-add drover.volumes=per-node shop_db";
+    lab.drover("m1", update).fails_with(&["risk abandoned-data"]);
+    lab.drover("m1", &format!("{update} --accept-risk abandoned-data")).success();
 
     assert_ne!(&nodes()["shop_db.1"], drained);
 }
