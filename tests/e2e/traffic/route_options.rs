@@ -45,11 +45,9 @@ fn stack_is_behind_its_authentication_service_and_closed_without_it() {
     lab.load_on_all_hosts(&image_archive("nginx"));
     std::fs::write(&file, STACK).unwrap();
 
-    lab.drover(
-        "m1",
-        &format!("stack deploy --detach=false --resolve-image never -c {} shop", file.display()),
-    )
-    .success();
+    // The route `files.test` leads to the same replica without authentication.
+    let deploy = "stack deploy --detach=false --resolve-image never --accept-risk open-entry-point";
+    lab.drover("m1", &format!("{deploy} -c {} shop", file.display())).success();
 
     for host in ["shop.test", "external.test"] {
         wait_for(node, &format!("--include http://{host}/a"), &format!("http://login.test/?rd={host}/a"));
