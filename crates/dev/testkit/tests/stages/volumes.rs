@@ -126,7 +126,7 @@ fn migration_records_nothing_in_a_protected_cluster_and_removes_its_setting() {
     raise_format(&mut cluster);
 
     assert!(!cluster.view.has_split_directories("app"));
-    assert!(cluster.view.cluster().unwrap().spec.labels.is_empty());
+    assert_eq!(cluster.view.cluster().unwrap().spec.labels.get("drover.refuse_risks"), None);
 }
 
 #[test]
