@@ -117,6 +117,10 @@ fn check_restore(services: usize) {
     restored_nodes.retain(|_, node| node["Description"]["Hostname"] != "m2");
     let roles = ["/Version", "/UpdatedAt", "/Status", "/ManagerStatus", "/Spec/Role", "/Description/Tunnel"];
     assert_same("/nodes", &nodes, &restored_nodes, &roles);
+    eventually("the nodes have confirmed their tunnels again", || {
+        let encryption = get(&lab, "m2", "/swarm")["DataPathEncryption"].clone();
+        if encryption["State"] == "enabled" { Ok(()) } else { Err(encryption.to_string()) }
+    });
     let only = |cluster| BTreeMap::from([(String::new(), cluster)]);
     assert_same("/swarm", &only(cluster), &only(get(&lab, "m2", "/swarm")), &["/Version", "/UpdatedAt"]);
     lab.sh("m2", "curl -sSf http://localhost:5000/v2/shop/tags/list").prints(&[r#""tags":["1"]"#]);
