@@ -128,6 +128,8 @@ fn create(lab: &Lab, service: &str, routers: &mut Vec<Router>) {
         }
         let mut command = lab.client(&lab.socket("m1"));
         command.args(["service", "create", "--detach", "--network=web", "--name", service]);
+        // Random routers lead to the same replicas with and without restrictions.
+        command.args(["--accept-risk=open-entry-point", "--accept-risk=removed-restriction"]);
         command.args([
             "--label=traefik.enable=1",
             "--label=traefik.port=9",
