@@ -9,9 +9,6 @@ use model::{Cluster, FormatVersion, NodeId, Service};
 
 use crate::{Change, View};
 
-/// The setting with which a cluster of format 6 protects its volumes. It stays until the migration.
-const PROTECTION_LABEL: &str = "drover.refuse_risks";
-
 impl View {
     /// Returns `true` if host directories do not bind several replicas of this service, as in an unprotected cluster of
     /// format 6. Binding them would end their failover, or take all but one node's files from them.
@@ -35,9 +32,8 @@ impl View {
     }
 
     fn is_unprotected_format_6(&self) -> bool {
-        let setting = || self.cluster()?.spec.labels.get(PROTECTION_LABEL);
         self.format() < FormatVersion::V7
-            && setting().and_then(|text| label::value::boolean(text)) != Some(true)
+            && self.cluster().is_some_and(|cluster| !cluster.spec.labels.extensions().has_format_6_protection)
     }
 
     /// Ended tasks count too, so that a drain or an update at the time of the migration does not hide a node.

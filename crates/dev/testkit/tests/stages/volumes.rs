@@ -119,14 +119,14 @@ fn migration_records_only_replicas_on_several_unbound_directories() {
 fn migration_records_nothing_in_a_protected_cluster_and_removes_its_setting() {
     let mut cluster = split_directories();
     let mut settings = model::Cluster::clone(cluster.view.cluster().unwrap());
-    settings.spec.labels.insert("drover.refuse_risks".into(), "true".into());
+    settings.spec.labels.insert(label::FORMAT_6_PROTECTION.into(), "true".into());
     cluster.edit(|draft| draft.put(settings));
     assert!(!cluster.view.has_split_directories("app"));
 
     raise_format(&mut cluster);
 
     assert!(!cluster.view.has_split_directories("app"));
-    assert_eq!(cluster.view.cluster().unwrap().spec.labels.get("drover.refuse_risks"), None);
+    assert!(!cluster.view.cluster().unwrap().spec.labels.contains_key(label::FORMAT_6_PROTECTION));
 }
 
 #[test]
