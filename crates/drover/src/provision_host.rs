@@ -51,6 +51,7 @@ fn read_setup() -> Result<DaemonSetup> {
         data_root_target: config.data_root_target,
         group: api.group,
         has_dockerd: docker.is_some(),
+        is_new: !config.data_root.join(config::LOCK_FILE).exists(),
         has_cluster_state: config.data_root.join("swarm").join(identity::NodeIdentity::FILE).exists(),
         has_api,
     })

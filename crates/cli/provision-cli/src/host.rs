@@ -41,6 +41,8 @@ pub struct DaemonSetup {
     /// The configured group of the socket.
     pub group: Option<String>,
     pub has_dockerd: bool,
+    /// `true` if the daemon has never run.
+    pub is_new: bool,
     pub has_cluster_state: bool,
     /// `true` if the configuration has [`API_ADDRESS`] with the TLS of the cluster.
     pub has_api: bool,

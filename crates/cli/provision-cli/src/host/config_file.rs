@@ -12,6 +12,7 @@ pub const PATH: &str = "/etc/drover/daemon.json";
 const DOCKERD_KEYS: [&str; 3] = ["data-root", "exec-root", "hosts"];
 /// The keys of that file that apply only on a host without dockerd.
 const ADDRESS_KEYS: [&str; 3] = ["bip", "fixed-cidr-v6", "metrics-addr"];
+const READ_ONLY_KEY: &str = "registry-port-read-only";
 
 /// Returns the new content of [`PATH`] from the keys of the file in effect, or `None` if they suffice.
 pub fn edit(
@@ -22,7 +23,8 @@ pub fn edit(
 ) -> Option<Value> {
     let new_group = group.filter(|_| setup.group.is_none());
     let lacks_api = api == Api::Open && !setup.has_api;
-    if new_group.is_none() && !lacks_api {
+    let lacks_read_only = setup.is_new && !keys.contains_key(READ_ONLY_KEY);
+    if new_group.is_none() && !lacks_api && !lacks_read_only {
         return None;
     }
     // The daemon reads one file only, so its own takes over the settings of Docker's.
@@ -32,6 +34,7 @@ pub fn edit(
         keys.extend(setup.data_root_target.as_ref().map(|path| ("data-root".to_owned(), json!(path))));
     }
     keys.extend(new_group.map(|group| ("group".to_owned(), json!(group))));
+    keys.extend(lacks_read_only.then(|| (READ_ONLY_KEY.to_owned(), json!(true))));
     if lacks_api {
         let hosts = keys.get("hosts").and_then(Value::as_array).filter(|hosts| !hosts.is_empty()).cloned();
         let mut hosts = hosts.unwrap_or_else(|| vec![json!(format!("unix://{SOCKET}"))]);
@@ -45,6 +48,13 @@ pub fn edit(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_host_gets_a_read_only_registry_port() {
+        let setup = DaemonSetup { is_new: true, ..DaemonSetup::default() };
+
+        assert_eq!(edit(Map::new(), &setup, None, Api::Closed), Some(json!({READ_ONLY_KEY: true})));
+    }
 
     #[test]
     fn settings_are_kept_except_for_the_directories_of_dockerd() {
