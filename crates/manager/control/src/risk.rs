@@ -119,7 +119,7 @@ fn current_spec<'v>(view: &'v View, spec: &ServiceSpec) -> Option<&'v ServiceSpe
 }
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
-    let mut found = volume::risks(view, spec);
+    let mut found = volume::risks(view, spec, facts);
     found.extend(directory::risks(view, spec));
     found.extend(postgres::risk(view, spec));
     found.extend(exposure::risks(view, spec, facts));

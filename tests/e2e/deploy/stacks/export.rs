@@ -57,8 +57,7 @@ fn deployment_of_an_exported_stack_changes_nothing() {
     // New versions of the secret and the config, and then changes by hand.
     sh(&format!("echo second | tee key >site; drover stack deploy {NEVER} -c compose.yaml s")).success();
     sh("docker service update -d --force --env-add A=1 --publish-add 70:70 --mount-add src=more,dst=/a \
-        --secret-add s_unused --limit-memory 64m --label-add drover.import.id=a \
-        --label-add drover.accept_risks=missing-volume:once s_web")
+        --secret-add s_unused --limit-memory 64m --label-add drover.import.id=a s_web")
     .success();
     let file = deploy_export(&lab, "s", NEVER);
     assert!(file.contains("second") && !file.contains("first"), "{file}");

@@ -8,16 +8,20 @@ use model::{
 };
 use store::View;
 
+use super::RiskFacts;
 use super::writers::{is_exclusive, leaves_to_others};
 use crate::volume_name::{VolumeName, describe_copies, short_list};
 use crate::volume_options::has_options;
 
-pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<RiskFinding> {
+pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
     let current = view.service_by_name(&spec.name).map(|service| &service.spec);
     let change = SpecChange { view, spec, current };
     let mut found = Vec::from_iter(excluded_nodes(view, spec));
-    for volume in VolumeName::all(view, spec) {
-        found.extend(change.missing_external(volume));
+    // Only a compose file declares a volume as external. An edit of a service adds an ordinary one.
+    if current.is_none() || facts.deployment.is_some() || facts.is_docker_deployment {
+        for volume in VolumeName::all(view, spec) {
+            found.extend(change.missing_external(volume));
+        }
     }
     if current != Some(spec) {
         found.extend(

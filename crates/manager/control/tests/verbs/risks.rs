@@ -267,10 +267,23 @@ async fn flag_accepts_the_risk_of_one_change_only() {
     cluster.control.create_service(flagged("db volume=new stack=shop")).await.unwrap();
     assert!(open(&cluster).is_empty());
 
-    let refusal = update(&cluster, spec("db volume=typo stack=shop")).await.unwrap_err();
+    let facts = RiskFacts { is_docker_deployment: true, ..RiskFacts::default() };
+    let (deployment, db) = (cluster.control.clone().with_risk_facts(facts), cluster.service("db"));
+    let deploy = |spec| deployment.update_service(db.id, db.meta.version, spec);
+    let refusal = deploy(spec("db volume=typo stack=shop")).await.unwrap_err();
     assert!(refusal.message.contains("risk missing-volume"), "{refusal}");
 
-    update(&cluster, flagged("db volume=typo stack=shop")).await.unwrap();
+    deploy(flagged("db volume=typo stack=shop")).await.unwrap();
+    assert!(open(&cluster).is_empty());
+}
+
+#[tokio::test]
+async fn new_volume_that_an_edit_adds_to_a_service_of_a_stack_is_no_risk() {
+    let cluster = Cluster::new().await;
+    cluster.control.create_service(spec("db stack=shop")).await.unwrap();
+
+    update(&cluster, spec("db volume=cache stack=shop")).await.unwrap();
+
     assert!(open(&cluster).is_empty());
 }
 
