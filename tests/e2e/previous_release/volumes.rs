@@ -34,8 +34,8 @@ fn volumes_stay_where_they_are_and_are_protected_afterwards() {
     client.wait_for_output("exec db.1 cat /data/row", "kept");
     client.run("service scale db=2").fails_with(&["risk anonymous-volume"]);
     client.run("node update --availability drain w1").success();
-    Service::named(&lab, "m1", "files").wait_until("the unbound replica has failed over", |tasks| {
-        tasks.iter().filter(|task| task.is_running() && task.node == "m1").count() == 2
+    Service::named(&lab, "m1", "files").wait_until("the replica waits for its directory", |tasks| {
+        tasks.iter().any(|task| task.state.starts_with("Pending") && task.error.contains("directory"))
     });
 }
 

@@ -106,11 +106,8 @@ type Labels = BTreeMap<String, String>;
 /// have to keep it, and their clients advise to remove unknown labels with that prefix.
 pub const HOLD_FORMAT: &str = "drover-hold-format";
 
-/// The setting with which a cluster of format 6 refuses risks and protects its volumes.
-pub const FORMAT_6_PROTECTION: &str = "drover.refuse_risks";
-
 /// The settings of format 6 that every cluster has now. Their labels stay while a cluster can go back to that format.
-pub const REMOVED_SETTINGS: [&str; 2] = ["drover.check_requests", FORMAT_6_PROTECTION];
+pub const REMOVED_SETTINGS: [&str; 2] = ["drover.check_requests", "drover.refuse_risks"];
 
 /// Returns `true` if a label is one of the [`REMOVED_SETTINGS`].
 pub fn is_removed_setting(label: &str) -> bool {

@@ -47,9 +47,6 @@ pub struct Service {
     pub middleware_bindings: MiddlewareBindings,
     /// The risks of past changes that were not accepted. Written by: `control`; `orchestrator` adds a skipped migration.
     pub recorded_risks: Vec<crate::RecordedRisk>,
-    /// Set if its replicas used the host directories of several nodes when the format rose to 7. These do not bind them.
-    /// It is not part of the spec, so that every deployment and rollback keeps it. Written by: `leader`, once.
-    pub has_split_directories: bool,
 }
 
 impl Service {

@@ -21,7 +21,6 @@ mod diff;
 mod draft;
 mod env;
 mod format;
-mod format_7;
 mod index;
 mod kept_images;
 mod load;

@@ -104,7 +104,6 @@ pub(crate) fn service(id: u128, name: &str) -> Service {
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
-        has_split_directories: false,
     }
 }
 

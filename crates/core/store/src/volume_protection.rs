@@ -8,9 +8,7 @@ impl View {
     /// Returns the host directories that bind the tasks of a service that have these mounts.
     pub fn bound_directories(&self, spec: &ServiceSpec, mounts: &[Mount]) -> Vec<String> {
         let extensions = spec.labels.extensions();
-        let binds_several_replicas = spec.keeps_one_copy()
-            && !extensions.accepts(Risk::SplitDirectory)
-            && !self.has_split_directories(&spec.name);
+        let binds_several_replicas = spec.keeps_one_copy() && !extensions.accepts(Risk::SplitDirectory);
         let mut paths = if binds_several_replicas {
             extensions.host_directories.mounted_by(mounts)
         } else {

@@ -375,7 +375,6 @@ pub fn empty_service(name: &str) -> Service {
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
-        has_split_directories: false,
     }
 }
 

@@ -298,7 +298,6 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
         schedule_status: None,
         middleware_bindings: Default::default(),
         recorded_risks: Vec::new(),
-        has_split_directories: false,
         spec,
     }
 }
@@ -425,7 +424,6 @@ mod tests {
             schedule_status: None,
             middleware_bindings: Default::default(),
             recorded_risks: Vec::new(),
-            has_split_directories: false,
         };
         let mut view = View::default();
         let objects: [Object; 2] = [network.into(), service.into()];

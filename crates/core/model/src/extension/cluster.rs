@@ -23,8 +23,6 @@ pub struct ClusterExtensions {
     pub is_traefik_strict: bool,
     /// Set if services with the labels of swarm-cronjob become scheduled jobs.
     pub accepts_cronjob_labels: bool,
-    /// Set if the cluster has protected its volumes in format 6. Only the migration to format 7 depends on it.
-    pub has_format_6_protection: bool,
     /// The receiver of notifications of problems.
     pub webhook_url: Option<String>,
     pub webhook_format: WebhookFormat,
@@ -59,10 +57,6 @@ impl Extensions for ClusterExtensions {
             health_port: reader.value(&label::HEALTH_PORT, unprivileged_port),
             accepts_traefik_labels: reader.boolean(&label::TRAEFIK_LABELS),
             is_traefik_strict: reader.boolean(&label::TRAEFIK_STRICT),
-            has_format_6_protection: reader
-                .labels
-                .get(label::FORMAT_6_PROTECTION)
-                .is_some_and(|text| label::value::boolean(text) == Some(true)),
             accepts_cronjob_labels: reader.boolean(&label::CRONJOB_LABELS),
             trusted_proxies: TrustedProxies {
                 header: reader.value(&label::TRUSTED_PROXY_HEADER, ProxyHeader::parse).unwrap_or_default(),

@@ -31,7 +31,6 @@ impl From<&Service> for pb::Service {
             schedule_status,
             middleware_bindings,
             recorded_risks,
-            has_split_directories,
         } = service;
         let RevisionFields { numbers, previous, fallback, pending, hold, is_awaiting_dependencies } =
             revisions.into();
@@ -53,7 +52,6 @@ impl From<&Service> for pb::Service {
             is_awaiting_dependencies,
             created_by: created_by.clone(),
             recorded_risks: to_messages(recorded_risks),
-            has_split_directories: *has_split_directories,
             scaling_decisions: to_messages(scaling_decisions),
             request_check: (*request_check != model::RequestCheck::default()).then(|| request_check.into()),
             rebalance: rebalance.as_deref().map(Into::into),
@@ -90,7 +88,6 @@ impl TryFrom<pb::Service> for Service {
             schedule_status,
             middleware_bindings,
             recorded_risks,
-            has_split_directories,
         } = service;
         let spec = convert_required(spec, "spec")?;
         let fields = RevisionFields { numbers, previous, fallback, pending, hold, is_awaiting_dependencies };
@@ -113,7 +110,6 @@ impl TryFrom<pb::Service> for Service {
                 .collect(),
             created_by,
             recorded_risks: recorded_risks.into_iter().filter_map(known_risk).collect(),
-            has_split_directories,
             scaling_decisions: scaling_decisions.into_iter().map(Into::into).collect(),
         })
     }

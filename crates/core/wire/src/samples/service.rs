@@ -214,7 +214,6 @@ pub(super) fn service() -> BoxedStrategy<Service> {
                     endpoint,
                     update_status,
                     recorded_risks: Vec::from_iter(held.then(recorded_risk)),
-                    has_split_directories: held,
                     scaling_decisions,
                     request_check: if held { request_check() } else { model::RequestCheck::default() },
                     rebalance: rebalance.map(Box::new),

@@ -64,69 +64,13 @@ fn scaling_stays_with_a_host_directory_and_moves_no_replica() {
     assert_eq!(nodes(&spread, &["app.1 failed", "app.2 failed"]), "ab");
 }
 
-/// Returns a cluster of format 6 whose replicas run on the host directories of two nodes.
-fn split_directories() -> TestCluster {
-    let app = "app x2 bind=/data drover.host_directories=/data : 1→a running, 2→b running";
-    run(&format!("cluster format=6 | {app}"), &[])
-}
-
-fn raise_format(cluster: &mut TestCluster) {
-    for change in cluster.view.migration_to_format_7(cluster.view.cluster().expect("it is in the notation")) {
-        cluster.view.apply_unchecked(&change);
-    }
-}
-
 #[test]
-fn directories_that_were_split_in_format_6_bind_no_replica() {
-    for is_raised in [false, true] {
-        let mut cluster = split_directories();
-        if is_raised {
-            raise_format(&mut cluster);
-        }
-        assert!(cluster.plan_stages(STAGES, &Touched::Everything).changes.is_empty(), "{is_raised}");
+fn replicas_on_the_directories_of_several_nodes_each_stay_with_their_own() {
+    let app = "cluster format=6 | app x2 bind=/data drover.host_directories=/data : 1→a running, 2→b running";
 
-        for event in ["app.1 failed", "pass 9s", "node b down", "pass 9s"] {
-            apply_event(&mut cluster, event);
-            cluster.apply(&cluster.plan_stages(STAGES, &Touched::Everything));
-        }
-
-        assert!(live_tasks(&cluster).iter().all(|task| task.node.is_some()), "{is_raised}");
-        assert!(cluster.view.volume_binding("/data").is_none(), "{is_raised}");
-    }
-}
-
-#[test]
-fn migration_records_only_replicas_on_several_unbound_directories() {
-    let listed = "bind=/data drover.host_directories=/data";
-    for (state, is_recorded) in [
-        (format!("app x2 {listed} : 1→a running, 2→b running"), true),
-        (format!("bound /data a:?=app.1 | app x2 {listed} : 1→a running, 2→b running"), true),
-        (format!("app x2 {listed} : 1→a running, 2→b shutdown to-shutdown, 2→a running"), true),
-        (format!("app {listed} : 1→b shutdown to-shutdown, 1→a running"), false),
-        (format!("app x2 {listed} : 1→a running, 2→a running"), false),
-        ("app x2 bind=/var/log : 1→a running, 2→b running".to_owned(), false),
-    ] {
-        let mut cluster = TestCluster::parse(&format!("cluster format=6 | {NODES} | {state}"));
-
-        raise_format(&mut cluster);
-
-        assert_eq!(cluster.view.format(), model::FormatVersion::V7);
-        assert_eq!(cluster.view.has_split_directories("app"), is_recorded, "{state}");
-    }
-}
-
-#[test]
-fn migration_records_nothing_in_a_protected_cluster_and_removes_its_setting() {
-    let mut cluster = split_directories();
-    let mut settings = model::Cluster::clone(cluster.view.cluster().unwrap());
-    settings.spec.labels.insert(label::FORMAT_6_PROTECTION.into(), "true".into());
-    cluster.edit(|draft| draft.put(settings));
-    assert!(!cluster.view.has_split_directories("app"));
-
-    raise_format(&mut cluster);
-
-    assert!(!cluster.view.has_split_directories("app"));
-    assert!(!cluster.view.cluster().unwrap().spec.labels.contains_key(label::FORMAT_6_PROTECTION));
+    assert_eq!(nodes(app, &[]), "ab");
+    assert_eq!(nodes(app, &["app.1 failed", "app.2 failed", "pass 9s"]), "ab");
+    assert_eq!(nodes(app, &["node b drain", "app.2 shutdown", "pass 9s"]), "-a");
 }
 
 #[test]
@@ -134,7 +78,6 @@ fn copies_from_format_6_keep_their_replicas() {
     let state = "cluster format=6 | node c volume=data:x | node d volume=data:y | bound data c:x=app.1 d:y=app.2 \
                  | app x2 volume=data : 1→c running, 2→d running";
     let mut cluster = run(state, &[]);
-    raise_format(&mut cluster);
 
     for event in ["app.1 failed", "app.2 failed", "pass 9s"] {
         apply_event(&mut cluster, event);

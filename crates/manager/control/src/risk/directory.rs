@@ -49,8 +49,7 @@ fn listed_directories(spec: &ServiceSpec) -> Vec<String> {
 }
 
 fn spread_replicas(view: &View, spec: &ServiceSpec, path: &str) -> Option<RiskFinding> {
-    let is_bound = spec.keeps_one_copy() && !view.has_split_directories(&spec.name);
-    let is_decided = is_bound || limit_per_node(spec) > 0;
+    let is_decided = spec.keeps_one_copy() || limit_per_node(spec) > 0;
     (!is_decided && replicas_max(spec) > 1 && allows_several_nodes(view, spec)).then(|| {
         let text = format!(
             "several replicas are not bound to directory {path}, and each node has its own files there"

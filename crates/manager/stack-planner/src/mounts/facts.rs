@@ -160,7 +160,7 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
         let LocalPath { kind, digest, is_database: _ } =
             project.paths.get(&mount.source).cloned().unwrap_or_default();
         // A file that several replicas mount is configuration.
-        let binds_several = kind != PathKind::File && !view.has_split_directories(&spec.name);
+        let binds_several = kind != PathKind::File;
         let eligible = eligible_nodes(view, spec.task_template.placement.as_ref());
         sources.push(Source {
             mount: mount.clone(),
