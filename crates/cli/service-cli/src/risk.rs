@@ -123,7 +123,7 @@ impl RiskReport {
     pub(crate) fn warn(&self, context: &mut Context) {
         let notes = self.notes.iter().map(|note| escape::line(note).into_owned());
         notes
-            .chain(ServiceRisk::describe(&self.open, |_| true))
+            .chain(self.open.iter().map(ServiceRisk::line))
             .for_each(|it| context.console.write_error_line(&it));
     }
 }

@@ -49,23 +49,25 @@ impl ServiceRisk {
         }
     }
 
-    /// Returns the warnings of risks, and the advice on those that a flag can accept.
-    pub fn describe(risks: &[Self], can_accept: impl Fn(&Self) -> bool) -> Vec<String> {
-        let names: BTreeSet<&str> =
-            risks.iter().filter(|risk| can_accept(risk)).map(|risk| risk.name.as_str()).collect();
-        let advice = (!names.is_empty()).then(|| {
-            format!("Make these edits, or accept with --accept-risk {}", Vec::from_iter(names).join(","))
-        });
-        let all = risks.iter().map(|risk| &risk.warning).chain(&advice);
-        all.map(|line| format::escape::line(line).into_owned()).collect()
-    }
-
     /// Returns the message of a command that changes nothing because of these risks.
     pub fn refusal(risks: &[Self], can_accept: impl Fn(&Self) -> bool) -> String {
-        format!(
-            "risks are refused, so nothing was changed:\n{}",
-            Self::describe(risks, can_accept).join("\n")
-        )
+        let names: BTreeSet<&str> =
+            risks.iter().filter(|risk| can_accept(risk)).map(|risk| risk.name.as_str()).collect();
+        let mut lines = vec!["risks are refused, so nothing was changed:".to_owned()];
+        lines.extend(risks.iter().map(Self::line));
+        if !names.is_empty() {
+            let names = Vec::from_iter(names).join(",");
+            lines.push(format!(
+                "Make these edits, or accept with --accept-risk {}",
+                format::escape::line(&names)
+            ));
+        }
+        lines.join("\n")
+    }
+
+    /// Returns its warning, safe for a terminal.
+    pub fn line(&self) -> String {
+        format::escape::line(&self.warning).into_owned()
     }
 }
 

@@ -87,8 +87,6 @@ risks! {
     UnplannedRun = "unplanned-run",
     /// A file calls a secret or config external that is deleted with its stack.
     OwnedSecret = "owned-secret",
-    /// Local users of a node can replace the image of a service in the registry of the cluster.
-    RegistryWritable = "registry-writable",
     /// A rollback undoes only a scaling, so the present version keeps running.
     UnchangedVersion = "unchanged-version",
     /// Import: Traefik has restrictions outside of labels, which the routes of Drover lack.
@@ -112,9 +110,9 @@ impl Risk {
 
     /// Parses comma-separated names, or `none`.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, Invalid> {
-        // Stored labels may have `older-copy`, which is no risk any more.
-        let names =
-            text.split(',').map(str::trim).filter(|name| !matches!(*name, "" | "none" | "older-copy"));
+        // Stored labels may have the last two, which are no risks any more.
+        let is_ignored = |name: &str| matches!(name, "" | "none" | "older-copy" | "registry-writable");
+        let names = text.split(',').map(str::trim).filter(|name| !is_ignored(name));
         names.map(|name| name.strip_suffix(ONCE).unwrap_or(name).parse()).collect()
     }
 

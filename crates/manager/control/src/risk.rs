@@ -183,7 +183,6 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::UnplannedRun
         | Risk::UnchangedVersion
         | Risk::OwnedSecret
-        | Risk::RegistryWritable
         | Risk::Rerun
         | Risk::ChangedPlaceholder
         | Risk::ChangedSpec

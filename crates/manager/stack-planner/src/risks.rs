@@ -91,7 +91,7 @@ impl Planner<'_> {
         }
         notes.extend(changes.iter().flat_map(|change| self.changed_variables(change)));
         self.output.notes = notes.iter().map(|note| escape::line(note).into_owned()).collect();
-        self.output.notes.extend(ServiceRisk::describe(&open, can_accept));
+        self.output.notes.extend(open.iter().map(ServiceRisk::line));
         self.output.risks = open;
         RiskRecords { acceptances, reports }
     }
