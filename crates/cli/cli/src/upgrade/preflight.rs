@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 pub async fn check_running_daemon(socket: PathBuf) -> Result<()> {
     let engine = EngineClient::new(DaemonHost::Unix(socket));
     let check = async {
-        if is_manager(&engine).await? {
+        if is_older_manager(&engine).await? {
             check_cluster(&engine).await?;
         }
         Ok(())
@@ -27,7 +27,8 @@ pub async fn check_running_daemon(socket: PathBuf) -> Result<()> {
     tokio::time::timeout(TIMEOUT, check).await.context("ask the running daemon")?
 }
 
-async fn is_manager(engine: &EngineClient) -> Result<bool> {
+/// Needs no quorum, so that a daemon of this format can be restarted during an outage.
+async fn is_older_manager(engine: &EngineClient) -> Result<bool> {
     let info: Info = match engine.get(Route::new("/info")).await {
         Err(Error::Unreachable { cause, .. })
             if matches!(cause.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused) =>
@@ -39,7 +40,9 @@ async fn is_manager(engine: &EngineClient) -> Result<bool> {
     if info.swarm.local_node_state == "locked" {
         bail!("the running manager is locked, so its cluster cannot be checked: run `drover swarm unlock`");
     }
-    Ok(info.swarm.control_available)
+    let format = info.swarm.cluster.and_then(|cluster| cluster.format);
+    let is_current = format.is_some_and(|format| format.supported >= FormatVersion::CURRENT.number());
+    Ok(info.swarm.control_available && !is_current)
 }
 
 /// Fails if the active format is too old for this binary, or if this binary would change routes.
