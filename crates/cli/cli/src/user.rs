@@ -144,6 +144,8 @@ async fn create(context: &mut Context, arguments: Create) -> Result<()> {
         Role::Deploy => "deploy",
         Role::Admin => "admin",
     };
+    // A manager that is not upgraded yet has another default.
+    let restrict_reads = restrict_reads.or((!stacks.is_empty()).then_some(true));
     let body = UserCreate {
         name,
         role: role.to_owned(),
