@@ -1,6 +1,6 @@
 //! Deployments that would open a restricted service.
 
-use crate::support::Lab;
+use crate::support::{Client, Lab, eventually};
 use crate::traffic::routes::wait_for;
 
 #[test]
@@ -47,4 +47,43 @@ fn opened_route_is_refused_and_a_bound_set_survives_deployments() {
     lab.drover("m1", "service update --detach --route-rm http://notes.test notes_web").success();
     let added = run("service update --detach --route-add http://notes.test notes_web");
     check(added, ["http://notes.test lacks the option allow", "status 1"]);
+}
+
+#[test]
+fn renamed_service_keeps_its_restriction_and_its_database_with_the_docker_client() {
+    let lab = Lab::start("docker-rename", 1, 0);
+    let client = Client { lab: &lab, host: "m1", program: "docker" };
+    client.load("busybox");
+    let file = lab.host_dir("m1").join("compose.yaml");
+    let deploy = |stack: &str, text: String| {
+        std::fs::write(&file, text).unwrap();
+        client.run(&format!("stack deploy -d --prune --resolve-image never -c {} {stack}", file.display()))
+    };
+    let routed = |name: &str, labels: &str| {
+        format!(
+            "services: {{{name}: {{image: drover/whoami, deploy: {{labels: [drover.route=http://a.test:8080{labels}]}}}}}}"
+        )
+    };
+    let database = |name: &str| {
+        let program =
+            "image: busybox, stop_signal: SIGKILL, command: sh -c 'touch /data/PG_VERSION; sleep 999'";
+        format!("services: {{{name}: {{{program}, volumes: ['{name}:/data']}}}}\nvolumes: {{{name}: {{}}}}")
+    };
+    deploy("site", routed("admin", ", drover.route.allow=192.0.2.1")).success();
+    deploy("shop", database("db")).success();
+    std::fs::write(&file, database("postgres")).unwrap();
+    eventually("the database is known", || {
+        let output =
+            lab.drover("m1", &format!("stack plan --prune --resolve-image never -c {} shop", file.display()));
+        if output.stderr.contains("without the database in volume shop_db") {
+            Ok(())
+        } else {
+            Err(output.stderr)
+        }
+    });
+
+    deploy("site", routed("backoffice", "")).fails_with(&["risk removed-restriction"]);
+    deploy("shop", database("postgres")).fails_with(&["risk abandoned-data", "volume shop_db"]);
+
+    deploy("shop", database("db")).success();
 }

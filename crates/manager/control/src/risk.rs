@@ -15,6 +15,7 @@ mod project_mount;
 mod report;
 mod rollback;
 mod schedule;
+mod unused_database;
 mod volume;
 mod writers;
 mod written_path;
@@ -122,6 +123,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     let mut found = volume::risks(view, spec, facts);
     found.extend(directory::risks(view, spec));
     found.extend(postgres::risk(view, spec));
+    found.extend(unused_database::risk(view, spec, facts));
     found.extend(exposure::risks(view, spec, facts));
     found.extend(written_path::risks(view, spec));
     let Some(service) = view.service_by_name(&spec.name) else { return found };

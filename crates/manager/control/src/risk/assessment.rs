@@ -39,7 +39,11 @@ pub fn assess(initial: &View, removed: &[String], writes: &[TriedWrite], view: &
             found.push(ServiceRisk { service: owner.to_owned(), is_new, ..ServiceRisk::new(name, &finding) });
         }
         let renamed = deployed.and_then(|deployed| writers::renamed_database(initial, spec, deployed));
-        found.extend(renamed.map(|finding| ServiceRisk::new(name, &finding)));
+        let is_reported =
+            found.iter().any(|it| it.service == name && it.name == Risk::AbandonedData.as_str());
+        if !is_reported {
+            found.extend(renamed.map(|finding| ServiceRisk::new(name, &finding)));
+        }
         if former.is_none() && writers::is_second_writer(view, spec) {
             second_writers.push(name.to_owned());
         }

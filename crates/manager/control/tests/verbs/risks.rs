@@ -559,6 +559,30 @@ fn renamed_database_must_not_start_empty() {
     assert_eq!(control::renamed_database(&copied, &spec("postgres stack=s volume=data"), &[]), None);
 }
 
+#[test]
+fn new_service_must_not_start_empty_beside_the_database_of_a_removed_one() {
+    for (state, words, source, expected) in [
+        ("", "db stack=s volume=data", "s_renamed", "abandoned-data"),
+        ("", "postgres stack=s volume=data", "s_renamed", "abandoned-data"),
+        ("", "postgres stack=s volume=data", "s_db", ""),
+        ("", "postgres stack=other volume=data", "other_db", ""),
+        ("", "web stack=s", "", ""),
+        ("successor stack=s volume=data", "second stack=s volume=data", "s_second", ""),
+    ] {
+        let mut view = with_bound_database("s_db", &format!("node a volume=s_db:x | {state}"));
+        let mut node = model::Node::clone(view.node(testkit::notation::node("a").id).unwrap());
+        node.description.as_mut().unwrap().volumes.volumes[0].stack_length = 1;
+        view.apply_unchecked(&Change::Put(node.into()));
+        let mut next = spec(words);
+        next.task.container.mounts.iter_mut().for_each(|mount| source.clone_into(&mut mount.source));
+        next.labels.edit(|labels| Risk::MissingVolume.accept_in(labels));
+
+        let found = control::risks(&view, &next, &RiskFacts::default());
+
+        assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), expected, "{words} {source}");
+    }
+}
+
 pub fn with_mount_option(words: &str, name: &str, value: &str) -> ServiceSpec {
     let mut spec = spec(words);
     if let model::MountKind::Volume(options) = &mut spec.task.container.mounts[0].kind {
