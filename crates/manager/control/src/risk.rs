@@ -5,6 +5,7 @@
 
 mod anonymous_volume;
 mod assessment;
+mod copies;
 mod deployment;
 mod directory;
 mod enforcement;
@@ -121,6 +122,7 @@ fn current_spec<'v>(view: &'v View, spec: &ServiceSpec) -> Option<&'v ServiceSpe
 
 fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFinding> {
     let mut found = volume::risks(view, spec, facts);
+    found.extend(copies::risks(view, spec));
     found.extend(directory::risks(view, spec));
     found.extend(postgres::risk(view, spec));
     found.extend(unused_database::risk(view, spec, facts));

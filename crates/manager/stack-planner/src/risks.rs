@@ -24,8 +24,8 @@ impl Planner<'_> {
         self.request.accept_risks.iter().filter_map(|name| name.parse().ok()).collect()
     }
 
-    /// Stores the flags with which several replicas get files on each node. No such risk is reported: the
-    /// acceptance changes what is planned.
+    /// Stores the flags with which several replicas get files on each node. The acceptance changes what is
+    /// planned, so it does not depend on a reported risk.
     pub(crate) fn accept_copies(&self, spec: &mut ServiceSpec) {
         let has_mounts = spec.task_template.container_spec.iter().any(|it| !it.mounts.is_empty());
         if !has_mounts || !has_several_replicas(spec) {

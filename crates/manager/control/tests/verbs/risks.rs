@@ -583,6 +583,26 @@ fn new_service_must_not_start_empty_beside_the_database_of_a_removed_one() {
     }
 }
 
+#[test]
+fn separate_copies_are_a_risk_except_for_a_database() {
+    let split = "bound data a:x=web.1 b:y=web.2";
+    for (state, words, expected) in [
+        ("", "web x2 volume=data max=1", "separate-copies"),
+        ("", "web x2 volume=data", ""),
+        ("", "web x2 volume=data max=1 per-node", ""),
+        ("", "web x2 volume-ro=data max=1", ""),
+        ("", "db x2 volume=data max=1 image=redis", ""),
+        (split, "web x2 volume=data", "separate-copies"),
+    ] {
+        assert_eq!(new_risks(&two_nodes(state), words), expected, "{state} {words}");
+    }
+
+    let upgraded = two_nodes(&format!("{split} | web x2 volume=data"));
+    let present = control::risks(&upgraded, &spec("web x2 volume=data"), &RiskFacts::default());
+    assert_eq!(Risk::join(present.iter().map(|it| &it.finding.risk)), "separate-copies");
+    assert_eq!(new_risks(&upgraded, "web x3 volume=data image=next"), "");
+}
+
 pub fn with_mount_option(words: &str, name: &str, value: &str) -> ServiceSpec {
     let mut spec = spec(words);
     if let model::MountKind::Volume(options) = &mut spec.task.container.mounts[0].kind {
