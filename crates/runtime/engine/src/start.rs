@@ -63,6 +63,7 @@ impl Engine {
             | LifecycleState::Dead => entry.check_usable()?,
         }
         check_not_task(entry)?;
+        self.check_not_second_server(entry).await?;
         entry.set_user_action(UserAction::Untouched);
         let result = self.start_run(entry, None, secrets).await;
         match &result {
