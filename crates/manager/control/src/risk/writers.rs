@@ -40,7 +40,7 @@ pub(super) fn risks(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<O
             let remedy = if directory.mount.is_network_volume() {
                 "keep one replica"
             } else {
-                "keep one replica; with a limit of one per node, each further one starts an empty database"
+                "keep one replica; the members of a replicated database need a limit of one per node"
             };
             add(format!("several replicas write to the database in {name}"), remedy, is_new);
         }
