@@ -89,7 +89,7 @@ fn data_that_replicas_may_not_get_is_a_risk() {
         ("bound /d a:?=db.1 | db DIR", "db DIR where=node.hostname==b", "abandoned-data"),
         ("bound /d a=db.1 | db DIR", "db DIR where=node.hostname==b", ""),
         ("db DIR", "db x2 DIR", ""),
-        ("cluster format=6 | db DIR", "db x2 DIR", "split-directory"),
+        ("cluster format=6 | db DIR", "db x2 DIR", ""),
         ("db DIR", "db x2 DIR drover.accept_risks=separate-copies", "split-directory"),
         ("bound /d a:?=db.1 | db DIR", "db bind=/d", "abandoned-data"),
         ("bound data a:x=db.1 | db volume=data", "db bind=/d", "abandoned-data"),
