@@ -61,7 +61,7 @@ fn renamed_service_keeps_its_restriction_and_its_database_with_the_docker_client
     };
     let routed = |name: &str, labels: &str| {
         format!(
-            "services: {{{name}: {{image: drover/whoami, deploy: {{labels: [drover.route=http://a.test:8080{labels}]}}}}}}"
+            "services: {{{name}: {{image: drover/whoami, deploy: {{labels: [drover.route=http://a.test, drover.route.port=8080{labels}]}}}}}}"
         )
     };
     let database = |name: &str| {
@@ -75,11 +75,7 @@ fn renamed_service_keeps_its_restriction_and_its_database_with_the_docker_client
     eventually("the database is known", || {
         let output =
             lab.drover("m1", &format!("stack plan --prune --resolve-image never -c {} shop", file.display()));
-        if output.stderr.contains("without the database in volume shop_db") {
-            Ok(())
-        } else {
-            Err(output.stderr)
-        }
+        if output.stderr.contains("stays in volume shop_db") { Ok(()) } else { Err(output.stderr) }
     });
 
     deploy("site", routed("backoffice", "")).fails_with(&["risk removed-restriction"]);

@@ -109,6 +109,12 @@ impl ServiceSpec {
         self.validate_networks()
     }
 
+    /// Returns the image without its tag and digest.
+    pub fn image_repository(&self) -> &str {
+        let name = self.task.container.image.split('@').next().unwrap_or_default();
+        name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
+    }
+
     fn validate_networks(&self) -> Result<(), Invalid> {
         let attachments = &self.task.networks;
         for (at, attachment) in attachments.iter().enumerate() {

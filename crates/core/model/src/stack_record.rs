@@ -1,4 +1,4 @@
-//! The paths to which the services of a stack write, or have written.
+//! The paths to which the services of a stack write or have written, and its removed services.
 //!
 //! A *source* is a path of the project, such as `./data`. A *location* is an absolute host path, or the name of a volume
 //! followed by a subpath.
@@ -9,12 +9,14 @@ use std::path::Path;
 use crate::{Meta, Mount, MountKind, ServiceSpec, StackRecordId};
 
 /// What the cluster knows about a stack, also after its removal. Written by: `control`, with the services.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct StackRecord {
     pub id: StackRecordId,
     pub meta: Meta,
     /// The oldest is first.
     pub paths: Vec<WrittenPath>,
+    /// The last specs of removed services with data or routes, without their variables and commands. The oldest is first.
+    pub removed_services: Vec<ServiceSpec>,
 }
 
 /// A present or former writable mount of a host path or a project volume.
@@ -51,9 +53,27 @@ impl StackRecordId {
 impl StackRecord {
     /// The maximum size of the paths of a record.
     pub const BYTES_MAX: usize = 64 << 10;
+    const REMOVED_SERVICES_MAX: usize = 32;
 
     pub fn new(stack: &str) -> Self {
-        Self { id: StackRecordId::of_stack(stack), meta: Meta::default(), paths: Vec::new() }
+        Self {
+            id: StackRecordId::of_stack(stack),
+            meta: Meta::default(),
+            paths: Vec::new(),
+            removed_services: Vec::new(),
+        }
+    }
+
+    /// Keeps what the risks of a successor are compared with. Only the last removal of a name counts.
+    pub fn add_removed(&mut self, spec: &ServiceSpec) {
+        let mut spec = spec.clone();
+        let container = &mut spec.task.container;
+        (container.env, container.command, container.args) = Default::default();
+        self.removed_services.retain(|earlier| earlier.name != spec.name);
+        self.removed_services.push(spec);
+        if self.removed_services.len() > Self::REMOVED_SERVICES_MAX {
+            self.removed_services.remove(0);
+        }
     }
 
     /// Records that the stack has exactly these services.

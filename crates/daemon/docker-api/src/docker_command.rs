@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use control::{ScalingProgress, ScalingStart};
 use engine_json as json;
-use http::{HeaderMap, Request, header};
+use http::{Request, header};
 use model::{Service, ServiceId, Timestamp, Version};
 use store::View;
 
@@ -35,7 +35,8 @@ pub(crate) enum Write {
 impl DockerCommand {
     /// Returns the command to which a request of this connection belongs. A proxy may use it for several clients.
     pub fn of_request<B>(&self, request: &Request<B>) -> Self {
-        if !is_docker_client(request.headers()) {
+        let agent = request.headers().get(header::USER_AGENT);
+        if !agent.is_some_and(|agent| agent.as_bytes().starts_with(b"Docker-Client/")) {
             return Self::default();
         }
         if request.uri().path().ends_with("/_ping") {
@@ -81,11 +82,6 @@ impl DockerCommand {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Returns `true` for a request of the docker client.
-pub(crate) fn is_docker_client(headers: &HeaderMap) -> bool {
-    headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Docker-Client/"))
 }
 
 /// Returns the status of an update or rollback that waits, runs or is paused.

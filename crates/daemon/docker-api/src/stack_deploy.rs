@@ -2,8 +2,7 @@
 //!
 //! On one connection, that client lists the networks of the stack, then its services, and writes each service of its
 //! files once. Afterwards it disconnects, or inspects the services to wait for them. Other commands, and tools that show
-//! a stack, do not send both lists in this order. Before all that, `--prune` lists the services and removes some at once,
-//! whereas `docker stack rm` lists the networks in between.
+//! a stack, do not send both lists in this order.
 //!
 //! Its files need not have all services. It was interrupted if it disconnects between the lookup of an image and the
 //! response to the write of that service, which is nearly all of its time.
@@ -57,8 +56,6 @@ struct State {
     /// The stack whose networks the last step has listed.
     listed_stack: Option<String>,
     writes: Option<StackWrites>,
-    /// Set if the last step has listed the services of a stack, but not its networks before.
-    may_prune: bool,
     /// Set from the first request for a service until the response to its write.
     is_writing: bool,
     last_step_at: Option<Instant>,
@@ -80,7 +77,6 @@ impl State {
     /// Returns the deployment that an answered request has advanced or ended.
     fn advance(&mut self, step: Step, status: StatusCode) -> Option<(StackWrites, WriteProgress)> {
         let (listed_stack, writes) = (self.listed_stack.take(), self.writes.take());
-        self.may_prune = matches!(step, Step::ListServices { .. }) && listed_stack.is_none();
         match step {
             Step::ResolveImage => {
                 self.writes = writes;
@@ -105,11 +101,6 @@ impl StackDeploy {
     /// Returns `true` if the writes of this connection belong to a deployment.
     pub fn is_active(&self) -> bool {
         self.lock().writes.is_some()
-    }
-
-    /// Returns `true` if a removal by the docker client is one of `--prune`.
-    pub fn is_pruning(&self) -> bool {
-        self.lock().may_prune
     }
 
     /// Returns the operations with which a spec is written.

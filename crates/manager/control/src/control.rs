@@ -77,12 +77,6 @@ impl Control {
         self
     }
 
-    /// Returns the operations whose writes are part of a deployment of their author.
-    pub fn in_deployment(mut self) -> Self {
-        self.proposer.author.is_deployment = true;
-        self
-    }
-
     /// Returns the local view of this manager, which can be stale, and is without a quorum.
     pub fn view(&self) -> View {
         self.proposer.view()

@@ -13,10 +13,10 @@ mod exposure;
 mod note;
 mod postgres;
 mod project_mount;
+mod renamed_database;
 mod report;
 mod rollback;
 mod schedule;
-mod unused_database;
 mod volume;
 mod writers;
 mod written_path;
@@ -32,7 +32,8 @@ pub use deployment::deployment_report;
 pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};
 pub use note::notes;
-pub use writers::{former_server, is_second_writer, renamed_database};
+use renamed_database::renamed_database;
+pub use writers::{former_server, is_second_writer};
 
 /// What is known about a service beyond its spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -125,7 +126,7 @@ fn findings(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<RiskFindi
     found.extend(copies::risks(view, spec));
     found.extend(directory::risks(view, spec));
     found.extend(postgres::risk(view, spec));
-    found.extend(unused_database::risk(view, spec, facts));
+    found.extend(renamed_database(view, spec, facts));
     found.extend(exposure::risks(view, spec, facts));
     found.extend(written_path::risks(view, spec));
     let Some(service) = view.service_by_name(&spec.name) else { return found };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{ServiceId, ServiceSpec, StackRecord, StackRecordId};
+use model::{FormatVersion, ServiceId, ServiceSpec, StackRecord, StackRecordId};
 use store::{Change, Key, Object, View};
 
 /// The number of removed stacks whose records are kept.
@@ -39,6 +39,8 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
                 .filter(|it| spec.written_paths().next().is_some() || view.stack_record(it).is_some()),
         );
     }
+    let removed = removed_services(view, &written);
+    stacks.extend(removed.iter().filter_map(|spec| spec.stack()));
     let mut result = Vec::new();
     for stack in &stacks {
         let mut after = specs(view, stack);
@@ -50,12 +52,30 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
         );
         let mut record = stack_record(view, stack);
         record.update(&Vec::from_iter(after.into_values()));
+        for spec in removed.iter().filter(|spec| spec.stack() == Some(*stack)) {
+            record.add_removed(spec);
+        }
         result.extend(put(view, stack, record));
     }
     if result.iter().any(|change| view.get(change.key()).is_none()) {
         result.extend(expired(view, &stacks));
     }
     result
+}
+
+/// Returns the removed services whose successors could lose data or a restriction.
+fn removed_services<'v>(
+    view: &'v View,
+    written: &BTreeMap<ServiceId, Option<&ServiceSpec>>,
+) -> Vec<&'v ServiceSpec> {
+    if view.format() < FormatVersion::V7 {
+        return Vec::new();
+    }
+    let ids = written.iter().filter(|(_, spec)| spec.is_none()).map(|(id, _)| *id);
+    let specs = ids.filter_map(|id| view.service(id)).map(|service| &service.spec);
+    specs
+        .filter(|spec| !spec.mode.is_job() && (view.binds_replicas(spec) || !spec.routes().is_empty()))
+        .collect()
 }
 
 fn has_same_paths(a: &ServiceSpec, b: &ServiceSpec) -> bool {
@@ -78,8 +98,11 @@ pub(crate) fn specs<'v>(view: &'v View, stack: &str) -> BTreeMap<ServiceId, &'v 
 
 fn put(view: &View, stack: &str, mut record: StackRecord) -> Option<Change> {
     record.truncate();
-    let stored = view.stack_record(stack).map(|it| it.paths.as_slice()).unwrap_or_default();
-    (record.paths != stored).then(|| Change::Put(record.into()))
+    let is_changed = match view.stack_record(stack) {
+        Some(stored) => record != **stored,
+        None => record != StackRecord::new(stack),
+    };
+    is_changed.then(|| Change::Put(record.into()))
 }
 
 /// Removes the least recently changed records of removed stacks.

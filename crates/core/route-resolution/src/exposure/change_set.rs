@@ -92,7 +92,7 @@ fn rerouted_url(
     comparison: Comparison,
 ) -> Option<ReroutedUrl> {
     // Another program does not have the protected pages.
-    let is_same_program = from.name != to.name && repository(from) == repository(to);
+    let is_same_program = from.name != to.name && from.image_repository() == to.image_repository();
     // An unprotected share is an open entry point.
     let is_share = new.route()?.weight.is_some() && is_same_url(old.route()?, new.route()?);
     if !is_same_program || is_share || !old.is_protected() || new.is_closed() {
@@ -100,10 +100,4 @@ fn rerouted_url(
     }
     let option = removed_option(new, old, comparison)?;
     Some(ReroutedUrl { from: from.name.clone(), to: to.name.clone(), url: old.to_string(), option })
-}
-
-/// Returns the image of a service without its tag and digest.
-fn repository(spec: &ServiceSpec) -> &str {
-    let name = spec.task.container.image.split('@').next().unwrap_or_default();
-    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(name, _)| name)
 }

@@ -53,7 +53,7 @@ fn has_url(spec: &ServiceSpec, route: &Route) -> bool {
         .any(|it| (it.scheme, &it.host, &it.path.path) == (route.scheme, &route.host, &route.path.path))
 }
 
-/// Returns the specs in the revisions of a service and of its stack, the latest first.
+/// Returns the specs in the revisions of a service and of its stack, the latest first, and those of removed services.
 fn earlier_specs<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v ServiceSpec> {
     let mut revisions: Vec<&Arc<Revision>> = Vec::new();
     if let Some(stack) = spec.stack() {
@@ -62,7 +62,9 @@ fn earlier_specs<'v>(view: &'v View, spec: &ServiceSpec) -> Vec<&'v ServiceSpec>
     let service = view.service_by_name(&spec.name);
     revisions.extend(service.into_iter().flat_map(|it| view.revisions_of_service(it.id).rev()));
     revisions.sort_by_key(|it| Reverse(it.at));
-    // Format 4 has no revisions.
+    // A service from format 4 has no revision of its previous spec.
     let previous = service.and_then(|it| it.revisions.previous.as_ref()).map(|it| &*it.spec);
-    revisions.into_iter().map(|it| &it.spec).chain(previous).collect()
+    let record = spec.stack().and_then(|stack| view.stack_record(stack));
+    let removed = record.into_iter().flat_map(|record| record.removed_services.iter().rev());
+    revisions.into_iter().map(|it| &it.spec).chain(previous).chain(removed).collect()
 }

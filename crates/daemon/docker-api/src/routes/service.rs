@@ -338,16 +338,11 @@ async fn placement_warning(control: &Control, id: ServiceId) -> Option<String> {
 }
 
 async fn remove(
-    app: App,
-    RecordingControl(mut control): RecordingControl,
+    RecordingControl(control): RecordingControl,
     Name(id): Name,
     query: Query,
     headers: http::HeaderMap,
 ) -> RouteResult {
-    // The stack then keeps its revisions, with which the risks of the successors are found.
-    if app.stack_deploy.is_pruning() && docker_command::is_docker_client(&headers) {
-        control = control.in_deployment();
-    }
     let control = control.with_accepted_risks(model::Risk::parse_list(query.text("acceptRisks"))?);
     let service = find::service(&control.view(), &id).ok().cloned();
     control.remove_service(&id).await?;

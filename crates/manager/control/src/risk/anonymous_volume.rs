@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use model::{MountReport, Risk, RiskFinding, ServiceSpec, slot_volume_name};
 use store::View;
 
+use super::OpenRisk;
 use super::volume::matches_constraints;
 use super::writers::replicas_max;
-use super::{OpenRisk, RiskFacts};
 use crate::volume_name::short_list;
 
 pub(super) fn risks(view: &View, spec: &ServiceSpec) -> Vec<OpenRisk> {
@@ -50,8 +50,8 @@ pub(super) fn is_anonymous(spec: &ServiceSpec, target: &String) -> bool {
 }
 
 /// Says which other files in anonymous volumes the new tasks of a change get, or do not get.
-pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
-    let Some(current) = super::current_spec(view, spec) else { return former_volume(view, spec, facts) };
+pub(super) fn note(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
+    let Some(current) = super::current_spec(view, spec) else { return former_volume(view, spec) };
     let (mut written, mut populated) = (Vec::new(), Vec::new());
     for report in reports(view, spec) {
         let is_shared = |target: &&String| !report.is_exclusive(target) && is_anonymous(current, target);
@@ -88,37 +88,15 @@ pub(super) fn note(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option
     })
 }
 
-/// Names the slot volume with which a new service continues, or which it may have had under another name.
-fn former_volume(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Option<RiskFinding> {
-    if view.has_implicit_slot_volume(spec) {
+/// Names the slot volume with which a new service continues.
+fn former_volume(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
+    view.has_implicit_slot_volume(spec).then(|| {
         let text = format!(
             "its anonymous volumes continue with the data of volume {}",
             slot_volume_name(&spec.name, 1)
         );
-        return Some(RiskFinding::new(
-            Risk::AnonymousVolume,
-            text,
-            "to start empty, remove that volume first",
-        ));
-    }
-    let (stack, deployed) = (spec.stack()?, &facts.deployment.as_ref()?.services);
-    for binding in view.volume_bindings() {
-        for (node, copy) in &binding.copies {
-            let name = &binding.name;
-            let owner = copy.replicas.keys().find(|service| slot_volume_name(service, 1) == *name);
-            if let Some(owner) = owner.filter(|service| !deployed.contains(service))
-                && view.node(*node).and_then(|node| node.volume(name)?.stack()) == Some(stack)
-            {
-                let text = format!("it does not get the data of {owner}, which stays in volume {name}");
-                return Some(RiskFinding::new(
-                    Risk::AnonymousVolume,
-                    text,
-                    "if you renamed that service, restore its name",
-                ));
-            }
-        }
-    }
-    None
+        RiskFinding::new(Risk::AnonymousVolume, text, "to start empty, remove that volume first")
+    })
 }
 
 fn gets_second_replica(view: &View, spec: &ServiceSpec) -> bool {

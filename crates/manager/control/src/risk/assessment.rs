@@ -8,7 +8,7 @@ use model::{Risk, ServiceSpec};
 use store::View;
 
 use super::deployment::deployment_report;
-use super::{OpenRisk, RiskFacts, notes, removal_risks, risks, writers};
+use super::{OpenRisk, RiskFacts, notes, removal_risks, renamed_database, risks, writers};
 
 /// The write of one service in a dry run.
 pub struct TriedWrite {
@@ -38,7 +38,8 @@ pub fn assess(initial: &View, removed: &[String], writes: &[TriedWrite], view: &
             let owner = former.as_deref().filter(|_| finding.risk == Risk::TwoWriters).unwrap_or(name);
             found.push(ServiceRisk { service: owner.to_owned(), is_new, ..ServiceRisk::new(name, &finding) });
         }
-        let renamed = deployed.and_then(|deployed| writers::renamed_database(initial, spec, deployed));
+        // Below format 7, the state after a removal has no record of the service.
+        let renamed = renamed_database(initial, spec, &facts);
         let is_reported =
             found.iter().any(|it| it.service == name && it.name == Risk::AbandonedData.as_str());
         if !is_reported {

@@ -27,7 +27,7 @@ const RULES: [Rule; 6] =
 /// Returns the notes of a spec, with the same arguments as [`super::risks`]. Commands show only the new ones.
 pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk> {
     let mut of_change = Vec::from_iter(facts.unpushed_builds.iter().map(outdated_image));
-    of_change.extend(anonymous_volume::note(view, spec, facts));
+    of_change.extend(anonymous_volume::note(view, spec));
     of_change.extend(moved_volumes(view, spec));
     of_change.extend(postgres::note(view, spec));
     of_change.extend(replaced_archives(view, spec));

@@ -6,9 +6,8 @@ use model::{
 };
 use store::View;
 
-use super::anonymous_volume::is_anonymous;
 use super::volume::matches_constraints;
-use super::{OpenRisk, RiskFacts, accepts, current_spec};
+use super::{OpenRisk, RiskFacts, current_spec};
 use crate::volume_name::short_list;
 
 /// A directory that a spec mounts.
@@ -105,48 +104,6 @@ pub(super) fn sharing_note(view: &View, spec: &ServiceSpec) -> Option<RiskFindin
         label::VOLUME_ACCESS.name
     );
     Some(RiskFinding::new(Risk::TwoWriters, text, remedy))
-}
-
-/// Reports a new service that starts without the database of one that is not among the `deployed` services, although it has
-/// the same image or mount target. The view is the state before the deployment.
-pub fn renamed_database(view: &View, spec: &ServiceSpec, deployed: &[String]) -> Option<RiskFinding> {
-    if view.service_by_name(&spec.name).is_some()
-        || spec.mode.is_job()
-        || accepts(view, spec, Risk::AbandonedData)
-    {
-        return None;
-    }
-    let image = |spec: &ServiceSpec| spec.task.container.image.split('@').next().map(str::to_owned);
-    for former in
-        view.services_of_stack(spec.stack()?).map(|it| &it.spec).filter(|it| !deployed.contains(&it.name))
-    {
-        for mount in view.mounts_of(former).filter(|mount| is_written(mount)) {
-            let (name, is_replaced) = if mount.target.is_empty() {
-                let name = model::slot_volume_name(&former.name, 1);
-                let mut databases = view.volume_binding(&name).into_iter().flat_map(|it| &it.databases);
-                // A named volume may have taken the place of that database.
-                let has_database = databases.any(|it| is_anonymous(former, &it.target));
-                (name, has_database && image(spec) == image(former) && !view.has_implicit_slot_volume(spec))
-            } else {
-                let has_other =
-                    spec.mounts().any(|new| new.target == mount.target && !new.is_same_directory(mount));
-                (mount.location()?, has_other && is_exclusive(view, former, mount))
-            };
-            if is_replaced {
-                let text = format!(
-                    "it starts without the database of {}, which stays in {}",
-                    former.name,
-                    describe_binding(&name)
-                );
-                return Some(RiskFinding::new(
-                    Risk::AbandonedData,
-                    text,
-                    "if you renamed that service, restore its name and mounts",
-                ));
-            }
-        }
-    }
-    None
 }
 
 /// Returns `true` if a spec drops a mount without a replacement, and has only read it or shares it with another writer.
@@ -333,7 +290,7 @@ impl<'a> Directory<'a> {
     }
 }
 
-fn is_written(mount: &Mount) -> bool {
+pub(super) fn is_written(mount: &Mount) -> bool {
     mount.is_persistent_writable_volume() || matches!(mount.kind, MountKind::Bind(_)) && !mount.read_only
 }
 

@@ -540,47 +540,64 @@ fn volumes_with_one_device_are_one_directory() {
 fn renamed_database_must_not_start_empty() {
     let (named, anonymous) = ("volume=data", "");
     for (former, next, source, deployed, is_refused) in [
-        (anonymous, "", "", "", true),
-        (anonymous, "", "", "db", false),
-        (anonymous, "image=other", "", "", false),
-        (named, named, "data", "", false),
-        (named, named, "renamed", "", true),
+        (anonymous, "postgres", "", "", true),
+        (anonymous, "postgres", "", "db", false),
+        (anonymous, "postgres image=other", "", "", false),
+        (named, "postgres volume=data", "data", "", false),
+        (named, "postgres volume=data", "renamed", "", true),
+        (named, "postgres volume=data", "renamed", "db", false),
+        (named, "uploads volume=data image=other", "renamed", "", false),
     ] {
         let volume = if former == named { "data" } else { "db.1.anonymous" };
-        let view = with_bound_database(volume, &format!("db stack=s {former} : 1→a running exclusive=/data"));
-        let mut next = spec(&format!("postgres stack=s {next}"));
-        next.task.container.mounts.iter_mut().for_each(|mount| source.clone_into(&mut mount.source));
+        let state = format!("node a volume={volume}:x | db stack=s {former} : 1→a running exclusive=/data");
+        let running = with_bound_database(volume, &state);
+        let deployment =
+            engine_json::DeploymentFacts { services: vec![deployed.to_owned()], ..Default::default() };
+        let facts = RiskFacts { deployment: Some(deployment.into()), ..RiskFacts::default() };
+        let next = with_source(&format!("{next} stack=s"), source);
 
-        let found = control::renamed_database(&view, &next, &[deployed.to_owned()]);
-
-        assert_eq!(found.is_some(), is_refused, "{former} {source} {deployed}");
+        for view in [without_service(&running, "db"), running] {
+            assert_eq!(abandons_data(&view, &next, &facts), is_refused, "{former} {source} {deployed}");
+        }
     }
-    let copied = with_bound_database("db.1.anonymous", "db stack=s volume=data");
-    assert_eq!(control::renamed_database(&copied, &spec("postgres stack=s volume=data"), &[]), None);
 }
 
 #[test]
-fn new_service_must_not_start_empty_beside_the_database_of_a_removed_one() {
-    for (state, words, source, expected) in [
-        ("", "db stack=s volume=data", "s_renamed", "abandoned-data"),
-        ("", "postgres stack=s volume=data", "s_renamed", "abandoned-data"),
-        ("", "postgres stack=s volume=data", "s_db", ""),
-        ("", "postgres stack=other volume=data", "other_db", ""),
-        ("", "web stack=s", "", ""),
-        ("successor stack=s volume=data", "second stack=s volume=data", "s_second", ""),
+fn any_client_is_refused_a_new_volume_for_a_removed_database_until_the_former_one_is_gone() {
+    for (node, words, source, is_refused) in [
+        ("volume=data:x", "db volume=data stack=s", "renamed", true),
+        ("volume=data:x", "postgres volume=data stack=s", "renamed", true),
+        ("volume=data:x", "db volume=data stack=s", "data", false),
+        ("volume=data:x", "db volume=data stack=other", "renamed", false),
+        ("volume=data:x volume=restored:y", "db volume=data stack=s", "restored", false),
+        ("", "db volume=data stack=s", "renamed", false),
     ] {
-        let mut view = with_bound_database("s_db", &format!("node a volume=s_db:x | {state}"));
-        let mut node = model::Node::clone(view.node(testkit::notation::node("a").id).unwrap());
-        node.description.as_mut().unwrap().volumes.volumes[0].stack_length = 1;
-        view.apply_unchecked(&Change::Put(node.into()));
-        let mut next = spec(words);
-        next.task.container.mounts.iter_mut().for_each(|mount| source.clone_into(&mut mount.source));
-        next.labels.edit(|labels| Risk::MissingVolume.accept_in(labels));
+        let running = with_bound_database("data", &format!("node a {node} | db stack=s volume=data"));
+        let view = without_service(&running, "db");
 
-        let found = control::risks(&view, &next, &RiskFacts::default());
+        let found = abandons_data(&view, &with_source(words, source), &RiskFacts::default());
 
-        assert_eq!(Risk::join(found.iter().map(|it| &it.finding.risk)), expected, "{words} {source}");
+        assert_eq!(found, is_refused, "{node} {words} {source}");
     }
+}
+
+fn with_source(words: &str, source: &str) -> ServiceSpec {
+    let mut spec = spec(words);
+    spec.task.container.mounts.iter_mut().for_each(|mount| source.clone_into(&mut mount.source));
+    spec
+}
+
+fn without_service(view: &store::View, name: &str) -> store::View {
+    let service = view.service_by_name(name).unwrap();
+    let mut changes = vec![Change::Delete(service.id.into(), service.meta.version)];
+    changes.extend(control::record_paths(view, &changes));
+    let mut after = view.clone();
+    changes.iter().for_each(|change| after.apply_unchecked(change));
+    after
+}
+
+fn abandons_data(view: &store::View, spec: &ServiceSpec, facts: &RiskFacts) -> bool {
+    control::risks(view, spec, facts).iter().any(|it| it.finding.risk == Risk::AbandonedData)
 }
 
 #[test]
