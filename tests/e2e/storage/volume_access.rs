@@ -44,7 +44,7 @@ fn node_runs_one_server_on_a_database_that_only_its_files_show() {
 
     second.wait_for_error("runs the database in directory");
     lab.drover("m1", "service run db -- cat /data/pg/PG_VERSION").prints(&["17"]);
-    let container = format!("run -e PGDATA=/data/pg -v {}:/data busybox", data.display());
+    let container = format!("run --rm -e PGDATA=/data/pg -v {}:/data busybox", data.display());
     lab.docker("m1", &format!("{container} sleep 999")).fails_with(&["a second server would damage it"]);
     lab.docker("m1", &format!("{container} cat /data/pg/PG_VERSION")).prints(&["17"]);
     lab.drover("m1", "service update --detach --accept-risk two-writers second").success();

@@ -52,6 +52,7 @@ mod record;
 mod record_store;
 mod recovery;
 mod remove;
+mod second_server;
 mod session;
 mod slot_volumes;
 mod staging;

@@ -63,7 +63,6 @@ impl Engine {
             | LifecycleState::Dead => entry.check_usable()?,
         }
         check_not_task(entry)?;
-        self.check_not_second_server(entry).await?;
         entry.set_user_action(UserAction::Untouched);
         let result = self.start_run(entry, None, secrets).await;
         match &result {
@@ -116,6 +115,7 @@ impl Engine {
 
     /// Acquires the resources of the run and starts the process. Errors include the exit code to report.
     async fn start_process(&self, record: &Record, secrets: Secrets) -> Result<Started, (Error, i32)> {
+        self.check_not_second_server(record).await.map_err(|error| (error, EXIT_CODE_NOT_STARTED))?;
         let spec = self.build_spec(record).await.map_err(|error| (error, EXIT_CODE_NOT_STARTED))?;
         let started = self.containers().start_with_secrets(spec, secrets).await;
         started.map_err(|error| match error {

@@ -6,14 +6,13 @@ use std::sync::atomic::Ordering;
 
 use container::Phase;
 use container_config::mounts::{Mount, MountSource};
-use model::VolumeAccess;
 
 use crate::data_mounts::source_and_subpath;
 use crate::record::{Origin, Record};
 use crate::slot_volumes::may_have_moved_to;
 use crate::stop::stop_timeout;
 use crate::table::ContainerEntry;
-use crate::{ContainerId, Engine, Error};
+use crate::{ContainerId, Engine};
 
 /// A volume or host directory in the container of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,37 +89,6 @@ impl Engine {
                 let _ended = self.containers().wait(&task.id).await;
             }
         }
-    }
-
-    /// Fails if a standalone container would be a second server on the database of a running task. Tools that run
-    /// another program on those files may start.
-    pub(crate) async fn check_not_second_server(&self, container: &ContainerEntry) -> Result<(), Error> {
-        let own = container.record().clone();
-        let mut databases = self.data_mounts(&container.id).await;
-        databases.retain(|mount| mount.access == VolumeAccess::Exclusive);
-        if databases.is_empty() {
-            return Ok(());
-        }
-        let image = self.find_image(&own.image_id)?.config;
-        let has_default_command = own.config.cmd == image.cmd && own.config.entrypoint == image.entrypoint;
-        let sources = Vec::from_iter(databases.iter().map(|mount| mount.source.clone()));
-        for mount in self.started_task_mounts(&sources).iter().filter(|it| it.is_running && !it.read_only) {
-            let Ok(task) = self.entry(&mount.container) else { continue };
-            let task = task.record();
-            let has_same_command =
-                own.config.cmd == task.config.cmd && own.config.entrypoint == task.config.entrypoint;
-            let has_same_files =
-                databases.iter().any(|it| it.source == mount.source && it.subpath == mount.subpath);
-            if has_same_files && task.image_id == own.image_id && (has_default_command || has_same_command) {
-                return Err(Error::conflict(format!(
-                    "container {} runs the database in {}, and a second server would damage it: use `exec`, or scale \
-                     that service to 0 first",
-                    mount.container,
-                    model::describe_binding(&mount.source)
-                )));
-            }
-        }
-        Ok(())
     }
 
     /// Stops the container of a task with its grace period if it writes to a volume of this node, whose data outlives
