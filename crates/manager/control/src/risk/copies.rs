@@ -40,5 +40,9 @@ fn has_several_copies(view: &View, spec: &ServiceSpec, name: &str) -> bool {
 fn finding(name: &str) -> RiskFinding {
     let risk = if is_host_directory(name) { Risk::SplitDirectory } else { Risk::SeparateCopies };
     let text = format!("replicas on different nodes have different files in {}", describe_binding(name));
-    RiskFinding::new(risk, text, "let them share one copy, as docs/deploy/storage.md shows")
+    RiskFinding::new(
+        risk,
+        text,
+        "remove a limit per node, and merge existing copies as docs/deploy/storage.md shows",
+    )
 }
