@@ -35,7 +35,7 @@ fn volumes_stay_where_they_are_and_are_protected_afterwards() {
     client.run("service scale db=2").fails_with(&["risk anonymous-volume"]);
     client.run("node update --availability drain w1").success();
     Service::named(&lab, "m1", "files").wait_until("the replica waits for its directory", |tasks| {
-        tasks.iter().any(|task| task.state.starts_with("Pending") && task.error.contains("directory"))
+        tasks.iter().any(|task| task.state.starts_with("Pending") && task.error.contains("missing volume"))
     });
 }
 
