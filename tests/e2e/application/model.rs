@@ -141,10 +141,7 @@ impl Model {
         let is_impossible = (defect == Defect::ExitsDuringRollout && is_single)
             || (matches!(defect, Defect::MigrationFails | Defect::MigrationHangs)
                 && !self.project.has_migration);
-        // A published port carries any protocol, so no orchestrator reads a status in it. A health check does.
-        let is_invisible =
-            defect == Defect::Answers500 && !self.project.has_route && !self.project.has_health_check;
-        (!is_impossible && !is_invisible).then_some(bad)
+        (!is_impossible).then_some(bad)
     }
 
     /// Returns `true` if a bad version may have converted the files of the web service. No orchestrator knows whether the
@@ -261,8 +258,7 @@ impl Model {
         let long_gap = longest_gap(&visits).max(row_gap).filter(|gap| *gap > GAP_MAX);
         let mut violations = Vec::from_iter(long_gap.map(Violation::LongGap));
         let errors = Vec::from_iter(visits.iter().filter_map(|visit| visit.error.as_ref()));
-        let may_stop =
-            self.may_stop_only_replica(before, step) || (moves_files && self.project.web_has_files());
+        let may_stop = moves_files && self.project.web_has_files();
         if !errors.is_empty() && !may_stop {
             violations.push(Violation::LostRequests { count: errors.len(), first: errors[0].clone() });
         }
@@ -281,18 +277,5 @@ impl Model {
             Store::Keys => old.cache_setting != new.cache_setting,
             Store::Uploads => false,
         }
-    }
-
-    fn may_stop_only_replica(&self, before: &Self, step: Step) -> bool {
-        // Another checkout has other paths, for which Compose replaces containers too.
-        let inputs_of_web = |model: &Self| {
-            let Version { code, configuration, secret, web_name, database_name, .. } = model.version;
-            (code, configuration, secret, web_name, database_name, model.checkout)
-        };
-        let replaces_web = inputs_of_web(self) != inputs_of_web(before);
-        let replaces_proxy = self.project.has_proxy && self.version.web_name != before.version.web_name;
-        let is_single = self.replicas.min(before.replicas) == 1
-            || step.scaling().is_some_and(|(_, count)| count == 1 || self.project.replicas == Some(1));
-        !self.project.starts_first && (replaces_proxy || (replaces_web && is_single))
     }
 }

@@ -30,6 +30,8 @@ pub struct Project {
     pub has_cache: bool,
     pub has_proxy: bool,
     pub begins_with_worker: bool,
+    /// Set if the team types the options of a deployment, as older scripts do.
+    pub types_flags: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -83,6 +85,7 @@ impl Project {
             has_cache: rng.random_bool(0.4),
             has_proxy: rng.random_bool(0.25),
             begins_with_worker: rng.random_bool(0.4),
+            types_flags: false,
         }
     }
 

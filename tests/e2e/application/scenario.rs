@@ -35,7 +35,8 @@ impl Scenario {
         let mut rng = StdRng::seed_from_u64(seed);
         // Faults have their own sequence, so that a new one leaves the other steps of a seed as they are.
         let mut fault_rng = StdRng::seed_from_u64(!seed);
-        let project = Project::random(if seed.is_multiple_of(2) { 1 } else { 3 }, &mut rng);
+        let hosts = if seed.is_multiple_of(2) { 1 } else { 3 };
+        let project = Project { types_flags: seed % 7 == 6, ..Project::random(hosts, &mut rng) };
         let mut model = Model::new(project);
         let mut steps = vec![(0, Step::FirstDeployment)];
         while steps.len() <= STEPS {

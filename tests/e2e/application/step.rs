@@ -16,7 +16,7 @@ pub enum Step {
     DisturbedRelease(Fault),
     /// Deploys new code with a defect, and recovers.
     BadRelease(Defect, Recovery, Option<Fault>),
-    /// Renames the database, and remembers `--prune` only at the second attempt.
+    /// Renames the database, and forbids the removal of the former service at the first attempt.
     RenameDatabaseWithoutPrune,
     /// Deploys a new clone, which lacks `./data`, and continues to work there.
     UseAnotherCheckout,
@@ -116,8 +116,7 @@ impl Defect {
 
     /// Returns `true` if only a timeout tells the version from one that starts slowly.
     pub fn is_silent(self, project: &Project) -> bool {
-        matches!(self, Self::ListensOnLoopback | Self::FitsNoNode)
-            || (self == Self::DoesNotListen && !project.has_health_check)
+        self == Self::FitsNoNode || (self == Self::DoesNotListen && !project.has_health_check)
     }
 
     /// Returns `true` if no replica of the version can start, so that none has to stop for it.

@@ -82,7 +82,8 @@ impl<'a> Team<'a> {
         self.check_out(model, step == Step::FirstDeployment || step.edits().contains(&Edit::Code))?;
         if step == Step::RenameDatabaseWithoutPrune {
             // This may be refused, or wait. The database notices if it runs twice.
-            self.execute(User::Developer, &self.deploy_command(""), PATIENCE_SECONDS);
+            let line = self.deploy_command(" --prune=false");
+            self.execute(User::Developer, &line, PATIENCE_SECONDS);
         } else if step == Step::InterruptDeployment {
             self.execute(User::Developer, &self.deploy_command(""), INTERRUPT_SECONDS);
         } else if let Step::DisturbedRelease(fault) = step {
@@ -151,11 +152,12 @@ impl<'a> Team<'a> {
         self.check_out(bad, true)?;
         if fault == Some(Fault::HotfixMeanwhile) {
             // This may be refused.
-            let line = self.deploy_command("").replace("--detach=false", "--detach=true");
+            let line = self.deploy_command(" --detach").replace(" --detach=false", "");
             self.execute(User::Developer, &line, WAIT_SECONDS_MAX);
             return Ok(None);
         }
-        let flags = if recovery == Recovery::AutomaticRollback { " --failure-action rollback" } else { "" };
+        let pauses = self.project.types_flags && recovery != Recovery::AutomaticRollback;
+        let flags = if pauses { " --failure-action pause" } else { "" };
         let is_silent = defect.is_silent(&self.project);
         // No orchestrator can tell a migration that hangs from a long one.
         let gives_up = defect == Defect::MigrationHangs || (is_silent && !is_full_size());
@@ -187,6 +189,7 @@ impl<'a> Team<'a> {
         if defect == Defect::MigrationHangs && recovery != Recovery::Hotfix {
             self.run(User::Developer, &format!("drover stack cancel --stop-jobs {}", self.stack.name))?;
         }
+        // Otherwise the team's script is `deploy || rollback`, which must not go back twice.
         let is_rolled_back = has_failed && recovery == Recovery::AutomaticRollback;
         if recovery != Recovery::Hotfix && !is_rolled_back {
             self.run(User::Developer, &self.rollback_command())?;
@@ -269,7 +272,8 @@ impl<'a> Team<'a> {
         let stack = &self.stack.name;
         let removes_service =
             |edit: &Edit| matches!(edit, Edit::AddOrRemoveWorker | Edit::RenameWeb | Edit::RenameDatabase);
-        let flags = if step.edits().iter().any(removes_service) { " --prune" } else { "" };
+        let prunes = self.project.types_flags && step.edits().iter().any(removes_service);
+        let flags = if prunes { " --prune" } else { "" };
         let mut commands = Vec::new();
         if step == Step::RemoveAndDeploy {
             commands.push((Developer, format!("drover stack rm --detach=false {stack}")));
@@ -302,14 +306,16 @@ impl<'a> Team<'a> {
     }
 
     fn deploy_command(&self, flags: &str) -> String {
+        if !self.project.types_flags {
+            return format!("drover stack deploy{flags} {}", self.stack.name);
+        }
         let build = if self.project.is_built { " --build" } else { "" };
         format!("drover stack deploy --detach=false{build}{flags} -c compose.yaml {}", self.stack.name)
     }
 
     fn scale_command(&self, model: &Model, client: Client, count: usize) -> (User, String) {
-        let detach = model.may_have_converted_files();
-        let args =
-            format!("service scale --detach={detach} {}_{}={count}", self.stack.name, model.version.web_name);
+        let detach = if model.may_have_converted_files() { " --detach" } else { "" };
+        let args = format!("service scale{detach} {}_{}={count}", self.stack.name, model.version.web_name);
         match client {
             Client::Drover => (User::Developer, format!("drover {args}")),
             Client::Docker => (User::Administrator, format!("docker {args}")),
@@ -317,7 +323,7 @@ impl<'a> Team<'a> {
     }
 
     fn rollback_command(&self) -> String {
-        format!("drover stack rollback --detach=false {}", self.stack.name)
+        format!("drover stack rollback {}", self.stack.name)
     }
 
     fn run(&mut self, user: User, line: &str) -> Result<(), Violation> {
