@@ -240,6 +240,38 @@ fn responses_that_pause_are_finished_and_idle_connections_of_proxies_delay_nothi
     pooled.wait_until("it has stopped", <[_]>::is_empty);
 }
 
+#[test]
+fn clients_wait_while_the_only_replica_is_replaced() {
+    let lab = start("held", 0);
+    let flags = "-e GATE=/ -p 8080:80 --route http://held.test --update-order stop-first";
+    let web = create_server(&lab, "web", flags);
+    let proxy = lab.address("m1");
+    let route = format!("--header Host:held.test http://{proxy}");
+    let urls = [route, format!("http://{proxy}:8080"), "http://web".to_owned()];
+    for url in &urls {
+        eventually("the first task answers", || fetch(&lab, url, "/"));
+    }
+    lab.drover("m1", "service update --detach --env-add GATE=/go web").success();
+    web.wait_until("the update has begun", |tasks| tasks.iter().any(|task| task.desired == "Shutdown"));
+    web.wait_until_running(1);
+    let new = newest_container(&lab, "web");
+
+    let pages = thread::scope(|scope| {
+        let lab = &lab;
+        let clients = urls.each_ref().map(|url| scope.spawn(move || fetch(lab, url, "/")));
+        eventually("all clients wait", || {
+            let sockets = lab.drover("m1", "exec client netstat -tn").into_result()?;
+            // The proxy has the other end of the connection to the virtual IP in the same namespace.
+            if sockets.matches("ESTABLISHED").count() > urls.len() { Ok(()) } else { Err(sockets) }
+        });
+        lab.drover("m1", &format!("exec {new} touch /go")).success();
+        clients.map(|client| client.join().unwrap())
+    });
+
+    let expected = lab.drover("m1", &format!("exec {new} cat /www/index.html")).into_result();
+    assert!(pages.iter().all(|page| page.is_ok() && *page == expected), "{pages:?}");
+}
+
 fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
     let container = newest_container(lab, name);
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();

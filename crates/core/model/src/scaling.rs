@@ -97,7 +97,8 @@ impl ServiceSpec {
         Ok(())
     }
 
-    fn has_virtual_ip(&self) -> bool {
+    /// Returns `true` if containers reach the service through a virtual IP.
+    pub fn has_virtual_ip(&self) -> bool {
         self.endpoint.mode == EndpointMode::Vip
             && self.task.networks.iter().any(|network| PredefinedNetwork::find(&network.target).is_none())
     }

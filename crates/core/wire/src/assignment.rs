@@ -187,16 +187,23 @@ pub struct AssignedPolicy {
     pub traffic: TrafficPolicy,
     /// Proxies measure its load.
     pub is_autoscaled: bool,
-    /// Proxies hold its clients while it has no replica.
+    /// The autoscaler starts a replica for its first client.
     pub scales_from_zero: bool,
     /// It is global or has several replicas, so that a node may restart one without managers.
     pub has_several_replicas: bool,
+    /// An update or a rollback has left it without a replica that serves.
+    pub has_planned_gap: bool,
 }
 
 impl AssignedPolicy {
     /// Returns `true` if proxies treat the service differently from one without a policy.
     pub fn affects_proxies(&self) -> bool {
-        self.is_autoscaled || self.traffic != TrafficPolicy::default()
+        self.is_autoscaled || self.has_planned_gap || self.traffic != TrafficPolicy::default()
+    }
+
+    /// Returns `true` if proxies hold its clients while it has no replica.
+    pub fn holds_clients(&self) -> bool {
+        self.scales_from_zero || self.has_planned_gap
     }
 }
 

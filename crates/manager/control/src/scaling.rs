@@ -16,8 +16,8 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         routes::label_format(view, &spec, view.service_by_name(&spec.name).map(|it| &**it));
     let (extensions, bounds) = (spec.labels.extensions(), spec.autoscale_bounds());
     let (is_http, scales_from_zero) = (spec.has_proxied_requests(), extensions.autoscale.scales_from_zero());
-    let has_queue = scales_from_zero || is_http && extensions.traffic.max_concurrency.is_some();
-    let queue_need = if is_http { "--max-concurrency, or autoscaling from 0" } else { HTTP_PROXY_OPTIONS };
+    // Clients wait in the queue during each planned gap.
+    let has_queue = spec.is_proxied() || spec.has_virtual_ip();
     let mut warnings = Vec::new();
     for (label, has_effect, need) in [
         (&label::AUTOSCALE_TARGET, bounds.is_some(), "--autoscale"),
@@ -26,8 +26,8 @@ pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
         (&label::MAX_CONCURRENCY, is_http, HTTP_PROXY_OPTIONS),
         (&label::RETRIES, spec.is_proxied() || scales_from_zero, PROXY_OPTIONS),
         (&label::OUTLIER_ERRORS, is_http, HTTP_PROXY_OPTIONS),
-        (&label::QUEUE_LENGTH, has_queue, queue_need),
-        (&label::QUEUE_TIMEOUT, has_queue, queue_need),
+        (&label::QUEUE_LENGTH, has_queue, PROXY_OPTIONS),
+        (&label::QUEUE_TIMEOUT, has_queue, PROXY_OPTIONS),
     ] {
         if !has_effect && spec.labels.contains_key(label.name) {
             warnings.push(format!("the label {} has no effect without {need}", label.name));

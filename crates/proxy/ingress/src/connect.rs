@@ -13,9 +13,9 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
+use crate::client_address;
 use crate::port::Port;
 use crate::virtual_ip::Redirect;
-use crate::{AppProtocol, client_address};
 
 /// The backoff after all backends have refused.
 const REFUSED_BACKOFF: Duration = Duration::from_millis(20);
@@ -58,7 +58,7 @@ pub(crate) async fn connect_with_failover(
 ) -> Result<(BackendGuard, TcpStream), ConnectError> {
     let mut connecting = FuturesUnordered::new();
     let mut outcome = ConnectError::Refused;
-    let (mut chosen, mut failed) = (Some(first), None);
+    let (mut chosen, mut failed) = (Some(first), None::<BackendGuard>);
     let mut is_first_round = true;
     let began = Instant::now();
     loop {
@@ -73,7 +73,8 @@ pub(crate) async fn connect_with_failover(
             (Err(PickError::Busy), _) => return Err(ConnectError::Busy),
             (Err(PickError::NoBackend), _) if !connecting.is_empty() => {}
             (Err(PickError::NoBackend), failed) => {
-                let is_held = failed.as_ref().is_some_and(|counted| is_held(port, counted));
+                // A new replica is in the table from its start if managers do not know its port.
+                let is_held = failed.as_ref().is_some_and(|counted| counted.member().may_be_starting());
                 if outcome != ConnectError::Refused || began.elapsed() >= policy.refused && !is_held {
                     return Err(outcome);
                 }
@@ -103,14 +104,6 @@ pub(crate) async fn connect_with_failover(
             () = tokio::time::sleep(policy.attempt_delay), if is_next => {}
         }
     }
-}
-
-/// Returns `true` if a connection waits for a new replica to listen. Managers do not know the ports that clients of a
-/// virtual IP use, unless these are balanced, so that the replica is in the table from its start.
-fn is_held(port: &Port, refused: &BackendGuard) -> bool {
-    port.redirect().is_some()
-        && port.snapshot().protocol == AppProtocol::Bytes
-        && refused.member().may_be_starting()
 }
 
 /// Connects to one backend, which is ejected as soon as it is slow.

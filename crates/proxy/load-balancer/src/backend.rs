@@ -183,7 +183,7 @@ impl PoolMember {
     /// Returns `true` if its service holds clients, and it was added within the time that these may wait.
     pub fn may_be_starting(&self) -> bool {
         let policy = self.service.policy();
-        policy.holds_from_zero && self.created_at.elapsed() < policy.queue_timeout
+        policy.holds_from_zero && self.age() < policy.queue_timeout
     }
 
     /// Returns the detected version of HTTP.
@@ -270,8 +270,13 @@ impl PoolMember {
         }
     }
 
+    /// Returns the time since it was added to the table.
+    pub(crate) fn age(&self) -> Duration {
+        self.created_at.elapsed()
+    }
+
     fn age_ms(&self) -> u64 {
-        self.created_at.elapsed().as_millis() as u64
+        self.age().as_millis() as u64
     }
 }
 

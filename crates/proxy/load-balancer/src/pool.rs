@@ -2,6 +2,7 @@
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::p2c::{Candidate, choose};
 use crate::versions::Versions;
@@ -9,6 +10,8 @@ use crate::{BackendGuard, PoolMember, Service, TriedBackends, Unit};
 
 /// The limit of backends of other versions that are tried for an asset.
 const OTHER_VERSION_ATTEMPTS_MAX: usize = 2;
+/// The time before the first held request would time out, from which a fallback gets requests again.
+const FALLBACK_MARGIN: Duration = Duration::from_secs(5);
 
 /// An immutable snapshot of the backends of an upstream.
 #[derive(Debug, Default)]
@@ -61,7 +64,7 @@ impl Pool {
     ) -> Result<Option<BackendGuard>, PickError> {
         let limit = self.service.max_concurrency().filter(|_| unit == Unit::Request);
         let preferred = self.preferred(preference, tried)?;
-        if self.members.is_empty() && unit == Unit::Request && !self.service.policy().holds_from_zero {
+        if self.members.is_empty() && unit == Unit::Request {
             return self.pick_fallback(tried, limit);
         }
         let member =
@@ -82,14 +85,20 @@ impl Pool {
         Ok(limit.is_none_or(|limit| guard.acquire_permit(limit)).then_some(guard))
     }
 
+    /// A fallback may stop at any moment, so that requests rather wait for its successor, unless it drains for too long.
     fn pick_fallback(
         &self,
         tried: &TriedBackends,
         limit: Option<NonZeroU32>,
     ) -> Result<Option<BackendGuard>, PickError> {
-        let usable =
-            self.fallbacks.iter().filter(|member| !tried.contains(member.id) && !member.is_full(limit));
-        let member = usable.min_by_key(|member| member.active()).ok_or(PickError::NoBackend)?;
+        let policy = self.service.policy();
+        let hold_time = if policy.holds_from_zero { policy.queue_timeout } else { Duration::ZERO };
+        let usable = self.fallbacks.iter().filter(|member| {
+            member.age() + FALLBACK_MARGIN >= hold_time
+                && !tried.contains(member.id)
+                && !member.is_full(limit)
+        });
+        let member = usable.min_by_key(|member| member.active()).ok_or_else(|| self.error(tried, limit))?;
         let mut guard = member.begin_despite_drain();
         Ok(limit.is_none_or(|limit| guard.acquire_permit(limit)).then_some(guard))
     }

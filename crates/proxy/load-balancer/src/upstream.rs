@@ -217,6 +217,20 @@ mod tests {
     }
 
     #[test]
+    fn held_request_avoids_a_fallback_unless_it_would_time_out() {
+        for (seconds, expected) in [(3600, Some(PickError::Busy)), (1, None)] {
+            let (upstream, service) = (upstream(&[]), Arc::new(Service::default()));
+            let queue_timeout = std::time::Duration::from_secs(seconds);
+            service.set_policy(crate::Policy { holds_from_zero: true, queue_timeout, ..Default::default() });
+            upstream.replace(Some(service), vec![Backend { is_fallback: true, ..backends(&[1]).remove(0) }]);
+
+            let picked = upstream.pick(Unit::Request, Preference::Any, &TriedBackends::default());
+
+            assert_eq!(picked.err(), expected, "{seconds}");
+        }
+    }
+
+    #[test]
     fn backend_that_stays_keeps_its_counters() {
         let upstream = upstream(&[1, 2]);
         let guard = upstream.pool().members[1].begin(Unit::Connection);

@@ -219,6 +219,7 @@ mod tests {
             is_autoscaled: false,
             scales_from_zero: false,
             has_several_replicas: false,
+            has_planned_gap: false,
         });
         for (service, others, expected) in [
             ("web", "", false),
@@ -301,6 +302,7 @@ mod tests {
             is_autoscaled: false,
             scales_from_zero: false,
             has_several_replicas: false,
+            has_planned_gap: false,
         });
 
         for (item, has_http_ingress, balanced_ports) in [

@@ -29,6 +29,7 @@ mod network_change;
 mod network_reconciler;
 mod network_state;
 mod peers;
+mod planned_gap;
 mod planned_restart;
 mod reconnection;
 mod recovery;

@@ -91,6 +91,7 @@ mod tests {
             is_autoscaled: false,
             scales_from_zero: false,
             has_several_replicas: case.has_several_replicas,
+            has_planned_gap: false,
         });
         let items = std::iter::once((policy.key(), policy)).collect();
         let assignment = TaskAssignment { task: Arc::new(case.task), spec: Arc::new(spec), ..assignment };

@@ -11,7 +11,7 @@ use wire::assignment::{AssignedEndpoint, AssignmentItem, AssignmentItems, differ
 use crate::network_state::JOURNAL_INDEX;
 use crate::runtime::{Error, Runtime};
 use crate::service_index::ServiceIndex;
-use crate::{NetworkChange, NetworkState};
+use crate::{NetworkChange, NetworkState, planned_gap};
 
 /// The pause after a failure.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -52,7 +52,7 @@ async fn configure(
     configured: mpsc::UnboundedSender<(u64, Instant)>,
 ) {
     let mut last_items = AssignmentItems::default();
-    let mut applied_items = None;
+    let mut applied = None;
     let mut index = ServiceIndex::default();
     let mut failed = false;
     loop {
@@ -64,17 +64,16 @@ async fn configure(
         } else if snapshots.changed().await.is_err() {
             return;
         }
-        let NetworkSnapshot { log_index, items } = snapshots.borrow_and_update().clone();
-        let between = |previous| NetworkChange::between(own_node, log_index, &previous, &items, &mut index);
-        let change = applied_items.take().and_then(between);
-        let result = apply(own_node, &*runtime, change, log_index, &items).await;
+        let latest = snapshots.borrow_and_update().clone();
+        let result = advance(own_node, &*runtime, applied.take(), &latest, &mut index).await;
         failed = result.is_err();
         match result {
             Ok(()) => {
-                let lifetime = stale_answer_lifetime(&*runtime, &last_items, &items, &mut index);
-                last_items = items.clone();
+                let log_index = latest.log_index;
+                let lifetime = stale_answer_lifetime(&*runtime, &last_items, &latest.items, &mut index);
+                last_items = latest.items.clone();
                 // The routes of the proxy may differ from those in the items of the journal, which has none.
-                applied_items = (log_index != JOURNAL_INDEX).then_some(items);
+                applied = (log_index != JOURNAL_INDEX).then_some(latest);
                 let _ends_later = configured.send((log_index, Instant::now() + lifetime));
             }
             Err(error) => tracing::warn!(%error, "could not configure the networks, retrying"),
@@ -107,6 +106,27 @@ fn stale_answer_lifetime(
         }
     }
     longest
+}
+
+/// Moves the networks from the snapshot that is applied, if that is known, to the latest one.
+async fn advance(
+    own_node: NodeId,
+    runtime: &dyn Runtime,
+    applied: Option<NetworkSnapshot>,
+    latest: &NetworkSnapshot,
+    index: &mut ServiceIndex,
+) -> Result<(), Error> {
+    let Some(mut applied) = applied else {
+        return apply(own_node, runtime, None, latest.log_index, &latest.items).await;
+    };
+    let mut steps = planned_gap::intermediate_snapshots(&applied, latest);
+    steps.push(latest.clone());
+    for step in steps {
+        let change = NetworkChange::between(own_node, step.log_index, &applied.items, &step.items, index);
+        apply(own_node, runtime, change, step.log_index, &step.items).await?;
+        applied = step;
+    }
+    Ok(())
 }
 
 /// Applies the state of the networks. If only tasks, services or certificates differ, only the difference is applied.

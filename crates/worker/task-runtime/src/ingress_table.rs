@@ -71,7 +71,7 @@ fn add_services(table: &mut Table, state: &NetworkState) {
 pub(crate) fn policies(state: &NetworkState) -> BTreeMap<String, Policy> {
     let policies = state.policies.iter().map(|(service, assigned)| {
         let policy = Policy {
-            holds_from_zero: assigned.scales_from_zero,
+            holds_from_zero: assigned.holds_clients(),
             is_measured: assigned.is_autoscaled,
             ..policy(&assigned.traffic)
         };

@@ -1,5 +1,6 @@
 //! The virtual IPs that go through the proxy instead of the kernel: balanced ports, and all TCP ports of services that
-//! scale from zero. The proxy has to see the latter also while there are replicas, or the service would seem unused.
+//! have a planned gap or scale from zero. The proxy has to see the latter also while there are replicas, or the service would seem
+//! unused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -27,14 +28,14 @@ pub(crate) fn virtual_ips(state: &NetworkState) -> VirtualIps {
     let proxied = services.filter_map(|(overlay, service)| {
         let policy = state.policies.get(&service.id);
         let policy =
-            policy.filter(|policy| policy.scales_from_zero || !policy.traffic.balanced_ports.is_empty())?;
+            policy.filter(|policy| policy.holds_clients() || !policy.traffic.balanced_ports.is_empty())?;
         let virtual_ip = VirtualIp {
             network: overlay.id.to_string(),
             address: service.virtual_ip?,
             service_id: service.id.to_string(),
             service: service.name.clone(),
             http_ports: policy.traffic.balanced_ports.clone(),
-            has_all_ports: policy.scales_from_zero,
+            has_all_ports: policy.holds_clients(),
             backends: backends(&overlay.endpoints, service.id),
         };
         Some(((overlay.id, service.id), virtual_ip))

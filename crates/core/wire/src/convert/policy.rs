@@ -10,8 +10,14 @@ use crate::{Error, pb};
 
 impl From<&AssignedPolicy> for pb::AssignedPolicy {
     fn from(policy: &AssignedPolicy) -> Self {
-        let AssignedPolicy { service, traffic, is_autoscaled, scales_from_zero, has_several_replicas } =
-            policy;
+        let AssignedPolicy {
+            service,
+            traffic,
+            is_autoscaled,
+            scales_from_zero,
+            has_several_replicas,
+            has_planned_gap,
+        } = policy;
         let TrafficPolicy {
             max_concurrency,
             queue_length,
@@ -31,6 +37,7 @@ impl From<&AssignedPolicy> for pb::AssignedPolicy {
             is_autoscaled: *is_autoscaled,
             scales_from_zero: *scales_from_zero,
             has_several_replicas: *has_several_replicas,
+            has_planned_gap: *has_planned_gap,
         }
     }
 }
@@ -50,6 +57,7 @@ impl TryFrom<pb::AssignedPolicy> for AssignedPolicy {
             is_autoscaled,
             scales_from_zero,
             has_several_replicas,
+            has_planned_gap,
         } = policy;
         let ports = balanced_ports.into_iter().map(|port| convert_number(port, "balanced_ports"));
         let traffic = TrafficPolicy {
@@ -66,6 +74,7 @@ impl TryFrom<pb::AssignedPolicy> for AssignedPolicy {
             is_autoscaled,
             scales_from_zero,
             has_several_replicas,
+            has_planned_gap,
         })
     }
 }

@@ -152,10 +152,11 @@ fn assigned_port() -> impl Strategy<Value = assignment::AssignedPort> {
 }
 
 fn assigned_policy() -> impl Strategy<Value = assignment::AssignedPolicy> {
-    (service_id(), [0..9u32, 0..9], any::<u16>(), span(), vec(any::<u16>(), 0..3), any::<[bool; 4]>())
+    (service_id(), [0..9u32, 0..9], any::<u16>(), span(), vec(any::<u16>(), 0..3), any::<[bool; 5]>())
         .prop_map(|(service, limits, queue_length, queue_timeout, ports, flags)| {
             let [max_concurrency, outlier_errors] = limits.map(std::num::NonZeroU32::new);
-            let [retries_delivered, is_autoscaled, scales_from_zero, has_several_replicas] = flags;
+            let [retries_delivered, is_autoscaled, scales_from_zero, has_several_replicas, has_planned_gap] =
+                flags;
             let balanced_ports = ports.into_iter().collect();
             let traffic = TrafficPolicy {
                 max_concurrency,
@@ -171,6 +172,7 @@ fn assigned_policy() -> impl Strategy<Value = assignment::AssignedPolicy> {
                 is_autoscaled,
                 scales_from_zero,
                 has_several_replicas,
+                has_planned_gap,
             }
         })
 }

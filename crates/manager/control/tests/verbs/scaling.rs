@@ -109,7 +109,7 @@ fn settings_without_effect_are_warned_about() {
         ("drover.retries=0", "without a route, a tcp port"),
         ("drover.autoscale.target=cpu=1", "without --autoscale"),
         ("publish=80:80 drover.max_concurrency=4", "without a route"),
-        ("drover.route=http://a.test drover.queue.length=9", "without --max-concurrency"),
+        ("drover.queue.length=9", "without a route"),
         ("volume=data drover.autoscale=1..3 drover.accept_risks=separate-copies", "bound to local volumes"),
     ] {
         assert!(warnings(words).contains(expected), "{words}: {}", warnings(words));

@@ -50,7 +50,7 @@ struct Collector<'a> {
     /// Routes may refer to a changed secret by name.
     has_secrets: bool,
     changed_volumes: BTreeSet<&'a str>,
-    /// The services whose withdrawn endpoints may differ.
+    /// The services whose withdrawn endpoints or planned gap may differ.
     services: BTreeSet<ServiceId>,
 }
 
@@ -282,6 +282,7 @@ impl<'a> Collector<'a> {
             }
         }
         for service in services {
+            keys.proxies.insert(ItemKey::Policy(service));
             let [old, new] = [before, after].map(|side| withdrawn_endpoints(&side.view, service));
             for &(network, task) in old.symmetric_difference(&new) {
                 keys.of_topic(Topic::Network(network)).insert(ItemKey::Endpoint(network, task));

@@ -85,7 +85,7 @@ impl Snapshot {
                     Some(AssignmentItem::Port(assigned_port(service, port)))
                 })
             }
-            (Topic::Proxy, ItemKey::Policy(id)) => policy::item(view.service(id)?),
+            (Topic::Proxy, ItemKey::Policy(id)) => policy::item(view, view.service(id)?),
             (Topic::Proxy, ItemKey::Routes(id)) => routes::routes(view, view.service(id)?),
             (Topic::Proxy, ItemKey::Certificate(id)) => Some(routes::certificate(view.certificate(id)?)),
             (_, _) => None,

@@ -1,3 +1,4 @@
+mod planned_gap;
 mod properties;
 mod registry_logins;
 mod withdrawal;
@@ -176,6 +177,7 @@ fn policy_follows_the_labels() {
         is_autoscaled: true,
         scales_from_zero: true,
         has_several_replicas: false,
+        has_planned_gap: false,
     });
 
     assert_eq!(describe(&complete(scaled, node)), ["node a", "policy web"]);

@@ -92,6 +92,7 @@ fn item(kind: u16, service: u16, slot: u16, flags: [bool; 3]) -> AssignmentItem 
             is_autoscaled: true,
             scales_from_zero: !flags[0],
             has_several_replicas: false,
+            has_planned_gap: false,
         }),
         7 => routes(service, slot),
         _ => AssignmentItem::Certificate(Arc::new(AssignedCertificate {
