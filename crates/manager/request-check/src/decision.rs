@@ -19,12 +19,14 @@ const PROBES_TIMEOUT: Duration = Duration::from_secs(30);
 const BASELINE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time after a planned gap for which errors are collected.
 const TIME_AFTER_GAP: Duration = Duration::from_secs(5);
+/// The responses of the old version, without any of the new one beside it, that show that clients keep their connections.
+const KEPT_RESPONSES_MIN: usize = 16;
 
 /// Returns the verdict that needs evidence: a stored one, or a new one for an update that has started.
 pub(crate) fn observed(view: &View, service: &Service, now: Timestamp) -> Option<Verdict> {
     let status = service.update_status.as_ref();
     let stored = service.request_check.of_version(service.spec_version).copied();
-    if orchestrator::needs_verdict(view, service) && service.current_verdict().is_none() {
+    if orchestrator::may_get_verdict(view, service) && service.current_verdict().is_none() {
         let target = service.revisions.before_update().map(|target| target.version);
         let baseline = target.filter(|version| *version != service.spec_version);
         let latest = view.latest_revision(service.id).map_or(1, |revision| revision.id.number);
@@ -71,14 +73,44 @@ pub(crate) fn decide(
     reports: &Reports,
     now: Timestamp,
 ) -> Option<Verdict> {
-    if !service.spec.has_proxied_requests() && verdict.state.is_pending() {
-        return frontend::decide(view, service, verdict, reports, now);
+    let by_own_responses = || compare_versions(view, service, verdict, reports, now);
+    if service.spec.has_proxied_requests() || !verdict.state.is_pending() {
+        return by_own_responses();
     }
+    let has_own_responses = service.spec.is_proxied()
+        && [verdict.baseline, verdict.version]
+            .into_iter()
+            .any(|version| reports.has_responses(service, version));
+    let frontends = orchestrator::http_frontends(view, service);
+    let has_frontend_responses = frontends.iter().any(|it| reports.has_responses(it, it.spec_version));
+    let by_frontends = || frontend::decide(view, service, verdict, reports, now);
+    match (has_own_responses, has_frontend_responses) {
+        (true, false) => by_own_responses(),
+        (true, true) => {
+            by_own_responses().filter(|next| next.state == VerdictState::Worse).or_else(by_frontends)
+        }
+        // Its ports carry another protocol, or have no clients.
+        (false, false)
+            if !orchestrator::needs_verdict(view, service) && service.current_verdict().is_none() =>
+        {
+            None
+        }
+        (false, _) => by_frontends(),
+    }
+}
+
+/// Like [`decide`], from the responses of the service itself.
+fn compare_versions(
+    view: &View,
+    service: &Service,
+    verdict: Verdict,
+    reports: &Reports,
+    now: Timestamp,
+) -> Option<Verdict> {
     let mut evidence = Evidence::merge(reports, view, service, &verdict);
     if !service.request_check.verdicts.contains(&verdict) {
-        let needed = PROBES_MIN * service.spec.labels.extensions().update_probes.len();
         let answered = evidence.probes.old.iter().filter(|probe| probe.at >= verdict.started_at).count();
-        let is_ready = answered >= needed || now >= verdict.started_at.plus(BASELINE_TIMEOUT);
+        let is_ready = answered >= needed_probes(service) || now >= verdict.started_at.plus(BASELINE_TIMEOUT);
         return is_ready.then_some(verdict);
     }
     let gap_end = gap::end(view, service, now).unwrap_or_default();
@@ -136,6 +168,12 @@ fn has_outage(
     let start = task_starts(view, service)
         .chain(gap::end(view, service, now))
         .fold(verdict.started_at, Timestamp::max);
+    // On a plain TCP port, clients that keep their connections never reach the new version.
+    let old_responses = requests.old.iter().filter(|sample| sample.at >= start).count();
+    if !service.spec.has_proxied_requests() && requests.new.is_empty() && old_responses >= KEPT_RESPONSES_MIN
+    {
+        return Some(false);
+    }
     let is_worse = |before| Some(outage::judge(before, requests, start, now)? == VerdictState::Worse);
     if let Some(before) = frontend::earlier_baseline(view, service, gap::written_at(view, service)) {
         return is_worse(before);
@@ -178,11 +216,16 @@ fn awaits_probes(
     evidence: &Evidence,
     now: Timestamp,
 ) -> bool {
-    let needed = PROBES_MIN * service.spec.labels.extensions().update_probes.len();
-    evidence.probes.new.len() < needed
+    evidence.probes.new.len() < needed_probes(service)
         && task_starts(view, service)
             .min()
             .is_some_and(|start| now < start.max(verdict.started_at).plus(PROBES_TIMEOUT))
+}
+
+/// Returns the number of probes that each version has to answer. Proxies send none to a plain TCP port.
+fn needed_probes(service: &Service) -> usize {
+    let paths = service.spec.labels.extensions().update_probes.len();
+    if service.spec.has_proxied_requests() { PROBES_MIN * paths } else { 0 }
 }
 
 /// Returns the times at which the tasks of the current version have started.

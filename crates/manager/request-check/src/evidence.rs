@@ -91,6 +91,11 @@ impl SharedFiles {
 }
 
 impl Reports {
+    /// Returns `true` if a proxy has seen a response of this version of a service.
+    pub fn has_responses(&self, service: &Service, version: SpecVersion) -> bool {
+        self.received.iter().any(|(_, report)| find(report, service, version).is_some())
+    }
+
     /// Returns the samples of the current version of a service, in no order.
     pub fn samples_of(&self, service: &Service) -> Vec<Sample> {
         let of_nodes = self.received.iter().filter_map(|(at, report)| {

@@ -27,6 +27,7 @@ pub(crate) use health::{Health, serve_health_port};
 pub(crate) use http2::send_probe;
 pub(crate) use idle_connections::close_expired;
 pub(crate) use session::serve;
+pub(crate) use versions::source;
 
 use std::time::Duration;
 

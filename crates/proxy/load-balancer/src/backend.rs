@@ -232,6 +232,11 @@ impl PoolMember {
         self.responses.record_probe(source, class);
     }
 
+    /// Records the status of a response in a TCP connection for the version of this backend.
+    pub fn record_relayed_status(&self, source: u32, status: u16) {
+        self.responses.record(source, ResponseClass::of(status, None));
+    }
+
     /// Starts draining: no new connections, requests or flows.
     pub(crate) fn start_draining(&self) {
         self.is_draining.store(true, Ordering::SeqCst);

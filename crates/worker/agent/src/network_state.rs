@@ -153,7 +153,7 @@ pub struct Backend {
     pub port: u16,
     /// It sees the address of the client.
     pub preserves_client_address: bool,
-    /// The version of its task template; 0 if it is unknown, or if the port does not carry HTTP.
+    /// The version of its task template; 0 if it is unknown.
     pub spec_version: SpecVersion,
     /// It gets only HTTP requests, and only while there is no other backend.
     pub is_fallback: bool,
@@ -162,9 +162,7 @@ pub struct Backend {
 impl Backend {
     pub(crate) fn of_port(endpoint: &AssignedEndpoint, port: &AssignedPort) -> Self {
         let preserves_client_address = port.preserves_client_address && endpoint.accepts_client_address;
-        let is_http = port.protocol == Protocol::Tcp && port.forwarding_mode == ForwardingMode::Http;
-        let spec_version = if is_http { endpoint.spec_version } else { SpecVersion::default() };
-        Self { port: port.target, preserves_client_address, spec_version, ..Self::of_routes(endpoint) }
+        Self { port: port.target, preserves_client_address, ..Self::of_routes(endpoint) }
     }
 
     pub(crate) fn of_routes(endpoint: &AssignedEndpoint) -> Self {

@@ -14,12 +14,19 @@ use crate::slots::Slot;
 /// The longest time for which an update waits for a restarted replica of the protected version to become ready.
 const RESTART_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Returns `true` during an update that gets a verdict.
-pub fn needs_verdict(view: &View, service: &Service) -> bool {
+/// Returns `true` during an update whose responses are collected, if there are any.
+pub fn may_get_verdict(view: &View, service: &Service) -> bool {
+    let is_reachable = || service.spec.is_proxied() || !http_frontends(view, service).is_empty();
     service.is_updating()
         && service.update_status.as_ref().is_some_and(|status| status.started_at.is_some())
-        && (service.spec.has_proxied_requests() || has_request_check(view, service))
+        && (service.spec.has_proxied_requests() || is_check_enabled(service) && is_reachable())
         && !service.is_awaiting_dependencies()
+}
+
+/// Returns `true` during an update that gets a verdict.
+pub fn needs_verdict(view: &View, service: &Service) -> bool {
+    may_get_verdict(view, service)
+        && (service.spec.has_proxied_requests() || has_request_check(view, service))
 }
 
 /// Returns `true` during an update that fails if its version answers worse.
@@ -28,9 +35,13 @@ pub fn enforces_verdict(view: &View, service: &Service) -> bool {
 }
 
 /// Returns `true` if the update to the current version depends on its verdict, whatever its state.
+///
+/// A plain TCP port may carry any protocol. Its update gets a verdict only once proxies have seen HTTP, and waits for none before.
 pub(crate) fn has_request_check(view: &View, service: &Service) -> bool {
     is_check_enabled(service)
-        && (service.spec.has_proxied_requests() || !http_frontends(view, service).is_empty())
+        && (service.spec.has_proxied_requests()
+            || service.current_verdict().is_some()
+            || http_frontends(view, service).iter().any(|frontend| frontend.spec.has_proxied_requests()))
 }
 
 /// Returns the services of the same stack through which visitors reach a service: those with a route or a published port
@@ -40,13 +51,13 @@ pub(crate) fn frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Se
     others.filter(|other| other.spec.depends_on(&service.spec.name) && other.spec.is_proxied()).collect()
 }
 
-/// Returns the frontends whose requests judge a service that has no proxied requests of its own.
+/// Returns the frontends whose HTTP responses, if they have any, judge a service that has no proxied requests of its own.
 pub fn http_frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Service>> {
     if service.spec.has_proxied_requests() {
         return Vec::new();
     }
     let mut frontends = frontends(view, service);
-    frontends.retain(|frontend| frontend.spec.has_proxied_requests() && checks_requests(frontend));
+    frontends.retain(|frontend| checks_requests(frontend));
     frontends
 }
 

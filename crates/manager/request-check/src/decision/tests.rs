@@ -85,6 +85,39 @@ fn only_a_worse_version_fails_its_update() {
 }
 
 #[test]
+fn plain_port_gets_a_verdict_only_if_it_carries_http() {
+    for (errors, expected) in
+        [(None, (None, Completed)), (Some(0), (Some(Passed), Completed)), (Some(30), (Some(Worse), Paused))]
+    {
+        let cluster = &mut TestCluster::parse(&format!(
+            "cluster history=5 | node a | web v2 previous=v1 publish=8080:8000 {REPLACED}"
+        ));
+        let reports = errors.map(|errors| reports(cluster, 30, errors)).unwrap_or_default();
+
+        assert_eq!(settle(cluster, &reports), expected, "{errors:?}");
+    }
+}
+
+#[test]
+fn frontend_with_a_plain_port_judges_its_dependency_only_if_it_carries_http() {
+    for (is_http, expected) in [(false, (None, Completed)), (true, (Some(Worse), Paused))] {
+        let cluster = &mut TestCluster::parse(
+            "cluster history=5 | node a \
+             | nginx stack=s publish=8080:80 drover.depends_on=web:service_started : 1→a running \
+             | web stack=s v2 previous=v1 status=updating/60s : 1→a shutdown to-shutdown v1, 1→a running 31s made=31s",
+        );
+        let sample = |age_ms| ResponseSample { age_ms, source: age_ms, is_error: age_ms < 60_000 };
+        let samples = (0..90_000).step_by(500).map(sample).collect();
+        let responses = VersionResponses { version: 1, requests: 0, errors: 0, samples, probes: Vec::new() };
+        let nginx = cluster.view.service_by_name("nginx").unwrap().id.to_string();
+        let services = is_http.then_some((nginx, vec![responses])).into_iter().collect();
+        let reports = Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
+
+        assert_eq!(settle(cluster, &reports), expected, "{is_http}");
+    }
+}
+
+#[test]
 fn few_requests_with_errors_are_observed_for_a_minute() {
     for (uptime, requests, errors, expected) in [
         (9, 1, 1, (Some(Due), Updating)),

@@ -7,7 +7,7 @@ use tokio::io::{AsyncWriteExt, copy_bidirectional};
 use tokio::net::TcpStream;
 
 use crate::client_stream::ClientStream;
-use crate::stream::{BufferedData, RelayEnd, RetryBuffer, relay};
+use crate::stream::{BufferedData, RelayEnd, RetryBuffer, StatusReader, relay};
 
 /// Forwards bytes in both directions until both have ended.
 pub(super) async fn tunnel(
@@ -17,7 +17,15 @@ pub(super) async fn tunnel(
     counted: &BackendGuard,
 ) -> RelayEnd {
     if let ClientStream::Plain(client) = client {
-        return relay(client, server, buffered_data, RetryBuffer::disabled(), counted).await;
+        return relay(
+            client,
+            server,
+            buffered_data,
+            RetryBuffer::disabled(),
+            counted,
+            &mut StatusReader::Off,
+        )
+        .await;
     }
     let copy = async {
         server.write_all(&buffered_data.to_backend).await?;

@@ -17,14 +17,19 @@ const ASSET_EXTENSIONS: [&str; 19] = [
 /// Prepares the attempts of a client's request.
 pub(super) fn prepare(attempts: &mut Attempts, request: &Request<'_, impl Fields>, upstream: &Upstream) {
     let path = request.target.split(|byte| *byte == b'?').next().unwrap_or_default();
-    attempts.source = Some(match request.client.to_canonical() {
-        IpAddr::V4(client) => hash(&[&client.octets(), request.method, path]),
-        IpAddr::V6(client) => hash(&[&client.octets(), request.method, path]),
-    });
+    attempts.source = Some(source(request.client, request.method, path));
     attempts.path_hash = hash(&[path]);
     attempts.repeats_not_found = matches!(request.method, b"GET" | b"HEAD")
         && upstream.has_several_versions()
         && is_asset(path, request.fields.first("sec-fetch-dest").unwrap_or_default());
+}
+
+/// Returns the [source](load_balancer::Sample::source) of a request.
+pub(crate) fn source(client: IpAddr, method: &[u8], path: &[u8]) -> u32 {
+    match client.to_canonical() {
+        IpAddr::V4(client) => hash(&[&client.octets(), method, path]),
+        IpAddr::V6(client) => hash(&[&client.octets(), method, path]),
+    }
 }
 
 /// Returns the hash FNV-1a, which is the same on all nodes.

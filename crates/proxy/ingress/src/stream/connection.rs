@@ -7,6 +7,7 @@ use router::forwarded::proxy_protocol::header;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
 
+use super::StatusReader;
 use super::relay::{BufferedData, RelayEnd, RetryBuffer, relay};
 use crate::AppProtocol;
 use crate::accept::ConnectionGuard;
@@ -37,6 +38,7 @@ pub(crate) async fn forward(
     let (policy, source) = (&state.connect_policy, state.local_subnets.source_for(address));
     let mut attempts = Attempts::new(Unit::Connection);
     let mut opening = RetryBuffer::new(policy.retry_buffer_bytes_max);
+    let mut statuses = StatusReader::AwaitsRequest { client: address.ip() };
     while let Some(first) = next_backend(&client, port, &mut attempts).await {
         // Boxed, as the future is large and needed only for a moment.
         let connected = Box::pin(connect_with_failover(port, first, &mut attempts, source, policy)).await;
@@ -46,7 +48,7 @@ pub(crate) async fn forward(
             Err(ConnectError::Refused | ConnectError::TimedOut) => break,
         };
         let buffered_data = BufferedData { to_backend: preface.clone(), to_client: Vec::new() };
-        match relay(&mut client, &mut server, buffered_data, opening, &counted).await {
+        match relay(&mut client, &mut server, buffered_data, opening, &counted, &mut statuses).await {
             RelayEnd::Closed => return,
             RelayEnd::Aborted => {
                 abort_on_close(&server);

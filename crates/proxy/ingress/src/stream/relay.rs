@@ -11,6 +11,7 @@ use tokio::io::AsyncWrite;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 
+use super::StatusReader;
 use super::retry_safety::is_safe_to_retry;
 use crate::connect::acknowledge;
 use crate::final_write;
@@ -101,6 +102,24 @@ impl Transferred<'_> {
             Transferred::Spliced(bytes) => *bytes,
         }
     }
+
+    /// Records bytes of the client.
+    fn record_in(&self, counted: &BackendGuard, statuses: &mut StatusReader) {
+        counted.count_in(self.count());
+        if let Transferred::Bytes(bytes) = self {
+            statuses.read_request(bytes);
+        }
+    }
+
+    /// Records bytes of the backend.
+    fn record_out(&self, counted: &BackendGuard, statuses: &mut StatusReader) {
+        counted.count_out(self.count());
+        if let Transferred::Bytes(bytes) = self
+            && let Some((source, status)) = statuses.read_response(bytes)
+        {
+            counted.member().record_relayed_status(source, status);
+        }
+    }
 }
 
 /// The side of a direction that failed.
@@ -117,6 +136,7 @@ pub(crate) async fn relay(
     buffered_data: BufferedData,
     opening: RetryBuffer,
     counted: &BackendGuard,
+    statuses: &mut StatusReader,
 ) -> RelayEnd {
     let mut pending = buffered_data.to_backend;
     pending.extend_from_slice(opening.sent.as_deref().unwrap_or_default());
@@ -130,7 +150,7 @@ pub(crate) async fn relay(
     let result = poll_fn(|context| {
         let first = to_backend.poll(client, server, context, |seen| {
             has_reported = true;
-            counted.count_in(seen.count());
+            seen.record_in(counted, statuses);
             match (seen, &mut opening) {
                 (Transferred::Bytes(bytes), Some(opening)) => opening.note(bytes),
                 // More than the retry buffer holds.
@@ -142,7 +162,7 @@ pub(crate) async fn relay(
             return Poll::Ready(Err(matches!(fault, Fault::Writing)));
         }
         let second = to_client.poll(server, client, context, |seen| {
-            counted.count_out(seen.count());
+            seen.record_out(counted, statuses);
             opening = None;
         });
         if let Poll::Ready(Err(fault)) = second {

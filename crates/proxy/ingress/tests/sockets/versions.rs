@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
 
-use ingress::AppProtocol::Http;
+use ingress::AppProtocol::{Bytes, Http};
 use ingress::{Backend, Ingress, Policy, Responses, VersionQuery};
 
 use crate::http::{Client, GET, named, ok, web};
@@ -87,6 +87,23 @@ fn errors_count_for_their_version_despite_ejection_and_retries() {
         assert!(new.errors >= 20 && new.errors == new.requests, "{new:?}");
         assert!(new.samples.iter().all(|it| it.is_error && it.source == old.samples[0].source));
     }
+}
+
+#[test]
+fn statuses_on_a_plain_port_count_for_their_version() {
+    let service = Service::start(Bytes, Policy::default(), &[]);
+    for backend in [(1, named("old")), (2, web(|_| Some(ERROR.into())))] {
+        let mut table = table(service.port, Bytes, Policy::default(), &[]);
+        table.ports.get_mut(&service.port).unwrap().tcp.as_mut().unwrap().backends = backends(&[backend]);
+        assert!(service.ingress.apply(table).is_empty());
+        let mut client = Client::new(service.port);
+
+        client.ask(GET);
+        client.ask(GET);
+    }
+
+    let responses = responses(&service.ingress, &[]);
+    assert_eq!(Vec::from_iter(responses.iter().map(|it| (it.requests, it.errors))), [(2, 0), (2, 2)]);
 }
 
 #[test]

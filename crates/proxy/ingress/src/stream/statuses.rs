@@ -1,0 +1,84 @@
+//! Reads the statuses of HTTP/1 in a stream that is relayed unchanged. Pure.
+//!
+//! It follows no framing. A request begins with the first bytes of the client after a response, and a response with the first
+//! bytes of the server after a request. Anything else ends the reading, so that other protocols cost one comparison.
+
+use std::net::IpAddr;
+
+use crate::http::source;
+
+/// The part of a request line that tells requests apart.
+const LINE_BYTES_MAX: usize = 256;
+const METHODS: [&[u8]; 7] = [b"GET", b"HEAD", b"POST", b"PUT", b"PATCH", b"DELETE", b"OPTIONS"];
+
+/// The position in the stream of one client.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StatusReader {
+    AwaitsRequest { client: IpAddr },
+    AwaitsResponse { client: IpAddr, source: u32 },
+    Off,
+}
+
+impl StatusReader {
+    /// Takes the bytes of one read from the client.
+    pub(super) fn read_request(&mut self, bytes: &[u8]) {
+        let Self::AwaitsRequest { client } = *self else { return };
+        let mut words = bytes[..bytes.len().min(LINE_BYTES_MAX)].split(|byte| matches!(byte, b' ' | b'?'));
+        *self = match (words.next(), words.next()) {
+            (Some(method), Some(path)) if METHODS.contains(&method) => {
+                Self::AwaitsResponse { client, source: source(client, method, path) }
+            }
+            _ => Self::Off,
+        };
+    }
+
+    /// Takes the bytes of one read from the server. Returns the source and the status of a final response that begins there.
+    pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<(u32, u16)> {
+        let Self::AwaitsResponse { client, source } = *self else { return None };
+        match parse_status(bytes) {
+            Some(status @ 200..) => {
+                *self = Self::AwaitsRequest { client };
+                return Some((source, status));
+            }
+            Some(101) | None => *self = Self::Off,
+            Some(_) => {}
+        }
+        None
+    }
+}
+
+fn parse_status(bytes: &[u8]) -> Option<u16> {
+    let after_version = bytes.strip_prefix(b"HTTP/1.1 ").or_else(|| bytes.strip_prefix(b"HTTP/1.0 "))?;
+    std::str::from_utf8(after_version.get(..3)?).ok()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads are separated by `|`, and those from the client begin with `>`.
+    #[test]
+    fn only_the_first_line_of_a_response_to_a_request_has_a_status() {
+        for (reads, expected) in [
+            (">GET / HTTP/1.1|HTTP/1.1 200 OK|body|>GET /a HTTP/1.1|HTTP/1.0 500 Error", vec![200, 500]),
+            (">GET / HTTP/1.1|HTTP/1.1 200 OK|HTTP/1.1 500 in the body", vec![200]),
+            (">POST / HTTP/1.1|HTTP/1.1 100 Continue|>body|HTTP/1.1 503 Busy", vec![503]),
+            (">GET / HTTP/1.1|HTTP/1.1 101 Switching|>GET / HTTP/1.1|HTTP/1.1 500 Error", vec![]),
+            (">GET key|$3|>GET key|HTTP/1.1 500 Error", vec![]),
+            (">PRI * HTTP/2.0|HTTP/1.1 505 Unsupported", vec![]),
+            (">GET / HTTP/1.1|HTTP/1.1 5", vec![]),
+        ] {
+            let mut reader = StatusReader::AwaitsRequest { client: IpAddr::from([127, 0, 0, 1]) };
+            let mut statuses: Vec<u16> = Vec::new();
+
+            for read in reads.split('|') {
+                match read.strip_prefix('>') {
+                    Some(request) => reader.read_request(request.as_bytes()),
+                    None => statuses.extend(reader.read_response(read.as_bytes()).map(|(_, status)| status)),
+                }
+            }
+
+            assert_eq!(statuses, expected, "{reads}");
+        }
+    }
+}
