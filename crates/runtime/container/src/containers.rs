@@ -160,6 +160,14 @@ impl Containers {
         self.kill(&entry).await
     }
 
+    /// Returns `true` if the program of a running container certainly has no use for a grace period: it does not notice its
+    /// stop signal.
+    pub fn lacks_stop_handler(&self, id: &str) -> bool {
+        let Ok(entry) = self.entry(id) else { return false };
+        let Phase::Running(started) = entry.state.phase.borrow().clone() else { return false };
+        shim::has_default_action(started.pid, entry.spec().stop_signal.unwrap_or(Signal::TERM))
+    }
+
     /// Waits until the container has exited.
     pub async fn wait(&self, id: &str) -> Result<Exit, Error> {
         self.entry(id)?.wait_exit().await

@@ -78,6 +78,7 @@ pub use privilege::{Seccomp, apparmor};
 pub use process::{ExecStatus, Process, Streams, TerminalSize};
 pub use program_defect::ProgramDefect;
 pub use signal::{ParseSignalError, Signal};
+pub use signal_disposition::has_default_action;
 pub use spec::{
     CgroupNamespace, Device, InlineFile, IpcNamespace, MASKED_PATHS, Mount, MountKind, MountRestriction,
     PidNamespace, Propagation, READ_ONLY_PATHS, Spec, Submounts, Ulimit, UtsNamespace,

@@ -14,10 +14,18 @@ pub(crate) fn is_unhandled(pid: i32, signal: Signal) -> bool {
         && is_in_no_mask(&read("status"), signal)
 }
 
+/// Returns `true` if the signal is unhandled, and the process has not chosen to ignore it either, as one does to finish its work.
+pub fn has_default_action(pid: i32, signal: Signal) -> bool {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
+    is_outside_mask(&status, "SigIgn:", signal) && is_unhandled(pid, signal)
+}
+
 fn is_in_no_mask(status: &str, signal: Signal) -> bool {
-    let mask =
-        |name| u64::from_str_radix(status.lines().find_map(|line| line.strip_prefix(name))?.trim(), 16).ok();
-    ["SigBlk:", "SigCgt:"]
-        .into_iter()
-        .all(|name| mask(name).is_some_and(|mask| mask >> (signal.number() - 1) & 1 == 0))
+    is_outside_mask(status, "SigBlk:", signal) && is_outside_mask(status, "SigCgt:", signal)
+}
+
+fn is_outside_mask(status: &str, name: &str, signal: Signal) -> bool {
+    let text = status.lines().find_map(|line| line.strip_prefix(name));
+    let mask = text.and_then(|text| u64::from_str_radix(text.trim(), 16).ok());
+    mask.is_some_and(|mask| mask >> (signal.number() - 1) & 1 == 0)
 }

@@ -75,6 +75,10 @@ pub use overlays::{Cluster, ClusterAccess, Overlays};
 pub use port_takeover::PortTakeoverError;
 pub use proxied_services::send_container_listeners_forever;
 
+/// The default grace period of a program without a handler for its stop signal. The kernel discards that signal for process 1,
+/// and ends any other process at once.
+const GRACE_WITHOUT_HANDLER: Duration = Duration::from_millis(500);
+
 /// The container runtime of this node's tasks.
 pub struct Runtime {
     pub node: model::NodeId,
@@ -226,7 +230,11 @@ impl agent::Runtime for Runtime {
             return Ok(Exit { code: 0, cause: None });
         }
         let spec = &assignment.spec.task.container;
-        let grace = spec.stop_grace_period.unwrap_or(model::ContainerSpec::STOP_GRACE_DEFAULT);
+        let grace = match spec.stop_grace_period {
+            Some(grace) => grace,
+            None if self.engine.containers().lacks_stop_handler(&id) => GRACE_WITHOUT_HANDLER,
+            None => model::ContainerSpec::STOP_GRACE_DEFAULT,
+        };
         let exit = self.engine.stop_task(&id, grace).await.map_err(|error| runtime_error(&error))?;
         Ok(end_cause::exit(&exit))
     }
