@@ -308,7 +308,7 @@ impl ServiceSpec {
         Ok(Self::from(&spec))
     }
 
-    /// Sets the defaults of absent fields, for `insertDefaults=true`.
+    /// Sets the defaults of absent fields, for `insertDefaults=true`. Those of updates depend on the cluster.
     pub fn insert_defaults(&mut self) {
         let is_job = self.mode.replicated_job.is_some() || self.mode.global_job.is_some();
         if let Some(container) = &mut self.task_template.container_spec {
@@ -326,22 +326,10 @@ impl ServiceSpec {
         }
         restart.delay.get_or_insert(nanoseconds(model::RestartPolicy::DELAY_DEFAULT));
         restart.max_attempts.get_or_insert(0);
-        if !is_job {
-            let update = self.update_config.get_or_insert_with(UpdateConfig::defaults);
-            insert_update_defaults(update);
-            let rollback = UpdateConfig { order: update.order.clone(), ..UpdateConfig::defaults() };
-            insert_update_defaults(self.rollback_config.get_or_insert(rollback));
-        }
         let endpoint = self.endpoint_spec.get_or_insert_default();
         if endpoint.mode.is_empty() {
             endpoint.mode = "vip".into();
         }
-    }
-}
-
-fn insert_update_defaults(config: &mut UpdateConfig) {
-    if config.monitor == 0 {
-        config.monitor = UpdateConfig::MONITOR_DEFAULT;
     }
 }
 

@@ -82,6 +82,9 @@ pub struct PlanStep {
     /// The tasks that are replaced. Present if there are `fields`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Vec<String>>,
+    /// The order, pace and failure action with which they are replaced, as a phrase.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub rollout: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub project_mounts: Vec<PlannedMount>,
     /// This and the following fields are those of a [`crate::DryRunResult`], if a forecast was requested.

@@ -12,10 +12,13 @@ use crate::omitempty::{duration, empty, nanoseconds, ratio};
 pub struct UpdateConfig {
     /// Number of slots that are updated concurrently; 0 means all.
     pub parallelism: u64,
+    /// `true` beside a `parallelism` of 1 if the spec omits that. An extension, since Docker reads an absent number as 0.
+    #[serde(skip_serializing_if = "empty")]
+    pub default_parallelism: Option<bool>,
     /// The delay between two slots, in nanoseconds.
     #[serde(skip_serializing_if = "empty")]
     pub delay: i64,
-    /// `pause`, `continue` or `rollback`; empty means `pause`.
+    /// `pause`, `continue` or `rollback`; empty for the default.
     #[serde(skip_serializing_if = "empty")]
     pub failure_action: String,
     /// The time for which a new task must keep running, in nanoseconds; 0 means 5 s.
@@ -24,7 +27,7 @@ pub struct UpdateConfig {
     /// The accepted ratio of failed tasks.
     #[serde(serialize_with = "ratio")]
     pub max_failure_ratio: f32,
-    /// `stop-first` or `start-first`; empty means `stop-first`.
+    /// `stop-first` or `start-first`; empty for the default.
     pub order: String,
 }
 
@@ -32,21 +35,33 @@ impl TryFrom<UpdateConfig> for model::UpdateConfig {
     type Error = Invalid;
 
     fn try_from(config: UpdateConfig) -> Result<Self, Invalid> {
-        let UpdateConfig { parallelism, delay, failure_action, monitor, max_failure_ratio, order } = config;
+        let UpdateConfig {
+            parallelism,
+            default_parallelism,
+            delay,
+            failure_action,
+            monitor,
+            max_failure_ratio,
+            order,
+        } = config;
         let failure_action = match failure_action.as_str() {
-            "" | "pause" => FailureAction::Pause,
-            "continue" => FailureAction::Continue,
-            "rollback" => FailureAction::Rollback,
+            "" => None,
+            "pause" => Some(FailureAction::Pause),
+            "continue" => Some(FailureAction::Continue),
+            "rollback" => Some(FailureAction::Rollback),
             other => return Err(Invalid::because(format!("unrecognized update failure action {other}"))),
         };
         let order = match order.as_str() {
-            "" | "stop-first" => UpdateOrder::StopFirst,
-            "start-first" => UpdateOrder::StartFirst,
+            "" => None,
+            "stop-first" => Some(UpdateOrder::StopFirst),
+            "start-first" => Some(UpdateOrder::StartFirst),
             other => return Err(Invalid::because(format!("unrecognized update order {other}"))),
         };
         let monitor = duration(monitor, "TaskSpec: update-monitor")?;
+        // A program may change the number, and send back the fields that it does not know.
+        let omits_parallelism = default_parallelism == Some(true) && parallelism == 1;
         Ok(Self {
-            parallelism,
+            parallelism: (!omits_parallelism).then_some(parallelism),
             delay: duration(delay, "TaskSpec: update-delay")?,
             failure_action,
             monitor: (!monitor.is_zero()).then_some(monitor),
@@ -60,23 +75,37 @@ impl From<&model::UpdateConfig> for UpdateConfig {
     fn from(config: &model::UpdateConfig) -> Self {
         let model::UpdateConfig { parallelism, delay, failure_action, monitor, max_failure_ratio, order } =
             config;
-        let failure_action = match failure_action {
-            FailureAction::Pause => "pause",
-            FailureAction::Continue => "continue",
-            FailureAction::Rollback => "rollback",
-        };
-        let order = match order {
-            UpdateOrder::StopFirst => "stop-first",
-            UpdateOrder::StartFirst => "start-first",
-        };
         Self {
-            parallelism: *parallelism,
+            parallelism: parallelism.unwrap_or(1),
+            default_parallelism: parallelism.is_none().then_some(true),
             delay: nanoseconds(*delay),
-            failure_action: failure_action.into(),
+            failure_action: failure_action.map_or("", FailureAction::as_str).into(),
             monitor: monitor.map(nanoseconds).unwrap_or_default(),
             max_failure_ratio: *max_failure_ratio,
-            order: order.into(),
+            order: order.map_or("", UpdateOrder::as_str).into(),
         }
+    }
+}
+
+impl From<model::UpdatePolicy> for UpdateConfig {
+    fn from(policy: model::UpdatePolicy) -> Self {
+        let model::UpdatePolicy {
+            parallelism,
+            has_growing_batches,
+            delay,
+            failure_action,
+            monitor,
+            max_failure_ratio,
+            order,
+        } = policy;
+        Self::from(&model::UpdateConfig {
+            parallelism: (!has_growing_batches).then_some(parallelism),
+            delay,
+            failure_action: Some(failure_action),
+            monitor: Some(monitor),
+            max_failure_ratio,
+            order: Some(order),
+        })
     }
 }
 
@@ -84,11 +113,9 @@ impl UpdateConfig {
     /// The default of `monitor` in nanoseconds.
     pub const MONITOR_DEFAULT: i64 = 5_000_000_000;
 
-    /// Returns the defaults of a service's updates.
-    pub fn defaults() -> Self {
-        let mut config = Self::from(&model::UpdateConfig::default());
-        config.monitor = Self::MONITOR_DEFAULT;
-        config
+    /// Returns a configuration that omits every setting.
+    pub fn omitted() -> Self {
+        Self::from(&model::UpdateConfig::default())
     }
 }
 
@@ -127,7 +154,8 @@ pub struct UpdateStatus {
 
 impl From<&model::UpdateStatus> for UpdateStatus {
     fn from(status: &model::UpdateStatus) -> Self {
-        let model::UpdateStatus { state, started_at, completed_at, message, image_error: _ } = status;
+        let model::UpdateStatus { state, started_at, completed_at, message, image_error: _, defaults: _ } =
+            status;
         let state = match state {
             UpdateState::Updating => "updating",
             UpdateState::Paused => "paused",

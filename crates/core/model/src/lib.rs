@@ -195,7 +195,9 @@ pub use task_end::{EndCause, StopCause, StopRequest};
 pub use task_state::TaskState;
 pub use task_template::{RegistryAuth, SpecVersion, TaskTemplate, TaskTemplateId};
 pub use tuning::{DeferredScaleDown, Tuning, TuningChange};
-pub use update::{FailureAction, UpdateConfig, UpdateOrder, UpdateState, UpdateStatus};
+pub use update::{
+    FailureAction, UpdateConfig, UpdateDefaults, UpdateOrder, UpdatePolicy, UpdateState, UpdateStatus,
+};
 pub use user::{PreviousCertificate, User, UserEdit, UserRole};
 pub use volume::{NodeVolume, VolumeContent, VolumeInventory};
 pub use volume_access::{

@@ -80,6 +80,8 @@ pub struct Listeners {
     pub open: PortSet,
     /// The known ports that do not. Empty with a health check: see [`Task::closed_ports`].
     pub closed: PortSet,
+    /// The known ports on which the program listens only at a loopback address.
+    pub loopback: PortSet,
 }
 
 impl Task {

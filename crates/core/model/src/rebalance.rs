@@ -87,7 +87,7 @@ impl ServiceSpec {
     /// Returns the reason why the service cannot be rebalanced, if there is one. `is_bound` says that volumes bind its replicas.
     pub fn rebalance_obstacle(&self, is_bound: bool) -> Option<&'static str> {
         let allows_overlap =
-            self.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst);
+            self.update.as_ref().is_some_and(|update| update.order == Some(UpdateOrder::StartFirst));
         // All replicas write to a source without placeholders already.
         let may_have_one_writer = |mount: &Mount| !mount.read_only && mount.source.contains("{{");
         if !matches!(self.mode, Mode::Replicated { .. }) {

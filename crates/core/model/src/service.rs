@@ -76,9 +76,9 @@ pub struct ServiceSpec {
     pub mode: Mode,
     /// The task template.
     pub task: TaskSpec,
-    /// The configuration of rolling updates; absent means one task at a time, stop first, pause on failure.
+    /// The configuration of rolling updates; see [`Self::update_policy`].
     pub update: Option<UpdateConfig>,
-    /// The configuration of rollbacks; absent means the same defaults, with the order, parallelism and monitor of `update`.
+    /// The configuration of rollbacks; see [`Self::rollback_policy`].
     pub rollback: Option<UpdateConfig>,
     pub endpoint: EndpointSpec,
 }

@@ -145,6 +145,13 @@ impl Wait {
             }
             false => (UpdateState::Updating, format!("update {}", Blocker::describe(&self.blockers))),
         };
-        UpdateStatus { state, started_at: Some(self.since), completed_at: None, message, image_error: None }
+        UpdateStatus {
+            state,
+            started_at: Some(self.since),
+            completed_at: None,
+            message,
+            image_error: None,
+            defaults: None,
+        }
     }
 }

@@ -197,7 +197,8 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
     let container =
         (any::<u32>(), any::<i32>()).prop_map(|(pid, exit_code)| ContainerStatus { pid, exit_code });
     let text = || prop_oneof![Just("started".to_owned()), text()];
-    let listeners = (port_set(), port_set()).prop_map(|(open, closed)| model::Listeners { open, closed });
+    let listeners = (port_set(), port_set(), port_set())
+        .prop_map(|(open, closed, loopback)| model::Listeners { open, closed, loopback });
     let cause = (
         maybe(select(model::EndCause::ALL.to_vec())),
         maybe(select(vec![

@@ -47,16 +47,29 @@ fn service_spec_round_trips() {
 }
 
 #[test]
+fn update_config_keeps_what_it_omits() {
+    for (sent, parallelism) in [
+        (json!({"Parallelism": 1, "DefaultParallelism": true}), None),
+        (json!({"Parallelism": 3, "DefaultParallelism": true}), Some(3)),
+        (json!({"Parallelism": 1}), Some(1)),
+        (json!({}), Some(0)),
+    ] {
+        let sent: crate::UpdateConfig = serde_json::from_value(sent).unwrap();
+
+        let stored = model::UpdateConfig::try_from(sent).unwrap();
+
+        assert_eq!(stored, model::UpdateConfig { parallelism, ..Default::default() });
+        assert_eq!(model::UpdateConfig::try_from(crate::UpdateConfig::from(&stored)).unwrap(), stored);
+    }
+}
+
+#[test]
 fn defaults_match_swarm() {
     let mut spec = read(WEB);
 
     spec.insert_defaults();
 
     let serialized = serde_json::to_value(spec).unwrap();
-    let update = json!({"Parallelism": 1, "FailureAction": "pause", "Monitor": 5_000_000_000_i64,
-        "MaxFailureRatio": 0, "Order": "stop-first"});
-    assert_eq!(serialized["UpdateConfig"], update);
-    assert_eq!(serialized["RollbackConfig"], update);
     assert_eq!(
         serialized["TaskTemplate"]["RestartPolicy"],
         json!({"Condition": "any", "Delay": 5_000_000_000_i64, "MaxAttempts": 0})

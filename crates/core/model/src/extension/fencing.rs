@@ -34,7 +34,7 @@ pub(crate) fn validate(spec: &ServiceSpec) -> Result<(), Invalid> {
     let mut configs = [&spec.update, &spec.rollback].into_iter().flatten();
     let problem = if !spec.mode.has_slots() {
         format!("{name} is not for global services, whose tasks no other node replaces")
-    } else if configs.any(|config| config.order == UpdateOrder::StartFirst) {
+    } else if configs.any(|config| config.order == Some(UpdateOrder::StartFirst)) {
         format!(
             "{name} keeps a task from running beside its replacement, which start-first asks for: \
              use stop-first for updates and rollbacks"

@@ -241,15 +241,15 @@ impl From<pb::ExpectedPorts> for ExpectedPorts {
 
 impl From<&Listeners> for pb::Listeners {
     fn from(listeners: &Listeners) -> Self {
-        let Listeners { open, closed } = listeners;
-        Self { open: port_numbers(open), closed: port_numbers(closed) }
+        let Listeners { open, closed, loopback } = listeners;
+        Self { open: port_numbers(open), closed: port_numbers(closed), loopback: port_numbers(loopback) }
     }
 }
 
 impl From<pb::Listeners> for Listeners {
     fn from(listeners: pb::Listeners) -> Self {
-        let pb::Listeners { open, closed } = listeners;
-        Self { open: port_set(open), closed: port_set(closed) }
+        let pb::Listeners { open, closed, loopback } = listeners;
+        Self { open: port_set(open), closed: port_set(closed), loopback: port_set(loopback) }
     }
 }
 

@@ -47,7 +47,7 @@ fn endpoint() -> BoxedStrategy<Endpoint> {
 fn update_config() -> BoxedStrategy<UpdateConfig> {
     let action = select(vec![FailureAction::Pause, FailureAction::Continue, FailureAction::Rollback]);
     let order = select(vec![UpdateOrder::StopFirst, UpdateOrder::StartFirst]);
-    (any::<u64>(), span(), action, maybe(span()), any::<f32>(), order)
+    (maybe(any::<u64>()), span(), maybe(action), maybe(span()), any::<f32>(), maybe(order))
         .prop_map(|(parallelism, delay, failure_action, monitor, max_failure_ratio, order)| UpdateConfig {
             parallelism,
             delay,
@@ -91,7 +91,10 @@ fn update_status() -> impl Strategy<Value = UpdateStatus> {
     let state = select(vec![Updating, Paused, Completed, RollbackStarted, RollbackPaused, RollbackCompleted]);
     (state, maybe(time()), maybe(time()), text()).prop_map(|(state, started_at, completed_at, message)| {
         let image_error = (state == Paused).then(|| format!("{message}!"));
-        UpdateStatus { state, started_at, completed_at, message, image_error }
+        let defaults =
+            model::UpdateDefaults { failure_action: FailureAction::Rollback, order: UpdateOrder::StartFirst };
+        let defaults = started_at.map(|_| defaults);
+        UpdateStatus { state, started_at, completed_at, message, image_error, defaults }
     })
 }
 
