@@ -264,6 +264,7 @@ fn fixture_has_every_key_that_reaches_the_cluster() {
         "version",
         "include",
         "build",
+        "pull_policy",
         "env_file",
         "label_file",
         "extends",

@@ -291,13 +291,18 @@ components:
       description: The configuration of a rolling update or a rollback.
       properties:
         Parallelism: {type: integer, description: Number of slots that are updated concurrently; 0 means all.}
+        DefaultParallelism:
+          type: boolean
+          description: >-
+            An extension. `true` beside a `Parallelism` of 1 omits that, so that batches grow. An update without the field
+            keeps an omitted parallelism.
         Delay: {type: integer, description: 'The delay between two slots, in nanoseconds.'}
-        FailureAction: {type: string, description: '`pause`, `continue` or `rollback`; empty means `pause`.'}
+        FailureAction: {type: string, description: '`pause`, `continue` or `rollback`; empty means `rollback`, and `pause` for a rollback.'}
         Monitor:
           type: integer
           description: The time for which a new task must keep running, in nanoseconds; 0 means 5 s.
         MaxFailureRatio: {type: number, description: The accepted ratio of failed tasks.}
-        Order: {type: string, description: '`stop-first` or `start-first`; empty means `stop-first`.'}
+        Order: {type: string, description: '`stop-first` or `start-first`; empty lets the managers choose.'}
 
     UpdateStatus:
       type: object

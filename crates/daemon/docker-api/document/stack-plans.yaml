@@ -71,6 +71,7 @@ components:
         Name: {type: string}
         Fields: {type: array, items: {type: object}, description: 'Each changed `Field`, with its values `From` and `To`.'}
         Restarts: {type: array, items: {type: string}, description: The tasks that are replaced.}
+        Rollout: {type: string, description: 'The order, pace and failure action with which they are replaced.'}
         ProjectMounts: {type: array, items: {type: object}, description: 'Each has `Source`, `Target`, `Description` and `Changes`.'}
         Nodes: {type: object, additionalProperties: {type: integer}}
         Waiting: {type: object, additionalProperties: {type: integer}}

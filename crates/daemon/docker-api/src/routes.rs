@@ -73,6 +73,7 @@ mod system;
 mod task;
 mod terminal;
 mod unsupported;
+mod update_defaults;
 mod usage;
 mod user;
 mod volume;

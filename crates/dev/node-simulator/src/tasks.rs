@@ -109,8 +109,7 @@ impl SimulatedTask {
         let is_running = self.state == TaskState::Running;
         let message = if is_running { "started" } else { self.state.as_str() };
         let container = ContainerStatus { pid: if is_running { 12_345 } else { 0 }, exit_code: 0 };
-        let listeners =
-            || Arc::new(Listeners { open: PortSet::from_iter([PORT]), closed: PortSet::default() });
+        let listeners = || Arc::new(Listeners { open: PortSet::from_iter([PORT]), ..Listeners::default() });
         TaskStatus {
             container: (self.state >= TaskState::Ready).then_some(container),
             listeners: is_running.then(listeners),

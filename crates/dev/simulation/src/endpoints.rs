@@ -41,11 +41,11 @@ impl Programs {
 
     pub fn listeners(&self, assignment: &TaskAssignment) -> Option<Listeners> {
         if self.0.borrow().listening.contains(&assignment.task.id) {
-            return Some(Listeners { open: PortSet::from_iter([PORT]), closed: PortSet::default() });
+            return Some(Listeners { open: PortSet::from_iter([PORT]), ..Listeners::default() });
         }
         let ports =
             assignment.task.expected_ports.as_ref().filter(|_| assignment.spec.service_name == SERVICE)?;
-        Some(Listeners { open: PortSet::default(), closed: ports.common.clone() })
+        Some(Listeners { closed: ports.common.clone(), ..Listeners::default() })
     }
 
     pub async fn wait_for_listener(&self, assignment: &TaskAssignment, last: &Listeners) -> Listeners {
@@ -54,7 +54,7 @@ impl Programs {
         }
         fake_runtime::delay(1500).await;
         self.0.send_modify(|state| _ = state.listening.insert(assignment.task.id));
-        Listeners { open: PortSet::from_iter([PORT]), closed: PortSet::default() }
+        Listeners { open: PortSet::from_iter([PORT]), ..Listeners::default() }
     }
 
     pub async fn wait_for_check(&self, task: TaskId, last: Option<CheckFailure>) -> Option<CheckFailure> {

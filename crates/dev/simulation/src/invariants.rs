@@ -100,8 +100,9 @@ fn check_view(history: &mut History, view: View) {
 /// Checks that a slot has at most one live task, or two with `start-first`, in a move, under overload or in a graceful drain.
 fn check_slots(history: &History, view: &View) {
     for service in view.services() {
+        let order = service.spec.update.as_ref().and_then(|update| update.order);
         let is_start_first =
-            service.spec.update.as_ref().is_some_and(|update| update.order == UpdateOrder::StartFirst);
+            order.map_or(service.spec.is_proxied(), |order| order == UpdateOrder::StartFirst);
         let mut live_counts = BTreeMap::new();
         // A successor is prepared beside the replica for whose place it waits.
         let may_run = |task: &&Arc<Task>| {

@@ -19,7 +19,7 @@ const SECRET: &str = "password";
 
 /// The services that users create, in the notation of `testkit`.
 const SERVICES: [&str; 5] = [
-    "web x2 publish=80:80 on=back delay=0s on-failure=continue monitor=0s drover.rebalance=true",
+    "web x2 defaults publish=80:80 on=back delay=0s on-failure=continue monitor=0s drover.rebalance=true",
     "api x2 publish=81:80 order=start-first delay=0s on-failure=continue monitor=0s",
     "queue x1 on=back delay=1s parallel=2 on-failure=continue monitor=0s",
     "edge x2 host=8080:80 delay=0s on-failure=continue monitor=0s",

@@ -19,6 +19,7 @@
 //! db fencing=30s privileged=true …
 //! node a port-in-use=8080                 a node cannot listen on a published port
 //! web drover.autoscale=2..20 …            has a label of the catalogue
+//! web defaults …     omits the settings of updates that it does not name; otherwise they are Swarm's defaults
 //! web stack=shop …     belongs to a stack
 //! web on=back alias=www …     has an alias on that network
 //! ```
@@ -28,6 +29,7 @@
 //! `exclusive=TARGET` and `anonymous=TARGET` are mounts that its node has reported.
 
 mod task;
+mod update;
 pub(crate) mod value;
 pub(crate) mod volume;
 
@@ -38,6 +40,7 @@ use model::*;
 use store::{Change, Object, View};
 
 use task::task;
+use update::{apply_update_word, update_status};
 use value::{bytes, gpu, nano_cpus, number, port, seconds, split_pair, state_of, subnet};
 
 /// The initial time of all test clusters.
@@ -312,8 +315,11 @@ pub fn service(words: &str) -> Service {
     let mut words = words.split_whitespace();
     let name = words.next().expect("a service has a name");
     let mut service = empty_service(name);
-    for word in words {
+    for word in words.clone().filter(|word| *word != "defaults") {
         apply_service_word(&mut service, word);
+    }
+    if !words.any(|word| word == "defaults") {
+        update::make_explicit(&mut service.spec);
     }
     service.spec_version_max = service.spec_version;
     if let Some(RevisionRef { version, .. }) = service.revisions.previous {
@@ -421,7 +427,7 @@ fn apply_service_word(service: &mut Service, word: &str) {
             apply_update_word(service.spec.update.get_or_insert_default(), key, value);
         }
         "rollback-parallel" => {
-            service.spec.rollback.get_or_insert_default().parallelism = number(value);
+            service.spec.rollback.get_or_insert_default().parallelism = Some(number(value));
         }
         "restart" | "delay" | "attempts" | "window" => {
             apply_restart_word(service.spec.task.restart.get_or_insert_default(), key, value);
@@ -433,21 +439,6 @@ fn apply_service_word(service: &mut Service, word: &str) {
             service.spec_version = SpecVersion(number(&key[1..]));
         }
         _ => apply_task_word(&mut service.spec.task, key, value),
-    }
-}
-
-fn apply_update_word(config: &mut UpdateConfig, key: &str, value: &str) {
-    match (key, value) {
-        ("parallel", count) => config.parallelism = number(count),
-        ("order", "start-first") => config.order = UpdateOrder::StartFirst,
-        ("order", "stop-first") => config.order = UpdateOrder::StopFirst,
-        ("pause", time) => config.delay = seconds(time),
-        ("on-failure", "pause") => config.failure_action = FailureAction::Pause,
-        ("on-failure", "continue") => config.failure_action = FailureAction::Continue,
-        ("on-failure", "rollback") => config.failure_action = FailureAction::Rollback,
-        ("ratio", share) => config.max_failure_ratio = share.parse().expect(share),
-        ("monitor", time) => config.monitor = Some(seconds(time)),
-        _ => panic!("update: {key}={value}"),
     }
 }
 
@@ -542,26 +533,6 @@ pub fn spec_at(service: &Service, version: SpecVersion) -> TaskTemplate {
         node_networks: Vec::new(),
         excludes_other_servers: false,
         one_off: None,
-    }
-}
-
-fn update_status(text: &str) -> UpdateStatus {
-    let (state, age) = text.split_once('/').unwrap_or((text, "100s"));
-    let state = match state {
-        "updating" => UpdateState::Updating,
-        "paused" => UpdateState::Paused,
-        "completed" => UpdateState::Completed,
-        "rollback_started" => UpdateState::RollbackStarted,
-        "rollback_paused" => UpdateState::RollbackPaused,
-        "rollback_completed" => UpdateState::RollbackCompleted,
-        _ => panic!("update status: {state}"),
-    };
-    UpdateStatus {
-        state,
-        started_at: Some(time_before_now(age)),
-        completed_at: None,
-        message: String::new(),
-        image_error: None,
     }
 }
 

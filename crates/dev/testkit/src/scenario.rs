@@ -17,6 +17,7 @@ use crate::{describe, notation};
 /// web.1 running              the newest task of the slot reports this state; with →a the newest one on node a
 /// web.1 @a starting          the task is also assigned to node a
 /// web.1 running +80 -443     the task listens on port 80, and not on its known port 443
+/// web.1 -80 ~80              the task listens on port 80 only at a loopback address
 /// web.1 failed cause=user    the task also reports the cause of its end
 /// web.1 check=overloaded     its health check times out; also `unresponsive`, `unhealthy` and `passing`
 /// node a down                the node is replaced by the one in the notation
@@ -97,9 +98,11 @@ fn report_state(cluster: &mut TestCluster, label: &str, words: &str) {
                     .collect()
             };
             if words.split_whitespace().any(|word| word.starts_with(['+', '-'])) {
-                status.listeners = Some(model::Listeners { open: ports('+'), closed: ports('-') }.into());
+                status.listeners = Some(
+                    model::Listeners { open: ports('+'), closed: ports('-'), loopback: ports('~') }.into(),
+                );
             }
-            for word in words.split_whitespace().filter(|word| !word.starts_with(['+', '-'])) {
+            for word in words.split_whitespace().filter(|word| !word.starts_with(['+', '-', '~'])) {
                 if let Some(name) = word.strip_prefix("cause=") {
                     status.cause = Some(end_cause(name));
                     continue;

@@ -28,11 +28,14 @@ pub(crate) fn check_later_specs(
     running: Option<&ServiceSpec>,
 ) -> Result<(), Denied> {
     service.active_specs().try_for_each(|spec| check_sharing(scope, spec, running))?;
-    let mut configs = service.active_specs().filter_map(|spec| spec.update.as_ref());
+    let may_roll_back = |spec: &ServiceSpec| {
+        let action = spec.update.as_ref().and_then(|config| config.failure_action);
+        !spec.mode.is_job() && action.is_none_or(|action| action == FailureAction::Rollback)
+    };
     let is_finished = !service.follows_unfinished_update()
         && service.update_status.as_ref().is_some_and(|status| status.state.is_completed());
     if !is_finished
-        && configs.any(|config| config.failure_action == FailureAction::Rollback)
+        && service.active_specs().any(may_roll_back)
         && let Some((target, _)) = service.automatic_rollback_target()
         && check_sharing(scope, &target, running).is_err()
     {

@@ -511,8 +511,10 @@ fn middlewares_that_other_stacks_use_are_neither_changed_nor_removed() {
             let revisions = model::ServiceRevisions { previous, last_good, ..Default::default() };
             let mut service = Service { revisions, ..definer("::1", true) };
             check(&view, service.clone(), "");
-            service.spec.update.get_or_insert_default().failure_action = model::FailureAction::Rollback;
-            check(&view, service, expected);
+            for action in [Some(model::FailureAction::Rollback), None] {
+                service.spec.update.get_or_insert_default().failure_action = action;
+                check(&view, service.clone(), expected);
+            }
         }
     }
 

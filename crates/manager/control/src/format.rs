@@ -1,7 +1,7 @@
 //! The requests that depend on the active format of the cluster.
 
 use label::Object;
-use model::{ClusterLabels, FormatVersion, Labels, ServiceSpec};
+use model::{ClusterLabels, FormatVersion, Labels, ServiceSpec, UpdateConfig};
 use store::View;
 
 use crate::{Error, ErrorKind};
@@ -24,6 +24,13 @@ pub(crate) fn check_service(
     }
     let current = current.map(|current| &*current.task.container.labels);
     check_labels(view.format(), Object::Container, &spec.task.container.labels, current)
+}
+
+/// Gives a spec the defaults of format 6 while that is active, since it cannot store omitted settings of updates.
+pub(crate) fn fill_update_configs(view: &View, spec: &mut ServiceSpec) {
+    if view.format() < FormatVersion::V7 {
+        spec.update.iter_mut().chain(&mut spec.rollback).for_each(UpdateConfig::make_explicit);
+    }
 }
 
 /// Checks the `next` labels of the cluster, and removes that of a hold which has ended.

@@ -173,8 +173,8 @@ fn service_uses(service: &Service, network: &Network) -> bool {
 /// Returns `true` if former specs and outdated tasks of a service keep a network in use. Published ports end with the
 /// spec that has them, so that only an automatic rollback needs the ingress network.
 fn former_specs_count(service: &Service, network: &Network) -> bool {
-    let update = service.spec.update.as_ref();
-    !network.spec.ingress || update.is_some_and(|update| update.failure_action == FailureAction::Rollback)
+    let policy = service.spec.update_policy(service.rollout_defaults());
+    !network.spec.ingress || policy.failure_action == FailureAction::Rollback
 }
 
 fn uses_network(task: &TaskSpec, endpoint: &EndpointSpec, network: &Network) -> bool {

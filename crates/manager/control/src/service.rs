@@ -305,6 +305,7 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
 /// Validates a spec by itself and against the state of the cluster, and resolves the names in it.
 fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> Result<ServiceSpec, Error> {
     crate::schedule_spec::admit(view, &mut spec, previous)?;
+    crate::format::fill_update_configs(view, &mut spec);
     spec.endpoint.route_format = routes::label_format(view, &spec, previous);
     spec.validate()?;
     spec.endpoint.shares_middlewares = crate::route_references::shares_middlewares(view, &spec, previous);

@@ -310,7 +310,7 @@ fn refused_port_stays_a_problem_when_it_pauses_the_update() {
         task.expected_ports =
             Some(Arc::new(model::ExpectedPorts { targets: target(), required: target(), common: target() }));
         task.status.listeners = Some(Arc::new(match task.spec_version == version {
-            true => Listeners { open: [81].into_iter().collect(), closed: target() },
+            true => Listeners { open: [81].into_iter().collect(), closed: target(), ..Listeners::default() },
             false => Listeners { open: target(), ..Listeners::default() },
         }));
     });

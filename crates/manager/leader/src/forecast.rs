@@ -54,6 +54,9 @@ pub fn forecast(
     let rolling_passes = (ROLLING_TASK_VISITS_MAX / task_count).min(u64::from(PASSES_MAX / 2));
     // No task fails, so waiting for failures would only use up passes.
     edit_update_configs(&mut view, |config| {
+        if !config.delay.is_zero() {
+            config.parallelism.get_or_insert(1);
+        }
         config.delay = Duration::ZERO;
         config.monitor = Some(Duration::ZERO);
         // A successor without a place stays in the result, instead of failing its update.
@@ -72,7 +75,7 @@ pub fn forecast(
             return Err(ForecastError::Interrupted);
         }
         if u64::from(pass) == rolling_passes {
-            edit_update_configs(&mut view, |config| config.parallelism = 0);
+            edit_update_configs(&mut view, |config| config.parallelism = Some(0));
             touched = Touched::Everything;
         }
         let initial_view = view.clone();
@@ -206,7 +209,7 @@ fn edit_update_configs(view: &mut View, edit: fn(&mut UpdateConfig)) {
     let services = view.services().filter(|service| !service.spec.mode.is_job());
     for mut service in services.map(|service| Service::clone(service)).collect::<Vec<_>>() {
         for spec in active_specs_mut(&mut service) {
-            spec.rollback = Some(orchestrator::rollback_config(spec));
+            spec.rollback.get_or_insert_default();
             spec.update.get_or_insert_default();
             spec.update.iter_mut().chain(&mut spec.rollback).for_each(edit);
         }

@@ -92,7 +92,7 @@ pub(crate) fn awaited_predecessor(
     let is_first = slot.before(task.id).iter().all(|old| old.running_since.is_none());
     let removed = || removed_singleton(view, service).filter(|_| is_first);
     let old = earlier.find(|old| !is_stopped(view, old)).or_else(removed)?;
-    let may_overlap = rollout::config_of(service).order == UpdateOrder::StartFirst
+    let may_overlap = service.rollout_policy().order == UpdateOrder::StartFirst
         && view.template(old.template_id()).is_some_and(|spec| spec.is_stateless());
     (!may_overlap).then_some(old.id)
 }

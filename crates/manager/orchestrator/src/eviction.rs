@@ -81,7 +81,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         left.extend(reasons.and_then(|reasons| reasons.into_iter().min()).map(|reason| (reason, key)));
     }
     left.sort_unstable();
-    let order = rollout::config_of(&service_plan.service).order;
+    let order = service_plan.service.rollout_policy().order;
     let budget = MoveBudget::from_plan(service_plan);
     let mut free = budget.free;
     for (reason, key) in left {
@@ -206,7 +206,7 @@ impl MoveBudget {
                 is_stuck |= task.node.is_none();
             }
         }
-        let parallelism = match usize::try_from(rollout::config_of(&service_plan.service).parallelism) {
+        let parallelism = match usize::try_from(service_plan.service.rollout_policy().parallelism) {
             Ok(0) | Err(_) => usize::MAX,
             Ok(parallelism) => parallelism,
         };

@@ -37,7 +37,7 @@ pub(crate) fn starts_first(view: &View, task: &Task) -> bool {
 /// Stops the replicas whose replacements have passed the monitoring period, or find no node.
 pub(crate) fn stop_replaced(service_plan: &mut ServicePlan<'_, '_>) {
     let (view, env, now) = (service_plan.view(), &service_plan.env, service_plan.env.now);
-    let monitor = rollout::monitor(&rollout::config_of(&service_plan.service));
+    let monitor = service_plan.service.rollout_policy().monitor;
     let protected = service_plan.protected_version();
     let mut stops = Vec::new();
     for (_, slot) in service_plan.slots.iter() {

@@ -6,6 +6,7 @@
 //! * [`eligible_nodes`]: returns the nodes on which a global service may start tasks.
 //! * [`start_blockers`], [`update_blockers`]: return the dependencies that a first start or an update waits for.
 //! * [`awaited_image`]: returns the image that an update waits for.
+//! * [`update_defaults`]: returns the meaning of the settings that a spec omits.
 //! * [`users_of`]: returns the services for which a replica stays on a drained node.
 //! * [`revision`]: the revisions of services and stacks, and the steps that restore one.
 //!
@@ -61,7 +62,7 @@ pub use crate::graceful_drain::users_of;
 pub use crate::job::{is_stopped_by_user, may_have_finished};
 pub use crate::rollout::{
     AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_other_project_files,
-    has_unfinished_update, http_frontends, may_get_verdict, needs_verdict, rollback_config, running_since,
+    has_unfinished_update, http_frontends, may_get_verdict, needs_verdict, running_since, update_defaults,
 };
 use crate::scope::Scope;
 pub use crate::slots::age_order;

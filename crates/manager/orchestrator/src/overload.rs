@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{EndpointPhase, FailureAction, Task, TaskState, UpdateConfig, UpdateState};
+use model::{EndpointPhase, FailureAction, Task, TaskState, UpdatePolicy, UpdateState};
 
 use crate::eviction::SCHEDULING_TIMEOUT;
 use crate::service_plan::ServicePlan;
@@ -48,7 +48,7 @@ pub(crate) fn has_failed_check(service_plan: &ServicePlan<'_, '_>) -> bool {
 }
 
 /// Returns `true` while all running tasks of an update are overloaded. The new version may be the cause, so it is not proven.
-pub(crate) fn blocks_update(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+pub(crate) fn blocks_update(service_plan: &ServicePlan<'_, '_>, config: &UpdatePolicy) -> bool {
     let ServicePlan { service, slots, .. } = service_plan;
     let tasks = slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
     let mut new =
@@ -84,7 +84,7 @@ fn task_to_stop<'a>(
     if has_no_room || new.spec_version != service.spec_version {
         return Some(new);
     }
-    let trusted_at = new.meta.updated_at.plus(rollout::monitor(&rollout::config_of(service)));
+    let trusted_at = new.meta.updated_at.plus(service.rollout_policy().monitor);
     let has_taken_over = new.endpoint_phase() == EndpointPhase::Serving
         && new.status.check_failure.is_none()
         && trusted_at <= env.now

@@ -16,7 +16,7 @@ use model::{
 use store::{Draft, ServiceExtent, Touched, View};
 
 use crate::revision::served_ports::before_update;
-use crate::rollout::{self, Replacement};
+use crate::rollout::Replacement;
 use crate::scope::Scope;
 use crate::slots::Slot;
 
@@ -47,9 +47,22 @@ pub(crate) fn expected_ports(
         true => PortSet::default(),
         false => common_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)),
     };
+    // Even an empty list lets the node observe the ports of a dependency, which nothing has to declare.
     Some(ExpectedPorts { targets, required, common })
-        .filter(|ports| *ports != ExpectedPorts::default())
+        .filter(|ports| *ports != ExpectedPorts::default() || has_dependents(view, service))
         .map(Arc::new)
+}
+
+/// Returns `true` if a service of the same stack depends on a server, or will once its release has written it.
+fn has_dependents(view: &View, service: &Service) -> bool {
+    let Some(stack) = service.spec.stack().filter(|_| !service.spec.mode.is_job()) else { return false };
+    let stored = view.services_of_stack(stack).map(|other| other.requested_spec());
+    stored.chain(view.queued_specs()).any(|other| other.depends_on(&service.spec.name))
+}
+
+/// Returns `true` if a task waits for a port on which it listens only at a loopback address.
+pub(crate) fn awaits_port_on_loopback(task: &Task) -> bool {
+    task.status.listeners.as_ref().is_some_and(|it| it.loopback.intersects(&task.awaited_ports()))
 }
 
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
@@ -163,7 +176,7 @@ fn correction(
             Replacement { old, new: task }.may_wait_for_lock(view)
                 && (old.is_stopping() || has_listened(old, &closed.intersection(targets)))
         };
-        let is_needed = rollout::config_of(service).order == UpdateOrder::StartFirst
+        let is_needed = service.rollout_policy().order == UpdateOrder::StartFirst
             && replaced_tasks(view, task).any(waits_for_lock);
         (!is_needed).then_some(Duration::ZERO)?
     } else if has_health_check && missing.intersection(evidence.served_by_current) == missing {

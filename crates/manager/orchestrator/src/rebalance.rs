@@ -11,8 +11,8 @@ use std::time::Duration;
 use model::{NodeId, Rebalance, RebalanceState, Task, UpdateState};
 use store::View;
 
+use crate::overload;
 use crate::service_plan::ServicePlan;
-use crate::{overload, rollout};
 use task_move::Outcome;
 
 /// The time for which the available nodes must stay the same, so that a flapping node gets no tasks.
@@ -42,7 +42,7 @@ pub(crate) fn advance_moves(service_plan: &mut ServicePlan<'_, '_>) {
     if let Some(message) = failure {
         fail(service_plan, &mut rebalance, message);
     } else if rebalance.moving.is_empty() && !surplus_tasks(service_plan, 1).is_empty() {
-        let delay_end = service_plan.env.now.plus(rollout::config_of(&service_plan.service).delay);
+        let delay_end = service_plan.env.now.plus(service_plan.service.rollout_policy().delay);
         rebalance.resume_at = rebalance.resume_at.max(delay_end);
     }
     store(service_plan, rebalance);
@@ -124,7 +124,7 @@ fn reason_to_wait(service_plan: &ServicePlan<'_, '_>) -> Option<&'static str> {
 
 /// Begins as many moves as the parallelism allows, or completes the rebalancing if there are none.
 fn begin_batch(service_plan: &mut ServicePlan<'_, '_>, rebalance: &mut Rebalance) {
-    let limit = match usize::try_from(rollout::config_of(&service_plan.service).parallelism) {
+    let limit = match usize::try_from(service_plan.service.rollout_policy().parallelism) {
         Ok(0) | Err(_) => Rebalance::MOVES_MAX,
         Ok(parallelism) => parallelism.min(Rebalance::MOVES_MAX),
     };

@@ -3,9 +3,11 @@
 //! The progress is derived from the tasks: a slot is updated if its newest tasks have the current version and were
 //! created after the start of the update.
 
+mod defaults;
 mod failure_check;
 mod image;
 mod overlap;
+mod pace;
 mod placement;
 mod progress;
 mod stuck_drain;
@@ -18,8 +20,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, Mount, Service, ServiceSpec, Task, TaskId, TaskState, Timestamp, UpdateConfig,
-    UpdateOrder, UpdateState, UpdateStatus,
+    FailureAction, Mount, Service, Task, TaskId, TaskState, Timestamp, UpdateOrder, UpdatePolicy,
+    UpdateState, UpdateStatus,
 };
 use store::Env;
 
@@ -27,6 +29,7 @@ use crate::revision::{Event, transition};
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
+pub use defaults::update_defaults;
 pub(crate) use failure_check::check_failures;
 pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 pub(crate) use image::{lacks_image_for, must_wait};
@@ -34,8 +37,8 @@ use overlap::Overlap;
 pub(crate) use overlap::Replacement;
 pub(crate) use placement::{is_placement_suspended, services_awaiting_placement};
 use progress::UpdateProgress;
+pub(crate) use progress::monitor_end;
 pub use progress::running_since;
-pub(crate) use progress::{monitor, monitor_end};
 pub(crate) use stuck_drain::is_left_to_update;
 pub use verdict::{enforces_verdict, http_frontends, may_get_verdict, needs_verdict};
 pub(crate) use verdict::{frontends, has_request_check, is_check_enabled};
@@ -49,7 +52,7 @@ const ROLLBACK_DURATION_MIN: Duration = Duration::from_secs(1);
 /// Finishes slots whose new task runs, updates further slots within the parallelism limit, and maintains the update
 /// status.
 pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
-    let config = config_of(&service_plan.service);
+    let config = service_plan.service.rollout_policy();
     if overload::blocks_update(service_plan, &config) {
         return;
     }
@@ -60,6 +63,8 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
         update_skipped_slots(service_plan, config.order);
         return;
     }
+    // An update that has just started has got its defaults.
+    let config = service_plan.service.rollout_policy();
     if must_wait(service_plan) || verdict::awaits_baseline(service_plan.view(), &service_plan.service) {
         return;
     }
@@ -80,7 +85,7 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
     if let Some(time) = progress.deadline.into_iter().chain(progress.restart_deadline).min() {
         service_plan.wake_at(time);
     }
-    let next_slots = progress.next_slots(config.parallelism);
+    let next_slots = pace::next_slots(service_plan, &config, &progress);
     if next_slots.len() == progress.dirty.len()
         && verdict::await_before_last_batch(service_plan, &config, &progress)
     {
@@ -123,19 +128,19 @@ fn advance_slot(
 
 /// Returns `true` if the node of a new task has fallen silent within its monitoring period. This lasts until the node
 /// reports again, or is down and loses the task.
-fn awaits_silent_node(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+fn awaits_silent_node(service_plan: &ServicePlan<'_, '_>, config: &UpdatePolicy) -> bool {
     config.failure_action != FailureAction::Continue
         && service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks()).any(|task| {
             task.spec_version == service_plan.service.spec_version
                 && task.status.state == TaskState::Running
-                && service_plan.env.is_stale(task, progress::running_since(task).plus(monitor(config)))
+                && service_plan.env.is_stale(task, progress::running_since(task).plus(config.monitor))
         })
 }
 
 /// Returns the time between the start of a new task and the update of the next slot. Until one task has passed the
 /// monitoring period, it is at least that period: a version that crashes soon would otherwise replace all replicas
 /// before its first failure.
-fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Duration {
+fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdatePolicy) -> Duration {
     let mut mounts = service_plan.view().mounts_of(&service_plan.service.spec);
     if config.order == UpdateOrder::StartFirst && !mounts.any(Mount::is_persistent_writable_volume) {
         // Each old task stays for the monitoring period anyway.
@@ -144,44 +149,18 @@ fn batch_delay(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> Dur
     let dirty = service_plan.slots.iter().filter(|(_, slot)| progress::is_dirty(slot, &service_plan.service));
     let mut old = dirty.flat_map(|(_, slot)| slot.desired_tasks());
     match is_unproven(service_plan, config) && old.any(|task| task.status.state == TaskState::Running) {
-        true => config.delay.max(monitor(config)),
+        true => config.delay.max(config.monitor),
         false => config.delay,
     }
 }
 
 /// Returns `true` during an update that reacts to failures, until one of its tasks has passed the monitoring period.
-fn is_unproven(service_plan: &ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+fn is_unproven(service_plan: &ServicePlan<'_, '_>, config: &UpdatePolicy) -> bool {
     let (service, now) = (&service_plan.service, service_plan.env.now);
     let mut tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
     config.failure_action != FailureAction::Continue
         && service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Updating)
-        && !tasks.any(|task| progress::has_passed_monitor(task, service, monitor(config), now))
-}
-
-/// Returns the configuration of the update or rollback in progress.
-pub(crate) fn config_of(service: &Service) -> UpdateConfig {
-    let config = if is_rolling_back(service) {
-        rollback_config(&service.spec)
-    } else {
-        service.spec.update.clone().unwrap_or_default()
-    };
-    // Before the first start there are no running tasks that have to stay available.
-    if service.is_awaiting_dependencies() {
-        UpdateConfig { parallelism: 0, order: UpdateOrder::StopFirst, ..config }
-    } else {
-        config
-    }
-}
-
-fn is_rolling_back(service: &Service) -> bool {
-    let state = service.update_status.as_ref().map(|status| status.state);
-    matches!(state, Some(UpdateState::RollbackStarted | UpdateState::RollbackPaused))
-}
-
-/// Returns the configuration of rollbacks. By default, they keep a service as available as its updates, and are as fast.
-pub fn rollback_config(spec: &ServiceSpec) -> UpdateConfig {
-    let UpdateConfig { order, parallelism, monitor, .. } = spec.update.clone().unwrap_or_default();
-    spec.rollback.clone().unwrap_or(UpdateConfig { order, parallelism, monitor, ..UpdateConfig::default() })
+        && !tasks.any(|task| progress::has_passed_monitor(task, service, config.monitor, now))
 }
 
 /// Returns `true` for a service with one replica, the order stop-first and no autoscaling. It may have a scheduler of its
@@ -189,14 +168,14 @@ pub fn rollback_config(spec: &ServiceSpec) -> UpdateConfig {
 pub(crate) fn is_singleton(service: &Service) -> bool {
     service.spec.replicas() == Some(1)
         && service.spec.autoscale_bounds().is_none()
-        && config_of(service).order == UpdateOrder::StopFirst
+        && service.rollout_policy().order == UpdateOrder::StopFirst
 }
 
 /// Returns `true` while a start-first update is paused. That order promises availability, so a slot that has no task of
 /// the old version left is restarted with that version.
 pub(crate) fn keeps_old_version(service: &Service) -> bool {
     service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::Paused)
-        && config_of(service).order == UpdateOrder::StartFirst
+        && service.rollout_policy().order == UpdateOrder::StartFirst
 }
 
 /// Restarts the old version in the slots of a paused update whose only task has not begun to listen. The old task has
@@ -278,7 +257,7 @@ fn start(service_plan: &mut ServicePlan<'_, '_>) {
     let started_at = Some(service_plan.env.now);
     set_status(
         service_plan,
-        UpdateStatus { state, started_at, completed_at: None, message, image_error: None },
+        UpdateStatus { state, started_at, completed_at: None, message, image_error: None, defaults: None },
     );
 }
 
@@ -301,7 +280,7 @@ fn update_skipped_slots(service_plan: &mut ServicePlan<'_, '_>, order: UpdateOrd
 
 /// Shuts down the other tasks of slots that have a task of the current version which can stay. With the start-first
 /// order, they stop after their [overlap](overlap::remaining) with that task.
-fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
+fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdatePolicy) {
     let mut outdated: Vec<Arc<Task>> = Vec::new();
     let mut next_end: Option<Timestamp> = None;
     let protected = service_plan.protected_version();
@@ -389,7 +368,7 @@ pub(crate) fn awaits_stop(
 ) -> bool {
     let is_replaced = old.spec_version != new.spec_version || service_plan.evictions.contains_key(&old.id);
     let stops_first = || {
-        config_of(&service_plan.service).order == UpdateOrder::StopFirst
+        service_plan.service.rollout_policy().order == UpdateOrder::StopFirst
             || blocks_successor(service_plan, old)
     };
     old.id != new.id
@@ -401,7 +380,7 @@ pub(crate) fn awaits_stop(
 }
 
 /// Completes the update once the last tasks have passed the monitoring period.
-fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig, progress: &UpdateProgress) {
+fn complete(service_plan: &mut ServicePlan<'_, '_>, config: &UpdatePolicy, progress: &UpdateProgress) {
     if verdict::await_result(service_plan, config, progress.last_outcome) {
         return;
     }
@@ -458,6 +437,7 @@ pub(crate) fn complete_without_tasks(service_plan: &mut ServicePlan<'_, '_>) {
             completed_at: now,
             message,
             image_error: None,
+            defaults: None,
         };
         set_status(service_plan, status);
     }

@@ -53,7 +53,7 @@ impl ServicePlan<'_, '_> {
                     !task.status.state.is_terminal() || Some(task.meta.updated_at) >= started_at
                 };
                 !service.is_awaiting_dependencies()
-                    && rollout::config_of(service).failure_action != FailureAction::Continue
+                    && service.rollout_policy().failure_action != FailureAction::Continue
                     && service.current_verdict().is_none_or(|it| it.state.is_pending() || it.fails_update)
                     && old().any(|task| {
                         task.desired_state < TaskState::Remove && (was_running(task) || is_checked())

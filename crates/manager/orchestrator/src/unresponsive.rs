@@ -57,5 +57,5 @@ fn is_monitored(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
     let ServicePlan { service, env, .. } = service_plan;
     task.spec_version == service.spec_version
         && service.has_update_in_progress()
-        && env.now < rollout::running_since(task).plus(rollout::monitor(&rollout::config_of(service)))
+        && env.now < rollout::running_since(task).plus(service.rollout_policy().monitor)
 }

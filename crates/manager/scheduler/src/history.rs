@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use model::{
-    NodeFailures, NodeId, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateOrder, UpdateState,
-};
+use model::{NodeFailures, NodeId, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateOrder};
 use store::View;
 
 /// The time for which a failure affects the ranking of its node, as in Swarm.
@@ -114,20 +112,10 @@ fn recent_failures(view: &View, spec: TaskTemplateId, now: Timestamp) -> BTreeMa
 
 /// Returns the old tasks beside which a start-first update has created new ones.
 fn replaced_by_update<'a>(view: &'a View, service: &Service) -> Vec<&'a Task> {
-    let config = match service.update_status.as_ref().map(|status| status.state) {
-        Some(UpdateState::Updating) => &service.spec.update,
-        Some(UpdateState::RollbackStarted) if service.spec.rollback.is_none() => &service.spec.update,
-        Some(UpdateState::RollbackStarted) => &service.spec.rollback,
-        Some(
-            UpdateState::Paused
-            | UpdateState::Completed
-            | UpdateState::RollbackPaused
-            | UpdateState::RollbackCompleted,
-        )
-        | None => &None,
-    };
+    let starts_first =
+        service.has_update_in_progress() && service.rollout_policy().order == UpdateOrder::StartFirst;
     let is_spread = service.spec.mode.has_slots() && !view.binds_replicas(&service.spec);
-    if !is_spread || config.as_ref().is_none_or(|config| config.order != UpdateOrder::StartFirst) {
+    if !is_spread || !starts_first {
         return Vec::new();
     }
     let live: Vec<&Task> =

@@ -128,7 +128,7 @@ impl Planner<'_> {
         self.output.steps =
             removed.iter().map(|it| PlanStep::new(PlanAction::Remove, ObjectKind::Service, it)).collect();
         self.describe_objects(&networks, &versions.written);
-        self.describe_services(&changes, &files);
+        self.describe_services(&changes, &trial.view, &files);
         self.describe_orphans(&orphans);
         let mut steps: Vec<_> = removed.into_iter().map(ReleaseStep::remove).collect();
         steps.extend(order.iter().filter_map(|index| self.release_step(&changes[*index])));
@@ -162,10 +162,10 @@ impl Planner<'_> {
         }
     }
 
-    fn describe_services(&mut self, changes: &[ServiceChange<'_>], files: &ProjectFiles) {
+    fn describe_services(&mut self, changes: &[ServiceChange<'_>], after: &View, files: &ProjectFiles) {
         for change in changes {
             let project_mounts = files.mounts.get(&change.spec.name).cloned().unwrap_or_default();
-            self.output.steps.push(PlanStep { project_mounts, ..self.service_step(change) });
+            self.output.steps.push(PlanStep { project_mounts, ..self.service_step(change, after) });
             self.summarize(change);
         }
         let mut releases = self.view.releases_of_stack(self.stack);

@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use engine_json::equivalence::{keep_equivalent, without_ids};
 use engine_json::{
     Difference, Labels, ObjectKind, PlanAction, PlanStep, ReleaseServiceRequest, Service, ServiceLabels,
-    ServiceSpec, diff_json,
+    ServiceSpec, UpdateConfig, diff_json,
 };
+use model::ReleaseFailureAction;
+use store::View;
 
 use crate::planner::Planner;
 use crate::{middleware_order, shared_volumes};
@@ -56,6 +58,9 @@ impl<'a> Planner<'a> {
         let mut changes = Vec::new();
         for request in &self.request.release.services {
             let (mut spec, current) = (request.spec.clone(), current.get(&request.spec.name).copied());
+            if self.view.format() < model::FormatVersion::V7 {
+                spec.update_config.iter_mut().chain(&mut spec.rollback_config).for_each(make_explicit);
+            }
             let stored = current.and_then(|_| self.view.service_by_name(&spec.name));
             if let Some((current, stored)) = current.zip(stored) {
                 spec.task_template.force_update = current.spec.task_template.force_update;
@@ -91,7 +96,8 @@ impl<'a> Planner<'a> {
         Vec::new()
     }
 
-    pub(crate) fn service_step(&self, change: &ServiceChange<'_>) -> PlanStep {
+    /// `after` is the state after the writes of the deployment.
+    pub(crate) fn service_step(&self, change: &ServiceChange<'_>, after: &View) -> PlanStep {
         let action = match change.current {
             None => PlanAction::Create,
             Some(_) if change.is_written() => PlanAction::Update,
@@ -102,8 +108,29 @@ impl<'a> Planner<'a> {
             let replaces_tasks = change.differences.iter().any(Difference::replaces_tasks);
             step.restarts = Some(if replaces_tasks { self.task_names(&step.name) } else { Vec::new() });
             step.fields.clone_from(&change.differences);
+            if replaces_tasks {
+                step.rollout = self.describe_rollout(after, &step.name).unwrap_or_default();
+            }
         }
         step
+    }
+
+    fn describe_rollout(&self, after: &View, name: &str) -> Option<String> {
+        let service = after.service_by_name(name).filter(|service| !service.spec.mode.is_job())?;
+        let mut defaults = orchestrator::update_defaults(after, service);
+        let of_cluster = after.cluster()?.spec.labels.extensions().release_failure_action;
+        let of_release =
+            ReleaseFailureAction::parse(&self.request.release.failure_action).unwrap_or(of_cluster);
+        if let Some(defaults) = defaults.as_mut().filter(|_| of_release == ReleaseFailureAction::Pause) {
+            defaults.failure_action = model::FailureAction::Pause;
+        }
+        let policy = service.spec.update_policy(defaults);
+        let pace = match policy.parallelism {
+            _ if policy.has_growing_batches => "in growing batches".to_owned(),
+            0 => "all at once".to_owned(),
+            count => format!("{count} at a time"),
+        };
+        Some(format!("{}, {pace}, {} on failure", policy.order.as_str(), policy.failure_action.as_str()))
     }
 
     fn task_names(&self, name: &str) -> Vec<String> {
@@ -144,6 +171,14 @@ pub(crate) fn write_order(changes: &[ServiceChange<'_>]) -> Vec<usize> {
         None => (Reverse(by_middlewares[*index]), usize::MAX),
     });
     order
+}
+
+/// Gives a configuration the values that format 6 stores, so that the next plan finds no difference.
+fn make_explicit(config: &mut UpdateConfig) {
+    if let Ok(mut stored) = model::UpdateConfig::try_from(config.clone()) {
+        stored.make_explicit();
+        *config = UpdateConfig::from(&stored);
+    }
 }
 
 /// For an autoscaled service, `replicas` in a file is only its first number.

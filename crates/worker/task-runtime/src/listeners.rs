@@ -2,6 +2,7 @@
 //! instead would show up in the program as a client.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use agent::TaskAssignment;
@@ -28,21 +29,21 @@ const DISCOVERY_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// The number of open ports that ends the discovery. Each report is a log entry, and some programs open a port per client.
 const DISCOVERED_PORTS_MAX: usize = 8;
 
-/// Returns the listeners of a task, or `None` if it has no known port, or they cannot be observed.
+/// Returns the listeners of a task, or `None` if nothing expects a port of it, or they cannot be observed.
 ///
 /// A task with a health check waits for no port. Its open ones are reported for a successor without a check.
 pub(crate) async fn observe(engine: &Engine, assignment: &TaskAssignment) -> Option<Listeners> {
     let (task, id) = (&assignment.task, container_id(assignment.task.id));
     let common = task.expected_ports.iter().flat_map(|ports| ports.common.iter());
     let known: PortSet = declared_ports(engine, task).iter().chain(common).take(PortSet::LEN_MAX).collect();
-    if known.is_empty() {
+    if known.is_empty() && task.expected_ports.is_none() {
         return None;
     }
     let listening =
         engine.network().container_sockets(&id).await.and_then(|sockets| sockets.listening_ports());
     let listening = listening.inspect_err(|error| warn(&id, error)).ok()?;
     let closed = if has_health_check(engine, &id) { PortSet::default() } else { known };
-    Some(updated(&Listeners { open: PortSet::default(), closed }, &listening))
+    Some(updated(&Listeners { closed, ..Listeners::default() }, &listening))
 }
 
 /// Waits until the listeners of a task change. Returns `None` after an error, so that the task gets traffic.
@@ -84,15 +85,20 @@ async fn poll(engine: &Engine, task: &Task, last: &Listeners) -> Result<Option<L
     let sockets = engine.network().container_sockets(&id).await?;
     let (initial_uptime, since) = (uptime(engine, &id), Instant::now());
     let (mut activity, mut listening) = (CpuActivity::default(), BTreeSet::new());
+    let mut loopback = last.loopback.clone();
     loop {
         let mut turn = None;
         if has_closed_port || activity.needs_poll(engine.containers(), &id) {
             turn = Some(TURN.lock().await);
-            listening = sockets.listening_ports()?;
+            let found = sockets.listening_sockets()?;
+            listening = found.reachable_ports;
+            loopback = loopback_ports(&found.other_addresses, &declared, &listening);
         }
         let uptime = initial_uptime + since.elapsed();
         let next = change(last, &declared, &listening, uptime)
-            .or_else(|| without_further_ports(last, &declared, since.elapsed()));
+            .or_else(|| without_further_ports(last, &declared, since.elapsed()))
+            .or_else(|| (loopback != last.loopback).then(|| last.clone()))
+            .map(|next| Listeners { loopback: loopback.clone(), ..next });
         if next.is_some() || !has_closed_port && uptime >= DISCOVERY_PERIOD {
             return Ok(next);
         }
@@ -103,6 +109,17 @@ async fn poll(engine: &Engine, task: &Task, last: &Listeners) -> Result<Option<L
         let discovery_interval = (uptime / 10).clamp(DISCOVERY_INTERVAL_MIN, INTERVAL_MAX);
         sleep(if has_closed_port { interval(uptime) } else { discovery_interval }).await;
     }
+}
+
+/// Returns the declared ports that have a listener at a loopback address, and no reachable one.
+fn loopback_ports(
+    addresses: &BTreeSet<SocketAddr>,
+    declared: &PortSet,
+    reachable: &BTreeSet<u16>,
+) -> PortSet {
+    let is_on_loopback =
+        |port: u16| addresses.iter().any(|it| it.port() == port && it.ip().to_canonical().is_loopback());
+    declared.iter().filter(|port| is_on_loopback(*port) && !reachable.contains(port)).collect()
 }
 
 /// Returns the listeners after a poll, if they are to be reported.
@@ -126,7 +143,7 @@ fn change(
 fn without_further_ports(last: &Listeners, declared: &PortSet, unchanged_for: Duration) -> Option<Listeners> {
     let closed = last.closed.intersection(declared);
     (unchanged_for >= UNDECLARED_PORT_GRACE_PERIOD && !last.open.is_empty() && closed != last.closed)
-        .then(|| Listeners { open: last.open.clone(), closed })
+        .then(|| Listeners { closed, ..last.clone() })
 }
 
 fn uptime(engine: &Engine, id: &ContainerId) -> Duration {
@@ -147,6 +164,7 @@ fn updated(last: &Listeners, listening: &BTreeSet<u16>) -> Listeners {
     Listeners {
         open: last.open.iter().chain(listening.iter().copied()).collect(),
         closed: last.closed.iter().filter(|port| !listening.contains(port)).collect(),
+        loopback: last.loopback.clone(),
     }
 }
 
@@ -160,7 +178,21 @@ mod tests {
     use super::*;
 
     fn listeners(open: &[u16], closed: &[u16]) -> Listeners {
-        Listeners { open: open.iter().copied().collect(), closed: closed.iter().copied().collect() }
+        Listeners {
+            open: open.iter().copied().collect(),
+            closed: closed.iter().copied().collect(),
+            ..Listeners::default()
+        }
+    }
+
+    #[test]
+    fn only_declared_ports_without_another_listener_count_as_on_loopback() {
+        let addresses = ["127.0.0.1:80", "[::1]:81", "[::]:82", "127.0.0.1:83", "127.0.0.1:9229"];
+        let addresses = addresses.iter().map(|text| text.parse().unwrap()).collect();
+
+        let ports = loopback_ports(&addresses, &(80..=83).collect(), &[83].into());
+
+        assert!(ports.iter().eq([80, 81]));
     }
 
     #[test]
@@ -193,7 +225,7 @@ mod tests {
             (&[80], &[7000], 99, false),
         ];
         for (open, declared, seconds, ends) in cases {
-            let last = Listeners { open: set(open), closed: set(&[7000]) };
+            let last = Listeners { open: set(open), closed: set(&[7000]), ..Listeners::default() };
 
             let next = without_further_ports(&last, &set(declared), Duration::from_secs(seconds));
 

@@ -166,8 +166,10 @@ pub(super) fn rollout(config_node: Option<&Node>) -> Result<Option<UpdateConfig>
         ratio if (0.0..=1.0).contains(&ratio) => Ok(ratio),
         _ => Err(node.problem("expected a ratio from 0 to 1")),
     };
+    let parallelism: Option<u64> = config_node.read("parallelism", Node::number)?;
     Ok(Some(UpdateConfig {
-        parallelism: config_node.read("parallelism", Node::number)?.unwrap_or(1),
+        parallelism: parallelism.unwrap_or(1),
+        default_parallelism: parallelism.is_none().then_some(true),
         delay: config_node.read("delay", Node::duration)?.unwrap_or(0),
         failure_action: config_node.read("failure_action", |node| node.choice(&actions))?.unwrap_or_default(),
         monitor: config_node.read("monitor", Node::duration)?.unwrap_or(0),

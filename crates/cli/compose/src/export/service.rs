@@ -67,10 +67,10 @@ const SERVICE: &[Field] = &[
 const ROLLOUT: &[Field] = &[
     ("/Parallelism", "parallelism", copy),
     ("/Delay", "delay", duration),
-    ("/FailureAction", "failure_action", |action| unless(action, "pause")),
+    ("/FailureAction", "failure_action", copy),
     ("/Monitor", "monitor", duration),
     ("/MaxFailureRatio", "max_failure_ratio", ratio),
-    ("/Order", "order", |order| unless(order, "stop-first")),
+    ("/Order", "order", |order| unless(order, "")),
 ];
 
 const PORT: &[Field] = &[
@@ -118,6 +118,7 @@ const FILE: &[Field] = &[
 /// Returns the keys of the service `key`, and defines the objects that it refers to.
 pub(crate) fn service(key: &str, spec: &ServiceSpec, definitions: &mut Definitions<'_>) -> Value {
     let mut keys = keys_of_fields(key, &json!(spec), definitions);
+    remove_omitted_parallelism(&mut keys, spec);
     if definitions.dialect == Dialect::Docker {
         set(&mut keys, "deploy.labels", labels(&json!(spec.labels)));
         set(&mut keys, "labels", labels(&json!(spec.task_template.container_spec)["Labels"]));
@@ -134,14 +135,20 @@ pub(crate) fn service(key: &str, spec: &ServiceSpec, definitions: &mut Definitio
     if spec.mode.replicated.is_some() && is_awaited_to_complete(&spec.name, definitions) {
         keys["deploy"]["mode"] = "replicated".into();
     }
-    // An empty policy stays, since it differs from none.
-    for policy in ["/deploy/update_config", "/deploy/rollback_config"] {
-        if let Some(Value::Object(policy)) = keys.pointer_mut(policy) {
-            policy.retain(|name, value| name != "parallelism" || *value != 1);
-        }
-    }
     short_syntax::apply(&mut keys);
     keys
+}
+
+/// A policy that is then empty stays, since it differs from none.
+fn remove_omitted_parallelism(keys: &mut Value, spec: &ServiceSpec) {
+    let policies =
+        [("/deploy/update_config", &spec.update_config), ("/deploy/rollback_config", &spec.rollback_config)];
+    for (pointer, config) in policies {
+        let is_omitted = config.as_ref().is_some_and(|config| config.default_parallelism == Some(true));
+        if is_omitted && let Some(Value::Object(policy)) = keys.pointer_mut(pointer) {
+            policy.remove("parallelism");
+        }
+    }
 }
 
 fn is_awaited_to_complete(name: &str, definitions: &Definitions<'_>) -> bool {

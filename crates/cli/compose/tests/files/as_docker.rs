@@ -52,6 +52,10 @@ fn objects_match_the_docker_client() {
             // Docker ignores `restart: "no"`, so that the service is restarted all the same.
             expected.task_template.restart_policy = service.spec.task_template.restart_policy.clone();
         }
+        if let Some(config) = &mut expected.rollback_config {
+            // Docker cannot say that the file omits the parallelism.
+            config.default_parallelism = Some(true);
+        }
         assert_eq!(json!(service.spec), json!(expected));
     }
     assert_eq!(recorded.keys().collect::<Vec<_>>(), Vec::<&String>::new());

@@ -35,7 +35,7 @@ pub struct RolloutFlags {
     /// Delay between updates
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
     update_delay: Option<i64>,
-    /// Action on update failure
+    /// Action on update failure [default: rollback]
     #[arg(long, value_parser = ["pause", "continue", "rollback"])]
     update_failure_action: Option<String>,
     /// Failure rate to tolerate during an update, 0 to 1
@@ -44,10 +44,10 @@ pub struct RolloutFlags {
     /// Duration after each task update to monitor for failure [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
     update_monitor: Option<i64>,
-    /// Update order
+    /// Update order [default: start-first for a service with visitors that can run twice]
     #[arg(long, value_parser = ["start-first", "stop-first"])]
     update_order: Option<String>,
-    /// Maximum number of tasks updated simultaneously; 0 updates all at once [default: 1]
+    /// Maximum number of tasks updated simultaneously; 0 updates all at once [default: 1, then growing batches]
     #[arg(long, value_name = "COUNT")]
     update_parallelism: Option<u64>,
 
@@ -63,10 +63,10 @@ pub struct RolloutFlags {
     /// Duration after each task rollback to monitor for failure [default: 5s]
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, allow_hyphen_values = true)]
     rollback_monitor: Option<i64>,
-    /// Rollback order
+    /// Rollback order [default: that of updates]
     #[arg(long, value_parser = ["start-first", "stop-first"])]
     rollback_order: Option<String>,
-    /// Maximum number of tasks rolled back simultaneously; 0 rolls back all at once [default: 1]
+    /// Maximum number of tasks rolled back simultaneously; 0 rolls back all at once [default: that of updates]
     #[arg(long, value_name = "COUNT")]
     rollback_parallelism: Option<u64>,
 }
@@ -147,8 +147,13 @@ impl UpdateConfigFlags<'_> {
         if !has_rollout_flags {
             return;
         }
-        let config = config.get_or_insert_with(UpdateConfig::defaults);
-        config.parallelism = parallelism.unwrap_or(config.parallelism);
+        let had_default_parallelism = config.as_ref().is_some_and(|it| it.default_parallelism.is_some());
+        let config = config.get_or_insert_with(UpdateConfig::omitted);
+        if let Some(parallelism) = parallelism {
+            config.parallelism = parallelism;
+            // Without the field, managers would take 1 for the number that was read.
+            config.default_parallelism = had_default_parallelism.then_some(false);
+        }
         config.delay = delay.unwrap_or(config.delay);
         config.monitor = monitor.unwrap_or(config.monitor);
         config.max_failure_ratio = max_failure_ratio.unwrap_or(config.max_failure_ratio);

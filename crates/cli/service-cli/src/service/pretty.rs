@@ -112,7 +112,8 @@ impl Page {
     }
 
     fn update(&mut self, name: &str, config: &UpdateConfig) {
-        self.line(format!("{name}Config:\n Parallelism:\t{}", config.parallelism));
+        let growth = if config.default_parallelism == Some(true) { ", then growing batches" } else { "" };
+        self.line(format!("{name}Config:\n Parallelism:\t{}{growth}", config.parallelism));
         if config.delay != 0 {
             self.line(format!(" Delay:\t\t{}", duration::go_duration(config.delay)));
         }

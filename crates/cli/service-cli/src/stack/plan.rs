@@ -63,6 +63,9 @@ fn step_lines(step: &PlanStep) -> Vec<String> {
         heading = format!("{heading}, restarts {}", restarts.join(" "));
     }
     let mut details = Vec::new();
+    if !step.rollout.is_empty() {
+        details.push(step.rollout.clone());
+    }
     let nodes: Vec<_> =
         step.nodes.iter().flatten().map(|(node, count)| format!("{count} on {node}")).collect();
     if !nodes.is_empty() {

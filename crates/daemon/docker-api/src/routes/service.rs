@@ -14,6 +14,7 @@ use super::route_table::Routes;
 use super::service_image;
 use super::service_overrides::{self, Replicas};
 use super::service_removal;
+use super::update_defaults;
 use crate::docker_command::{self, Write};
 use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
@@ -114,6 +115,7 @@ async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
     let mut response = service_json(&view, service);
     if query.flag("insertDefaults") {
         response.spec.insert_defaults();
+        update_defaults::insert(&view, service, &mut response.spec);
     } else if let Some(status) = app.docker_command.status(&view, service, json::Time::now().into()) {
         response.update_status = Some(status);
     }
@@ -176,7 +178,7 @@ async fn update(
     let mut warnings = match query.text("rollback") {
         rollback @ ("" | "none") => {
             let lacks_replicas = spec.mode.replicated.is_none_or(|mode| mode.replicas.is_none());
-            let mut spec: model::ServiceSpec = check_spec(spec, version)?.try_into()?;
+            let mut spec = stored_form(&app, &view, &headers, service, check_spec(spec, version)?)?;
             let sent = spec.replicas().filter(|_| !lacks_replicas);
             if lacks_replicas
                 && spec.autoscale_bounds().is_some()
@@ -231,6 +233,20 @@ async fn update(
     warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
     Ok(respond::ok(&json::ServiceUpdated { warnings: (!warnings.is_empty()).then_some(warnings) }))
+}
+
+/// Converts the spec of an update. Unless it comes from a compose file, the client has edited the one that it has read.
+fn stored_form(
+    app: &App,
+    view: &View,
+    headers: &http::HeaderMap,
+    service: &model::Service,
+    mut spec: json::ServiceSpec,
+) -> Result<model::ServiceSpec, model::Invalid> {
+    if !app.stack_deploy.is_active() {
+        update_defaults::keep_omitted(view, service, headers, &mut spec);
+    }
+    spec.try_into()
 }
 
 /// Returns a spec that gets no warnings about these risks.

@@ -52,7 +52,11 @@ async fn defaults_are_shown_on_request() {
     let full = host.get("/services/web?insertDefaults=true").await.json();
 
     assert!(plain["Spec"].get("UpdateConfig").is_none(), "{plain}");
-    assert_eq!(full["Spec"]["UpdateConfig"]["Parallelism"], 1);
+    let mut applied = json!({"Parallelism": 1, "DefaultParallelism": true, "FailureAction": "rollback",
+        "Monitor": 5_000_000_000_i64, "MaxFailureRatio": 0, "Order": "stop-first"});
+    assert_eq!(full["Spec"]["UpdateConfig"], applied);
+    applied["FailureAction"] = json!("pause");
+    assert_eq!(full["Spec"]["RollbackConfig"], applied);
 }
 
 #[tokio::test]

@@ -22,7 +22,7 @@ import { request } from "../core/api.js";
  *   Resources?: { Limits?: Resources, Reservations?: Resources }, RestartPolicy?: { Condition?: string, MaxAttempts?: number },
  *   Placement?: { Constraints?: string[], Platforms?: Platform[] } }} TaskSpec
  * @typedef {{ Name: string, Labels?: Record<string, string>, TaskTemplate: TaskSpec, Mode: { Replicated?: { Replicas?: number } },
- *   UpdateConfig?: { Parallelism?: number, Order?: string, FailureAction?: string } }} Spec
+ *   UpdateConfig?: { Parallelism?: number, DefaultParallelism?: boolean, Delay?: number, Order?: string, FailureAction?: string } }} Spec
  * @typedef {{ Expression: string, TimeZone: string, Overlap: string, Timeout?: number, Paused?: boolean, NextRunAt?: string,
  *   LastSuccessAt?: string }} Schedule
  * @typedef {{ ID: string, Version: { Index: number }, Spec: Spec, PreviousSpec?: Spec, ScheduleStatus?: Schedule,

@@ -81,12 +81,13 @@ function containerFacts({ Image, Command, Args, User, Dir, Healthcheck = {} }) {
 function schedulingFacts({ TaskTemplate: { Resources, Placement, RestartPolicy: restart }, UpdateConfig: update }) {
   const amounts = (/** @type {import("./service_api.js").Resources} */ { NanoCPUs, MemoryBytes, Pids } = {}) =>
     phrase(NanoCPUs && plural(NanoCPUs / 1e9, "CPU"), MemoryBytes && bytes(MemoryBytes), Pids && `${Pids} processes`) || "none";
+  const pace = update?.DefaultParallelism && !update.Delay ? "growing batches" : `${update?.Parallelism || "all"} at a time`;
   return [
     ["Limits", amounts(Resources?.Limits)],
     ["Reservations", amounts(Resources?.Reservations)],
     ["Constraints", Placement?.Constraints?.map((constraint) => element("div", {}, code(constraint)))],
     ["Restart policy", phrase(restart?.Condition, restart?.MaxAttempts && plural(restart.MaxAttempts, "attempt"))],
-    ["Update policy", update && phrase(`${update.Parallelism || "all"} at a time`, update.Order, `${update.FailureAction || "pause"} on failure`)],
+    ["Update policy", update && phrase(pace, update.Order, update.FailureAction && `${update.FailureAction} on failure`)],
   ];
 }
 

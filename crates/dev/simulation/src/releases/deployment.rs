@@ -10,7 +10,7 @@ use test_manager::interleaving::STACK;
 pub(super) const SERVICES: [&str; 3] = [
     "shop_migrate job restart=failure delay=1s",
     "web x2 order=start-first monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
-    "worker x1 monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
+    "worker x1 defaults monitor=1s delay=1s after=shop_migrate:service_completed_successfully",
 ];
 const SECRET: &str = "shop_key";
 

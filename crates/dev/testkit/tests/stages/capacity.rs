@@ -167,6 +167,7 @@ fn rollback_to_larger_reservations_ends_with_the_replicas_that_fit() {
             completed_at: None,
             message: String::new(),
             image_error: None,
+            defaults: None,
         });
         cluster.edit(|draft| draft.put(api));
     });

@@ -196,6 +196,7 @@ pub fn roll_back(service: &mut Service, now: Timestamp) {
         completed_at: None,
         message: "manually requested rollback".into(),
         image_error: None,
+        defaults: None,
     });
 }
 

@@ -114,9 +114,7 @@ impl Cluster {
     fn service_to_change(&mut self, number: usize) -> Option<Service> {
         let service = self.state.view.service_by_name(SERVICES[number].split(' ').next()?)?;
         let has_limit = service.spec.task.placement.as_ref().is_some_and(|it| it.max_replicas > 0);
-        if has_limit
-            || service.spec.update.as_ref().is_none_or(|update| update.order == UpdateOrder::StopFirst)
-        {
+        if has_limit || service.spec.update_policy(None).order == UpdateOrder::StopFirst {
             self.available.retain(|id| *id != service.id);
         }
         Some(Service::clone(service))

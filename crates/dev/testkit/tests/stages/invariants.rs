@@ -42,7 +42,7 @@ fn slots<'a>(view: &'a View, service: &Service) -> Slots<'a> {
 /// many slots as requested.
 fn check_slots(view: &View, service: &Service) {
     let name = &service.spec.name;
-    let order = service.spec.update.as_ref().map_or(UpdateOrder::StopFirst, |config| config.order);
+    let order = service.spec.update_policy(None).order;
     let slots = slots(view, service);
     let may_run =
         view.tasks_of_service(service.id).any(|task| task.is_live() && task.desired_state > TaskState::Ready);
@@ -88,8 +88,7 @@ fn check_disruption(before: &View, view: &View, service: &Service, now: Timestam
         let serves = tasks.iter().any(|task| runs(task) && !task.desired_state.is_stop());
         is_replaced && !serves && tasks.iter().any(is_stopped_early)
     });
-    let config =
-        [&service.spec.update, &service.spec.rollback].map(|config| config.clone().unwrap_or_default());
+    let config = [service.spec.update_policy(None), service.spec.rollback_policy(None)];
     let parallelism = config.iter().map(|config| config.parallelism).max().unwrap_or(1);
     let is_all = config.iter().any(|config| config.parallelism == 0);
     // A drained node is emptied even if no other node can run its tasks.

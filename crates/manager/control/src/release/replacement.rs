@@ -35,7 +35,8 @@ fn may_run_beside_successor(view: &View, service: &Service) -> bool {
             .iter()
             .any(|network| PredefinedNetwork::find(&network.target) == Some(PredefinedNetwork::Host));
     let is_stateless = view.template(service.template_id()).is_some_and(|template| template.is_stateless());
-    let starts_first = spec.update.as_ref().is_some_and(|config| config.order == UpdateOrder::StartFirst);
+    let starts_first =
+        spec.update.as_ref().is_some_and(|config| config.order == Some(UpdateOrder::StartFirst));
     let shares_data = spec.replicas() > Some(1) && spec.mounts().all(|mount| !mount.source.contains("{{"));
     (is_stateless || starts_first || shares_data)
         && !uses_host_ports

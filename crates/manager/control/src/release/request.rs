@@ -122,6 +122,7 @@ impl Control {
             if let ReleaseOperation::Put(spec) = &mut step.operation {
                 // Stored specs, with which it is compared, have ids. The check of the step reports errors.
                 let _ = network_references::resolve(view, spec);
+                crate::format::fill_update_configs(view, spec);
             }
         }
         let default_action =

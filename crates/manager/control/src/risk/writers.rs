@@ -309,5 +309,8 @@ pub(super) fn limit_per_node(spec: &ServiceSpec) -> u64 {
 }
 
 pub(super) fn has_start_first(spec: &ServiceSpec) -> bool {
-    [&spec.update, &spec.rollback].into_iter().flatten().any(|config| config.order == UpdateOrder::StartFirst)
+    [&spec.update, &spec.rollback]
+        .into_iter()
+        .flatten()
+        .any(|config| config.order == Some(UpdateOrder::StartFirst))
 }

@@ -164,6 +164,7 @@ async fn network_in_use_error_names_its_user() {
         completed_at: None,
         message: String::new(),
         image_error: None,
+        defaults: None,
     });
     cluster.put(vec![Change::Put(updating.into())]).await;
     assert_eq!(refused("back").await, "network back is in use by service web");
@@ -211,6 +212,7 @@ async fn ingress_network_is_free_after_the_last_port_unless_a_rollback_is_automa
             completed_at: None,
             message: String::new(),
             image_error: None,
+            defaults: None,
         });
         cluster.put(vec![Change::Put(updating.into())]).await;
 

@@ -130,6 +130,7 @@ async fn cluster_in(state: UpdateState) -> Cluster {
         completed_at: None,
         message: "".into(),
         image_error: None,
+        defaults: None,
     });
     cluster.put(vec![Change::Put(Service { update_status, ..cluster.service("web") }.into())]).await;
     cluster

@@ -9,7 +9,7 @@ use store::Env;
 use crate::eviction::Reason;
 use crate::service_plan::ServicePlan;
 use crate::slots::SlotKey;
-use crate::{readiness, restart, rollout};
+use crate::{readiness, restart};
 
 /// The time that a replacement has to get its addresses and its place on the node.
 const SCHEDULING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -84,7 +84,7 @@ fn assess(
     let has_started = slot.is_some_and(|slot| readiness::has_started(slot, new));
     task_move.ready_at = has_started.then(|| task_move.ready_at.unwrap_or(now));
     let (deadline, problem) = match task_move.ready_at {
-        Some(time) => (time.plus(rollout::monitor(&rollout::config_of(&service_plan.service))), None),
+        Some(time) => (time.plus(service_plan.service.rollout_policy().monitor), None),
         None if is_placed => (new.meta.created_at.plus(READINESS_TIMEOUT), Some("did not become ready")),
         None => (new.meta.created_at.plus(SCHEDULING_TIMEOUT), Some("could not be placed")),
     };

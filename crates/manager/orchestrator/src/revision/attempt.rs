@@ -120,6 +120,7 @@ fn paused_status(view: &View, service: &Service, now: Timestamp) -> Option<Updat
         completed_at: None,
         message: "it was cancelled when its release ended".into(),
         image_error: status.and_then(|status| status.image_error.clone()),
+        defaults: service.rollout_defaults(),
     })
 }
 

@@ -157,7 +157,8 @@ fn crash_loop(service: &Service, slot: &Slot, since: Timestamp) -> Option<(Strin
         return None;
     }
     let count = if is_job { retry.restarts.total } else { retry.restarts.consecutive };
-    if count < FAILURES_MAX || retry.status.state >= TaskState::Running || ended.meta.updated_at <= since {
+    // An earlier task has not had the correction, such as new credentials, even if its end is recorded later.
+    if count < FAILURES_MAX || retry.status.state >= TaskState::Running || ended.meta.created_at < since {
         return None;
     }
     if ended.has_failed() {

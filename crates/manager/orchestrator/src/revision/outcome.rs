@@ -101,9 +101,7 @@ pub(super) fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
 pub(super) fn monitor(service: &Service) -> Duration {
     let is_rolled_back =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackCompleted);
-    let config =
-        if is_rolled_back { rollout::rollback_config(&service.spec) } else { rollout::config_of(service) };
-    rollout::monitor(&config)
+    if is_rolled_back { service.spec.rollback_policy(None).monitor } else { service.rollout_policy().monitor }
 }
 
 fn tasks<'a>(view: &'a View, service: &'a Service) -> impl Iterator<Item = &'a Arc<Task>> {

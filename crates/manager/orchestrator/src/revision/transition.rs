@@ -165,6 +165,11 @@ impl Transition<'_> {
         if !matches!(status.state, UpdateState::Updating | UpdateState::Paused) {
             self.next.revisions.last_good = None;
         }
+        let is_new = status.state.is_in_progress() && status.defaults.is_none();
         self.next.update_status = Some(status);
+        if is_new {
+            let defaults = rollout::update_defaults(self.view, &self.next);
+            self.next.update_status.iter_mut().for_each(|status| status.defaults = defaults);
+        }
     }
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use model::{
     FailureAction, RestartCondition, Service, ServiceSpec, Task, TaskState, TaskTemplate, Timestamp,
-    UpdateConfig, UpdateState, UpdateStatus,
+    UpdatePolicy, UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
-use super::{config_of, image, is_singleton, is_unproven, placement, set_completed, set_status, start};
+use super::{image, is_singleton, is_unproven, placement, set_completed, set_status, start};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slots;
 use crate::{AutomaticRollback, readiness, restart};
@@ -78,11 +78,11 @@ fn check_images(service_plan: &mut ServicePlan<'_, '_>) {
 /// if they [ended unrequested](failed), or are [overdue].
 fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
     let Some(status) = &service_plan.service.update_status else { return };
-    let config = config_of(&service_plan.service);
+    let config = service_plan.service.rollout_policy();
     if !status.state.is_in_progress() || config.failure_action == FailureAction::Continue {
         return;
     }
-    let mut failed = failed(service_plan, progress::monitor(&config));
+    let mut failed = failed(service_plan, config.monitor);
     failed.retain(|task| !is_expected_end(service_plan, task));
     failed.extend(overdue(&service_plan.service, &service_plan.slots, service_plan.env.now));
     failed.extend(overtaken_by_scaling(service_plan, &config));
@@ -95,7 +95,9 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
         return;
     }
     let due_to = if last.is_awaiting_ports() {
-        format!("because task {} does not listen on {}", last.id, last.awaited_ports())
+        let detail =
+            if readiness::awaits_port_on_loopback(last) { ", except on a loopback address" } else { "" };
+        format!("because task {} does not listen on {}{detail}", last.id, last.awaited_ports())
     } else if last.is_unschedulable() {
         format!("because task {} cannot be placed: {}", last.id, last.status.err)
     } else {
@@ -107,7 +109,7 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
 /// Pauses the update or rollback in progress, or rolls the update back.
 fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
     let Some(status) = service_plan.service.update_status.clone() else { return };
-    let config = config_of(&service_plan.service);
+    let config = service_plan.service.rollout_policy();
     if status.state == UpdateState::RollbackStarted {
         let message = format!("rollback paused {due_to}");
         set_status(
@@ -177,7 +179,7 @@ fn overdue<'a>(
 /// replica. The update would stop that replica for another attempt.
 fn overtaken_by_scaling<'a>(
     service_plan: &'a ServicePlan<'_, '_>,
-    config: &UpdateConfig,
+    config: &UpdatePolicy,
 ) -> Vec<&'a Arc<Task>> {
     let ServicePlan { service, slots, env, .. } = service_plan;
     let used_slots = slots.iter().filter(|(_, slot)| slot.desired_tasks().next().is_some());
@@ -189,7 +191,7 @@ fn overtaken_by_scaling<'a>(
     let late = newest.filter(|(slot, task)| {
         task.is_live()
             && readiness::lacks_target_port(&service.spec, slot, task)
-            && progress::running_since(task).plus(progress::monitor(config)) <= env.now
+            && progress::running_since(task).plus(config.monitor) <= env.now
     });
     late.map(|(_, task)| task).collect()
 }
@@ -208,7 +210,7 @@ fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
     let state = UpdateState::RollbackStarted;
     set_status(
         service_plan,
-        UpdateStatus { state, started_at, completed_at: None, message, image_error: None },
+        UpdateStatus { state, started_at, completed_at: None, message, image_error: None, defaults: None },
     );
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use model::{EndCause, FailureAction, KeeperState, KeptImage, NodeId, Service, Task, TaskState, UpdateState};
 use store::{Env, NodeGroup, View};
 
-use super::{config_of, progress};
+use super::progress;
 use crate::service_plan::ServicePlan;
 
 /// An image of an update that is not available.
@@ -186,7 +186,7 @@ fn keeper_failure(view: &View, image: &KeptImage) -> Option<FetchFailure> {
 
 /// Returns `true` if an update completes although all its tasks fail.
 pub(super) fn ignores_failures(service: &Service) -> bool {
-    let config = config_of(service);
+    let config = service.rollout_policy();
     config.failure_action == FailureAction::Continue || config.max_failure_ratio >= 1.0
 }
 

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use model::{Task, TaskState, Timestamp, UpdateConfig, UpdateOrder};
+use model::{Task, TaskState, Timestamp, UpdateOrder, UpdatePolicy};
 use store::{Env, View};
 
 use super::{progress, verdict};
@@ -56,7 +56,7 @@ pub(super) enum Overlap {
 /// Returns how long the old task of a replacement stays.
 pub(super) fn remaining(
     service_plan: &ServicePlan<'_, '_>,
-    config: &UpdateConfig,
+    config: &UpdatePolicy,
     slot: &Slot,
     replacement: Replacement<'_>,
 ) -> Overlap {
@@ -103,7 +103,7 @@ pub(super) fn remaining(
     let Some(since) = verdict::monitored_since(service_plan.view(), &service_plan.service) else {
         return Overlap::Open;
     };
-    let mut trusted_at = progress::running_since(new).max(since).plus(progress::monitor(config));
+    let mut trusted_at = progress::running_since(new).max(since).plus(config.monitor);
     if service_plan.env.is_stale(new, trusted_at) {
         trusted_at = now.plus(Env::SILENCE_POLL);
     }

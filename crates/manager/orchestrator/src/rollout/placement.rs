@@ -28,7 +28,7 @@ pub(super) fn tasks_awaiting_placement(
     // A rollback that has begun to serve removes the rejected version, even if it then lacks room for some replicas.
     let is_rollback_serving = || {
         let mut tasks = service_plan.slots.iter().flat_map(|(_, slot)| slot.desired_tasks());
-        super::is_rolling_back(service) && tasks.any(is_serving_target)
+        service.is_rolling_back() && tasks.any(is_serving_target)
     };
     if keys.is_empty() || !service.is_rolling_out() || is_rollback_serving() {
         return BTreeSet::new();

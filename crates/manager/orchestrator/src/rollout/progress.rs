@@ -4,15 +4,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{LISTEN_TIMEOUT, Service, Task, TaskState, Timestamp, UpdateConfig};
+use model::{LISTEN_TIMEOUT, Service, Task, TaskState, Timestamp, UpdatePolicy};
 
 use super::{placement, waiting_slots};
 use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey, Slots};
 
-/// The default monitoring period, as in Swarm.
-const MONITOR_DEFAULT: Duration = Duration::from_secs(5);
+/// The time that a task has to open a target port on which it listens at a loopback address. The program has started,
+/// so it only gets the time to replace a temporary server.
+const LOOPBACK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The progress of a rolling update.
 #[derive(Debug, Default)]
@@ -80,18 +81,8 @@ impl UpdateProgress {
     }
 
     /// Returns the number of slots that count against the parallelism.
-    fn busy(&self) -> usize {
+    pub(super) fn busy(&self) -> usize {
         self.replacing + self.delayed + self.restarting
-    }
-
-    /// Returns the slots to update next.
-    pub(crate) fn next_slots(&self, parallelism: u64) -> Vec<SlotKey> {
-        let workers = match usize::try_from(parallelism) {
-            Ok(0) | Err(_) => usize::MAX,
-            Ok(workers) => workers,
-        };
-        let free = workers.saturating_sub(self.busy());
-        self.dirty.iter().copied().take(free).collect()
     }
 
     fn count_waiting(&mut self, deadline: Timestamp, now: Timestamp) {
@@ -169,7 +160,9 @@ pub(super) fn listen_deadline(
         return None;
     }
     if readiness::lacks_target_port(&service.spec, slot, task) {
-        return Some(running_since(task).plus(LISTEN_TIMEOUT));
+        let timeout =
+            if readiness::awaits_port_on_loopback(task) { LOOPBACK_TIMEOUT } else { LISTEN_TIMEOUT };
+        return Some(running_since(task).plus(timeout));
     }
     Some(running_since(task).plus(readiness::FURTHER_PORTS_TIMEOUT)).filter(|deadline| *deadline > now)
 }
@@ -187,15 +180,9 @@ pub(super) fn has_overlap(slot: &Slot, service: &Service) -> bool {
     slot.desired_tasks().filter(runs).any(is_current) && !slot.desired_tasks().all(is_current)
 }
 
-/// Returns the monitoring period of new tasks.
-pub(crate) fn monitor(config: &UpdateConfig) -> Duration {
-    config.monitor.unwrap_or(MONITOR_DEFAULT)
-}
-
 /// Returns the time to monitor the last new tasks before the update completes.
-pub(crate) fn final_monitor(config: &UpdateConfig) -> Duration {
-    let monitor = monitor(config);
-    if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor }
+pub(crate) fn final_monitor(config: &UpdatePolicy) -> Duration {
+    if config.delay >= config.monitor { config.delay + Duration::from_secs(1) } else { config.monitor }
 }
 
 /// Returns the tasks that the current update created in each slot, newest first. A resumed update also answers for the

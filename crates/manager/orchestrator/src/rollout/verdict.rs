@@ -3,11 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{FailureAction, Service, Task, Timestamp, UpdateConfig, UpdateOrder, Verdict, VerdictState};
+use model::{FailureAction, Service, Task, Timestamp, UpdateOrder, UpdatePolicy, Verdict, VerdictState};
 use store::View;
 
 use super::progress::{UpdateProgress, has_overlap, running_since};
-use super::{config_of, monitor};
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
 
@@ -70,7 +69,7 @@ pub(crate) fn is_check_enabled(service: &Service) -> bool {
     checks_requests(service)
         && !service.is_awaiting_dependencies()
         && service.request_check.skipped_version != Some(service.spec_version)
-        && config_of(service).failure_action != FailureAction::Continue
+        && service.rollout_policy().failure_action != FailureAction::Continue
 }
 
 /// Returns `true` until the old version has been probed, which is impossible once its tasks have stopped.
@@ -93,7 +92,7 @@ pub(super) fn monitored_since(view: &View, service: &Service) -> Option<Timestam
 
 /// Returns `true` until the replicas of the protected version that a reboot or a drain has replaced have served for the
 /// monitoring period. Proxies that have restarted collect the baseline again meanwhile.
-pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) -> bool {
+pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &UpdatePolicy) -> bool {
     if !has_request_check(service_plan.view(), &service_plan.service) {
         return false;
     }
@@ -105,7 +104,7 @@ pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &U
         let is_restarted =
             Some(task.meta.created_at) >= started_at && !slot.before(task.id).first()?.has_ended_by_itself();
         is_restarted.then(|| match task.is_ready() {
-            true => running_since(task).plus(monitor(config)),
+            true => running_since(task).plus(config.monitor),
             false => task.meta.created_at.plus(RESTART_TIMEOUT),
         })
     });
@@ -118,7 +117,7 @@ pub(super) fn await_restarted(service_plan: &mut ServicePlan<'_, '_>, config: &U
 }
 
 /// Makes the verdict of a start-first update due when its last old task would stop.
-pub(super) fn request_before_last_stop(service_plan: &mut ServicePlan<'_, '_>, config: &UpdateConfig) {
+pub(super) fn request_before_last_stop(service_plan: &mut ServicePlan<'_, '_>, config: &UpdatePolicy) {
     let ServicePlan { service, slots, .. } = &*service_plan;
     if enforces_verdict(service_plan.view(), service)
         && slots.iter().any(|(_, slot)| has_overlap(slot, service))
@@ -133,7 +132,7 @@ pub(super) fn request_before_last_stop(service_plan: &mut ServicePlan<'_, '_>, c
 /// Returns `true` while the last old tasks of a stop-first update have to serve, since the new ones beside them lack a verdict.
 pub(super) fn await_before_last_batch(
     service_plan: &mut ServicePlan<'_, '_>,
-    config: &UpdateConfig,
+    config: &UpdatePolicy,
     progress: &UpdateProgress,
 ) -> bool {
     let ServicePlan { service, slots, .. } = &*service_plan;
@@ -167,7 +166,7 @@ fn set_state(service_plan: &mut ServicePlan<'_, '_>, state: VerdictState) {
 /// Returns `true` while an update lacks its verdict, and makes that due after the monitoring period of the last new task.
 pub(super) fn await_result(
     service_plan: &mut ServicePlan<'_, '_>,
-    config: &UpdateConfig,
+    config: &UpdatePolicy,
     last_start: Option<Timestamp>,
 ) -> bool {
     if !needs_verdict(service_plan.view(), &service_plan.service) {
@@ -180,7 +179,7 @@ pub(super) fn await_result(
     }
     // The tasks of a resumed update may have started long ago, and it must not pass for that reason.
     let start = last_start.max(is_enforced.then_some(verdict.started_at));
-    let end = start.map(|start| start.plus(monitor(config)));
+    let end = start.map(|start| start.plus(config.monitor));
     match end.filter(|end| *end > service_plan.env.now && config.failure_action != FailureAction::Continue) {
         Some(end) => service_plan.wake_at(end),
         None => set_state(service_plan, VerdictState::Due),

@@ -3,7 +3,7 @@
 use model::{Mount, Service, Task, TaskState, TaskTemplateId, Timestamp, UpdateState};
 use store::View;
 
-use super::{config_of, progress};
+use super::progress;
 
 /// Returns `true` if an update is running, paused, or about to be started.
 ///
@@ -35,7 +35,7 @@ pub fn has_other_project_files(view: &View, service: &Service, earlier: TaskTemp
 /// Returns `true` if all replicas of a running update have worked on their data for the monitoring period. They may have
 /// converted it, so that no later rollback may skip their version.
 pub(crate) fn has_taken_over_data(view: &View, service: &Service, now: Timestamp) -> bool {
-    let monitor = progress::monitor(&config_of(service));
+    let monitor = service.rollout_policy().monitor;
     let mut live = view.tasks_of_service(service.id).filter(|task| task.is_live()).peekable();
     service.is_updating()
         && view.template(service.template_id()).is_some_and(|template| !template.is_stateless())

@@ -191,6 +191,7 @@ mod tests {
         let listeners = |open: &[u16], closed: &[u16]| Listeners {
             open: open.iter().copied().collect(),
             closed: closed.iter().copied().collect(),
+            ..Listeners::default()
         };
         for (before, current, expected) in [
             (listeners(&[], &[80]), listeners(&[], &[80]), true),

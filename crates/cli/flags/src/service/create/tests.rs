@@ -118,15 +118,25 @@ fn spec_with_all_flags_matches_docker() {
     assert_eq!(body(&words).unwrap(), expected);
 }
 
+/// Docker sends `pause` and `stop-first` instead.
+#[test]
+fn update_flag_leaves_the_other_settings_to_the_managers() {
+    let config = |flag: &str| body(&[flag, "x"]).unwrap()["UpdateConfig"].clone();
+
+    assert_eq!(
+        config("--update-parallelism=0"),
+        json!({"Parallelism": 0, "MaxFailureRatio": 0, "Order": ""})
+    );
+    assert_eq!(
+        config("--update-delay=1ns"),
+        json!({"Parallelism": 1, "DefaultParallelism": true, "Delay": 1, "MaxFailureRatio": 0, "Order": ""})
+    );
+}
+
 #[test]
 fn one_flag_of_a_group_sets_the_defaults_of_the_group() {
     let update = |words: &[&str], field: &str| body(words).unwrap()[field].clone();
 
-    assert_eq!(
-        update(&["--update-parallelism", "0", "x"], "UpdateConfig"),
-        json!({"Parallelism": 0, "FailureAction": "pause", "Monitor": 5_000_000_000_i64, "MaxFailureRatio": 0,
-            "Order": "stop-first"})
-    );
     assert_eq!(
         update(&["--restart-window", "5s", "x"], "TaskTemplate")["RestartPolicy"],
         json!({"Condition": "any", "Delay": 5_000_000_000_i64, "MaxAttempts": 0, "Window": 5_000_000_000_i64})

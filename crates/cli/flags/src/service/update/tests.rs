@@ -56,6 +56,16 @@ fn update_for_each_flag_matches_docker() {
 }
 
 #[test]
+fn parallelism_of_one_replaces_an_omitted_one() {
+    let omitted = edited("--update-monitor 1s", PLAIN);
+
+    let explicit = edited("--update-parallelism 1", &omitted.to_string());
+
+    assert_eq!(omitted["UpdateConfig"]["DefaultParallelism"], true);
+    assert_eq!(explicit["UpdateConfig"]["DefaultParallelism"], false);
+}
+
+#[test]
 fn validation_errors_match_docker() {
     for (line, expected_error) in
         rows(REFUSED).filter_map(|(line, says)| Some((line.strip_prefix("update ")?, says)))

@@ -108,6 +108,7 @@ impl Transition<'_> {
                 completed_at: None,
                 message: "manually requested rollback".into(),
                 image_error: None,
+                defaults: None,
             });
         }
         self.number_attempt(author);
