@@ -171,8 +171,9 @@ fn mounted_image_is_pinned_and_follows_its_tag() {
         fs::write(dir.path().join("version"), version).unwrap();
         in_project("drover build -t assets .").success();
     };
-    let deploy =
-        |when: &str| in_project(&format!("drover stack deploy --resolve-image {when} -c compose.yaml shop"));
+    let deploy = |when: &str| {
+        in_project(&format!("drover stack deploy -d --resolve-image {when} -c compose.yaml shop"))
+    };
     let source = |name: &str| {
         let template = "{{range .Spec.TaskTemplate.ContainerSpec.Mounts}}{{.Source}}{{end}}";
         drover.run(&format!("service inspect -f '{template}' {name}")).success()
@@ -221,7 +222,7 @@ fn deployment_keeps_a_digest_only_for_the_tag_in_its_file() {
             format!("services: {{a: {{image: 'localhost:1/app:{tag}', deploy: {{replicas: 0}}}}}}"),
         )
         .unwrap();
-        let line = format!("drover stack deploy --resolve-image {when} -c compose.yaml shop");
+        let line = format!("drover stack deploy -d --resolve-image {when} -c compose.yaml shop");
         lab.workstation("m1", dir.path(), &line).success();
         drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} shop_a").success()
     };

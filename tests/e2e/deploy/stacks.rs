@@ -112,7 +112,7 @@ impl Stacks<'_> {
         // Each host of a lab has its socket at another path.
         let socket = self.lab.host_dir("{{.Node.Hostname}}").join("drover.sock");
         let line = format!(
-            "DOCKER_SOCKET='{}' STRICT_KEY=open {variables} {client} stack deploy --resolve-image never {files} {stack}",
+            "DOCKER_SOCKET='{}' STRICT_KEY=open {variables} {client} stack deploy -d --resolve-image never {files} {stack}",
             socket.display()
         );
         self.lab.workstation("m1", &tests_dir(), &line)

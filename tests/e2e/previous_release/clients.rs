@@ -24,9 +24,11 @@ fn previous_client_prints_its_golden_output() {
 #[test]
 fn current_client_prints_the_previous_golden_output() {
     // It names the port of encryption, where the previous one has recommended encryption.
-    let changed = "docker swarm init";
+    let init = "docker swarm init";
+    // It waits without a terminal too, and then adds the outcome.
+    let deploy = "docker stack deploy --resolve-image never -c compose.yaml shop";
 
-    check_transcripts(&PreviousRelease::from_environment(), "current", "drover", &[], &[changed]);
+    check_transcripts(&PreviousRelease::from_environment(), "current", "drover", &[], &[init, deploy]);
 }
 
 #[test]

@@ -106,17 +106,18 @@ fn stack_deploy_keeps_the_count_and_scale_sets_it() {
         .unwrap();
     };
     write("replicas: 2, ");
-    lab.drover("m1", &format!("stack deploy {options}")).success();
+    lab.drover("m1", &format!("stack deploy -d {options}")).success();
     let plan = lab.drover("m1", &format!("stack plan {options}")).success();
     let index = plan.split_once("--check-index ").unwrap().1.split('`').next().unwrap();
 
     lab.docker("m1", "service scale --detach shop_web=3").success();
 
-    lab.drover("m1", &format!("stack deploy --check-index {index} {options}")).prints(&["Keeping service"]);
+    lab.drover("m1", &format!("stack deploy -d --check-index {index} {options}"))
+        .prints(&["Keeping service"]);
     for replicas in ["replicas: 2, ", ""] {
         write(replicas);
         lab.docker("m1", &format!("stack deploy {options}")).success();
-        lab.drover("m1", &format!("stack deploy {options}")).success();
+        lab.drover("m1", &format!("stack deploy -d {options}")).success();
         lab.drover("m1", "service ls").prints(&["/3 (autoscale 1..4)"]);
     }
     lab.drover("m1", "service scale shop_web=0").fails_with(&["--autoscale none"]);

@@ -142,8 +142,7 @@ fn commands_fail_with_the_output_of_the_job_that_an_update_waits_for() {
     stack.deploy(&services(0, once), WAIT).success();
     stack.run("service run s_nightly").fails_with(&["failed"]);
 
-    let detached = stack.deploy(&services(1, forever), "");
-    assert!(detached.is_success() && detached.stderr.contains("add --detach=false"), "{detached:?}");
+    stack.deploy(&services(1, forever), "--detach").success();
     let waiting = stack.deploy(&services(2, forever), WAIT);
     assert!(waiting.stdout.contains("s_web: update waits for s_migrate"), "{waiting:?}");
     for policy in [forever, once] {

@@ -15,7 +15,7 @@ fn commands_explain_their_effect_on_data() {
     std::fs::write(file.path(), STACK).unwrap();
     let stack = format!("--resolve-image never -c {} shop", file.path().display());
     lab.drover("m1", "node update --availability pause m1").success();
-    lab.drover("m1", &format!("stack deploy {stack}")).success();
+    lab.drover("m1", &format!("stack deploy -d {stack}")).success();
     Service::named(&lab, "m1", "shop_db").wait_until_running(1);
     lab.drover("m1", "node update --availability active m1").success();
 

@@ -103,7 +103,7 @@ fn write_compose_file(work_dir: &WorkDir, name: &str, services: usize, replicas:
 
 /// Deploys a stack, and returns the duration of the command.
 fn deploy(client: &ClientProgram, file: &Path, stack: &str) -> Result<Duration> {
-    let mut deploy = client.command(&["stack", "deploy", "--resolve-image", "never", "-c"]);
+    let mut deploy = client.command(&["stack", "deploy", "--detach", "--resolve-image", "never", "-c"]);
     deploy.arg(file).arg(stack);
     let started = Instant::now();
     program::output(&mut with_timeout(&deploy))?;
@@ -120,7 +120,7 @@ fn with_timeout(command: &Command) -> Command {
 
 /// Removes a stack, and waits until none of its tasks runs, so that it does not disturb the next measurement.
 fn remove(side: &mut Side, client: &ClientProgram, stack: &str) -> Result<()> {
-    program::output(&mut with_timeout(&client.command(&["stack", "rm", stack])))?;
+    program::output(&mut with_timeout(&client.command(&["stack", "rm", "--detach", stack])))?;
     wait_for_running_tasks(side, stack, 0)?;
     thread::sleep(Duration::from_secs(3));
     Ok(())

@@ -30,7 +30,7 @@ pub fn deploy_export(lab: &Lab, stack: &str, flags: &str) -> String {
     let export = format!("drover stack export {stack}");
     let file = lab.sh("m1", &export).success();
     let output = lab
-        .sh("m1", &format!("{export} | drover stack deploy {flags} --prune -c - {stack}"))
+        .sh("m1", &format!("{export} | drover stack deploy -d {flags} --prune -c - {stack}"))
         .prints(&["Keeping"]);
     assert!(output.lines().all(|line| line.starts_with("Keeping service")), "{output}\n{file}");
     assert!(!file.contains("# warning: service"), "{file}");
@@ -55,7 +55,7 @@ fn deployment_of_an_exported_stack_changes_nothing() {
     assert!(file.contains("$$first") && !file.contains("confidential"), "{file}");
 
     // New versions of the secret and the config, and then changes by hand.
-    sh(&format!("echo second | tee key >site; drover stack deploy {NEVER} -c compose.yaml s")).success();
+    sh(&format!("echo second | tee key >site; drover stack deploy -d {NEVER} -c compose.yaml s")).success();
     sh("docker service update -d --force --env-add A=1 --publish-add 70:70 --mount-add src=more,dst=/a \
         --secret-add s_unused --limit-memory 64m --label-add drover.import.id=a s_web")
     .success();

@@ -100,9 +100,9 @@ fn conflicts_with_the_cluster_are_refused_before_anything_is_created() {
 
     // A port that moves within the stack is no conflict.
     let [drover, _] = Client::both(lab, "m1");
-    project.deploy(&services("", "ports: ['82:80']"), "").success();
+    project.deploy(&services("", "ports: ['82:80']"), "-d").success();
     drover.wait_for_output("service ls --filter name=s_d", "82->80");
-    project.deploy(&services("ports: ['82:80']", ""), "").success();
+    project.deploy(&services("ports: ['82:80']", ""), "-d").success();
     drover.wait_for_output("service ls --filter name=s_b", "82->80");
 }
 
@@ -159,10 +159,10 @@ configs: {{k: {{content: k, labels: {{tier: {value}}}}}}}
 networks: {{n: {{labels: {{tier: {value}}}}}}}"
         )
     };
-    project.deploy(&file("old"), "").success();
+    project.deploy(&file("old"), "-d").success();
 
     project
-        .deploy(&file("new"), "2>&1")
+        .deploy(&file("new"), "-d 2>&1")
         .prints(&["Updating secret s_k", "network s_n keeps its present settings"]);
 
     for kind in ["secret", "config"] {
@@ -170,5 +170,5 @@ networks: {{n: {{labels: {{tier: {value}}}}}}}"
             project.lab.drover("m1", &format!("{kind} inspect --format {{{{.Spec.Labels.tier}}}} s_k"));
         assert_eq!(label.success(), "new");
     }
-    assert!(!project.deploy(&file("new"), "").success().contains("Updating"));
+    assert!(!project.deploy(&file("new"), "-d").success().contains("Updating"));
 }

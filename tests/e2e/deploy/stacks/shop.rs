@@ -27,7 +27,7 @@ pub(super) fn changes(lab: &Lab, dir: &Path) {
         if page.contains("shop_api") { Ok(()) } else { Err(page) }
     });
     drover.run("service scale --detach shop_web=3").success();
-    with("red", "deploy").prints(&["Keeping service shop_db", "Keeping service shop_api"]);
+    with("red", "deploy -d").prints(&["Keeping service shop_db", "Keeping service shop_api"]);
 
     fs::write(dir.join("db-password.txt"), "another").unwrap();
     let plan = with("blue", "plan").prints(&[
@@ -37,8 +37,9 @@ pub(super) fn changes(lab: &Lab, dir: &Path) {
     ]);
     let index =
         plan.lines().last().unwrap().split_whitespace().nth(1).unwrap().trim_end_matches(':').to_owned();
-    with("blue", &format!("deploy --check-index {index}")).prints(&["Updating service shop_db"]);
-    with("blue", &format!("deploy --check-index {index}")).fails_with(&["has changed since it was planned"]);
+    with("blue", &format!("deploy -d --check-index {index}")).prints(&["Updating service shop_db"]);
+    with("blue", &format!("deploy -d --check-index {index}"))
+        .fails_with(&["has changed since it was planned"]);
     drover.wait_for_response(8081, "a blue shop");
     eventually("the database has its new secret", || {
         let id = lab.drover("m1", "ps -q --filter name=shop_db").into_result()?;

@@ -146,7 +146,7 @@ fn network_keeps_encryption_on(lab: &Lab) {
     fs::write(&file, STACK).unwrap();
     eventually("the manager is back", || lab.leader("m1"));
 
-    lab.drover("m1", &format!("stack deploy -c {} pay", file.display())).success();
+    lab.drover("m1", &format!("stack deploy -d -c {} pay", file.display())).success();
 
     lab.drover("m1", DISABLE).fails_with(&["--opt encrypted", "pay_cards"]);
     lab.drover("m1", "stack rm pay").success();

@@ -27,7 +27,7 @@ const RETRIES_MAX: usize = 10;
 pub struct Arguments {
     #[command(flatten)]
     pub(super) options: DeployOptions,
-    /// Do not wait until the services have converged; by default, the command waits if its output is a terminal
+    /// Do not wait for the outcome of the release
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     /// Suppress progress output
@@ -54,8 +54,8 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    fn is_detached(&self, context: &Context) -> bool {
-        self.detach.unwrap_or(!context.console.is_terminal())
+    fn is_detached(&self) -> bool {
+        self.detach.unwrap_or(false)
     }
 
     fn complete(&self, request: &mut StackRequest, commit: String) {
@@ -66,7 +66,7 @@ impl Arguments {
         release.commit = commit;
         release.skip_request_check = self.skip_request_check;
         release.stop_jobs = self.stop_jobs;
-        release.remove_first = self.detach == Some(true);
+        release.remove_first = self.is_detached();
         if let Some(action) = &self.failure_action {
             release.failure_action.clone_from(action);
         }
@@ -134,7 +134,7 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
     // The tasks of an unchanged stack do not depend on its release, so they are read in the same round trip.
     let convergence = async {
         let services = plan.steps.iter().filter(|step| step.kind == ObjectKind::Service);
-        if services.clone().any(|step| step.action != PlanAction::Keep) || arguments.is_detached(context) {
+        if services.clone().any(|step| step.action != PlanAction::Keep) || arguments.is_detached() {
             return false;
         }
         let names = services.map(|step| step.name.clone()).collect();
@@ -187,7 +187,7 @@ async fn follow(
         .steps
         .iter()
         .any(|it| it.kind == ObjectKind::Service && it.action == PlanAction::Remove);
-    if !arguments.is_detached(context) {
+    if !arguments.is_detached() {
         let ended = match deployment.is_settled {
             true => release.clone(),
             false => wait.run(context, release.clone(), AwaitedStage::Ended).await?,
@@ -206,7 +206,7 @@ async fn follow(
         let (status, command) = (release::waiting_line(release), wait::resume_command(stack, &release.id));
         context.console.write_line(&format!("{status}; `{command}` shows its outcome"))?;
     }
-    if arguments.is_detached(context) && arguments.detach.is_none() && deployment.may_wait {
+    if arguments.is_detached() && arguments.detach.is_none() && deployment.may_wait {
         progress::warn_of_pending_updates(context, stack).await;
     }
     Ok(())

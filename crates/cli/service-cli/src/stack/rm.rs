@@ -25,7 +25,7 @@ pub struct Arguments {
     #[arg(value_name = "STACK", required = true)]
     stacks: Vec<String>,
     /// Remove all services at once, and do not wait. By default, a service stops before the services that it depends on
-    /// are removed, and on a terminal the command waits for all tasks
+    /// are removed, and the command waits for all tasks
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
     detach: Option<bool>,
     #[command(flatten)]
@@ -61,7 +61,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         remove_secrets_and_networks(context, &current_state, keeps_only_copies, &mut failures).await?;
         if failures.len() > failures_before {
             failures.push(format!("Failed to remove some resources from stack: {stack}"));
-        } else if !arguments.detach.unwrap_or(!context.console.is_terminal()) {
+        } else if arguments.detach != Some(true) {
             wait_until_stopped(context, stack, &current_state.services.iter().collect::<Vec<_>>()).await?;
         }
     }

@@ -53,6 +53,7 @@ const RISKS: &str = "POST /drover/risks";
 const KEY: &str = "0000000000000000000000key";
 const SHOP: &str = "services: {web: {image: nginx, secrets: [key]}}\nsecrets: {key: {file: key.txt}}";
 const DEPLOY: &str = "stack deploy --resolve-image never -c FILE shop";
+const DETACHED: &str = "stack deploy --detach --resolve-image never -c FILE shop";
 
 /// The responses of a manager after the stack was deployed.
 fn deployed() -> Responses {
@@ -80,7 +81,7 @@ async fn deployment_sends_the_files_and_prints_what_the_manager_has_done() {
         (CREATE, json!({"Written": written, "Release": release_with("create"), "Pruned": pruned})),
     ]));
 
-    let outcome = run(DEPLOY, SHOP, fake_responses).await;
+    let outcome = run(DETACHED, SHOP, fake_responses).await;
 
     assert_eq!(
         outcome.out,
@@ -97,7 +98,7 @@ async fn refused_plan_writes_nothing() {
     let mut fake_responses = manager();
     fake_responses.insert(PLAN.into(), (200, json!({"Refusals": ["no"]})));
 
-    let outcome = run(DEPLOY, SHOP, fake_responses).await;
+    let outcome = run(DETACHED, SHOP, fake_responses).await;
 
     assert_eq!((outcome.code, outcome.err.as_str(), write_requests(&outcome).len()), (1, "no\n", 0));
 }
@@ -108,7 +109,7 @@ async fn outdated_plan_is_made_again() {
     fake_responses.insert(format!("{CREATE} #2"), fake_responses[CREATE].clone());
     fake_responses.insert(CREATE.into(), (409, json!({"message": "another command has changed the stack"})));
 
-    let outcome = run(DEPLOY, SHOP, fake_responses).await;
+    let outcome = run(DETACHED, SHOP, fake_responses).await;
 
     assert_eq!((outcome.code, outcome.out.as_str()), (0, "Creating service shop_web\n"), "{}", outcome.err);
 }
@@ -314,7 +315,7 @@ async fn each_command_reports_a_misspelled_label_once() {
     let file = "services: {web: {image: nginx, deploy: {labels: {drover.volume: per-node}}}}";
     let warning = "the label drover.volume has no effect: did you mean drover.volumes?";
 
-    for line in [DEPLOY, "stack config -c FILE", "stack plan --resolve-image never -c FILE shop"] {
+    for line in [DETACHED, "stack config -c FILE", "stack plan --resolve-image never -c FILE shop"] {
         let outcome = run(line, file, manager()).await;
 
         assert_eq!(outcome.err.matches(warning).count(), 1, "{line}: {}", outcome.err);

@@ -23,7 +23,7 @@ pub fn deploy(cluster: &mut Cluster) -> Result<()> {
     let path = workspace::root().join(FILE).display().to_string();
     let text = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
     println!("m1$ cat {path}\n{text}");
-    cluster.run_on("m1", &["stack", "deploy", "--detach=false", "-c", &path, "shop"])?;
+    cluster.run_on("m1", &["stack", "deploy", "-c", &path, "shop"])?;
     cluster.run_on("m1", &["stack", "services", "shop"])
 }
 

@@ -3,7 +3,7 @@
 use client::fake::{Responses, responses};
 use serde_json::{Value, json};
 
-use super::{CREATE, DEPLOY, LIST, PLAN, SHOP, deployed, manager, run, write_requests};
+use super::{CREATE, DEPLOY, DETACHED, LIST, PLAN, SHOP, deployed, manager, run, write_requests};
 
 fn release(state: &str) -> Value {
     json!({"ID": "r1", "Stack": "shop", "State": state, "Services": [{"Name": "shop_web", "Action": "create"}]})
@@ -25,7 +25,7 @@ async fn services_are_written_by_one_request() {
     let file = format!("{SHOP}\nx-drover-release: {{failure_action: rollback}}");
     for (flags, action) in [("", "rollback"), ("--failure-action pause", "pause")] {
         let outcome =
-            run(&format!("{DEPLOY} -m hello {flags}"), &file, manager_with(&release("running"))).await;
+            run(&format!("{DETACHED} -m hello {flags}"), &file, manager_with(&release("running"))).await;
 
         let [(CREATE, body)] = write_requests(&outcome)[..] else { panic!("{}", outcome.err) };
         assert_eq!(
@@ -38,7 +38,7 @@ async fn services_are_written_by_one_request() {
 
 #[tokio::test]
 async fn deployment_repeats_no_request() {
-    let outcome = run(DEPLOY, SHOP, manager_with(&release("running"))).await;
+    let outcome = run(DETACHED, SHOP, manager_with(&release("running"))).await;
 
     let mut routes = Vec::from_iter(outcome.requests.iter().map(|(route, _)| route));
     routes.sort();
@@ -64,7 +64,7 @@ async fn unchanged_stack_is_read_again_unless_it_was_settled_at_its_release() {
             all.insert(route.into(), (200, services));
         }
 
-        let outcome = run(&format!("{DEPLOY} --detach=false"), SHOP, all).await;
+        let outcome = run(DEPLOY, SHOP, all).await;
 
         let reads = outcome.requests.iter().filter(|(route, _)| route.starts_with("GET /tasks")).count();
         assert_eq!((outcome.code, reads), (0, expected), "{state} {missing_replicas}: {}", outcome.err);
@@ -74,8 +74,8 @@ async fn unchanged_stack_is_read_again_unless_it_was_settled_at_its_release() {
 #[tokio::test]
 async fn exit_status_is_the_stored_outcome() {
     for (state, code) in [("succeeded", 0), ("failed", 1), ("cancelled", 1), ("superseded", 1)] {
-        for line in [format!("{DEPLOY} --detach=false"), "stack wait shop".to_owned()] {
-            let outcome = run(&line, SHOP, manager_with(&release(state))).await;
+        for line in [DEPLOY, "stack wait shop"] {
+            let outcome = run(line, SHOP, manager_with(&release(state))).await;
 
             assert_eq!(outcome.code, code, "{line}: {}", outcome.err);
             assert!(code == 0 || outcome.err.contains(state), "{}", outcome.err);
