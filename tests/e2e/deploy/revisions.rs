@@ -257,7 +257,7 @@ fn stack_recovers_from_crashing_versions_and_takes_its_port_back() {
 fn pruning_does_not_start_the_pending_update_of_a_failed_release() {
     let project = Project::start("revisions-pending");
     project.release(1, "true", "").success();
-    project.release(2, "false", "").fails_with(&["s_migrate"]);
+    project.release(2, "false", "--prune=false").fails_with(&["s_migrate"]);
     project.sh("drover service update -d --env-add FIX=1 s_web 2>&1").prints(&["does not get this change"]);
 
     project.release(3, "true", "--prune").success();

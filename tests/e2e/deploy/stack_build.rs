@@ -1,4 +1,4 @@
-//! `stack deploy --build`
+//! The builds of `stack deploy`.
 
 use std::fs;
 
@@ -63,7 +63,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     };
     let deploy = |version: &str| {
         write("base/version", version);
-        stack("deploy --build --resolve-image never --detach=false shop")
+        stack("deploy --build --resolve-image never shop")
     };
     let serves =
         |text: &str| ["m1", "w1"].map(|host| Site::at(lab.address(host), 8080).wait_for_page("/", &[text]));
@@ -73,7 +73,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
     };
 
     stack("config").prints(&["service:alias"]);
-    stack("deploy shop").fails_with(&["shop-web:latest must be built first: add --build"]);
+    stack("deploy --no-build shop").fails_with(&["shop-web:latest must be built first: add --build"]);
     deploy("one").success();
     serves("hello 5 one");
     let first = state();
@@ -114,19 +114,20 @@ fn service_without_an_image_name_keeps_its_build_unless_a_later_one_exists() {
     let inspect = |field: &str| {
         drover.run(&format!("service inspect -f {{{{.Spec.TaskTemplate.ContainerSpec.{field}}}}} shop_web"))
     };
-    deploy("one", "stack deploy --build --detach=false shop").success();
+    deploy("one", "stack deploy shop").success();
     let image = inspect("Image").success();
 
-    deploy("two", "stack deploy shop").prints(&["is not built by this command", "Updating service shop_web"]);
+    deploy("two", "stack deploy --no-build shop")
+        .prints(&["is not built by this command", "Updating service shop_web"]);
     assert_eq!(inspect("Image").success(), image);
     inspect("Env").prints(&["VERSION=two"]);
 
-    let deploy_without_build = || lab.workstation("m1", dir.path(), "drover stack deploy shop");
+    let deploy_without_build = || lab.workstation("m1", dir.path(), "drover stack deploy --no-build shop");
     let refusal = "service shop_web needs --build, since its last build is not";
     deploy("three", "build -t shop-web .").success();
     deploy_without_build().fails_with(&[refusal]);
 
-    deploy("three", "stack deploy --build shop").success();
+    deploy("three", "stack deploy shop").success();
     drover.run("stack rollback --detach=false shop").success();
     deploy_without_build().fails_with(&[refusal]);
     assert_eq!(inspect("Image").success(), image);
@@ -144,16 +145,48 @@ fn build_of_another_stack_is_deployed_with_a_warning() {
         let output = lab.workstation("m1", dir.path(), &format!("drover stack deploy {arguments} 2>&1"));
         output.success()
     };
-    deploy("main", "--build shop");
-    let own_build = deploy("main", "shop");
-    deploy("branch", "--build staging");
+    deploy("main", "shop");
+    let own_build = deploy("main", "--no-build shop");
+    deploy("branch", "staging");
 
-    let other_build = deploy("main", "shop");
+    let other_build = deploy("main", "--no-build shop");
 
     assert!(!own_build.contains("gets the build"), "{own_build}");
     for text in ["that stack staging runs", "built on m1", "Updating service shop_web"] {
         assert!(other_build.contains(text), "{other_build}");
     }
+}
+
+#[test]
+fn second_checkout_of_a_commit_restarts_nothing_and_removes_what_its_files_have_lost() {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("stack-checkouts", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("busybox");
+    let sh = |line: &str| lab.workstation("m1", dir.path(), &format!("set -e; {line} 2>&1"));
+    let web = "name: shop\nservices:\n  web: {build: ., deploy: {replicas: 0}}\n";
+    fs::create_dir(dir.path().join("origin")).unwrap();
+    let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+    write("origin/compose.yaml", &format!("{web}  seed: {{image: busybox, command: echo}}\n"));
+    write("origin/compose.override.yaml", "services: {debugger: {image: busybox}}");
+    write("origin/Dockerfile", "FROM busybox\nCOPY . /app\n");
+    sh("cd origin; git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm a")
+        .success();
+    sh("git clone -q origin ci; umask 002; git clone -q origin laptop").success();
+    sh("drover user create ci --role deploy --stack shop --output keys").success();
+    let as_ci =
+        format!("DROVER_HOST=tcp://{}:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=../keys", lab.address("m1"));
+    let spec = || drover.run("service inspect -f '{{json .Spec}}' shop_web").success();
+    sh(&format!("cd ci; {as_ci} drover stack deploy -c compose.yaml")).success();
+    let first = spec();
+
+    sh("cd laptop; drover stack deploy").prints(&["Keeping the images of this commit"]);
+    assert_eq!(spec(), first);
+
+    write("laptop/compose.yaml", web);
+    sh("cd laptop; drover stack deploy").prints(&["Removing service shop_seed"]);
+    assert_ne!(spec(), first);
+    assert_eq!(drover.run("service ls --format {{.Name}}").success(), "shop_web");
 }
 
 #[test]

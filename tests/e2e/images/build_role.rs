@@ -37,8 +37,8 @@ fn deploy_role_builds_and_loads_within_its_stacks() {
 
     ci("stack deploy --build --detach=false -c compose.yaml shop").success();
 
-    ci("stack deploy -c compose.yaml shop").fails_with(&["shop_job needs --build"]);
-    ci("stack plan -c compose.yaml shop 2>&1").prints(&["shop_job needs --build"]);
+    ci("stack deploy --no-build -c compose.yaml shop").fails_with(&["shop_job needs --build"]);
+    ci("stack plan --no-build -c compose.yaml shop 2>&1").prints(&["shop_job needs --build"]);
     let deployed = ci("build -q --stack shop -t localhost:5000/stacks/shop/job:1 .").success();
     admin("service inspect shop_job").prints(&[&format!("localhost:5000/shared@{deployed}")]);
     assert!(!ci("build --stack blog .").success().contains("Using cache"));
@@ -133,7 +133,7 @@ fn check_later_tags(
     ci(&format!("history {own}-prod")).success();
     ci(&format!("rmi {own}-prod")).success();
     ci(&format!("image inspect {own}-prod")).fails_with(&["No such image"]);
-    ci("stack deploy -c compose.yaml blog").success();
+    ci("stack deploy --no-build -c compose.yaml blog").success();
     admin("service inspect blog_job").prints(&[&format!("{own}@{rebuilt}")]);
     ci(&format!("rmi {own}")).success();
     ci(&format!("tag {own} {own}-prod")).fails_with(&[own]);

@@ -86,7 +86,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         failure_action.and_then(|node| diagnostics.record_error(node.choice(&["pause", "rollback"])));
     diagnostics.finish()?;
     let mut builds = Vec::new();
-    if project.request.builds == BuildMode::Execute {
+    if matches!(project.request.builds, BuildMode::Execute | BuildMode::AsNeeded) {
         builds = build::BuildConverter { namespace: &namespace, project, host }
             .all(service_nodes, &mut diagnostics);
         diagnostics.finish()?;
@@ -99,6 +99,9 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         secrets,
         configs,
         services,
+        inactive_services: project.inactive_services.iter().map(|key| namespace.scoped(key)).collect(),
+        plain_services: plain_services(service_nodes, &namespace),
+        pullable_images: build::pullable_images(service_nodes, &builds),
         builds,
         buildable_images: with_build.map(|node| node.text_of("image")).collect(),
         default_images: default_images(service_nodes, &namespace),
@@ -266,6 +269,17 @@ fn image(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<String, Pr
 fn default_images(service_nodes: &Map, namespace: &Namespace<'_>) -> Vec<String> {
     let unnamed = service_nodes.iter().filter(|(_, entry)| entry.node.text_of("image").is_empty());
     unnamed.filter_map(|(key, entry)| image(key, &entry.node, namespace).ok()).collect()
+}
+
+/// Returns the services that have no setting of a cluster, and that nothing shows to be a server or a job.
+fn plain_services(service_nodes: &Map, namespace: &Namespace<'_>) -> BTreeSet<String> {
+    let is_plain = |key: &str, node: &Node| {
+        ["restart", "deploy"].iter().all(|name| node.get(name).is_none())
+            && ["ports", "routes"].iter().all(|name| node.items_of(name).is_empty())
+            && !namespace.awaited_completions.contains(key)
+    };
+    let plain = service_nodes.iter().filter(|(key, entry)| is_plain(key, &entry.node));
+    plain.map(|(key, _)| namespace.scoped(key)).collect()
 }
 
 fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service, Problem> {

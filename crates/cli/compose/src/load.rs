@@ -16,7 +16,7 @@ use crate::env_file::{self, Assignments, Format};
 use crate::host::{Boundary, HostEnvironment, ReferencedAt, is_missing, read};
 use crate::interpolation::Interpolation;
 use crate::location::{Diagnostics, Location, Problem, Problems};
-use crate::merge::merge;
+use crate::merge::{apply_resets, merge};
 use crate::normalize::{is_capitalized_boolean, normalize};
 use crate::port_ranges;
 use crate::profiles::Profiles;
@@ -71,7 +71,11 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     });
     let loaded = loader.diagnostics.record_error(result);
     loader.diagnostics.finish()?;
-    let (node, scope) = loaded.expect("what is missing has been noted as an error");
+    let (mut node, scope) = loaded.expect("what is missing has been noted as an error");
+    apply_resets(&mut node);
+    if request.builds == BuildMode::AsNeeded {
+        build::remove_unneeded(&mut node, &loader.profiles, host, &mut loader.diagnostics);
+    }
     Project::new(node, scope, request, loader.boundary, loader.sources, &loader.profiles, loader.diagnostics)
 }
 

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::build::BuildMode;
-use crate::host::Boundary;
+use crate::host::{Boundary, HostEnvironment};
 use crate::location::{Diagnostics, Location, Problem, Problems};
-use crate::merge::{apply_resets, identity};
+use crate::merge::identity;
 use crate::profiles::Profiles;
 use crate::project_mounts::ProjectSources;
-use crate::request::{LoadRequest, Scope};
+use crate::request::{LoadRequest, PROJECT_NAME, Scope};
 use crate::schema::{FILE, KeySupport, Table, ValueSyntax};
 use crate::yaml::{Map, Node, Value};
 
@@ -39,6 +39,8 @@ pub struct Project {
     pub(crate) request: LoadRequest,
     pub(crate) boundary: Boundary,
     pub(crate) sources: ProjectSources,
+    /// The keys of the services that only inactive profiles have.
+    pub(crate) inactive_services: Vec<String>,
     warnings: Vec<Problem>,
     pub(crate) interpreted_variables: std::collections::BTreeSet<(String, String)>,
     pub(crate) prefixed_keys: BTreeMap<Location, String>,
@@ -54,15 +56,16 @@ impl Project {
         profiles: &Profiles,
         mut diagnostics: Diagnostics,
     ) -> Result<Self, Problems> {
-        apply_resets(&mut node);
         for kind in OBJECTS {
             let Some(Value::Map(objects)) = node.field_mut(kind).map(|node| &mut node.value) else {
                 continue;
             };
             objects.values_mut().for_each(|entry| normalize_external(&mut entry.node));
         }
+        let mut inactive_services = Vec::new();
         if let Some(Value::Map(services)) = node.field_mut("services").map(|node| &mut node.value) {
-            services.retain(|_, entry| profiles.is_enabled(&entry.node));
+            let inactive = services.extract_if(.., |_, entry| !profiles.is_enabled(&entry.node));
+            inactive_services.extend(inactive.map(|(key, _)| key));
             for service in services.values_mut() {
                 UNSET_IF_EMPTY.iter().for_each(|path| remove_if_empty(&mut service.node, path));
             }
@@ -80,6 +83,7 @@ impl Project {
             request: request.clone(),
             boundary,
             sources,
+            inactive_services,
             warnings: diagnostics.warnings,
             interpreted_variables: diagnostics.interpreted_variables,
             prefixed_keys: diagnostics.prefixed_keys,
@@ -89,6 +93,11 @@ impl Project {
     /// Returns the name given in the compose file.
     pub fn name(&self) -> Option<&str> {
         self.node.get("name").and_then(Node::as_text)
+    }
+
+    /// Returns the requested name, or else `COMPOSE_PROJECT_NAME`, or else the name in the files.
+    pub fn stack_name(&self, host: &dyn HostEnvironment) -> Option<String> {
+        self.scope.variable(PROJECT_NAME, &self.request, host).filter(|name| !name.is_empty())
     }
 
     /// Returns the warnings for the author of the files.
@@ -223,5 +232,5 @@ fn check_support(node: &Node, table: &'static Table, builds: BuildMode, diagnost
 fn report_skipped_build(service: &Map, at: &Location, diagnostics: &mut Diagnostics) {
     let name = service.get("image").and_then(|entry| entry.node.as_text());
     let image = name.map_or_else(|| "the image".to_owned(), |name| format!("the image {name}"));
-    diagnostics.warn(at.problem(format!("{image} is not built by this command: to build it, add --build")));
+    diagnostics.warn(at.problem(format!("{image} is not built by this command")));
 }

@@ -93,7 +93,7 @@ const FILE_KEYS: &[Key] = &[
         "name",
         ValueSyntax::Scalar,
         "shop",
-        "`${COMPOSE_PROJECT_NAME}` in `stack config`; `stack deploy` takes the name from its command line",
+        "the name of the stack, unless the command or `COMPOSE_PROJECT_NAME` has one",
     ),
     supported(
         "include",

@@ -1,6 +1,6 @@
 //! The objects of a stack, in the format of the Engine API.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use engine_json::ObjectKind;
 pub use engine_json::equivalence::IMAGE_LABEL;
@@ -26,10 +26,16 @@ pub struct Stack {
     pub configs: Vec<Secret>,
     /// The services, sorted by name.
     pub services: Vec<Service>,
+    /// The names of the services that only inactive profiles have.
+    pub inactive_services: Vec<String>,
+    /// The names of the replicated services without `restart`, `deploy`, ports and routes.
+    pub plain_services: BTreeSet<String>,
     /// The images to build, each after those that it needs.
     pub builds: Vec<Build>,
     /// The `image` of each service that has a `build`, also if builds are skipped.
     pub buildable_images: Vec<String>,
+    /// The names of the builds whose registry may provide the image instead.
+    pub pullable_images: BTreeSet<String>,
     /// The default names of the images of services that have a `build` and no `image`.
     pub default_images: Vec<String>,
     /// What follows a failed release: `pause` or `rollback`. Without it, the cluster decides.
@@ -40,7 +46,7 @@ pub struct Stack {
     /// The warnings of the conversion, in addition to those of the project.
     pub warnings: Vec<Problem>,
     /// The lines `NAME=VALUE` of env files whose value is not literal, each with its result.
-    pub interpreted_variables: std::collections::BTreeSet<(String, String)>,
+    pub interpreted_variables: BTreeSet<(String, String)>,
 }
 
 /// A network of a stack.

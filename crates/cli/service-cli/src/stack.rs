@@ -1,5 +1,6 @@
 //! `stack`: stacks, which are deployed from compose files.
 
+mod build_sources;
 mod cancel;
 mod config;
 mod deploy;
@@ -11,6 +12,7 @@ mod logs;
 mod ls;
 mod only_copies;
 mod options;
+mod origin;
 mod plan;
 mod planning;
 mod progress;

@@ -163,8 +163,8 @@ pub use stack_plan::{
 };
 pub use stack_project::{DeploymentFacts, DirectoryFacts, MountFacts, StackProject, WrittenPath};
 pub use stack_request::{
-    LocalPath, ObjectKind, Omission, PackedSource, PinnedImage, ProjectFacts, ProjectMount, ResolveImage,
-    SourceContent, SourceQuery, StackImages, StackObject, StackRequest,
+    LocalPath, ObjectKind, Omission, PackedSource, PinnedImage, ProjectFacts, ProjectMount, ProjectOrigin,
+    ResolveImage, SourceContent, SourceQuery, StackImages, StackObject, StackRequest,
 };
 pub use stream::{Channel, Frame, InvalidFrame};
 pub use swarm::{ClusterInfo, FormatStatus, InitRequest, JoinRequest, JoinTokens, Swarm, UnlockKey};

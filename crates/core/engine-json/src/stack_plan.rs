@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Difference, ObjectKind, Release, ServiceRisk, SourceQuery};
+use crate::{Difference, ObjectKind, PinnedImage, Release, ServiceRisk, SourceQuery};
 
 /// The response of `POST /drover/stacks/{name}/plan`. Its texts are lines for the user.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -18,6 +18,10 @@ pub struct StackPlan {
     pub refusals: Vec<String>,
     /// The services that cannot be deployed without their builds.
     pub missing_builds: Vec<String>,
+    /// The names whose builds are skipped, since their registry provides the image.
+    pub pulled_images: BTreeSet<String>,
+    /// The results of the builds that another checkout has made of the same sources.
+    pub reused_images: BTreeMap<String, PinnedImage>,
     pub warnings: Vec<String>,
     /// The names that registries have not resolved, each with the image that a service keeps instead.
     pub unresolved_images: BTreeSet<(String, Option<String>)>,

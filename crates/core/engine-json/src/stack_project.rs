@@ -16,6 +16,9 @@ pub struct StackProject {
     pub sources: Option<BTreeMap<String, String>>,
     /// The archives that were taken back, since an update with them has failed.
     pub failed_sources: BTreeSet<String>,
+    /// The compose files of the last deployment that has named any, by their paths in the project.
+    pub files: Vec<String>,
+    pub has_services: bool,
 }
 
 /// See [`model::WrittenPath`].

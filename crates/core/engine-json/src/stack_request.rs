@@ -25,8 +25,14 @@ pub struct StackRequest {
     pub interpreted_variables: BTreeSet<(String, String)>,
     pub images: StackImages,
     pub project: ProjectFacts,
-    /// Set if objects that the files no longer define are removed.
-    pub prune: bool,
+    /// Absent if the files belong to no project, as on standard input.
+    pub origin: Option<ProjectOrigin>,
+    /// The services without `restart`, `deploy`, ports and routes. New ones stay stopped after an exit with 0.
+    pub plain_services: BTreeSet<String>,
+    /// Whether all objects that the files do not define are removed. If absent, only the services that the same files
+    /// have defined before are removed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prune: Option<bool>,
     pub accept_risks: Vec<String>,
     /// The index of an earlier plan, which the stack must still have.
     pub check_index: Option<String>,
@@ -40,6 +46,16 @@ impl StackRequest {
 }
 
 impl crate::ignored_fields::RequestBody for StackRequest {}
+
+/// Where the compose files of a request come from. See [`model::StackOrigin`].
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct ProjectOrigin {
+    pub project: String,
+    pub files: Vec<String>,
+    /// The services that the files define only in inactive profiles.
+    pub inactive_services: Vec<String>,
+}
 
 /// A network, secret or config.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -99,6 +115,13 @@ pub struct StackImages {
     pub default_names: Vec<String>,
     /// The results of the builds of this command; null for those that follow this plan.
     pub built: BTreeMap<String, Option<PinnedImage>>,
+    /// The names of `built` whose registry may provide the image instead.
+    pub pullable: BTreeSet<String>,
+    /// Set if no build may be skipped.
+    pub forces_builds: bool,
+    /// This and `checkout` are those of a [`model::StackBuild`].
+    pub sources: String,
+    pub checkout: String,
     /// The answers to [`crate::ClientQueries::images`]; null if the registry has failed.
     pub resolved: BTreeMap<String, Option<PinnedImage>>,
 }

@@ -20,6 +20,7 @@ mod container;
 mod container_id;
 mod cutover;
 mod daemon_ports;
+mod deployment_record;
 mod dns_name;
 mod docker_path;
 mod encryption;
@@ -108,6 +109,7 @@ pub use cutover::{
     standby_name,
 };
 pub use daemon_ports::DaemonPorts;
+pub use deployment_record::{DeploymentRecord, StackBuild, StackOrigin};
 pub use dns_name::{AddressRecord, DnsName, DnsStatus};
 pub use docker_path::DockerPath;
 pub use encryption::{

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::{Meta, Mount, MountKind, ServiceSpec, StackRecordId};
+use crate::{DeploymentRecord, Meta, Mount, MountKind, ServiceSpec, StackRecordId};
 
 /// What the cluster knows about a stack, also after its removal. Written by: `control`, with the services.
 #[derive(Debug, Clone, PartialEq)]
@@ -17,6 +17,7 @@ pub struct StackRecord {
     pub paths: Vec<WrittenPath>,
     /// The last specs of removed services with data or routes, without their variables and commands. The oldest is first.
     pub removed_services: Vec<ServiceSpec>,
+    pub deployments: DeploymentRecord,
 }
 
 /// A present or former writable mount of a host path or a project volume.
@@ -61,6 +62,7 @@ impl StackRecord {
             meta: Meta::default(),
             paths: Vec::new(),
             removed_services: Vec::new(),
+            deployments: DeploymentRecord::default(),
         }
     }
 

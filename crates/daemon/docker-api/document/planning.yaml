@@ -274,6 +274,8 @@ components:
         Paths: {type: array, items: {$ref: '#/components/schemas/WrittenPath'}}
         Sources: {type: object, additionalProperties: {type: string}, description: 'The archives that the project volumes are to have.'}
         FailedSources: {type: array, items: {type: string}, description: 'The archives that were taken back, since an update with them has failed.'}
+        Files: {type: array, items: {type: string}, description: 'The compose files of the last deployment that has named any, by their paths in the project.'}
+        HasServices: {type: boolean}
 
     WrittenPath:
       type: object

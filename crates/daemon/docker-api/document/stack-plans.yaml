@@ -37,9 +37,11 @@ components:
         Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
         Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
         InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
-        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that only a build or a running service can provide.'}
+        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that only a build or a running service can provide. Unless `ForcesBuilds` is set, the plan may skip the builds of `Pullable` names, and those that another `Checkout` has made of the same `Sources`.'}
         Project: {type: object, description: 'The bind mounts, what the client has at their sources, and the archives that it has made of them.'}
-        Prune: {type: boolean}
+        Origin: {type: object, nullable: true, description: 'The Git remote or directory of the `Project`, the paths of the compose `Files` in it, and the `InactiveServices` of other profiles.'}
+        PlainServices: {type: array, items: {type: string}, description: 'The services without `restart`, `deploy`, ports and routes. New ones get the restart condition `on-failure`.'}
+        Prune: {type: boolean, description: 'Whether all objects that the files do not define are removed. If absent, only the services that the same `Origin` has defined before are removed.'}
         AcceptRisks: {type: array, items: {type: string}}
         CheckIndex: {type: string, nullable: true, description: 'The `Index` of an earlier plan, which the stack must still have.'}
         Expected: {type: object, nullable: true, description: 'The `Changes` of an earlier plan and the names of its `Archives`. A deployment with others has the status 409.'}
@@ -51,6 +53,8 @@ components:
         Queries: {type: object, description: 'What the client has to find out first: `Images` to resolve, `Sources` to pack, and the `Files` of archives.'}
         Refusals: {type: array, items: {type: string}}
         MissingBuilds: {type: array, items: {type: string}, description: The services that cannot be deployed without their builds.}
+        PulledImages: {type: array, items: {type: string}, description: 'The names whose builds are skipped, since their registry provides the image.'}
+        ReusedImages: {type: object, description: 'The results of the builds that another checkout has made of the same sources, as in `Built`.'}
         Warnings: {type: array, items: {type: string}}
         UnresolvedImages: {type: array, items: {type: array}, description: 'Each name that is not resolved, with the image that a service keeps instead.'}
         Index: {type: string, description: It changes with any object of the stack.}

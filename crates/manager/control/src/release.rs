@@ -24,10 +24,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use authorization::Operation;
-use model::{Release, ReleaseId, ReleaseKind, ReleaseState};
+use model::{DeploymentRecord, Release, ReleaseId, ReleaseKind, ReleaseState};
 use orchestrator::revision::Rollback;
 use store::View;
 
+use crate::stack_record::record_deployment;
 use crate::{Control, Error, RiskFacts};
 pub(crate) use later_write::adjusted_releases;
 pub use queue::release_wait_reason;
@@ -54,7 +55,8 @@ impl Control {
         request.validate()?;
         let facts = std::mem::take(&mut request.risk_facts);
         let _routes = self.route_lock.lock().await;
-        self.submit_release(&facts, request.running_jobs, &|view| self.new_release(view, &request)).await
+        let release = |view: &View| self.new_release(view, &request);
+        self.submit_release(&facts, request.running_jobs, &request.record, &release).await
     }
 
     /// Commits the rollback of a stack as a release. The caller holds the lock of routes.
@@ -72,7 +74,8 @@ impl Control {
                 ..self.new_release(view, &request)
             }
         };
-        self.submit_release(&BTreeMap::new(), RunningJobs::Await, &release).await
+        self.submit_release(&BTreeMap::new(), RunningJobs::Await, &DeploymentRecord::default(), &release)
+            .await
     }
 
     /// Refuses a client that may not change a stack.
@@ -86,13 +89,17 @@ impl Control {
         &self,
         facts: &BTreeMap<String, RiskFacts>,
         running_jobs: RunningJobs,
+        record: &DeploymentRecord,
         release: &(dyn Fn(&View) -> Release + Sync),
     ) -> Result<Arc<Release>, Error> {
         let mut submitted = None;
         let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
             let release = release(&transaction.view);
             self.authorize_release(&transaction.view, &release.stack)?;
-            submitted = Some(transaction.submit(release, facts, running_jobs)?);
+            let release = transaction.submit(release, facts, running_jobs)?;
+            let changes = record_deployment(&transaction.view, &release.stack, record, transaction.now);
+            transaction.apply(changes)?;
+            submitted = Some(release);
             Ok(())
         };
         let view = self.commit_transaction(&mut decide).await?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{FormatVersion, ServiceId, ServiceSpec, StackRecord, StackRecordId};
+use model::{DeploymentRecord, FormatVersion, ServiceId, ServiceSpec, StackRecord, StackRecordId, Timestamp};
 use store::{Change, Key, Object, View};
 
 /// The number of removed stacks whose records are kept.
@@ -34,10 +34,8 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
     let former = written.keys().filter_map(|id| Some(view.service(*id)?.requested_spec()));
     let mut stacks: BTreeSet<&str> = BTreeSet::new();
     for spec in former.chain(written.values().flatten().copied()) {
-        stacks.extend(
-            spec.stack()
-                .filter(|it| spec.written_paths().next().is_some() || view.stack_record(it).is_some()),
-        );
+        let has_paths = |stack: &str| view.stack_record(stack).is_some_and(|record| !record.paths.is_empty());
+        stacks.extend(spec.stack().filter(|it| spec.written_paths().next().is_some() || has_paths(it)));
     }
     let removed = removed_services(view, &written);
     stacks.extend(removed.iter().filter_map(|spec| spec.stack()));
@@ -61,6 +59,29 @@ pub fn record_paths(view: &View, changes: &[Change]) -> Vec<Change> {
         result.extend(expired(view, &stacks));
     }
     result
+}
+
+/// Returns the changes of records that belong in the entry of a deployment's release.
+pub(crate) fn record_deployment(
+    view: &View,
+    stack: &str,
+    deployment: &DeploymentRecord,
+    now: Timestamp,
+) -> Vec<Change> {
+    if view.format() < FormatVersion::V7 || *deployment == DeploymentRecord::default() {
+        return Vec::new();
+    }
+    // A rollback can create a removed service again, which the next deployment then has to remove again.
+    let revisions = orchestrator::revision::of_stack(view, stack, now);
+    let mut known = Vec::from_iter(revisions.iter().map(|revision| &revision.spec.name));
+    known.extend(view.queued_specs().map(|spec| &spec.name));
+    let mut record = stack_record(view, stack);
+    record.deployments.add(deployment, &known);
+    let mut changes = Vec::from_iter(put(view, stack, record));
+    if view.stack_record(stack).is_none() {
+        changes.extend(expired(view, &[stack].into()));
+    }
+    changes
 }
 
 /// Returns the removed services whose successors could lose data or a restriction.

@@ -33,18 +33,19 @@ impl Plan {
             ErrorKind::AlreadyExists | ErrorKind::OutOfSequence => CommitError::Outdated(error),
             _ => CommitError::Failed(error),
         })?;
-        let release =
-            match control.create_release(ReleaseRequest { steps: self.steps.clone(), ..request }).await {
-                Ok(release) => release,
-                Err(error) if self.lacks_secret(control) => return Err(CommitError::Outdated(error)),
-                Err(error) => return Err(CommitError::Failed(error)),
-            };
+        let removes_first = request.removes_first;
+        let request = ReleaseRequest { steps: self.steps.clone(), record: self.record.clone(), ..request };
+        let release = match control.create_release(request).await {
+            Ok(release) => release,
+            Err(error) if self.lacks_secret(control) => return Err(CommitError::Outdated(error)),
+            Err(error) => return Err(CommitError::Failed(error)),
+        };
         let is_written = |step: &&PlanStep| {
             step.kind != ObjectKind::Service && matches!(step.action, PlanAction::Create | PlanAction::Update)
         };
         let written = self.output.steps.iter().filter(is_written).cloned().collect();
         let mut result = StackDeployment { written, ..StackDeployment::default() };
-        if !request.removes_first && self.has_pruned_before_migration(&before, &release) {
+        if !removes_first && self.has_pruned_before_migration(&before, &release) {
             result.warnings.push("warning: services are removed before the jobs have run, since a dependency takes over a volume, port or route".to_owned());
         }
         for spec in self.steps.iter().filter_map(|step| step.spec()) {

@@ -3,7 +3,7 @@
 use engine_json::equivalence::IMAGE_LABEL;
 use engine_json::{PinnedImage, ResolveImage, ServiceSpec};
 use image_reference::{Reference, familiar, has_name};
-use model::{RevisionAction, RevisionState};
+use model::{RevisionAction, RevisionState, TagTarget};
 
 use crate::planner::Planner;
 use crate::services::ServiceChange;
@@ -78,7 +78,7 @@ impl Planner<'_> {
         set_image(spec, kept);
     }
 
-    fn is_last_good_image(&self, service: &str, image: &str) -> bool {
+    pub(crate) fn is_last_good_image(&self, service: &str, image: &str) -> bool {
         let Some(service) = self.view.service_by_name(service) else { return false };
         let good =
             self.view.revisions_of_service(service.id).rfind(|it| it.state == RevisionState::Succeeded);
@@ -116,7 +116,7 @@ impl Planner<'_> {
     fn resolve(&mut self, name: &str, kept: Option<PinnedImage>, is_same_name: bool) -> Option<PinnedImage> {
         let (images, name) = (&self.request.images, familiar(name));
         if let Some(built) = images.built.get(&name) {
-            return built.clone();
+            return built.as_ref().or(self.output.reused_images.get(&name)).cloned();
         }
         match images.resolve {
             ResolveImage::Changed | ResolveImage::Never if is_same_name && kept.is_some() => return kept,
@@ -162,11 +162,13 @@ impl Planner<'_> {
 
     /// Returns the name of the node that has built an image, if the image is a build that no registry has.
     pub(crate) fn builder_of(&self, image: &str) -> Option<String> {
+        Some(self.view.node(*self.unpushed_build(image)?.nodes.first()?)?.name())
+    }
+
+    pub(crate) fn unpushed_build(&self, image: &str) -> Option<&TagTarget> {
         let reference = image.parse::<Reference>().ok()?;
         let tag = self.view.image_tag(&format!("{}:{}", reference.name(), reference.tag()?))?;
-        let build =
-            tag.targets.iter().find(|it| !it.is_from_registry && Some(it.image) == reference.digest())?;
-        Some(self.view.node(*build.nodes.first()?)?.name())
+        tag.targets.iter().find(|it| !it.is_from_registry && Some(it.image) == reference.digest())
     }
 
     /// Warns if a service with `build` gets an image that another stack runs, and that this command has not built.
@@ -217,7 +219,7 @@ fn tag_replacing_build<'a>(
 }
 
 /// Returns the images of a service's containers and mounts.
-fn images_of(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+pub(crate) fn images_of(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
     let mounts = spec.task_template.container_spec.iter().flat_map(|it| &it.mounts);
     mounts.filter(|mount| mount.kind == "image").map(|mount| mount.source.as_str()).chain([spec.image()])
 }

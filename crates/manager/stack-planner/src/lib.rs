@@ -7,12 +7,14 @@
 //!
 //! It reads no compose files, and does not carry out releases: `compose` and `control` do.
 
+mod builds;
 mod commit;
 mod images;
 mod middleware_order;
 mod mounts;
 mod networks;
 mod observations;
+mod origin;
 mod plan;
 mod planner;
 mod risks;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use control::{DryRun, RiskFacts, TriedWrite};
 use engine_json::{ObjectKind, PlanAction, PlanStep, RegistryAuth, ReportedRisks, StackPlan, StackRequest};
-use model::{NetworkSpec, ReleaseState, ReleaseStep, Secret};
+use model::{DeploymentRecord, NetworkSpec, ReleaseState, ReleaseStep, Secret};
 use store::View;
 
 use crate::mounts::ProjectFiles;
@@ -40,6 +40,7 @@ pub struct Plan {
     pub(crate) reports: BTreeMap<String, ReportedRisks>,
     pub(crate) orphans: Vec<StoredObject>,
     pub(crate) versioned_secrets: Vec<StoredObject>,
+    pub(crate) record: DeploymentRecord,
 }
 
 /// Plans the deployment of a stack on the state of a dry run, which also checks the permissions of its user.
@@ -60,6 +61,7 @@ pub fn plan_stack(dry_run: DryRun, stack: &str, request: &StackRequest, observed
         let text = format!("stack {stack} has changed since it was planned: look at `stack plan` again");
         planner.output.refusals.push(text);
     }
+    planner.skip_builds();
     let plan = planner.plan(dry_run.without_refusal_of_risks());
     let Planner { queries, output, .. } = planner;
     match plan {
@@ -94,6 +96,7 @@ impl Planner<'_> {
             self.pin_images(change);
             services::finish(change, &written);
         }
+        self.confirm_reuse(&changes);
         self.check_progress()?;
         let unwritten = self.unwritten_volumes(&changes);
         dry_run.assume_empty(&unwritten);
@@ -144,6 +147,7 @@ impl Planner<'_> {
             reports: records.reports,
             orphans,
             versioned_secrets: self.versioned_secrets(),
+            record: self.deployment_record(),
         })
     }
 

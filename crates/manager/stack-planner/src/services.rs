@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use engine_json::equivalence::{keep_equivalent, without_ids};
 use engine_json::{
-    Difference, Labels, ObjectKind, PlanAction, PlanStep, ReleaseServiceRequest, Service, ServiceLabels,
-    ServiceSpec, UpdateConfig, diff_json,
+    Difference, Labels, ObjectKind, PlanAction, PlanStep, ReleaseServiceRequest, RestartPolicy, Service,
+    ServiceLabels, ServiceSpec, UpdateConfig, diff_json,
 };
 use model::ReleaseFailureAction;
 use store::View;
@@ -61,6 +61,9 @@ impl<'a> Planner<'a> {
             if self.view.format() < model::FormatVersion::V7 {
                 spec.update_config.iter_mut().chain(&mut spec.rollback_config).for_each(make_explicit);
             }
+            if self.request.plain_services.contains(&spec.name) {
+                spec.task_template.restart_policy = plain_restart_policy(current);
+            }
             let stored = current.and_then(|_| self.view.service_by_name(&spec.name));
             if let Some((current, stored)) = current.zip(stored) {
                 spec.task_template.force_update = current.spec.task_template.force_update;
@@ -79,21 +82,6 @@ impl<'a> Planner<'a> {
             changes.push(ServiceChange { request, current, spec, differences: Vec::new(), is_retried });
         }
         changes
-    }
-
-    /// Returns the names of the services that the files no longer have. Without `--prune`, it only warns of them.
-    pub(crate) fn services_to_remove(&mut self) -> Vec<String> {
-        let wanted = &self.request.release.services;
-        let mut names: Vec<String> = self.current.services.iter().map(|it| it.spec.name.clone()).collect();
-        names.retain(|name| wanted.iter().all(|service| service.spec.name != *name));
-        names.sort_unstable();
-        if self.request.prune || names.is_empty() {
-            return names;
-        }
-        let names = names.join(", ");
-        let line = format!("Services that are not in the files stay until you deploy with --prune: {names}");
-        self.output.warnings.push(line);
-        Vec::new()
     }
 
     /// `after` is the state after the writes of the deployment.
@@ -179,6 +167,15 @@ fn make_explicit(config: &mut UpdateConfig) {
         stored.make_explicit();
         *config = UpdateConfig::from(&stored);
     }
+}
+
+/// Returns the policy with which a service stays stopped after an exit with 0, as with Compose. A service that was created
+/// without it may rely on its restarts.
+fn plain_restart_policy(current: Option<&Service>) -> Option<RestartPolicy> {
+    let policy = RestartPolicy { condition: "on-failure".to_owned(), ..RestartPolicy::default() };
+    let Some(current) = current else { return Some(policy) };
+    let present = current.spec.task_template.restart_policy.as_ref()?;
+    (present.condition == policy.condition).then_some(policy)
 }
 
 /// For an autoscaled service, `replicas` in a file is only its first number.

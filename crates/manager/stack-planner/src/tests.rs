@@ -1,5 +1,6 @@
 //! Plans and their commits on a real manager, whose tasks never start.
 
+mod defaults;
 mod objects;
 mod properties;
 mod read_only_sources;

@@ -53,7 +53,7 @@ impl Users {
 impl Planner<'_> {
     /// Returns the objects that `--prune` removes unless they are used: those that the files do not define.
     pub(crate) fn orphans(&self) -> Vec<StoredObject> {
-        if !self.request.prune {
+        if self.request.prune != Some(true) {
             return Vec::new();
         }
         let is_defined =

@@ -163,6 +163,23 @@ impl BuildConverter<'_> {
     }
 }
 
+/// Returns the names of builds that have a tag other than `latest`, unless a `pull_policy` or another build needs the build.
+pub(super) fn pullable_images(services: &Map, builds: &[Build]) -> BTreeSet<String> {
+    let mut needed: BTreeSet<String> =
+        builds.iter().flat_map(|it| it.built_contexts.values()).cloned().collect();
+    let mut named = BTreeSet::new();
+    for service in services.values().map(|entry| &entry.node).filter(|node| node.get("build").is_some()) {
+        let Ok(image) = service.text_of("image").parse::<Reference>() else { continue };
+        if image.tag() == Some("latest")
+            || matches!(service.text_of("pull_policy").as_str(), "build" | "never")
+        {
+            needed.insert(image.familiar());
+        }
+        named.insert(image.familiar());
+    }
+    &named - &needed
+}
+
 fn fields<'n>(node: &'n Node, name: &str) -> impl Iterator<Item = (String, &'n Node)> + use<'n> {
     node.get(name)
         .and_then(Node::fields)
@@ -229,6 +246,32 @@ mod tests {
         assert_eq!(found, ["z:latest /p/z", "s-a:latest /p", "s-d:latest /p/sub"]);
         assert_eq!(builds[1].args, [("LEVEL".into(), "info".into())].into());
         assert_eq!(Vec::from_iter(builds[2].contexts.values()), ["/p/d", "git@h:r"]);
+    }
+
+    #[test]
+    fn image_is_built_unless_a_registry_has_to_or_may_provide_it() {
+        for (fields, expected) in [
+            ("build: .", "built"),
+            ("build: absent", "built"),
+            ("build: ., image: a", "built"),
+            ("build: ., image: 'a:1'", "pullable"),
+            ("build: ., image: 'a:1', pull_policy: build", "built"),
+            ("build: ., image: a, pull_policy: always", "pulled"),
+            ("build: {context: absent, cache_to: [a]}, image: a", "pulled"),
+        ] {
+            let text = format!("services: {{web: {{{fields}}}}}");
+            let host = InMemoryHost::with(&[("compose.yaml", &text), ("Dockerfile", "")]);
+            let request = LoadRequest { builds: BuildMode::AsNeeded, ..request(&["compose.yaml"]) };
+
+            let stack = load(&request, &host).unwrap().stack("s", &host).unwrap();
+
+            let found = match (stack.builds.len(), stack.pullable_images.len()) {
+                (0, _) => "pulled",
+                (_, 0) => "built",
+                _ => "pullable",
+            };
+            assert_eq!(found, expected, "{fields}");
+        }
     }
 
     #[test]

@@ -14,7 +14,13 @@ const SERVICE_KEYS: &[Key] = &[
         "build",
         ValueSyntax::Mapping(&super::build::BUILD),
         "./web",
-        "how `--build` [builds the image](#building-images)",
+        "how a deployment [builds the image](#building-images)",
+    ),
+    supported(
+        "pull_policy",
+        ValueSyntax::Scalar,
+        "build",
+        "whether a service with `build` and `image` is [built](#building-images)",
     ),
     supported(
         "container_name",
@@ -217,7 +223,6 @@ const SERVICE_KEYS: &[Key] = &[
     ignored("mac_address", "addresses are assigned automatically"),
     ignored("oom_kill_disable", "without it a container could stop its whole node"),
     ignored("pid", "each container has a PID namespace of its own"),
-    ignored("pull_policy", "`--resolve-image` determines when a tag is resolved again"),
     ignored("pull_refresh_after", "a tag is resolved again with every `stack deploy`"),
     ignored("runtime", "there is one runtime, and `nvidia` adds no GPU: for that, write `gpus: all`"),
     ignored("storage_opt", "the storage driver has no options"),

@@ -41,6 +41,7 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("networks.web.ipam.config", "subnet") => (&[], &[]),
         ("networks.web.ipam.config", _) => (&[("subnet", "10.9.0.0/24")], &[]),
         ("services.web.deploy.resources.reservations.devices", _) => (&[("capabilities", "[x]")], &[]),
+        ("services.web", "pull_policy") => (&[("image", "\"x:1\""), ("build", ".")], &[]),
         ("services.web", _) => (&[("image", "x")], &[]),
         ("volumes.web.backup", "service") => (&[("command", "x"), ("service", "db")], &[]),
         ("include", "path") => (&[("path", "third.yaml")], &[]),

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use clap::Args;
 use client::Context;
-use compose::BuildMode;
+use compose::{BuildMode, LoadRequest};
 
 use super::files::{ComposeFileOptions, convert};
 
@@ -21,8 +21,10 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let (project, host) =
-        arguments.files.project(context, None, arguments.skip_interpolation, BuildMode::Show).await?;
+    let (request, host) = arguments.files.request(context).await?;
+    let request =
+        LoadRequest { keeps_variables: arguments.skip_interpolation, builds: BuildMode::Show, ..request };
+    let project = arguments.files.project(context, &request, &host)?;
     if !arguments.skip_interpolation {
         convert(context, &project, STACK_NAME, &host)?;
     }

@@ -90,8 +90,8 @@ struct Deployment {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let (began, options) = (Instant::now(), &arguments.options);
-    let commit = git::commit(options.files.directory()).await;
     let mut planning = Planning::load(context, options).await?;
+    let commit = git::commit(planning.directory()).await;
     arguments.complete(&mut planning.request, commit.unwrap_or_default());
     planning.build(context, options.build_node.as_deref(), arguments.quiet).await?;
     let mut retries = 0;
@@ -101,7 +101,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
             result => break result?,
         }
     };
-    let command = wait::resume_command(&options.stack, &deployment.result.release.id);
+    let command = wait::resume_command(&planning.stack.name, &deployment.result.release.id);
     let result = until_interrupted(context, &command, tokio::signal::ctrl_c(), async |context| {
         follow(context, &arguments, &deployment, began).await
     })
@@ -116,7 +116,7 @@ fn is_conflict(error: &anyhow::Error) -> bool {
 
 /// Gets the plan, uploads its archives, and lets the manager commit it.
 async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Planning) -> Result<Deployment> {
-    let (stack, silent) = (&arguments.options.stack, without_output(context));
+    let (stack, silent) = (&planning.stack.name.clone(), without_output(context));
     let route = Route::new(planning.path("plan"));
     let (plan, before) =
         tokio::join!(planning.fetch(context, route), silent.engine.get(progress::services_route(stack)));
@@ -127,7 +127,7 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
     }
     ensure!(plan.missing_builds.is_empty(), "{}", plan.missing_builds.join("\n"));
     if shown != planning.request.expected {
-        print_changes(context, &plan, arguments.options.files.directory(), arguments.quiet).await;
+        print_changes(context, &plan, planning.directory(), arguments.quiet).await;
         print_mounts(context, &plan)?;
     }
     planning.archives.upload(context, &plan.archives).await?;
@@ -173,8 +173,8 @@ async fn follow(
     deployment: &Deployment,
     began: Instant,
 ) -> Result<()> {
-    let (stack, StackDeployment { written, release, warnings, pruned }) =
-        (&arguments.options.stack, &deployment.result);
+    let StackDeployment { written, release, warnings, pruned } = &deployment.result;
+    let stack = &release.stack;
     print_objects(context, written)?;
     let mut wait = ReleaseWait::new(stack, Some(&deployment.before), arguments.quiet);
     wait.report_writes(context, release)?;

@@ -4,19 +4,23 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use client::Context;
 use compose::{BuildMode, HostEnvironment, LoadRequest, Problem, Project, Stack, load};
+use engine_json::ProjectOrigin;
 use tokio::io::AsyncReadExt as _;
+
+use super::origin;
 
 /// The file name that stands for standard input.
 const STDIN: &str = "-";
+const NO_FILE: &str = "Specify a Compose file (with --compose-file)";
 
 /// Flags that select the compose files of a stack.
 #[derive(Debug, Args)]
 pub(super) struct ComposeFileOptions {
-    /// Path to a compose file, or `-` for standard input; later files override earlier ones. By default, the files that Compose finds
+    /// Path to a compose file, or `-` for standard input; later files override earlier ones. By default, those of the stack's last deployment, or else those that Compose finds
     #[arg(short = 'c', long = "compose-file", value_name = "FILE", value_delimiter = ',')]
     files: Vec<PathBuf>,
     /// A file of variables, instead of `.env` beside the first compose file
@@ -35,37 +39,15 @@ pub(super) struct ComposeFileOptions {
 }
 
 impl ComposeFileOptions {
-    /// Returns the directory of the first file, which is empty for the current one.
-    pub(super) fn directory(&self) -> Option<PathBuf> {
-        Some(self.paths(&std::env::current_dir().ok()?).first()?.parent()?.to_owned())
-    }
-
-    fn paths(&self, current_dir: &Path) -> Vec<PathBuf> {
-        if !self.files.is_empty() {
-            return self.files.clone();
-        }
-        compose::default_files(current_dir, &LocalHost { input: None })
-    }
-
-    /// Loads the project, and prints its warnings.
-    pub(super) async fn project(
-        &self,
-        context: &mut Context,
-        name: Option<&str>,
-        keeps_variables: bool,
-        builds: BuildMode,
-    ) -> Result<(Project, LocalHost)> {
+    /// Returns the request for the named files, or else for those that Compose finds.
+    pub(super) async fn request(&self, context: &mut Context) -> Result<(LoadRequest, LocalHost)> {
         let current_dir = std::env::current_dir().context("find the current folder")?;
-        let files = self.paths(&current_dir);
-        if files.is_empty() {
-            bail!("Specify a Compose file (with --compose-file)");
-        }
-        if self.files.is_empty() {
-            // An override file is often meant only for development.
-            let names: Vec<_> = files.iter().map(|file| file.display().to_string()).collect();
-            context.console.write_error_line(&format::escape::line(&format!("Reading {}", names.join(", "))));
-        }
         let mut host = LocalHost { input: None };
+        let files = if self.files.is_empty() {
+            compose::default_files(&current_dir, &host)
+        } else {
+            self.files.clone()
+        };
         if files.iter().any(|file| file == Path::new(STDIN)) {
             let mut text = Vec::new();
             context
@@ -81,22 +63,59 @@ impl ComposeFileOptions {
             dir: current_dir,
             env_files: self.env_file.clone(),
             profiles: self.profile.clone(),
-            name: name.map(str::to_owned),
             root: self.project_root.clone(),
             allowed_paths: self.allow_path.clone(),
-            keeps_variables,
-            builds,
+            ..LoadRequest::default()
         };
-        let project = load(&request, &host)?;
-        warn(context, project.warnings());
-        Ok((project, host))
+        Ok((request, host))
     }
 
-    /// Loads the project as the stack `name`.
-    pub(super) async fn stack(&self, context: &mut Context, name: &str, builds: BuildMode) -> Result<Stack> {
-        let (project, host) = self.project(context, Some(name), false, builds).await?;
-        convert(context, &project, name, &host)
+    /// Loads the project, and prints its warnings.
+    pub(super) fn project(
+        &self,
+        context: &mut Context,
+        request: &LoadRequest,
+        host: &LocalHost,
+    ) -> Result<Project> {
+        ensure!(!request.files.is_empty(), NO_FILE);
+        if self.files.is_empty() && request.files != [Path::new("compose.yaml")] {
+            // An override file is often meant only for development.
+            let names: Vec<_> = request.files.iter().map(|file| file.display().to_string()).collect();
+            context.console.write_error_line(&format::escape::line(&format!("Reading {}", names.join(", "))));
+        }
+        let project = load(request, host)?;
+        warn(context, project.warnings());
+        Ok(project)
     }
+
+    /// Loads the project as the stack `name`, or as the one that the project names.
+    pub(super) async fn stack(
+        &self,
+        context: &mut Context,
+        name: Option<&str>,
+        builds: BuildMode,
+    ) -> Result<(Stack, Option<ProjectOrigin>)> {
+        let (mut request, host) = self.request(context).await?;
+        let name = match name {
+            Some(name) => name.to_owned(),
+            None => own_name(&request, &host)?,
+        };
+        if self.files.is_empty() && host.variable("COMPOSE_FILE").is_none_or(|list| list.is_empty()) {
+            request.files = origin::default_files(context, &name, &request).await?;
+        }
+        let request = LoadRequest { name: Some(name.clone()), builds, ..request };
+        let project = self.project(context, &request, &host)?;
+        let stack = convert(context, &project, &name, &host)?;
+        let origin = origin::describe(&request, &stack).await;
+        Ok((stack, origin))
+    }
+}
+
+/// Unlike with Compose, the directory does not name a stack: checkouts differ in that name, and projects share it.
+fn own_name(request: &LoadRequest, host: &LocalHost) -> Result<String> {
+    ensure!(!request.files.is_empty(), NO_FILE);
+    let name = load(request, host)?.stack_name(host);
+    name.context("the stack needs a name: add it to the command, or as `name:` to the compose file")
 }
 
 /// Converts a project to the stack `name`, and prints the warnings of the conversion.

@@ -32,6 +32,23 @@ pub(super) async fn lacks_commit(dir: Option<PathBuf>, commit: &str) -> bool {
         && git(dir, &["merge-base", "--is-ancestor", commit, "HEAD"]).await.is_none()
 }
 
+/// Returns the root of the work tree that has a directory.
+pub(super) async fn work_tree(dir: &Path) -> Option<PathBuf> {
+    git(dir, &["rev-parse", "--show-toplevel"]).await.map(PathBuf::from)
+}
+
+/// Returns the address from which the repository of a directory was cloned. It may have credentials.
+pub(super) async fn remote(dir: &Path) -> Option<String> {
+    git(dir, &["config", "--local", "--get", "remote.origin.url"]).await
+}
+
+/// Returns the id of the content of a directory, if all its files are committed or ignored.
+pub(super) async fn committed_tree(dir: &Path) -> Option<String> {
+    let tree = git(dir, &["rev-parse", "--verify", "HEAD:./"]).await?;
+    let changes = git(dir, &["status", "--porcelain", "--untracked-files=normal", "."]).await?;
+    changes.is_empty().then_some(tree)
+}
+
 /// The statuses of the files in a directory.
 pub(super) struct FileStatuses {
     /// The files that are not ignored, and nested repositories. Absent without a repository.

@@ -8,8 +8,8 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::Context;
 use compose::{BuildMode, ProjectMounts, Stack};
 use engine_json::{
-    ProjectFacts, ReleaseRequest, ReleaseServiceRequest, ResolveImage, SecretSpec, StackImages, StackObject,
-    StackRequest,
+    ProjectFacts, ProjectOrigin, ReleaseRequest, ReleaseServiceRequest, ResolveImage, SecretSpec,
+    StackImages, StackObject, StackRequest,
 };
 
 use super::files::ComposeFileOptions;
@@ -20,22 +20,26 @@ use crate::risk::RiskOptions;
 /// Flags that `stack deploy` and `stack plan` share.
 #[derive(Debug, Args)]
 pub(super) struct DeployOptions {
-    /// The name of the stack
-    pub stack: String,
+    /// The name of the stack; by default, `COMPOSE_PROJECT_NAME`, or the `name` in the files
+    stack: Option<String>,
     #[command(flatten)]
-    pub files: ComposeFileOptions,
+    files: ComposeFileOptions,
     /// Replaces `files`.
     #[arg(skip)]
     pub upload: Option<Upload>,
-    /// Build the images of the services that have `build`
-    #[arg(long)]
+    /// Build every service that has `build`, also if a registry or an earlier deployment has its image
+    #[arg(long, overrides_with = "no_build")]
     build: bool,
-    /// Build on this node (default: one that is labelled as builder, or else the manager)
-    #[arg(long, value_name = "NODE", requires = "build")]
-    pub build_node: Option<String>,
-    /// Remove services, networks, secrets and configs that are no longer in the files
+    /// Build no image
     #[arg(long)]
-    prune: bool,
+    no_build: bool,
+    /// Build on this node (default: one that is labelled as builder, or else the manager)
+    #[arg(long, value_name = "NODE", conflicts_with = "no_build")]
+    pub build_node: Option<String>,
+    /// Remove all services, networks, secrets and configs that are not in the files; by default, only the services that
+    /// the same files have defined before
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = format::boolean::parse)]
+    prune: Option<bool>,
     /// Keep the present number of replicas of existing services, whatever the files say
     #[arg(long)]
     keep_replicas: bool,
@@ -53,16 +57,21 @@ fn resolve_image_parser() -> impl TypedValueParser<Value = ResolveImage> {
 
 impl DeployOptions {
     /// Loads the compose files, and prints their warnings.
-    pub(super) async fn load(&self, context: &mut Context) -> Result<Stack> {
-        let builds = if self.build { BuildMode::Execute } else { BuildMode::Skip };
-        match &self.upload {
-            Some(upload) => upload.stack(context, &self.stack),
-            None => self.files.stack(context, &self.stack, builds).await,
+    pub(super) async fn load(&self, context: &mut Context) -> Result<(Stack, Option<ProjectOrigin>)> {
+        let name = self.stack.as_deref();
+        if let Some(upload) = &self.upload {
+            return Ok((upload.stack(context, name.unwrap_or_default())?, None));
         }
+        let builds = match (self.build, self.no_build) {
+            (true, _) => BuildMode::Execute,
+            (false, true) => BuildMode::Skip,
+            (false, false) => BuildMode::AsNeeded,
+        };
+        self.files.stack(context, name, builds).await
     }
 
     /// Returns the request for a stack, before its builds.
-    pub(super) fn request(&self, stack: &Stack) -> StackRequest {
+    pub(super) fn request(&self, stack: &Stack, origin: Option<ProjectOrigin>) -> StackRequest {
         let service = |service: &compose::Service| ReleaseServiceRequest {
             spec: service.spec_with_references(),
             keep_replicas: self.keep_replicas,
@@ -91,9 +100,13 @@ impl DeployOptions {
                 buildable: stack.buildable_images.clone(),
                 default_names: stack.default_images.clone(),
                 built: built.collect(),
+                pullable: stack.pullable_images.clone(),
+                forces_builds: self.build,
                 ..StackImages::default()
             },
             project: project_facts(&stack.project_mounts),
+            origin,
+            plain_services: stack.plain_services.clone(),
             prune: self.prune,
             accept_risks: self.risks.accept_risk.iter().map(ToString::to_string).collect(),
             check_index: None,

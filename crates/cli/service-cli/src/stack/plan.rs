@@ -41,7 +41,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if is_for_scripts {
         plan.steps.iter_mut().for_each(|step| step.warnings.append(&mut step.notes));
         let output =
-            json!({"Stack": options.stack, "Index": index, "Steps": plan.steps, "Risks": plan.risks});
+            json!({"Stack": planning.stack.name, "Index": index, "Steps": plan.steps, "Risks": plan.risks});
         plan.notes.iter().for_each(|line| context.console.write_error_line(line));
         let text = match &arguments.format {
             Some(format) => format::object(&output, format)?,
@@ -49,7 +49,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         };
         return Ok(context.console.write_line(&text)?);
     }
-    print_changes(context, &plan, options.files.directory(), false).await;
+    print_changes(context, &plan, planning.directory(), false).await;
     let mut lines: Vec<String> = plan.steps.iter().flat_map(step_lines).collect();
     lines.push(format!(
         "index  {index}: `stack deploy --check-index {index}` fails if the stack has changed by then"

@@ -6,12 +6,13 @@ use std::path::PathBuf;
 use anyhow::{Result, bail, ensure};
 use build_cli::{BuiltImage, Placement};
 use client::{Context, Error, Route, percent_encode};
-use compose::Stack;
+use compose::{Build, Stack};
 use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
+use image_reference::Digest;
 
-use super::git;
 use super::options::DeployOptions;
 use super::sources::Archives;
+use super::{build_sources, git};
 use crate::service::image::{UnresolvedImage, query_registry};
 
 /// The request for one stack, with the answers so far.
@@ -24,9 +25,14 @@ pub(super) struct Planning {
 
 impl Planning {
     pub(super) async fn load(context: &mut Context, options: &DeployOptions) -> Result<Self> {
-        let stack = options.load(context).await?;
+        let (stack, origin) = options.load(context).await?;
         let archives = Archives::new(&stack);
-        Ok(Self { request: options.request(&stack), stack, archives, unresolved: BTreeMap::new() })
+        Ok(Self { request: options.request(&stack, origin), stack, archives, unresolved: BTreeMap::new() })
+    }
+
+    /// Returns the directory of the first compose file, unless the files were uploaded.
+    pub(super) fn directory(&self) -> Option<PathBuf> {
+        Some(self.stack.project_mounts.dir.clone()).filter(|dir| dir.is_absolute())
     }
 
     /// Builds the images of the stack. Builds move tags of the cluster, so errors and refused risks come first.
@@ -39,18 +45,29 @@ impl Planning {
         if self.stack.builds.is_empty() {
             return Ok(());
         }
-        let (name, copy) = (self.stack.name.clone(), super::without_output(context));
-        let (plan, placement) = tokio::join!(
-            self.fetch(context, Route::new(self.path("plan"))),
-            Placement::resolve(&copy, Some(&name), node)
+        let (placement, sources) = tokio::join!(
+            Placement::resolve(context, Some(&self.stack.name), node),
+            build_sources::digest(&self.stack.builds)
         );
-        let plan = plan?;
+        // Administrators and the users of the stack have separate build caches.
+        let is_restricted = placement.as_ref().is_ok_and(Placement::is_restricted);
+        let checkout = format!("{is_restricted} {}", self.stack.project_mounts.dir.display());
+        self.request.images.checkout = Digest::of(checkout.as_bytes()).short();
+        self.request.images.sources = sources.clone().unwrap_or_default();
+        let plan = self.fetch(context, Route::new(self.path("plan"))).await?;
         if !plan.refusals.is_empty() {
             return self.report(context, &plan);
         }
-        // Files may be edited during the builds.
+        let builds = self.remaining_builds(context, plan);
+        if builds.is_empty() {
+            return Ok(());
+        }
+        let references = build_cli::build_stack(context, &placement?, &builds, is_quiet).await?;
+        // Files may have been edited during the builds.
         self.request.project.sources.clear();
-        let references = build_cli::build_stack(context, &placement?, &self.stack.builds, is_quiet).await?;
+        if sources.is_some() && build_sources::digest(&self.stack.builds).await != sources {
+            self.request.images.sources.clear();
+        }
         for (name, BuiltImage { reference, platform }) in
             build_cli::inspect_images(context, &references).await?
         {
@@ -60,6 +77,23 @@ impl Planning {
                 .insert(name, Some(PinnedImage { image: reference, platforms: vec![platform] }));
         }
         Ok(())
+    }
+
+    /// Names the builds that a plan skips, gives the request their results, and returns the others.
+    fn remaining_builds(&mut self, context: &mut Context, plan: StackPlan) -> Vec<Build> {
+        let (pulled, others): (Vec<Build>, Vec<Build>) =
+            self.stack.builds.iter().cloned().partition(|build| plan.pulled_images.contains(&build.names[0]));
+        for Build { names, .. } in pulled {
+            self.request.images.built.retain(|name, _| !names.contains(name));
+            let line = format!("Using {} from its registry; --build builds it instead", names[0]);
+            context.console.write_error_line(&line);
+        }
+        if plan.reused_images.is_empty() {
+            return others;
+        }
+        context.console.write_error_line("Keeping the images of this commit; --build builds them again");
+        self.request.images.built.extend(plan.reused_images.into_iter().map(|(name, it)| (name, Some(it))));
+        Vec::new()
     }
 
     pub(super) fn path(&self, verb: &str) -> String {

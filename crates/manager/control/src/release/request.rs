@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep,
-    StepAction, StepResult, Timestamp,
+    DeploymentRecord, Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseOperation,
+    ReleaseState, ReleaseStep, StepAction, StepResult, Timestamp,
 };
 use orchestrator::revision::{self, Action, Rollback, Step};
 use store::View;
@@ -39,6 +39,8 @@ pub struct ReleaseRequest {
     pub running_jobs: RunningJobs,
     /// By the names of services.
     pub risk_facts: BTreeMap<String, RiskFacts>,
+    /// What it adds to the record of the stack.
+    pub record: DeploymentRecord,
 }
 
 impl ReleaseRequest {
@@ -54,6 +56,7 @@ impl ReleaseRequest {
             removes_first: false,
             running_jobs: RunningJobs::Await,
             risk_facts: BTreeMap::new(),
+            record: DeploymentRecord::default(),
         }
     }
 

@@ -416,7 +416,7 @@ impl<'a> Stack<'a> {
             || self.view.tasks_of_service(service.id).filter(|it| it.spec_version == service.spec_version);
         !service.spec.mode.is_job()
             && !service.is_rolling_out()
-            && service.spec.task.restart.as_ref().is_some_and(|it| it.condition == RestartCondition::None)
+            && service.spec.task.restart.as_ref().is_some_and(|it| it.condition != RestartCondition::Any)
             && tasks().any(|task| task.status.state == TaskState::Complete)
             && self.view.tasks_of_service(service.id).all(|task| !task.is_live())
     }

@@ -142,12 +142,19 @@ pub(super) fn mounts_of(spec: &ServiceSpec) -> impl Iterator<Item = &Mount> {
 
 /// Returns the written paths of a stack, and the archives that its project volumes are to have.
 pub fn stack_project(view: &View, stack: &str, salt: String) -> StackProject {
-    let paths = control::stack_record(view, stack).paths.into_iter().map(Into::into).collect();
+    let record = control::stack_record(view, stack);
     let sources = view.project_sources(view.services_of_stack(stack));
     let sources =
         sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect();
     let failed = view.services_of_stack(stack).flat_map(|service| view.failed_project_sources(service));
-    StackProject { salt, paths, sources: Some(sources), failed_sources: failed.map(str::to_owned).collect() }
+    StackProject {
+        salt,
+        paths: record.paths.into_iter().map(Into::into).collect(),
+        sources: Some(sources),
+        failed_sources: failed.map(str::to_owned).collect(),
+        files: record.deployments.origins.last().map(|origin| origin.files.clone()).unwrap_or_default(),
+        has_services: view.services_of_stack(stack).next().is_some(),
+    }
 }
 
 /// Returns the facts without those of the nodes.

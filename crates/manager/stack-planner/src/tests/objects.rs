@@ -93,7 +93,7 @@ async fn pruning_keeps_only_the_objects_that_a_revision_uses() {
     };
     manager.control.create_secret(model::SecretKind::Config, unused).await.unwrap();
 
-    let plan = plan(&manager, &StackRequest { prune: true, ..web() }).await.unwrap();
+    let plan = plan(&manager, &StackRequest { prune: Some(true), ..web() }).await.unwrap();
     let pruned = commit(&manager, &plan).await.unwrap().pruned;
 
     let mut lines = Vec::from_iter(

@@ -25,7 +25,7 @@ fn file() -> impl Strategy<Value = (StackRequest, &'static str)> {
             merge(&mut fields, &container(&json!({"Env": env})));
             specs.push((name, fields));
         }
-        (StackRequest { prune, ..with_secret(request(&specs), content) }, content)
+        (StackRequest { prune: Some(prune), ..with_secret(request(&specs), content) }, content)
     })
 }
 

@@ -61,7 +61,7 @@ async fn service_that_the_files_lack_is_named_or_pruned() {
     deploy(&manager, &request(&[("web", json!({}))])).await;
 
     let kept = deploy(&manager, &api).await;
-    let pruned = deploy(&manager, &StackRequest { prune: true, ..api }).await;
+    let pruned = deploy(&manager, &StackRequest { prune: Some(true), ..api }).await;
 
     assert_eq!(
         kept.warnings,
@@ -165,7 +165,7 @@ fn with_default_image(digest: Option<char>) -> StackRequest {
 }
 
 /// Deploys a request, and lets the revisions of its services succeed, although their tasks never start.
-async fn deploy_successfully(manager: &TestManager, request: &StackRequest) {
+pub(super) async fn deploy_successfully(manager: &TestManager, request: &StackRequest) {
     deploy(manager, request).await;
     for service in &request.release.services {
         let id = manager.service(&service.spec.name).id;

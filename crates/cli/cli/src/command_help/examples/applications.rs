@@ -29,11 +29,8 @@ pub(super) const EXAMPLES: &[Examples] = &[
     Examples {
         commands: &["stack deploy"],
         lines: &[
-            ("Create or update the stack shop", "drover stack deploy -c compose.yaml shop"),
-            (
-                "Build its images first, and wait until it runs",
-                "drover stack deploy --build --detach=false -c compose.yaml shop",
-            ),
+            ("Build and release the stack shop", "drover stack deploy shop"),
+            ("Add the settings of a second file", "drover stack deploy -c compose.yaml -c prod.yaml shop"),
         ],
     },
     Examples {

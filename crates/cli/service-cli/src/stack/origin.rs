@@ -1,0 +1,147 @@
+//! The project that compose files belong to, and the files of the last deployment of a stack.
+
+use std::path::{Component, Path, PathBuf};
+
+use anyhow::{Result, bail, ensure};
+use client::{Context, Route, percent_encode};
+use compose::{LoadRequest, Stack};
+use engine_json::{ProjectOrigin, StackProject};
+use format::escape;
+
+use super::git;
+
+/// Returns the origin of the files of a request, or `None` if one of them is a stream.
+pub(super) async fn describe(request: &LoadRequest, stack: &Stack) -> Option<ProjectOrigin> {
+    let mut files = Vec::new();
+    for file in &request.files {
+        let path = request.dir.join(file);
+        if !path.is_file() || path.starts_with("/dev") {
+            return None;
+        }
+        files.push(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
+    }
+    let dir = files.first()?.parent()?;
+    let (work_tree, remote) = tokio::join!(git::work_tree(dir), git::remote(dir));
+    // Without a repository, the same command in another copy of the project has to find the files by these paths.
+    let is_below = request.files.first()?.is_relative() && dir.starts_with(&request.dir);
+    let root = work_tree.as_deref().unwrap_or(if is_below { request.dir.as_path() } else { dir });
+    Some(ProjectOrigin {
+        project: remote.map_or_else(|| root.display().to_string(), |url| repository(&url)),
+        files: files
+            .iter()
+            .map(|file| file.strip_prefix(root).unwrap_or(file).display().to_string())
+            .collect(),
+        inactive_services: stack.inactive_services.clone(),
+    })
+}
+
+/// Returns the host and the path of a Git remote, which are the same for all protocols and credentials.
+fn repository(url: &str) -> String {
+    let parts = match url.split_once("://") {
+        Some((_, rest)) => rest.split_once('/'),
+        None => url.split_once(':'),
+    };
+    let Some((authority, path)) = parts else { return url.to_owned() };
+    let host = authority.rsplit('@').next().and_then(|it| it.split(':').next()).unwrap_or_default();
+    format!("{}/{}", host.to_ascii_lowercase(), path.trim_matches('/').trim_end_matches(".git"))
+}
+
+/// Returns the files for a command that names none. The request has those that Compose would read.
+pub(super) async fn default_files(
+    context: &Context,
+    stack: &str,
+    request: &LoadRequest,
+) -> Result<Vec<PathBuf>> {
+    let route = Route::new(format!("/drover/stacks/{}/project", percent_encode(stack)));
+    let record: StackProject = match context.engine.get(route).await {
+        // The plan explains that this daemon deploys no stacks.
+        Err(error) if error.is_not_found() => StackProject::default(),
+        result => result?,
+    };
+    let nearest = request.files.first().and_then(|file| Some(request.dir.join(file).parent()?.to_owned()));
+    let root = git::work_tree(&request.dir).await.or(nearest).unwrap_or_else(|| request.dir.clone());
+    choose(stack, &record, request, &root)
+}
+
+fn choose(stack: &str, record: &StackProject, request: &LoadRequest, root: &Path) -> Result<Vec<PathBuf>> {
+    if let Some(files) = find(&record.files, root, &request.dir) {
+        return Ok(files);
+    }
+    if !record.has_services {
+        return Ok(request.files.clone());
+    }
+    ensure!(
+        record.files.is_empty(),
+        "stack {stack} was deployed from {}, which this project lacks: name its files with -c",
+        escape::line(&record.files.join(", "))
+    );
+    if let Some(file) = request.files.iter().find(|file| file.to_string_lossy().contains("compose.override."))
+    {
+        bail!("stack {stack} may have been deployed without {}: name its files with -c", file.display());
+    }
+    Ok(request.files.clone())
+}
+
+/// Finds recorded files in a project. Another user has stored their paths, so they must not lead out of it.
+fn find(recorded: &[String], root: &Path, current_dir: &Path) -> Option<Vec<PathBuf>> {
+    let mut components = recorded.iter().flat_map(|file| Path::new(file).components());
+    if recorded.is_empty() || !components.all(|component| matches!(component, Component::Normal(_))) {
+        return None;
+    }
+    for base in [root].into_iter().chain(current_dir.ancestors()) {
+        let files = Vec::from_iter(recorded.iter().map(|file| base.join(file)));
+        if files.iter().all(|file| file.starts_with(root) && file.is_file()) {
+            return Some(
+                files.iter().map(|file| file.strip_prefix(current_dir).unwrap_or(file).to_owned()).collect(),
+            );
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn remote_is_the_same_for_all_protocols_and_credentials() {
+        for url in [
+            "git@example.com:team/shop.git",
+            "ssh://git@example.com:2222/team/shop",
+            "https://ci:token@Example.com/team/shop.git/",
+        ] {
+            assert_eq!(repository(url), "example.com/team/shop");
+        }
+    }
+
+    #[test]
+    fn files_are_those_of_the_last_deployment_or_of_a_new_stack() {
+        const OF_COMPOSE: &str = "compose.yaml compose.override.yaml";
+        let parent = tempfile::tempdir().unwrap();
+        let dir = parent.path().join("shop");
+        std::fs::create_dir(&dir).unwrap();
+        for name in ["compose.yaml", "prod.yaml", "../outside.yaml"] {
+            std::fs::write(dir.join(name), "").unwrap();
+        }
+        let paths = |names: &str| Vec::from_iter(names.split(' ').map(PathBuf::from));
+        for (recorded, has_services, found, expected) in [
+            ("", false, OF_COMPOSE, Some(OF_COMPOSE)),
+            ("", true, OF_COMPOSE, None),
+            ("", true, "compose.yaml", Some("compose.yaml")),
+            ("compose.yaml prod.yaml", true, OF_COMPOSE, Some("compose.yaml prod.yaml")),
+            ("shop/prod.yaml", false, OF_COMPOSE, Some("prod.yaml")),
+            ("compose.yaml absent.yaml", true, "compose.yaml", None),
+            ("absent.yaml", false, "compose.yaml", Some("compose.yaml")),
+            ("../outside.yaml", true, "compose.yaml", None),
+            ("outside.yaml", true, "compose.yaml", None),
+        ] {
+            let files = recorded.split_whitespace().map(str::to_owned).collect();
+            let record = StackProject { files, has_services, ..StackProject::default() };
+            let request = LoadRequest { files: paths(found), dir: dir.clone(), ..LoadRequest::default() };
+
+            let chosen = choose("shop", &record, &request, &dir).ok();
+
+            assert_eq!(chosen, expected.map(paths), "{recorded} {has_services} {found}");
+        }
+    }
+}
