@@ -30,7 +30,7 @@ fn update_pins_its_image_or_names_the_one_that_it_keeps() {
 }
 
 #[test]
-fn forced_update_takes_a_rebuilt_image_and_a_rollback_does_not() {
+fn forced_update_keeps_the_images_whose_tag_has_moved() {
     let project = Project::start("forced-image");
     let build = |release: &str| {
         project.write("Dockerfile", &format!("FROM busybox\nLABEL release={release}"));
@@ -47,11 +47,9 @@ fn forced_update_takes_a_rebuilt_image_and_a_rollback_does_not() {
     let flags = "--replicas 0 --mount type=image,source=localhost:1/shop,target=/m";
     project.sh(&format!("drover service create -d --name web {flags} localhost:1/shop")).success();
 
-    for client in ["docker", "drover"] {
-        let rebuilt = build(client);
+    assert_ne!(build("second"), first);
 
-        assert_eq!(images_after(&format!("{client} service update -d --force web")), rebuilt);
-        assert_eq!(images_after(&format!("{client} service rollback -d web")), first);
+    for client in ["docker", "drover"] {
+        assert_eq!(images_after(&format!("{client} service update -d --force web")), first);
     }
-    assert_eq!(images_after("drover service update -d --force --no-resolve-image web"), first);
 }

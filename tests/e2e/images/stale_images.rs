@@ -101,7 +101,7 @@ fn deployment_takes_the_image_that_another_node_has_built_last() {
     }
 
     let id = build_release(worker, IMAGE, 4);
-    docker.run("service update --detach --force shop_web").success();
+    docker.run(&format!("service update --detach --image {IMAGE} shop_web")).success();
     wait_for_release(manager, "shop_web", 4);
     let list = format!("image ls --cluster {IMAGE}");
     eventually("both nodes hold the image", || {

@@ -145,30 +145,17 @@ enum UpdateKind<'a> {
     Rollback(&'a [engine_json::Risk]),
 }
 
-/// Whether the daemon may give a forced update a rebuilt image.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum TagResolution {
-    Allowed,
-    Suppressed,
-}
-
 /// Submits a service's spec, and prints the daemon's warnings.
 async fn submit_update(
     context: &mut Context,
     service: &Service,
     spec: &ServiceSpec,
     kind: UpdateKind<'_>,
-    resolution: TagResolution,
 ) -> Result<()> {
-    post_update(context, update_route(service, spec, kind, resolution), spec).await
+    post_update(context, update_route(service, spec, kind), spec).await
 }
 
-fn update_route(
-    service: &Service,
-    spec: &ServiceSpec,
-    kind: UpdateKind<'_>,
-    resolution: TagResolution,
-) -> Route {
+fn update_route(service: &Service, spec: &ServiceSpec, kind: UpdateKind<'_>) -> Route {
     let route = Route::new(format!("/services/{}/update", service.id))
         .with("version", service.version.index.to_string());
     let route = match kind {
@@ -183,7 +170,9 @@ fn update_route(
             }
         }
     };
-    if resolution == TagResolution::Suppressed { route.with("resolveImage", "false") } else { route }
+    // Otherwise a manager of format 6 would replace the digest by the present one of its tag.
+    let is_forced = spec.task_template.force_update != service.spec.task_template.force_update;
+    if is_forced { route.with("resolveImage", "false") } else { route }
 }
 
 async fn post_update(context: &mut Context, route: Route, spec: &ServiceSpec) -> Result<()> {

@@ -62,7 +62,7 @@ paths:
         - name: resolveImage
           in: query
           schema: {type: boolean}
-          description: 'An extension of Drover. `true` pins a changed tag of the container. `false` keeps a forced update from taking a rebuilt image.'
+          description: 'An extension of Drover. `true` pins a changed tag of the container.'
         - {$ref: '#/components/parameters/registryAuth'}
       requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/ServiceSpec'}}}}
       responses:

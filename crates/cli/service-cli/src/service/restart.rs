@@ -5,7 +5,7 @@ use clap::Args;
 use client::{Context, retry_on_conflict};
 use engine_json::Service;
 
-use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
+use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
 
 /// Arguments of `service restart`.
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ async fn force_update(context: &mut Context, name: &str) -> Result<Service> {
         "{name} is a job: `drover service {command} {name}` runs it again"
     );
     spec.task_template.force_update += 1;
-    submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Suppressed).await?;
+    submit_update(context, &service, &spec, UpdateKind::Change).await?;
     Ok(service)
 }
 

@@ -4,7 +4,7 @@ use anyhow::Result;
 use clap::Args;
 use client::Context;
 
-use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
+use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
 use crate::revision::Subject;
 use crate::risk::RiskOptions;
 use crate::rollback::{Rollback, RollbackOptions};
@@ -63,14 +63,7 @@ pub(super) async fn roll_back(
     options: &ConvergeOptions,
 ) -> Result<()> {
     let service = fetch_existing(context, name).await?;
-    submit_update(
-        context,
-        &service,
-        &service.spec,
-        UpdateKind::Rollback(&risks.accept_risk),
-        TagResolution::Allowed,
-    )
-    .await?;
+    submit_update(context, &service, &service.spec, UpdateKind::Rollback(&risks.accept_risk)).await?;
     context.console.write_line(name)?;
     if options.is_detached() {
         return Ok(());

@@ -7,7 +7,7 @@ use clap::Args;
 use client::{Context, ExitError, combine_failures, retry_on_conflict};
 use engine_json::{Service, ServiceSpec};
 
-use super::{ConvergeOptions, TagResolution, UpdateKind, converge, fetch_existing, submit_update};
+use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
 use crate::risk::RiskOptions;
 
 /// Arguments of `service scale`.
@@ -96,7 +96,7 @@ async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOpt
     let updated_slots = converge::slots_under_update(context, &service).await?;
     // An update without a change would resume a paused one. A pending spec may have another count than the running one.
     if spec != service.spec || service.pending_update.is_some() || !converge::is_paused(&service) {
-        submit_update(context, &service, &spec, UpdateKind::Change, TagResolution::Allowed).await?;
+        submit_update(context, &service, &spec, UpdateKind::Change).await?;
     }
     context.console.write_line(&format!("{name} scaled to {replicas}"))?;
     if replicas == 0 && spec.autoscale_bounds().is_some_and(|bounds| bounds.min == 0) {

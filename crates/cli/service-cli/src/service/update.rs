@@ -10,8 +10,8 @@ use flags::service::UpdateFlags;
 
 use super::create::network_id;
 use super::{
-    ConvergeOptions, RegistryOptions, TagResolution, UpdateKind, converge, environment_variable,
-    fetch_existing, image, mounted_image, post_update, rollback, schedule, secret, update_route,
+    ConvergeOptions, RegistryOptions, UpdateKind, converge, environment_variable, fetch_existing, image,
+    mounted_image, post_update, rollback, schedule, secret, update_route,
 };
 use crate::risk::RiskOptions;
 
@@ -79,9 +79,6 @@ async fn changed_spec(context: &Context, service: &Service, change: &UpdateFlags
 async fn update(context: &mut Context, service: &Service, arguments: &Arguments) -> Result<()> {
     let mut spec = changed_spec(context, service, &arguments.change).await?;
     secret::resolve(context, &mut spec).await?;
-    let is_forced = spec.task_template.force_update != service.spec.task_template.force_update;
-    let is_literal =
-        arguments.registry.no_resolve_image || (arguments.change.has_image() && spec.image().contains('@'));
     let mut unresolved_image = None;
     if arguments.change.has_image() && !arguments.registry.no_resolve_image {
         unresolved_image = image::pin_digest(context, &mut spec).await?;
@@ -96,10 +93,7 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     }
     let kind =
         if arguments.registry.with_registry_auth { UpdateKind::ChangeWithAuth } else { UpdateKind::Change };
-    let keeps_digest = is_literal || unresolved_image.is_some();
-    let resolution =
-        if is_forced && keeps_digest { TagResolution::Suppressed } else { TagResolution::Allowed };
-    let route = update_route(service, &spec, kind, resolution);
+    let route = update_route(service, &spec, kind);
     let route = if arguments.skip_request_check { route.with("skipRequestCheck", "true") } else { route };
     post_update(context, route, &spec).await?;
     schedule::print_preview(context, &spec, Some(service));

@@ -187,10 +187,6 @@ async fn prepare(
     }
     let mut spec: model::ServiceSpec = service::check_spec(spec, version)?.try_into()?;
     service::resolve_networks(app, &mut spec).await?;
-    let credentials = credentials.or_else(|| current.map(|_| json::RegistryAuth::default()));
-    if let Some((current, credentials)) = current.zip(credentials.as_ref()) {
-        warnings.extend(service_image::resolve_again(app, view, current, &mut spec, credentials).await);
-    }
     warnings.extend(super::docker_volumes::warnings(app, view, &spec).await);
     let facts = risk::facts(app, view, &spec, credentials.as_ref()).await;
     Ok(PreparedStep { step: step(spec), facts: Some(facts), warnings })

@@ -187,18 +187,12 @@ async fn update(
                 spec.mode = Mode::Replicated { replicas };
             }
             let mut warnings = complete_update(&app, &view, &headers, service, &mut spec).await?;
-            let is_requested = query.strict_flag("resolveImage")?;
-            if is_requested || query.text("resolveImage").is_empty() {
+            // `rollback=none` is an alias of `resolveImage=true`.
+            let has_alias = rollback == "none" && query.text("resolveImage").is_empty();
+            if query.strict_flag("resolveImage")? || has_alias {
                 service_image::authorize(&app, &view, service)?;
-                warnings.extend(
-                    service_image::resolve_again(&app, &view, service, &mut spec, &credentials).await,
-                );
-                // `rollback=none` is an alias of `resolveImage=true`.
-                if is_requested || rollback == "none" {
-                    warnings.extend(
-                        service_image::pin(&app, &view, service, &mut spec, credentials.clone()).await,
-                    );
-                }
+                warnings
+                    .extend(service_image::pin(&app, &view, service, &mut spec, credentials.clone()).await);
             }
             let facts = super::risk::facts(&app, &view, &spec, Some(&credentials)).await;
             warnings.extend(control::risk_warnings(&view, &accepting(&spec, &accepted), &facts));
