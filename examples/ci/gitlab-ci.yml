@@ -17,7 +17,7 @@ production:
   environment:
     name: production
   script:
-    - drover stack deploy --build --prune --detach=false --failure-action rollback -c compose.yaml notes
+    - drover stack deploy -c compose.yaml notes
 
 # The name of a branch may contain shell syntax. The slugs have only lower-case letters, digits and hyphens.
 preview:
@@ -31,7 +31,7 @@ preview:
     on_stop: remove-preview
   script:
     - export STACK="notes-$CI_ENVIRONMENT_SLUG"
-    - drover stack deploy --build --prune --detach=false -c compose.yaml -c compose.preview.yaml "$STACK"
+    - drover stack deploy -c compose.yaml -c compose.preview.yaml "$STACK"
 
 # GitLab starts this job when the branch is deleted.
 remove-preview:
@@ -47,4 +47,4 @@ remove-preview:
   variables:
     GIT_STRATEGY: none                    # there is no branch to check out
   script:
-    - drover stack rm --detach=false --accept-risk owned-secret "notes-$CI_ENVIRONMENT_SLUG"
+    - drover stack rm --accept-risk owned-secret "notes-$CI_ENVIRONMENT_SLUG"

@@ -48,11 +48,11 @@ jobs:
           DROVER_CREDENTIALS: ${{ secrets.DROVER_CREDENTIALS }}
           PREVIEW_DOMAIN: ${{ vars.PREVIEW_DOMAIN }}
         run: |
-          drover stack deploy --build --prune --detach=false -c compose.yaml -c compose.preview.yaml "$STACK"
+          drover stack deploy -c compose.yaml -c compose.preview.yaml "$STACK"
           echo "https://$STACK.$PREVIEW_DOMAIN" >>"$GITHUB_STEP_SUMMARY"
 
       - name: Remove
         if: github.event_name == 'delete'
         env:
           DROVER_CREDENTIALS: ${{ secrets.DROVER_CREDENTIALS }}
-        run: drover stack rm --detach=false --accept-risk owned-secret "$STACK"
+        run: drover stack rm --accept-risk owned-secret "$STACK"

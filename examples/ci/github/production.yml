@@ -30,4 +30,4 @@ jobs:
       - name: Deploy
         env:
           DROVER_CREDENTIALS: ${{ secrets.DROVER_CREDENTIALS }}
-        run: drover stack deploy --build --prune --detach=false --failure-action rollback -c compose.yaml notes
+        run: drover stack deploy -c compose.yaml notes
