@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 
 use anyhow::Result;
-use client::{Console, ExitError, ResponseStream};
+use client::{Console, ExitError, ResponseStream, terminal};
 use container_cli::progress::{ProgressDisplay, ProgressOutput};
 use engine_json::{Aux, Progress};
+use format::{ellipsize, escape};
 
 /// Limit for the output that a quiet build keeps until it has failed.
 const QUIET_RECORDS_MAX: usize = 10_000;
@@ -17,6 +18,8 @@ pub(crate) enum Style {
     Stderr,
     QuietStdout,
     QuietStderr,
+    /// Warnings and the log of a failed step, on standard error. A terminal shows the current step meanwhile.
+    Brief,
     /// The records of the Engine API, on standard error.
     Json,
 }
@@ -29,7 +32,7 @@ pub(crate) async fn show(
 ) -> Result<Option<String>> {
     let mut display = ProgressDisplay::new(match style {
         Style::Stdout | Style::QuietStdout => ProgressOutput::Stdout,
-        Style::Stderr | Style::QuietStderr | Style::Json => ProgressOutput::Stderr,
+        Style::Stderr | Style::QuietStderr | Style::Brief | Style::Json => ProgressOutput::Stderr,
     });
     let (mut digest, mut withheld) = (None, VecDeque::new());
     while let Some(mut progress) = lines.next_json::<Progress>().await? {
@@ -43,6 +46,7 @@ pub(crate) async fn show(
             progress.stream = text.to_owned();
         }
         if let Some(error) = progress.error_detail {
+            set_status_line(console, style, "");
             withheld.iter().try_for_each(|progress| display.update(console, progress))?;
             let code = u8::try_from(error.code).unwrap_or(u8::MAX).max(1);
             let message = if style == Style::Json { String::new() } else { error.message };
@@ -56,15 +60,38 @@ pub(crate) async fn show(
         match style {
             Style::Stdout | Style::Stderr => display.update(console, &progress)?,
             // A pull that has fallen back to an older image is never silent.
-            Style::QuietStdout | Style::QuietStderr if progress.status.starts_with("Warning:") => {
+            Style::QuietStdout | Style::QuietStderr | Style::Brief
+                if progress.status.starts_with("Warning:") =>
+            {
+                set_status_line(console, style, "");
                 console.write_error_line(&progress.status)
             }
-            Style::QuietStdout | Style::QuietStderr => withheld.push_back(progress),
+            Style::Brief if progress.stream.starts_with("[Warning] ") => {
+                set_status_line(console, style, "");
+                console.write_error_line(progress.stream.trim_end())
+            }
+            Style::Brief if progress.stream.starts_with("Step ") && progress.stream.contains(" : ") => {
+                set_status_line(console, style, progress.stream.trim_end());
+                withheld = VecDeque::from([progress]);
+            }
+            Style::QuietStdout | Style::QuietStderr | Style::Brief => withheld.push_back(progress),
             Style::Json => {}
         }
         if withheld.len() > QUIET_RECORDS_MAX {
             withheld.pop_front();
         }
     }
+    set_status_line(console, style, "");
     Ok(digest)
+}
+
+/// Replaces the last line of a terminal, in the style that has such a line.
+fn set_status_line(console: &mut Console, style: Style, text: &str) {
+    if style != Style::Brief || !console.is_error_terminal() {
+        return;
+    }
+    // A line that wraps could not be replaced.
+    let columns = terminal::size().map(|size| size.columns).filter(|columns| *columns > 0).unwrap_or(80);
+    let line = ellipsize(&escape::line(text), usize::from(columns - 1));
+    console.write_error_bytes(format!("\r\x1b[2K{line}").as_bytes());
 }

@@ -23,4 +23,4 @@ mod values;
 
 pub use command::{Arguments, run};
 pub use placement::Placement;
-pub use stack::{BuiltImage, build_stack, inspect_images};
+pub use stack::{BuildLog, BuiltImage, build_stack, inspect_images};

@@ -27,22 +27,39 @@ pub struct BuiltImage {
     pub platform: Platform,
 }
 
+/// What the builds of a stack print.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BuildLog {
+    /// Nothing, unless one fails.
+    Quiet,
+    /// The names of the images, warnings, and the log of a failed step.
+    Brief,
+    /// The log of every step.
+    Plain,
+}
+
 /// Executes builds one after the other, with output on standard error. Returns the
 /// [references](BuiltImage::reference) of the images by all their names.
 pub async fn build_stack(
     context: &mut Context,
     placement: &Placement,
     builds: &[Build],
-    is_quiet: bool,
+    log: BuildLog,
 ) -> Result<BTreeMap<String, String>> {
-    let style = if is_quiet { Style::QuietStderr } else { Style::Stderr };
+    let style = match log {
+        BuildLog::Quiet => Style::QuietStderr,
+        BuildLog::Brief => Style::Brief,
+        BuildLog::Plain => Style::Stderr,
+    };
+    let builds = order(builds)?;
+    if log != BuildLog::Quiet && !builds.is_empty() {
+        let names: Vec<&str> = builds.iter().map(|build| build.names[0].as_str()).collect();
+        let node = placement.node_name().map(|node| format!(" on {node}")).unwrap_or_default();
+        context.console.write_error_line(&format!("Building {}{node}", names.join(", ")));
+    }
     let mut images = BTreeMap::new();
-    for build in order(builds)? {
+    for build in builds {
         let name = &build.names[0];
-        if !is_quiet {
-            let node = placement.node_name().map(|node| format!(" on {node}")).unwrap_or_default();
-            context.console.write_error_line(&format!("Building {name}{node}"));
-        }
         let id = build_image(context, placement, build, &images, style).await;
         // The exit status is that of the deployment, not that of a step.
         let id = id.or_else(|error| bail!("failed to build {name}: {error:#}"))?;

@@ -93,7 +93,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut planning = Planning::load(context, options).await?;
     let commit = git::commit(planning.directory()).await;
     arguments.complete(&mut planning.request, commit.unwrap_or_default());
-    planning.build(context, options.build_node.as_deref(), arguments.quiet).await?;
+    planning.build(context, options.build_node.as_deref(), options.build_log(arguments.quiet)).await?;
     let mut retries = 0;
     let deployment = loop {
         match Box::pin(submit(context, &arguments, &mut planning)).await {
@@ -153,6 +153,12 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
 
 /// Standard output keeps the lines of Docker, which scripts read.
 fn print_mounts(context: &mut Context, plan: &StackPlan) -> Result<()> {
+    let is_unchanged = |step: &PlanStep| {
+        step.action == PlanAction::Keep && step.project_mounts.iter().all(|mount| mount.changes.is_empty())
+    };
+    if plan.steps.iter().all(is_unchanged) {
+        return Ok(());
+    }
     let mut sources: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();
     for mount in plan.steps.iter().flat_map(|step| &step.project_mounts) {
         sources.entry((&mount.source, &mount.description)).or_default().extend(&mount.changes);
@@ -232,19 +238,29 @@ async fn print_result(context: &mut Context, release: &Release, began: Instant) 
     let routes: Vec<RouteSummary> =
         context.engine.get(Route::new("/drover/routes")).await.unwrap_or_default();
     let (stack, seconds) = (&release.stack, began.elapsed().as_secs());
-    context.console.write_error_line(&match release.revision {
+    let mut outcome = match release.revision {
         Some(number) => format!("Deployed {stack} as revision {number} in {seconds} s"),
         None => format!("Stack {stack} is up to date"),
-    });
+    };
+    let (mut unchanged_urls, mut lines) = (Vec::new(), Vec::new());
     for route in routes.iter().filter(|route| release.services.iter().any(|it| it.name == route.service_name))
     {
         let state = if !route.problems.is_empty() {
             route.problems.join("; ")
         } else if route.port_closed {
             format!("no replica listens on port {}", route.target_port)
+        } else if release.revision.is_none() {
+            unchanged_urls.push(route.url.as_str());
+            continue;
         } else {
             "ready".to_owned()
         };
-        context.console.write_error_line(&escape::line(&format!("  {}: {state}", route.url)));
+        lines.push(format!("  {}: {state}", route.url));
+    }
+    if !unchanged_urls.is_empty() {
+        outcome = format!("{outcome} at {}", unchanged_urls.join(" "));
+    }
+    for line in std::iter::once(&outcome).chain(&lines) {
+        context.console.write_error_line(&escape::line(line));
     }
 }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
+use build_cli::BuildLog;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use client::Context;
@@ -46,6 +47,9 @@ pub(super) struct DeployOptions {
     /// Query the registry to resolve image digests and supported platforms: always, if the name has changed, or never
     #[arg(long, value_name = "WHEN", default_value = "always", value_parser = resolve_image_parser())]
     resolve_image: ResolveImage,
+    /// The output of builds: `plain` prints the log of every step, and `auto` that of a failed one
+    #[arg(long, value_name = "TYPE", default_value = "auto", value_parser = ["auto", "plain"])]
+    progress: String,
     #[command(flatten)]
     risks: RiskOptions,
 }
@@ -68,6 +72,16 @@ impl DeployOptions {
             (false, false) => BuildMode::AsNeeded,
         };
         self.files.stack(context, name, builds).await
+    }
+
+    pub(super) fn build_log(&self, is_quiet: bool) -> BuildLog {
+        if self.progress == "plain" {
+            BuildLog::Plain
+        } else if is_quiet {
+            BuildLog::Quiet
+        } else {
+            BuildLog::Brief
+        }
     }
 
     /// Returns the request for a stack, before its builds.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
-use build_cli::{BuiltImage, Placement};
+use build_cli::{BuildLog, BuiltImage, Placement};
 use client::{Context, Error, Route, percent_encode};
 use compose::{Build, Stack};
 use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
@@ -40,7 +40,7 @@ impl Planning {
         &mut self,
         context: &mut Context,
         node: Option<&str>,
-        is_quiet: bool,
+        log: BuildLog,
     ) -> Result<()> {
         if self.stack.builds.is_empty() {
             return Ok(());
@@ -62,7 +62,7 @@ impl Planning {
         if builds.is_empty() {
             return Ok(());
         }
-        let references = build_cli::build_stack(context, &placement?, &builds, is_quiet).await?;
+        let references = build_cli::build_stack(context, &placement?, &builds, log).await?;
         // Files may have been edited during the builds.
         self.request.project.sources.clear();
         if sources.is_some() && build_sources::digest(&self.stack.builds).await != sources {
