@@ -76,8 +76,7 @@ fn edits_arrive_and_written_files_stay() {
         "Keeping service shop_db",
     ]);
     shop.wait_for_files("conf/a:2 uploads/photo:real");
-    shop.deploy_after("echo 18 >data/PG_VERSION && echo >>compose.yaml")
-        .prints(&["Keeping service shop_web"]);
+    shop.deploy_after("echo 18 >data/PG_VERSION && echo >>compose.yaml").prints(&["Keeping services"]);
 
     // The earlier script runs again, although the paused update keeps its spec.
     assert!(!shop.deploy_after("echo exit 1 >run.sh && echo 3 >conf/a").is_success());
@@ -123,7 +122,7 @@ fn fresh_clone_on_the_server_gets_its_missing_data_directory() {
 
     assert!(first.is_success() && !first.stderr.contains("is missing"), "{first:?}");
     drover.run("exec shop_web ls /app/data").prints(&["PG_VERSION"]);
-    lab.sh("m1", &deploy).prints(&["Keeping service shop_db", "Keeping service shop_web"]);
+    lab.sh("m1", &deploy).prints(&["Keeping services"]);
 }
 
 const WORKING_COPY: &str = "

@@ -76,8 +76,7 @@ fn files_follow_their_services_and_data_stays() {
     drover.run(&format!("{PSQL} 'insert into notes values (31337)'")).success();
     Site::at(lab.address("m1"), 9090).wait_for_page("/api/v1/rules", &["ShopIsDown"]);
 
-    let unchanged =
-        shop(&lab, &second, "deploy -d").prints(&["Keeping service shop_db", "Keeping service shop_web"]);
+    let unchanged = shop(&lab, &second, "deploy -d").prints(&["Keeping services"]);
     assert!(!unchanged.contains("Uploading"), "{unchanged}");
 
     write(&second, "html/index.html", "second page");

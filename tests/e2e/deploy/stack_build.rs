@@ -1,6 +1,7 @@
 //! The builds of `stack deploy`.
 
 use std::fs;
+use std::path::Path;
 
 use crate::support::{Client, Lab, Site, tests_dir};
 
@@ -45,6 +46,19 @@ RUN ! grep broken /www/version
 RUN --mount=type=secret,id=key echo $GREETING $(wc -c < /run/secrets/key) $(cat /www/version) > /www/index.html
 CMD ["httpd", "-f", "-h", "/www"]
 "#;
+const FIVE_SERVICES: &str = "
+x-app: &app
+  build: .
+  stop_signal: SIGKILL
+  depends_on: {migrate: {condition: service_completed_successfully}}
+  deploy: {update_config: {monitor: 100ms}}
+services:
+  migrate: {build: ., command: 'true'}
+  web: {<<: *app, command: httpd -f -h /www, x-drover-routes: [{url: 'http://blog.test', port: 80}]}
+  api: {<<: *app}
+  clock: {<<: *app}
+  worker: {<<: *app, stop_signal: SIGTERM, stop_grace_period: 1s}
+";
 
 #[test]
 fn stack_is_built_and_runs_on_all_nodes() {
@@ -85,7 +99,7 @@ fn stack_is_built_and_runs_on_all_nodes() {
 
     deploy("broken").fails_with(&["failed to build shop-web"]);
     assert_eq!(state(), first);
-    deploy("one").prints(&["Keeping service shop_base", "Keeping service shop_web"]);
+    deploy("one").prints(&["Keeping services"]);
     assert_eq!(state(), first);
 
     drover.run("push localhost:5000/base:1").success();
@@ -97,6 +111,32 @@ fn stack_is_built_and_runs_on_all_nodes() {
     fs::remove_dir_all(dir.path().join("base")).unwrap();
     std::os::unix::fs::symlink(outside.path(), dir.path().join("base")).unwrap();
     deploy("three").fails_with(&["outside of the project"]);
+
+    check_short_output(&lab, &dir.path().join("blog"));
+}
+
+fn check_short_output(lab: &Lab, project: &Path) {
+    fs::create_dir(project).unwrap();
+    fs::write(project.join("compose.yaml"), FIVE_SERVICES).unwrap();
+    let deploy = |step: &str, flags: &str| {
+        let dockerfile = format!(
+            "FROM busybox\nCOPY compose.yaml /www/index.html\n{step}\nCMD trap '' TERM; sleep 999; true"
+        );
+        fs::write(project.join("Dockerfile"), dockerfile).unwrap();
+        lab.workstation("m1", project, &format!("drover stack deploy {flags} blog 2>&1"))
+    };
+    deploy("ENV VERSION=1", "--progress plain").prints(&["Step 1/", "Successfully built"]);
+
+    let release = deploy("ENV VERSION=2", "").prints(&["http://blog.test", "task blog_worker.1 was killed"]);
+    let unchanged = deploy("ENV VERSION=2", "").prints(&["is up to date", "http://blog.test"]);
+    let failed = deploy("RUN seq 30 && false", "").stdout;
+
+    assert!(release.lines().count() <= 25, "{release}");
+    assert!(unchanged.lines().count() <= 3, "{unchanged}");
+    assert!(
+        failed.contains("Step 3/") && failed.contains("\n1\n2\n") && !failed.contains("Step 2/"),
+        "{failed}"
+    );
 }
 
 #[test]

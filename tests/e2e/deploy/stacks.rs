@@ -64,7 +64,7 @@ fn stacks_are_deployed_updated_and_removed() {
     usage::use_all_stacks(&stacks);
     print_elapsed("all stacks were used");
     // The other client detects that nothing has changed.
-    stacks.deploy("drover", "echo", "").prints(&["Keeping service echo_echo", "Keeping service echo_proxy"]);
+    stacks.deploy("drover", "echo", "").prints(&["Keeping services"]);
     for (stack, _) in STACKS {
         export::deploy_export(&lab, stack, "--resolve-image never");
     }

@@ -143,8 +143,7 @@ fn commands_fail_with_the_output_of_the_job_that_an_update_waits_for() {
     stack.run("service run s_nightly").fails_with(&["failed"]);
 
     stack.deploy(&services(1, forever), "--detach").success();
-    let waiting = stack.deploy(&services(2, forever), WAIT);
-    assert!(waiting.stdout.contains("s_web: update waits for s_migrate"), "{waiting:?}");
+    stack.deploy(&services(2, forever), WAIT).fails_with(&report);
     for policy in [forever, once] {
         stack.deploy(&services(2, policy), WAIT).fails_with(&report);
         stack.run("service update --env-add A=1 s_web").fails_with(&report);

@@ -49,7 +49,7 @@ fn stack_of_the_demo_serves_keeps_its_containers_when_repeated_and_is_removed() 
     }
     let containers = lab.all_containers();
 
-    deploy(&lab, &compose, "").prints(&["Keeping service shop_api", "Keeping service shop_web"]);
+    deploy(&lab, &compose, "").prints(&["Keeping services"]);
 
     assert!(lab.all_containers().keys().eq(containers.keys()), "a container was replaced");
 
@@ -70,7 +70,10 @@ fn release_that_answers_with_errors_is_rolled_back() {
 
     let release = deploy(&lab, &broken, "");
 
-    release.fails_with(&["request check of shop_web: worse", "was rolled back to revision 1"]);
+    let report = release.fails_with(&["request check of shop_web: worse", "was rolled back to revision 1"]);
+    let before_verdict = report.split("request check of").next().unwrap();
+    assert!(before_verdict.contains("Visitors "), "{report}");
+    assert!(report.contains("Visitors are served by revision 1"), "{report}");
     eventually("the first version answers again", || fetch(lab.address("m1"), PORT));
 }
 

@@ -193,7 +193,7 @@ impl<'a> StackProgress<'a> {
     }
 
     /// Leaves out global services for which no node is eligible, since they get no task to wait for.
-    async fn remove_idle(&mut self, context: &Context) {
+    pub(super) async fn remove_idle(&mut self, context: &Context) {
         for service in std::mem::take(&mut self.services) {
             if !has_no_eligible_node(context, &service, &self.tasks).await {
                 self.services.push(service);

@@ -1,6 +1,8 @@
 //! `stack wait`, and the wait of other commands for their release. Managers decide its outcome.
 
 mod failure;
+mod killed;
+mod serving;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +15,7 @@ use super::progress::{self, Awaited, Expectation, POLL, StackProgress};
 use super::release;
 use crate::revision;
 use crate::service::converge::remedies::Remedies;
-use crate::service::converge::{ProgressDisplay, is_rolling_back, poll, until_interrupted};
+use crate::service::converge::{is_rolling_back, poll, until_interrupted};
 use crate::service::verdict;
 
 /// Arguments of `stack wait`.
@@ -87,6 +89,8 @@ pub(super) struct ReleaseWait<'a> {
     reported: BTreeSet<String>,
     /// The unchanged services that have yet to be examined.
     kept: BTreeSet<String>,
+    /// The last line that has said what visitors get.
+    serving_line: String,
     awaited: Awaited<'a>,
     progress: StackProgress<'a>,
 }
@@ -94,21 +98,27 @@ pub(super) struct ReleaseWait<'a> {
 impl<'a> ReleaseWait<'a> {
     pub(super) fn new(stack: &'a str, before: Option<&'a [Service]>, is_quiet: bool) -> Self {
         let (awaited, progress) = (Awaited(BTreeMap::new()), StackProgress::new(stack, is_quiet));
-        Self { stack, before, is_quiet, reported: BTreeSet::new(), kept: BTreeSet::new(), awaited, progress }
+        Self {
+            stack,
+            before,
+            is_quiet,
+            reported: BTreeSet::new(),
+            kept: BTreeSet::new(),
+            serving_line: String::new(),
+            awaited,
+            progress,
+        }
     }
 
     /// Notes the services that were written since the last call. A deployment prints them.
     pub(super) fn report_writes(&mut self, context: &mut Context, release: &Release) -> Result<()> {
+        let mut lines = Vec::new();
         for service in &release.services {
             let name = &service.name;
             let Some(line) = write_line(service).filter(|_| self.reported.insert(name.clone())) else {
                 continue;
             };
-            if self.before.is_some() {
-                context.console.write_line(&line)?;
-                // Redrawing would overwrite the line.
-                self.progress.display = ProgressDisplay::new(self.is_quiet);
-            }
+            lines.push(line);
             match service.action {
                 ReleaseAction::Create => {
                     self.awaited.0.insert(name.clone(), Expectation::Deployed { before: None });
@@ -119,6 +129,17 @@ impl<'a> ReleaseWait<'a> {
                 }
                 ReleaseAction::Remove | ReleaseAction::Cancel | ReleaseAction::Undecided => {}
             }
+        }
+        if self.before.is_none() {
+            return Ok(());
+        }
+        if lines.len() > 1 && release.services.iter().all(|service| service.action == ReleaseAction::Keep) {
+            let names: Vec<&str> = release.services.iter().map(|service| service.name.as_str()).collect();
+            lines = vec![format!("Keeping services {}", names.join(", "))];
+        }
+        for line in lines {
+            self.progress.display.erase(&mut context.console)?;
+            context.console.write_line(&line)?;
         }
         Ok(())
     }
@@ -150,14 +171,21 @@ impl<'a> ReleaseWait<'a> {
         stage: AwaitedStage,
     ) -> Result<Release> {
         let release = self.follow(context, release, stage).await?;
-        self.print_verdicts(context, &release).await;
         let (stack, name) = (self.stack, release::name(&release));
+        if release.state == ReleaseState::Failed {
+            self.print_serving(context).await;
+        }
+        self.print_verdicts(context, &release).await;
         match release.state {
             ReleaseState::Succeeded if stage == AwaitedStage::Ended => {
                 self.report_success(context, &release).await.map(|()| release)
             }
             ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(release),
-            ReleaseState::Failed => bail!(self.explain_failure(context, &release).await?),
+            ReleaseState::Failed => {
+                let message = self.explain_failure(context, &release).await?;
+                self.print_serving(context).await;
+                bail!(message)
+            }
             ReleaseState::Cancelled | ReleaseState::Superseded => {
                 bail!(
                     "release {name} of stack {stack} was {}{}",
@@ -168,15 +196,23 @@ impl<'a> ReleaseWait<'a> {
         }
     }
 
+    /// Prints what visitors get, unless the last such line still holds.
+    async fn print_serving(&mut self, context: &mut Context) {
+        let Some(line) = Box::pin(serving::line(context, self.stack)).await else { return };
+        if line != self.serving_line {
+            context.console.write_error_line(&line);
+            self.serving_line = line;
+        }
+    }
+
     /// Prints the request checks from the revisions of a release, since its services may have later ones by now.
-    async fn print_verdicts(&mut self, context: &mut Context, release: &Release) {
+    async fn print_verdicts(&self, context: &mut Context, release: &Release) {
         let Some(number) = release.revision else { return };
         let revisions = revision::recorded(context, self.stack).await.unwrap_or_default();
         for revision in revisions.into_iter().filter(|it| it.stack_revision == Some(number)) {
             let service = Service { spec: revision.spec, verdict: revision.verdict, ..Service::default() };
             if let Some(line) = verdict::line(&service) {
                 context.console.write_error_line(&line);
-                self.progress.display = ProgressDisplay::new(self.is_quiet);
             }
         }
     }
@@ -193,11 +229,15 @@ impl<'a> ReleaseWait<'a> {
             self.report_writes(context, &release)?;
             self.await_unfinished(context).await?;
             if release.state.has_ended() || stage == AwaitedStage::Written && release::is_written(&release) {
+                self.progress.display.erase(&mut context.console)?;
                 return Ok(release);
             }
             if !self.awaited.0.is_empty() {
                 self.progress.poll(context, &self.awaited).await?;
-                self.progress.draw(context, &self.awaited).await?;
+                // A log keeps every line, so it gets the progress only when that explains a long wait.
+                if context.console.is_terminal() || remedies.has_stalled() {
+                    self.progress.draw(context, &self.awaited).await?;
+                }
             }
             let StackProgress { display, services, tasks, .. } = &mut self.progress;
             if release.state != ReleaseState::Queued {
@@ -233,9 +273,11 @@ impl<'a> ReleaseWait<'a> {
         self.poll_own_services(context, release).await?;
         // Such an update is that of another command.
         self.progress.services.retain(|service| !progress::has_unfinished_update(service));
-        self.progress.draw(context, &self.awaited).await?;
+        self.progress.remove_idle(context).await;
         self.progress.warn_of_missing_replicas();
-        self.progress.finish(context, &self.awaited).await
+        self.progress.finish(context, &self.awaited).await?;
+        killed::warn(context, release).await;
+        Ok(())
     }
 
     /// Returns the error message for a failed release. Its rollbacks come first, so that the stack is stable afterwards.
@@ -244,12 +286,14 @@ impl<'a> ReleaseWait<'a> {
         // Hints about the last tasks precede their output.
         self.poll_own_services(context, release).await?;
         failure::print_output(context, release).await;
-        self.progress.display = ProgressDisplay::new(self.is_quiet);
         while self.progress.services.iter().any(is_rolling_back) {
-            self.progress.draw(context, &self.awaited).await?;
+            if context.console.is_terminal() {
+                self.progress.draw(context, &self.awaited).await?;
+            }
             tokio::time::sleep(POLL).await;
             self.poll_own_services(context, release).await?;
         }
+        self.progress.display.erase(&mut context.console)?;
         let services: Vec<Service> = progress::services(context, stack).await?;
         let message = failure::describe(release, &services);
         if release.rollback_id.is_empty() {

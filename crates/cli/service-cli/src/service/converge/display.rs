@@ -96,6 +96,18 @@ impl ProgressDisplay {
         Ok(console.write_line(&format::escape::line(text))?)
     }
 
+    /// Removes the progress from a terminal, so that other output can take its place.
+    pub(crate) fn erase(&mut self, console: &mut Console) -> Result<()> {
+        if self.drawn_lines.is_empty() {
+            return Ok(());
+        }
+        console.write_bytes(format!("\x1b[{}A\x1b[J", self.drawn_lines.len()).as_bytes())?;
+        self.drawn_lines.clear();
+        self.body.clear();
+        self.footer.clear();
+        Ok(())
+    }
+
     /// Replaces the status line below the tasks.
     pub(crate) fn set_footer(&mut self, console: &mut Console, text: &str) -> Result<()> {
         if self.is_quiet || self.footer == text {

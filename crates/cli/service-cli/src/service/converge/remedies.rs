@@ -1,4 +1,4 @@
-//! The advice that a command prints when its wait takes long. It comes from the managers.
+//! The advice that a command prints when its wait makes no progress. It comes from the managers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::ProgressDisplay;
 
-/// It exceeds the duration of most updates of a few replicas.
+/// The time without a further ready task after which advice is due. It exceeds the start of most programs.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The number of services that are explained at a time, since each needs a request.
 const SERVICES_MAX: usize = 5;
@@ -18,12 +18,20 @@ const SERVICES_MAX: usize = 5;
 /// The advice of one wait. Each line is printed once.
 pub(crate) struct Remedies {
     due_at: Instant,
+    /// The largest number of tasks that have been ready or complete together.
+    ready_max: usize,
+    has_stalled: bool,
     printed: BTreeSet<String>,
 }
 
 impl Remedies {
     pub(crate) fn new() -> Self {
-        Self { due_at: Instant::now() + INTERVAL, printed: BTreeSet::new() }
+        Self { due_at: Instant::now() + INTERVAL, ready_max: 0, has_stalled: false, printed: BTreeSet::new() }
+    }
+
+    /// Returns `true` once advice has been due.
+    pub(crate) fn has_stalled(&self) -> bool {
+        self.has_stalled
     }
 
     /// Prints the advice for the services that are held up, and `overall`, which concerns the whole wait.
@@ -34,10 +42,15 @@ impl Remedies {
         (services, tasks): (&[Service], &[Task]),
         overall: &str,
     ) -> Result<()> {
+        let started = tasks.iter().filter(|task| matches!(&*task.status.state, "running" | "complete"));
+        let ready = started.filter(|task| !super::readiness::lacks_port(task)).count();
+        if ready > self.ready_max {
+            (self.ready_max, self.due_at) = (ready, Instant::now() + INTERVAL);
+        }
         if Instant::now() < self.due_at {
             return Ok(());
         }
-        self.due_at = Instant::now() + INTERVAL;
+        (self.has_stalled, self.due_at) = (true, Instant::now() + INTERVAL);
         let has_problem = |task: &Task| !task.status.err.is_empty() || super::readiness::lacks_port(task);
         let is_held_up = |service: &&Service| {
             service.pending_update.is_some()
