@@ -15,7 +15,7 @@ use http::StatusCode;
 
 use super::options::DeployOptions;
 use super::planning::{Planning, print_changes};
-use super::wait::{self, AwaitedStage, ReleaseWait};
+use super::wait::{self, ReleaseWait};
 use super::{git, progress, release, without_output};
 use crate::service::converge::until_interrupted;
 
@@ -84,8 +84,6 @@ struct Deployment {
     before: Vec<Service>,
     /// Set if it has succeeded without a change, and its services are known to have converged.
     is_settled: bool,
-    /// Set if an existing service has dependencies, for which its update may wait.
-    may_wait: bool,
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
@@ -146,9 +144,7 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
         && result.release.state == ReleaseState::Succeeded
         && result.release.services.iter().all(|service| service.action == ReleaseAction::Keep);
     let before: Vec<Service> = before.unwrap_or_default();
-    let mut specs = planning.stack.services.iter().map(|service| &service.spec);
-    let may_wait = !before.is_empty() && specs.any(|spec| spec.labels.contains_key(label::DEPENDS_ON.name));
-    Ok(Deployment { plan, result, before, is_settled, may_wait })
+    Ok(Deployment { plan, result, before, is_settled })
 }
 
 /// Standard output keeps the lines of Docker, which scripts read.
@@ -188,22 +184,14 @@ async fn follow(
         context.console.write_error_line(line);
     }
     print_objects(context, pruned)?;
-    let has_removals = deployment
-        .plan
-        .steps
-        .iter()
-        .any(|it| it.kind == ObjectKind::Service && it.action == PlanAction::Remove);
     if !arguments.is_detached() {
         let ended = match deployment.is_settled {
             true => release.clone(),
-            false => wait.run(context, release.clone(), AwaitedStage::Ended).await?,
+            false => wait.run(context, release.clone()).await?,
         };
         if !arguments.quiet {
             print_result(context, &ended, began).await;
         }
-    } else if arguments.detach.is_none() && has_removals && !release::is_written(release) {
-        // Scripts rely on pruned services being gone when the command ends.
-        wait.run(context, release.clone(), AwaitedStage::Written).await?;
     } else if release.state == ReleaseState::Failed {
         let warning =
             format!("WARNING: the release has failed: {}: {}", release.failed_service, release.reason);
@@ -211,9 +199,6 @@ async fn follow(
     } else if !release::is_written(release) {
         let (status, command) = (release::waiting_line(release), wait::resume_command(stack, &release.id));
         context.console.write_line(&format!("{status}; `{command}` shows its outcome"))?;
-    }
-    if arguments.is_detached() && arguments.detach.is_none() && deployment.may_wait {
-        progress::warn_of_pending_updates(context, stack).await;
     }
     Ok(())
 }

@@ -62,19 +62,6 @@ impl Awaited<'_> {
     }
 }
 
-/// Warns of updates that have not started, and may never start although the command exits with 0.
-pub(super) async fn warn_of_pending_updates(context: &mut Context, stack: &str) {
-    let services: Vec<Service> = context.engine.get(services_route(stack)).await.unwrap_or_default();
-    for service in &services {
-        if let Some(reason) = dependencies::wait_reason(service) {
-            let name = &service.spec.name;
-            context.console.write_error_line(&format!(
-                "WARNING: {name}: {reason}; add --detach=false to wait for the result"
-            ));
-        }
-    }
-}
-
 pub(super) fn services_route(stack: &str) -> Route {
     Route::new("/services").with_filters(&stack_filter(stack))
 }

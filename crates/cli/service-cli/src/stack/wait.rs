@@ -63,20 +63,13 @@ fn later_revision_warnings(revisions: &[Revision], releases: &[Release]) -> Vec<
 pub(super) async fn until_ended(context: &mut Context, stack: &str, id: &str, is_quiet: bool) -> Result<()> {
     until_interrupted(context, &resume_command(stack, id), tokio::signal::ctrl_c(), async |context| {
         let release = release::fetch(context, stack, id).await?;
-        ReleaseWait::new(stack, None, is_quiet).run(context, release, AwaitedStage::Ended).await.map(drop)
+        ReleaseWait::new(stack, None, is_quiet).run(context, release).await.map(drop)
     })
     .await
 }
 
 pub(super) fn resume_command(stack: &str, id: &str) -> String {
     format!("drover stack wait {stack} {id}")
-}
-
-/// The state of a release for which a command waits.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum AwaitedStage {
-    Written,
-    Ended,
 }
 
 /// The wait for one release.
@@ -163,24 +156,17 @@ impl<'a> ReleaseWait<'a> {
         Ok(())
     }
 
-    /// Displays the progress until the stage is reached. Fails if the release ends without a success.
-    pub(super) async fn run(
-        &mut self,
-        context: &mut Context,
-        release: Release,
-        stage: AwaitedStage,
-    ) -> Result<Release> {
-        let release = self.follow(context, release, stage).await?;
+    /// Displays the progress until the release ends. Fails unless it succeeds.
+    pub(super) async fn run(&mut self, context: &mut Context, release: Release) -> Result<Release> {
+        let release = self.follow(context, release).await?;
         let (stack, name) = (self.stack, release::name(&release));
         if release.state == ReleaseState::Failed {
             self.print_serving(context).await;
         }
         self.print_verdicts(context, &release).await;
         match release.state {
-            ReleaseState::Succeeded if stage == AwaitedStage::Ended => {
-                self.report_success(context, &release).await.map(|()| release)
-            }
-            ReleaseState::Queued | ReleaseState::Running | ReleaseState::Succeeded => Ok(release),
+            ReleaseState::Succeeded => self.report_success(context, &release).await.map(|()| release),
+            ReleaseState::Queued | ReleaseState::Running => Ok(release),
             ReleaseState::Failed => {
                 let message = self.explain_failure(context, &release).await?;
                 self.print_serving(context).await;
@@ -217,18 +203,13 @@ impl<'a> ReleaseWait<'a> {
         }
     }
 
-    async fn follow(
-        &mut self,
-        context: &mut Context,
-        mut release: Release,
-        stage: AwaitedStage,
-    ) -> Result<Release> {
+    async fn follow(&mut self, context: &mut Context, mut release: Release) -> Result<Release> {
         let mut remedies = Remedies::new();
         let mut waiting_line = String::new();
         loop {
             self.report_writes(context, &release)?;
             self.await_unfinished(context).await?;
-            if release.state.has_ended() || stage == AwaitedStage::Written && release::is_written(&release) {
+            if release.state.has_ended() {
                 self.progress.display.erase(&mut context.console)?;
                 return Ok(release);
             }
@@ -304,8 +285,7 @@ impl<'a> ReleaseWait<'a> {
         context.console.write_line(&format!(
             "The release has failed: rolling back stack {stack} to revision {target}"
         ))?;
-        let rollback =
-            Self::new(stack, None, self.is_quiet).follow(context, rollback, AwaitedStage::Ended).await?;
+        let rollback = Self::new(stack, None, self.is_quiet).follow(context, rollback).await?;
         Ok(if rollback.state == ReleaseState::Succeeded {
             format!("{message}\nstack {stack} was rolled back to revision {target}")
         } else {
