@@ -86,6 +86,10 @@ class Daemon:
             fields["PublishedPort"] = "<allocated>"
         if "VirtualIPs" in fields:
             fields["VirtualIPs"].sort(key=str)
+        if "MaxFailureRatio" in fields:
+            # Swarm stores its defaults, where Drover keeps the omission.
+            fields["FailureAction"] = fields.get("FailureAction") or "pause"
+            fields["Order"] = fields.get("Order") or "stop-first"
         # Without tasks, it depends on the moment. The sequences with tasks compare the results of updates.
         fields.pop("UpdateStatus", None)
         return fields

@@ -14,6 +14,7 @@ UPDATE_CONFIG = {
     "MaxFailureRatio": 0.5,
     "Order": "start-first",
 }
+OMITTED_PARALLELISM = {"Parallelism": 1, "DefaultParallelism": True}
 GENERIC_RESOURCES = [
     {"NamedResourceSpec": {"Kind": "a", "Value": "b"}},
     {"DiscreteResourceSpec": {"Kind": "c", "Value": 1}},
@@ -35,6 +36,7 @@ def service(secret_id: str, config_id: str) -> list[Case]:
     port = {"Name": "a", "Protocol": "udp", "TargetPort": 80, "PublishedPort": 81, "PublishMode": "host"}
     return [
         kept(Labels={"a": "b"}, UpdateConfig=UPDATE_CONFIG, RollbackConfig=UPDATE_CONFIG),
+        kept(UpdateConfig=OMITTED_PARALLELISM, RollbackConfig=OMITTED_PARALLELISM),
         kept("EndpointSpec", Mode="dnsrr", Ports=[port]),
         refused("EndpointSpec.Ports", [port | {"HostIPs": ["127.0.0.1"]}], "HostIPs"),
         kept("Mode", Replicated={"Replicas": 2}),

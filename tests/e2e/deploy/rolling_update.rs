@@ -14,7 +14,7 @@ fn updates_replace_one_task_at_a_time() {
         "m1",
         "web",
         "--replicas 4 --publish 8080:8080 --update-monitor 200ms --rollback-monitor 200ms --update-order start-first \
-         drover/whoami",
+         --update-parallelism 1 --update-failure-action pause drover/whoami",
     );
     let (before, _) = web.wait_until_running(4);
     eventually("all serve", || crate::support::fetch_from_replicas(lab.address("m1"), 8080, 4));
@@ -101,7 +101,8 @@ fn update_whose_task_exits_before_it_is_healthy_stops_one_replica() {
     let lab = Lab::start("early-exit", 1, 0);
     let dir = tempfile::tempdir().unwrap();
     lab.load_on_all_hosts(&box_archive(dir.path()));
-    let flags = "--replicas 3 --health-cmd true --health-interval 200ms --stop-signal KILL --update-monitor 5m test/box:1 sleep 1000";
+    let flags = "--replicas 3 --health-cmd true --health-interval 200ms --stop-signal KILL --update-monitor 5m \
+                 --update-failure-action pause test/box:1 sleep 1000";
     let web = Service::create(&lab, "m1", "web", flags);
     web.wait_until_running(3);
 

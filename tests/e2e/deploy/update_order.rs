@@ -138,7 +138,8 @@ fn docker_commands_exit_with_the_outcome_of_their_own_writes() {
     drover.wait_for_output("service inspect --pretty shop_a", "shop_migrate, which has failed");
 
     drover.run("service rollback shop_a").success();
-    sh("docker service update --update-monitor 1m --args false shop_a").fails_with(&["update paused"]);
+    sh("docker service update --update-monitor 1m --update-failure-action pause --args false shop_a")
+        .fails_with(&["update paused"]);
     for replicas in [3, 3, 2] {
         sh(&format!("docker service scale shop_a={replicas}")).success();
         assert_eq!(state(), "paused");

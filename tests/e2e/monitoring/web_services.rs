@@ -166,7 +166,7 @@ fn change_the_environment_beside_another_client(page: &Session) {
 
     page.shows(".specification", &["OTHER", "<b>it's $5</b>"]);
     page.browser.audit("service-specification");
-    page.drover("service update -d --env-rm GREETING web");
+    page.drover("service update -d --update-failure-action pause --env-rm GREETING web");
     page.lab.sh("m1", &format!("{command} -d")).success();
     page.has_field("web", ENVIRONMENT, "it's $5");
 }

@@ -27,8 +27,16 @@ fn current_client_prints_the_previous_golden_output() {
     let init = "docker swarm init";
     // It waits without a terminal too, and then adds the outcome.
     let deploy = "docker stack deploy --resolve-image never -c compose.yaml shop";
+    // Its `--update-monitor` leaves the other settings to the managers.
+    let inspect = "docker service inspect --pretty web";
 
-    check_transcripts(&PreviousRelease::from_environment(), "current", "drover", &[], &[init, deploy]);
+    check_transcripts(
+        &PreviousRelease::from_environment(),
+        "current",
+        "drover",
+        &[],
+        &[init, deploy, inspect],
+    );
 }
 
 #[test]

@@ -7,6 +7,7 @@ x-with-volume: &with-volume
   deploy:
     placement: {constraints: [node.hostname == w1]}
     update_config: {monitor: 1s}
+    rollback_config: {monitor: 1s}
 
 services:
   api:
@@ -19,6 +20,7 @@ services:
     deploy:
       replicas: 2
       update_config: {order: start-first, parallelism: 0, monitor: 1s}
+      rollback_config: {order: start-first, parallelism: 0, monitor: 1s}
 
   migrate:
     <<: *with-volume

@@ -96,7 +96,7 @@ fn privileges(lab: &Lab) {
 fn health(lab: &Lab) {
     let flags = "--publish 8080:80 --health-cmd 'test -e /tmp/ok' --health-interval 100ms --health-retries 3 \
                  --health-start-period 30s --health-start-interval 100ms --restart-delay 100ms --update-order start-first \
-                 --update-monitor 1s --stop-grace-period 100ms";
+                 --update-monitor 1s --update-failure-action pause --stop-grace-period 100ms";
     let command = format!("{flags} test/box:1 sh -c 'httpd -f -p 80 -h /tmp & wait'");
     let web = Service::create(lab, "m1", "web", &command);
     let fetch = || lab.sh("m1", "curl -s -m 1 http://127.0.0.1:8080/ok");

@@ -50,7 +50,7 @@ fn every_connection_ends_with_its_data_or_a_reset() {
 
     lab.run_lab("kill", &["--daemon", dead_daemon.node]).success();
     lab.run_lab("kill", &[lost_node.node]).success();
-    lab.drover("m1", "service update --detach --force update").success();
+    lab.drover("m1", "service update --detach --force --update-order stop-first update").success();
     lab.drover("m1", "service scale --detach scale-down=0").success();
     lab.drover(unhealthy.node, &format!("exec {} /bin/sh -c ': >/tmp/unhealthy'", unhealthy.container))
         .success();

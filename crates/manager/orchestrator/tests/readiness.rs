@@ -173,6 +173,26 @@ fn replica_that_never_listened_is_updated_without_waiting() {
 }
 
 #[test]
+fn version_that_listens_only_on_loopback_fails_after_20_seconds() {
+    for ports in ["-80 ~80", "-80 ~9229"] {
+        let message = runs(
+            "node a | web publish=80:80 : 1→a running",
+            &[
+                ("web.1 +80, service web v2 publish=80:80 order=start-first", "1v1 1v2."),
+                (&format!("web.1 @a running {ports}, pass 19s"), "1v1 1v2?"),
+                ("pass 1s", "1v1 1v2?"),
+            ],
+        );
+
+        assert_eq!(
+            message.ends_with("port 80, except on a loopback address"),
+            ports == "-80 ~80",
+            "{message}"
+        );
+    }
+}
+
+#[test]
 fn version_that_never_listens_on_a_target_port_fails_the_update() {
     for (action, expected, outcome) in [
         ("pause", "1v1 1v2? 2v1", "does not listen on port 80"),

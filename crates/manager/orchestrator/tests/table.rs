@@ -1381,3 +1381,110 @@ fn changed_drain_timeout_reaches_the_tasks_of_all_versions() {
         }
     }
 }
+
+mod omitted_settings {
+    use std::time::Duration;
+
+    use model::UpdateOrder::{StartFirst, StopFirst};
+    use model::{NodeId, Task, TaskState, TaskStatus, UpdateState};
+    use testkit::{TestCluster, apply_event, notation};
+
+    #[test]
+    fn order_is_start_first_if_a_service_has_visitors_and_can_run_twice() {
+        let front = "| front stack=s publish=80:80 after=web:service_started";
+        let behind = "| front stack=s publish=80:80 after=app:service_started \
+                      | app stack=s after=web:service_started : 1→a running";
+        for (web, others, events, expected) in [
+            ("publish=80:80 : 1→a running", "", "", StartFirst),
+            ("publish=80:80 volume-ro=data : 1→a running", "", "", StartFirst),
+            (": 1→a running", "", "web.1 +80", StopFirst),
+            ("global publish=80:80 : 0→a running", "", "", StopFirst),
+            ("publish=80:80 host=81:81 : 1→a running", "", "", StopFirst),
+            ("publish=80:80 fencing=30s : 1→a running", "", "", StopFirst),
+            ("publish=80:80 : 1→a running anonymous=/data", "", "", StopFirst),
+            ("publish=80:80 volume=data : 1→a running", "", "", StopFirst),
+            ("publish=80:80 bind=/srv : 1→a running", "", "", StopFirst),
+            ("x2 publish=80:80 volume=data : 1→a running, 2→a running", "", "", StartFirst),
+            ("x2 publish=80:80 volume=data : 1→a running, 2→b running", "", "", StopFirst),
+            ("x2 publish=80:80 volume=data : 1→a running exclusive=/d, 2→a running", "", "", StopFirst),
+            ("x2 publish=80:80 volume=d{{.Task.Slot}} : 1→a running, 2→a running", "", "", StopFirst),
+            (": 1→a running", front, "web.1 +8000", StartFirst),
+            (": 1→a running", front, "", StopFirst),
+            (": 1→a running", behind, "web.1 +8000, app.1 +80", StartFirst),
+        ] {
+            let mut cluster = TestCluster::parse(&format!("node a | node b | web stack=s {web} {others}"));
+            events.split_terminator(", ").for_each(|event| apply_event(&mut cluster, event));
+
+            let defaults =
+                orchestrator::update_defaults(&cluster.view, cluster.view.service_by_name("web").unwrap());
+
+            assert_eq!(defaults.unwrap().order, expected, "{web} {others} {events}");
+        }
+    }
+
+    #[test]
+    fn order_stays_until_the_update_has_ended() {
+        let web = "service web v2 defaults publish=80:80 volume=data";
+        let mut cluster =
+            TestCluster::parse("node a | web x2 publish=80:80 volume=data : 1→a running, 2→a running");
+
+        for event in [format!("{web} x2").as_str(), "web.2 failed", "pass 1s"] {
+            apply_event(&mut cluster, event);
+            cluster.run_stage(orchestrator::plan);
+
+            assert_eq!(
+                cluster.view.service_by_name("web").unwrap().rollout_policy().order,
+                StartFirst,
+                "{event}"
+            );
+        }
+    }
+
+    /// Returns each batch as `SIZE@SECOND`, and the second in which the update completes. Tasks start within a second.
+    fn timeline(format: u32, replicas: u32, words: &str) -> String {
+        let tasks = Vec::from_iter((1..=replicas).map(|slot| format!("{slot}→a running"))).join(", ");
+        let mut cluster =
+            TestCluster::parse(&format!("cluster format={format} | node a | web x{replicas} : {tasks}"));
+        apply_event(&mut cluster, &format!("service web x{replicas} v2 defaults {words}"));
+        let report = |cluster: &mut TestCluster, is_affected: fn(&Task) -> bool, state| {
+            let status = TaskStatus::new(state, cluster.now, "");
+            cluster.change_tasks(is_affected, |task| {
+                task.node = Some(NodeId::from_bits(notation::id_bits("a")));
+                task.apply_status(status.clone());
+            });
+            cluster.apply(&cluster.plan(orchestrator::plan));
+        };
+        let is_starting = |task: &Task| task.is_live() && task.status.state < TaskState::Running;
+        let mut batches = String::new();
+        for second in 0..60 {
+            report(&mut cluster, is_starting, TaskState::Running);
+            report(&mut cluster, Task::is_stopping, TaskState::Shutdown);
+            let status = cluster.view.services().find_map(|service| service.update_status.clone());
+            if status.is_some_and(|status| status.state == UpdateState::Completed) {
+                return format!("{batches}{second}");
+            }
+            let size = cluster.view.tasks().filter(|task| is_starting(task)).count();
+            if size > 0 {
+                batches += &format!("{size}@{second} ");
+            }
+            cluster.advance_clock(Duration::from_secs(1));
+        }
+        batches
+    }
+
+    #[test]
+    fn batches_grow_once_the_first_replica_has_passed_its_monitoring_period() {
+        for (format, replicas, words, expected) in [
+            (7, 1, "order=start-first", "1@0 6"),
+            (7, 3, "order=start-first", "1@0 2@6 12"),
+            (7, 20, "order=start-first", "1@0 2@6 6@7 11@8 14"),
+            (7, 20, "", "1@0 2@6 5@7 5@8 5@9 2@10 16"),
+            (7, 3, "order=start-first max=9", "1@0 1@6 1@7 13"),
+            (7, 3, "order=start-first parallel=1", "1@0 1@6 1@12 18"),
+            (7, 3, "order=start-first pause=1s", "1@0 1@6 1@12 18"),
+            (6, 3, "order=start-first", "1@0 1@6 1@12 18"),
+        ] {
+            assert_eq!(timeline(format, replicas, words), expected, "{format} {replicas} {words}");
+        }
+    }
+}

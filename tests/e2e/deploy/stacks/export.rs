@@ -72,7 +72,8 @@ fn deployment_of_an_exported_stack_changes_nothing() {
     // Digests need no flag, even if their registry is down.
     let image = format!("127.0.0.1:1/web:2@sha256:{}", "a".repeat(64));
     sh(&format!(
-        "drover service rm s_job && drover service update -d --no-resolve-image --image {image} s_web"
+        "drover service rm s_job && drover service update -d --no-resolve-image --image {image} \
+         --update-failure-action pause s_web"
     ))
     .success();
     assert!(!deploy_export(&lab, "s", "").contains("warning"));

@@ -36,7 +36,7 @@ fn requests<'a>(lab: &'a Lab, clients: &'a Clients) -> Vec<Failure<'a>> {
     vec![
         failing("wrong database password", "shop", &frontend("app:right@db"))
             .wait_for(&shop)
-            .induce_with(update(lab, "--env-add PEER=app:wrong@db shop"))
+            .induce_with(update(lab, "--skip-request-check --env-add PEER=app:wrong@db shop"))
             .wait_for(&format!("{shop} 2>&1 | grep 'error: 500'"))
             .says(&["since revision 2", "status 500", "401 Unauthorized"])
             // Whether it advises a rollback depends on the number of requests before the update.

@@ -201,7 +201,7 @@ fn jobs_and_updates(lab: &Lab) -> Vec<Failure<'_>> {
             .logs_marker(),
         Failure::new("paused update", "update-paused", "crashes")
             .wait_for("drover service inspect -f {{.UpdateStatus.State}} crashes | grep -x completed")
-            .induce_with(update(lab, "--env-rm HOST crashes"))
+            .induce_with(update(lab, "--update-failure-action pause --env-rm HOST crashes"))
             .says(&["status 3", "HOST is not set"])
             .remedy("rollback")
             .answers(),

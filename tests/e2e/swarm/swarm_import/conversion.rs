@@ -149,6 +149,8 @@ fn assert_differs_as_planned(original: &Value, imported: &Value, plan: &Value) {
         let (old, new) = (without_ids(&original[index]["Spec"]), without_ids(&imported[index]["Spec"]));
         differences(name, &old, &new, &mut actual);
     }
+    // Where the specs have no configuration, each daemon shows its own defaults.
+    actual.retain(|path| !path.contains(".RollbackConfig.") && !path.contains("shop_idle.UpdateConfig."));
     assert_eq!(actual, planned, "{original}\n{imported}");
 }
 

@@ -19,6 +19,7 @@ mod manual_runs;
 mod networks;
 mod nodes;
 mod notes;
+mod omitted_settings;
 mod planned_cluster;
 mod project_sources;
 mod release_interactions;
