@@ -160,7 +160,6 @@ fn default_labels(tunnel_port: u16) -> impl Iterator<Item = (&'static str, Strin
         (label::ACME_DIRECTORY.name, "letsencrypt".to_owned()),
         (label::DATA_PATH_ENCRYPTION_PORT.name, tunnel_port.to_string()),
         (label::PROXY_SUBNET.name, Subnet::PROXIES.to_string()),
-        (label::RELEASE_FAILURE_ACTION.name, "pause".to_owned()),
         (label::TRUSTED_PROXY_HEADER.name, "x-forwarded-for".to_owned()),
         (label::WEBHOOK_FORMAT.name, "json".to_owned()),
         (label::WEBHOOK_SEVERITY.name, "warning".to_owned()),
@@ -285,8 +284,8 @@ mod tests {
         let explicit = shown.apply_to(empty.clone()).unwrap();
         assert_eq!(explicit.validate(), Ok(()));
         assert_eq!(effect(&explicit), effect(&empty));
-        let values = ["DataPathEncryption", "ReleaseFailureAction", "Name"].map(|key| shown.0[key].clone());
-        assert_eq!(values, [json!(false), json!("pause"), Value::Null]);
+        let values = ["DataPathEncryption", "WebhookFormat", "Name"].map(|key| shown.0[key].clone());
+        assert_eq!(values, [json!(false), json!("json"), Value::Null]);
     }
 
     #[test]

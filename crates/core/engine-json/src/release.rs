@@ -64,6 +64,9 @@ pub struct Release {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_revision: Option<u32>,
     pub failure_action: String,
+    /// Set if nobody has named the failure action.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_default_action: bool,
     pub state: ReleaseState,
     /// The revision of the stack, once the release has made one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -165,6 +168,7 @@ impl From<&model::Release> for Release {
             kind: kind.to_owned(),
             restored_revision: release.kind.restored_number(),
             failure_action: release.failure_action.as_str().to_owned(),
+            is_default_action: release.is_default_action,
             state: match release.state {
                 model::ReleaseState::Queued => ReleaseState::Queued,
                 model::ReleaseState::Running => ReleaseState::Running,

@@ -20,6 +20,8 @@ pub struct Release {
     pub commit: String,
     pub kind: ReleaseKind,
     pub failure_action: ReleaseFailureAction,
+    /// Set if nobody has asked for its rollback, which therefore downgrades no data.
+    pub is_default_action: bool,
     pub skips_request_check: bool,
     pub accepted_risks: BTreeSet<Risk>,
     pub state: ReleaseState,
@@ -70,9 +72,8 @@ impl ReleaseKind {
 }
 
 /// What happens to a stack whose release fails.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReleaseFailureAction {
-    #[default]
     Pause,
     Rollback,
 }

@@ -202,6 +202,8 @@ pub struct MountReport {
     pub empty: Vec<String>,
     /// The written volumes that began with files of the image.
     pub populated: Vec<String>,
+    /// The directories with a file that is named like a database of SQLite.
+    pub sqlite: Vec<String>,
 }
 
 impl MountReport {

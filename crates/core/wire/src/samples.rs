@@ -226,6 +226,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                         anonymous: vec!["/tmp".into()],
                         written: vec!["/files".into()],
                         populated: vec!["/modules".into()],
+                        sqlite: vec!["/data".into()],
                         empty: vec!["/cache".into()],
                         local_databases: vec!["/srv".into()],
                     }

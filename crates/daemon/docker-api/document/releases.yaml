@@ -60,7 +60,7 @@ components:
         ID: {type: string, description: 'A random 128-bit number, as 25 digits of base 36. A request with a known one returns that release.'}
         Message: {type: string}
         Commit: {type: string}
-        FailureAction: {type: string, enum: ['', pause, rollback], description: Empty for the setting of the cluster.}
+        FailureAction: {type: string, enum: ['', pause, rollback], description: 'Empty for the setting of the cluster, or else the default rollback.'}
         SkipRequestCheck: {type: boolean}
         Services: {type: array, items: {$ref: '#/components/schemas/ReleaseServiceRequest'}, description: Also the unchanged ones.}
         Remove: {type: array, items: {type: string}, description: The names of the services to remove.}
@@ -89,6 +89,7 @@ components:
         Kind: {type: string, enum: [deploy, rollback, automatic-rollback]}
         RestoredRevision: {type: integer}
         FailureAction: {type: string, enum: [pause, rollback]}
+        IsDefaultAction: {type: boolean, description: 'Set if nobody has named the failure action, so that a rollback downgrades no data.'}
         State: {type: string, enum: [queued, running, succeeded, failed, cancelled, superseded]}
         Revision: {type: integer, description: 'The revision of the stack, once the release has made one.'}
         FailedService: {type: string}

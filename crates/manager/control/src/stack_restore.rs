@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    Labels, ReleaseId, ReleaseState, ReleaseStep, STACK_LABEL, Service, TaskTemplateId, VolumeAction,
-    VolumeOperation,
+    Labels, ReleaseFailureAction, ReleaseId, ReleaseState, ReleaseStep, STACK_LABEL, Service, TaskTemplateId,
+    VolumeAction, VolumeOperation,
 };
 use store::{Change, Key, View};
 
@@ -91,8 +91,14 @@ impl Control {
             None => {
                 let steps = services.into_iter().map(|service| step(&view, saved, service)).collect();
                 let message = RELEASE_MESSAGE.to_owned();
-                self.create_release(ReleaseRequest { message, ..ReleaseRequest::new(id, stack, steps) })
-                    .await?
+                // The restore undoes its own failure.
+                let failure_action = Some(ReleaseFailureAction::Pause);
+                self.create_release(ReleaseRequest {
+                    message,
+                    failure_action,
+                    ..ReleaseRequest::new(id, stack, steps)
+                })
+                .await?
             }
         };
         let state = |view: &View| view.release(id).unwrap_or(&submitted).state;

@@ -111,6 +111,7 @@ mod tests {
             commit: String::new(),
             kind: ReleaseKind::Deploy,
             failure_action: ReleaseFailureAction::Pause,
+            is_default_action: false,
             skips_request_check: false,
             takeovers: Default::default(),
             edits: Default::default(),

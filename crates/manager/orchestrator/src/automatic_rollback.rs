@@ -1,4 +1,7 @@
-//! What the automatic rollback of a service or a stack opens.
+//! What the automatic rollback of a service or a stack keeps of the failed versions, and what it opens.
+
+mod kept_image;
+mod kept_restrictions;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,26 +12,66 @@ use route_resolution::{
 };
 use store::{Draft, Key, View};
 
+pub use kept_image::kept_image_note;
+
 /// The limit of the openings that a message names.
 const NAMED_MAX: usize = 10;
 
 /// Specs by the names of their services; `None` for a removal.
 type Specs = BTreeMap<String, Option<ServiceSpec>>;
 
-/// The decision on a return to earlier specs, which keeps nothing of the failed versions.
+/// The decision on a return to earlier specs.
 #[derive(Debug)]
 pub struct AutomaticRollback {
-    /// It must not run, since it removes a restriction.
+    /// It must not run, since it removes a restriction or downgrades data.
     pub is_refused: bool,
-    /// The end of the message about the failure, which names what it opens; empty if it opens nothing.
+    /// The end of the message about the failure, which names what it keeps and opens; it may be empty.
     pub note: String,
+    /// The earlier specs, with the restrictions that they would otherwise remove.
+    pub specs: Specs,
 }
 
 impl AutomaticRollback {
+    /// Decides on the return of a service whose update has failed.
+    pub(crate) fn of_service(view: &View, service: &Service, earlier: ServiceSpec) -> Self {
+        let release = view.latest_revision(service.id).and_then(|revision| view.release_of(revision));
+        let is_named = service.spec.update.as_ref().is_some_and(|config| config.failure_action.is_some())
+            || release.is_some_and(|it| !it.state.has_ended() && !it.is_default_action);
+        if !is_named && let Some(note) = kept_image_note(view, service, &earlier, None) {
+            return Self { is_refused: true, note, specs: Specs::new() };
+        }
+        Self::decide(view, &Specs::from([(earlier.name.clone(), Some(earlier))]))
+    }
+
     /// Decides on the return from the services of a view to earlier specs.
     pub fn decide(view: &View, specs: &Specs) -> Self {
+        let plain = Self::assess(view, specs.clone());
+        if !plain.is_refused {
+            return plain;
+        }
         let after = view_with(view, specs);
-        let mut opened = Vec::from_iter(removed_restrictions([view, &after], specs));
+        let (mut restricted, mut names) = (specs.clone(), Vec::new());
+        for (name, spec) in &mut restricted {
+            let own = Specs::from([(name.clone(), spec.clone())]);
+            if !removed_restrictions([view, &after], &own).is_empty()
+                && let Some(kept) = spec.as_ref().and_then(|it| kept_restrictions::add(view, it, specs))
+            {
+                *spec = Some(kept);
+                names.push(name.clone());
+            }
+        }
+        let decision = Self::assess(view, restricted);
+        if decision.is_refused {
+            return plain;
+        }
+        let note =
+            format!("; the rollback keeps the new restrictions of {}{}", names.join(", "), decision.note);
+        Self { note, ..decision }
+    }
+
+    fn assess(view: &View, specs: Specs) -> Self {
+        let after = view_with(view, &specs);
+        let mut opened = Vec::from_iter(removed_restrictions([view, &after], &specs));
         let is_refused = !opened.is_empty();
         opened.extend(specs.values().flatten().flat_map(|spec| returning([view, &after], spec)));
         if opened.len() > NAMED_MAX {
@@ -41,7 +84,7 @@ impl AutomaticRollback {
             (false, true) => format!("; the cluster refuses a rollback with the risk {risk}: {list}"),
             (false, false) => format!("; the rollback has the risk {risk}: {list}"),
         };
-        Self { is_refused, note }
+        Self { is_refused, note, specs }
     }
 }
 

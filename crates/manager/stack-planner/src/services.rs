@@ -107,9 +107,9 @@ impl<'a> Planner<'a> {
         let service = after.service_by_name(name).filter(|service| !service.spec.mode.is_job())?;
         let mut defaults = orchestrator::update_defaults(after, service);
         let of_cluster = after.cluster()?.spec.labels.extensions().release_failure_action;
-        let of_release =
-            ReleaseFailureAction::parse(&self.request.release.failure_action).unwrap_or(of_cluster);
-        if let Some(defaults) = defaults.as_mut().filter(|_| of_release == ReleaseFailureAction::Pause) {
+        let of_release = ReleaseFailureAction::parse(&self.request.release.failure_action).or(of_cluster);
+        if let Some(defaults) = defaults.as_mut().filter(|_| of_release == Some(ReleaseFailureAction::Pause))
+        {
             defaults.failure_action = model::FailureAction::Pause;
         }
         let policy = service.spec.update_policy(defaults);

@@ -1,5 +1,6 @@
 //! The directories to which a task can write, and whether each is shared or exclusive.
 
+use std::collections::VecDeque;
 use std::ffi::OsStr;
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
@@ -11,6 +12,11 @@ use crate::anonymous_volumes::may_hold_data;
 use crate::engine::run_blocking;
 use crate::record::Record;
 use crate::{ContainerId, Engine};
+
+const SQLITE_EXTENSIONS: [&str; 3] = ["db", "sqlite", "sqlite3"];
+/// Bound the search for such a file, which is repeated while a task runs. Programs keep it near the top of their directory.
+const SQLITE_DIRECTORIES_MAX: usize = 16;
+const SQLITE_ENTRIES_MAX: usize = 128;
 
 /// A writable volume or host directory of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +33,7 @@ pub struct DataMount {
     pub is_empty_volume: bool,
     /// Set for an anonymous volume that began with files of the image.
     pub is_populated: bool,
+    pub has_sqlite_file: bool,
 }
 
 impl Engine {
@@ -84,6 +91,7 @@ impl Engine {
             is_local_database,
             is_empty_volume,
             is_populated: directory.is_anonymous && self.volumes().is_populated(source),
+            has_sqlite_file: has_sqlite_file(&path),
         })
     }
 }
@@ -119,6 +127,24 @@ fn content_of(dir: &Path, mount_points: &[&OsStr]) -> DirectoryContent {
     }
 }
 
+/// Returns `true` if a mounted file, or one in a mounted directory, is named like a database of SQLite. It opens no file.
+fn has_sqlite_file(path: &Path) -> bool {
+    let has_extension =
+        |file: &Path| SQLITE_EXTENSIONS.iter().any(|it| file.extension() == Some(OsStr::new(it)));
+    let mut directories = VecDeque::from([path.to_owned()]);
+    for _ in 0..SQLITE_DIRECTORIES_MAX {
+        let Some(dir) = directories.pop_front() else { break };
+        for entry in dir.read_dir().into_iter().flatten().flatten().take(SQLITE_ENTRIES_MAX) {
+            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+                directories.push_back(entry.path());
+            } else if has_extension(&entry.path()) {
+                return true;
+            }
+        }
+    }
+    has_extension(path)
+}
+
 /// Returns `true` for the result of one `mkdir -p`, which PostgreSQL's image runs before it checks its mounts.
 fn is_empty_path(mut entry: DirEntry) -> bool {
     while entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -144,6 +170,17 @@ mod tests {
 
         std::fs::write(dir.path().join("18/docker/PG_VERSION"), "18").unwrap();
         assert_eq!(content_of(dir.path(), &[]), DirectoryContent::OtherFiles);
+    }
+
+    #[test]
+    fn sqlite_file_is_found_in_a_subdirectory() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join("wiki")).unwrap();
+        std::fs::write(dir.path().join("wiki/logo.png"), "").unwrap();
+        assert!(!has_sqlite_file(dir.path()));
+
+        std::fs::write(dir.path().join("wiki/pages.sqlite3"), "").unwrap();
+        assert!(has_sqlite_file(dir.path()));
     }
 
     #[test]

@@ -144,7 +144,8 @@ configs: {{site: {{content: c}}}}"
 
     // A task that was rejected has no log to show.
     let missing = "services: {bind: {image: busybox, restart: 'no', volumes: ['/missing:/a']}}";
-    let error = project.deploy(missing, "--detach=false").fails_with(&["does not stay up", "/missing"]);
+    let error =
+        project.deploy(missing, "--failure-action pause").fails_with(&["does not stay up", "/missing"]);
     assert!(!error.contains(" log"), "{error}");
 }
 

@@ -88,7 +88,7 @@ pub struct Settings {
     refuse_risks: Option<bool>,
     #[command(flatten)]
     pub(super) webhook: super::webhook::WebhookFlags,
-    /// What happens to a stack whose release fails, unless the release says so [default: pause]
+    /// What happens to a stack whose release fails, unless the release says so; by default, a rollback that downgrades no data
     #[arg(long, value_name = "ACTION", value_parser = ["pause", "rollback"])]
     release_failure_action: Option<String>,
 }

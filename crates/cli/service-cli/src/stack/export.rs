@@ -63,7 +63,7 @@ pub(super) async fn run(context: &mut Context, Arguments { stack, output }: Argu
     Ok(())
 }
 
-/// Returns the failure action of the latest deployment, unless the cluster has the same one. Rollbacks have their own.
+/// Returns the failure action of the latest deployment, unless an omission means the same. Rollbacks have their own.
 async fn failure_action(context: &Context, stack: &str) -> Result<Option<String>> {
     let releases = release::list(context, stack).await?.unwrap_or_default();
     let Some(latest) = releases.into_iter().rfind(|release| release.restored_revision.is_none()) else {
@@ -71,5 +71,7 @@ async fn failure_action(context: &Context, stack: &str) -> Result<Option<String>
     };
     let cluster: ClusterInfo = context.engine.get(Route::new("/swarm")).await?;
     let default = ClusterLabels::from(cluster.spec.labels).extensions().release_failure_action;
-    Ok(Some(latest.failure_action).filter(|action| action != default.as_str()))
+    let is_implied =
+        latest.is_default_action || default.is_some_and(|it| it.as_str() == latest.failure_action);
+    Ok((!is_implied).then_some(latest.failure_action))
 }

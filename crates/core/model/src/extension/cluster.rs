@@ -31,7 +31,7 @@ pub struct ClusterExtensions {
     /// Expired ones remain until the next change of silences.
     pub silences: Vec<Silence>,
     /// The action of releases that name none.
-    pub release_failure_action: ReleaseFailureAction,
+    pub release_failure_action: Option<ReleaseFailureAction>,
     pub trusted_proxies: TrustedProxies,
     /// The subnet in which tasks see the ingress proxies, unless that is [`Subnet::PROXIES`].
     pub proxy_subnet: Option<Subnet>,
@@ -73,9 +73,7 @@ impl Extensions for ClusterExtensions {
                 .labels
                 .get(label::HOLD_FORMAT)
                 .is_some_and(|text| label::value::boolean(text) != Some(false)),
-            release_failure_action: reader
-                .value(&label::RELEASE_FAILURE_ACTION, ReleaseFailureAction::parse)
-                .unwrap_or_default(),
+            release_failure_action: reader.value(&label::RELEASE_FAILURE_ACTION, ReleaseFailureAction::parse),
             webhook_url: reader.value(&label::WEBHOOK_URL, http_url),
             webhook_format: reader.value(&label::WEBHOOK_FORMAT, WebhookFormat::parse).unwrap_or_default(),
             notifies_only_critical: reader

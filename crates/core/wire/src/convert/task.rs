@@ -218,7 +218,7 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     }
 }
 
-same!(MountReport { exclusive, anonymous, written, local_databases, empty, populated });
+same!(MountReport { exclusive, anonymous, written, local_databases, empty, populated, sqlite });
 same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {

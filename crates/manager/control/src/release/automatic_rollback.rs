@@ -1,15 +1,29 @@
-//! The limits of an automatic rollback: it undoes no later write.
+//! The limits of an automatic rollback: it undoes no later write, removes no restriction and, by default, downgrades no data.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{Release, ReleaseState, Revision, Service, ServiceSpec, SpecPart, StepAction};
-use orchestrator::AutomaticRollback;
-use orchestrator::revision::{Action, Rollback, Step};
+use model::{
+    FailureAction, Release, ReleaseFailureAction, ReleaseState, Revision, RevisionState, Service,
+    ServiceSpec, SpecPart, StepAction,
+};
+use orchestrator::revision::{self, Action, Rollback, Step};
+use orchestrator::{AutomaticRollback, kept_image_note};
 use store::View;
 
 use super::edit::is_valid;
 use super::step;
+
+/// Returns `true` if a failed release stays as it is. The `pause` of the failed service takes precedence over the default.
+pub(super) fn pauses(view: &View, failed: &Release) -> bool {
+    let culprit = failed
+        .services
+        .iter()
+        .find(|it| failed.failure.as_ref().is_some_and(|failure| failure.service == it.name));
+    let config = culprit.and_then(|it| view.revision(it.revision)?.spec.update.as_ref());
+    let is_service_paused = config.is_some_and(|it| it.failure_action == Some(FailureAction::Pause));
+    failed.failure_action == ReleaseFailureAction::Pause || failed.is_default_action && is_service_paused
+}
 
 /// Reduces the rollback of a stack to the changes of a failed release, and of the superseded ones before it.
 pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> AutomaticRollback {
@@ -30,24 +44,47 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
             last_writers.remove(step.name.as_str());
         }
     }
-    let mut specs = BTreeMap::new();
+    let (mut specs, mut kept_images) = (BTreeMap::new(), String::new());
     rollback.steps.retain_mut(|step| {
         let Some(release) = last_writers.get(step.name.as_str()) else { return false };
         restore_capacity(view, step);
         let spec = match &step.action {
             Action::Create { target } => Some(target.spec.clone()),
-            Action::Update { current, target } => Some(with_edits(view, release, current, &target.spec)),
+            Action::Update { current, target } => {
+                let mut spec = with_edits(view, release, current, &target.spec);
+                if failed.is_default_action
+                    && let Some(note) = kept_image_note(view, current, &spec, Some(failed))
+                {
+                    kept_images.push_str(&note);
+                    spec = revision::with_images(&spec, &current.spec);
+                    if has_outcome_with(view, current, &spec) {
+                        return false;
+                    }
+                }
+                Some(spec)
+            }
             Action::Remove { .. } => None,
             Action::Cancel { .. } | Action::Keep | Action::Skip => return true,
         };
-        let spec = spec.map(|it| crate::risk::with_format(view, &it).into_owned());
-        if let (Action::Update { target, .. }, Some(spec)) = (&mut step.action, &spec) {
-            Arc::make_mut(target).spec.clone_from(spec);
-        }
-        specs.insert(step.name.clone(), spec);
+        specs.insert(step.name.clone(), spec.map(|it| crate::risk::with_format(view, &it).into_owned()));
         true
     });
-    AutomaticRollback::decide(view, &specs)
+    let mut decision = AutomaticRollback::decide(view, &specs);
+    for step in &mut rollback.steps {
+        if let (Action::Update { target, .. }, Some(Some(spec))) =
+            (&mut step.action, decision.specs.get(&step.name))
+        {
+            Arc::make_mut(target).spec.clone_from(spec);
+        }
+    }
+    decision.note.insert_str(0, &kept_images);
+    decision
+}
+
+/// Returns `true` if a service has succeeded or failed with a spec. An update that was only cancelled has to be resumed.
+fn has_outcome_with(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
+    let state = view.latest_revision(service.id).map(|it| &it.state);
+    *spec == service.spec && matches!(state, Some(RevisionState::Succeeded | RevisionState::Failed(_)))
 }
 
 /// Gives a service back the replicas that the failed release has removed, unless a user has scaled it since.

@@ -196,7 +196,8 @@ impl Transaction {
     }
 
     fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Error> {
-        let keeps_jobs = release.failure_action == ReleaseFailureAction::Pause
+        // A default rollback may not follow, as in a first deployment. If it does, it ends these jobs itself.
+        let keeps_jobs = (release.failure_action == ReleaseFailureAction::Pause || release.is_default_action)
             && !outcome::is_user_removed(&self.view, release);
         for id in own_revisions(&self.view, release) {
             if !keeps_jobs || !is_independent_job(&self.view, release, id.service) {
@@ -217,7 +218,7 @@ impl Transaction {
         })
     }
 
-    /// Returns the rollback after a failure, and adds its risk to the reason. It undoes nothing that others have deployed.
+    /// Returns the rollback after a failure, and adds what it keeps or opens to the reason. It undoes nothing that others have deployed.
     fn plan_rollback(&self, release: &mut Release) -> Option<Rollback> {
         let revisions =
             own_revisions(&self.view, release).into_iter().filter_map(|id| self.view.revision(id));
@@ -228,12 +229,13 @@ impl Transaction {
         let culprit = release.failure.as_ref().map(|failure| &failure.service);
         let is_earlier_failure = latest_unsuccessful.is_none()
             && release.services.iter().any(|it| it.action == StepAction::Keep && Some(&it.name) == culprit);
-        if release.failure_action == ReleaseFailureAction::Pause || is_earlier_failure {
+        if automatic_rollback::pauses(&self.view, release) || is_earlier_failure {
             return None;
         }
         let mut rollback = Rollback::automatic(&self.view, &release.stack, failed, self.now)?;
         let decision = automatic_rollback::limit(&self.view, release, &mut rollback);
-        if let Some(failure) = &mut release.failure {
+        // The failed update may have said the same.
+        if let Some(failure) = release.failure.as_mut().filter(|it| !it.reason.contains(&decision.note)) {
             failure.reason.push_str(&decision.note);
         }
         (!decision.is_refused && !rollback.steps.is_empty()).then_some(rollback)

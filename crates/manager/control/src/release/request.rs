@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    DeploymentRecord, Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseOperation,
-    ReleaseState, ReleaseStep, StepAction, StepResult, Timestamp,
+    DeploymentRecord, FormatVersion, Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind,
+    ReleaseOperation, ReleaseState, ReleaseStep, StepAction, StepResult, Timestamp,
 };
 use orchestrator::revision::{self, Action, Rollback, Step};
 use store::View;
@@ -31,7 +31,7 @@ pub struct ReleaseRequest {
     pub steps: Vec<ReleaseStep>,
     pub message: String,
     pub commit: String,
-    /// Absent for the setting of the cluster.
+    /// Absent for the setting of the cluster, or else the default rollback.
     pub failure_action: Option<ReleaseFailureAction>,
     pub skips_request_check: bool,
     /// Set if removals do not wait for migrations, which may need their reservations.
@@ -128,8 +128,13 @@ impl Control {
                 crate::format::fill_update_configs(view, spec);
             }
         }
-        let default_action =
-            view.cluster().map(|cluster| cluster.spec.labels.extensions().release_failure_action);
+        let setting =
+            view.cluster().and_then(|cluster| cluster.spec.labels.extensions().release_failure_action);
+        let named_action = request.failure_action.or(setting);
+        // A manager of format 6 would take the default rollback for one that may downgrade data.
+        let is_default_action = named_action.is_none() && view.format() >= FormatVersion::V7;
+        let omitted_action =
+            if is_default_action { ReleaseFailureAction::Rollback } else { ReleaseFailureAction::Pause };
         let now = self.proposer.now();
         Release {
             id: request.id,
@@ -141,7 +146,8 @@ impl Control {
             message: request.message.clone(),
             commit: request.commit.clone(),
             kind: ReleaseKind::Deploy,
-            failure_action: request.failure_action.or(default_action).unwrap_or_default(),
+            failure_action: named_action.unwrap_or(omitted_action),
+            is_default_action,
             skips_request_check: request.skips_request_check,
             accepted_risks: self.accepted_risks.clone(),
             state: ReleaseState::Queued,

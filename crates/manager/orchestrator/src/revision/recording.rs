@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{
     Failure, FailureCause, Meta, PortSet, ReleaseId, Revision, RevisionAction, RevisionEvent, RevisionId,
-    RevisionState, Service, ServiceId, Timestamp,
+    RevisionState, Service, ServiceId, ServiceSpec, Timestamp,
 };
 use store::{Change, Draft, Key, Object, View};
 
@@ -60,15 +60,16 @@ pub fn record(view: &View, author: &Author, now: Timestamp, changes: &mut Vec<Ch
 pub(crate) fn record_automatic_rollback(
     draft: &mut Draft,
     failed: &Service,
+    spec: &ServiceSpec,
     message: &str,
     now: Timestamp,
 ) -> Service {
     let view = draft.view().clone();
     let Some(latest) = view.latest_revision(failed.id) else {
-        return transition(&view, failed, Event::AutomaticRollback, now);
+        return transition(&view, failed, Event::AutomaticRollback(spec), now);
     };
     let failed = &Service { revisions: references::numbered(&view, failed), ..failed.clone() };
-    let mut service = transition(&view, failed, Event::AutomaticRollback, now);
+    let mut service = transition(&view, failed, Event::AutomaticRollback(spec), now);
     if latest.spec.stack() != service.requested_spec().stack() {
         service.revisions.clear_numbers();
         apply(draft, discard(&view, service.id));

@@ -96,7 +96,7 @@ fn lacks_load_target(spec: &ServiceSpec) -> bool {
 }
 
 /// Returns a spec with the images of another one. Mounts correspond by their targets.
-pub(super) fn with_images(present: &ServiceSpec, target: &ServiceSpec) -> ServiceSpec {
+pub fn with_images(present: &ServiceSpec, target: &ServiceSpec) -> ServiceSpec {
     let mut spec = present.clone();
     spec.task.container.image.clone_from(&target.task.container.image);
     // Files of the project may have credentials, like variables.

@@ -27,8 +27,8 @@ pub enum Event<'a> {
     TuneEarly(TunedSpecs<'a>),
     /// A user or a release returns to an earlier spec, without waiting for dependencies. `version` is that of a stored template.
     Rollback { spec: &'a ServiceSpec, version: Option<SpecVersion>, author: &'a Author },
-    /// The update has failed, and its failure action is `rollback`.
-    AutomaticRollback,
+    /// The update has failed, and its failure action is `rollback`. The spec is the target, with the restrictions that it keeps.
+    AutomaticRollback(&'a ServiceSpec),
     /// The autoscaler sets the number of replicas. This conflicts with no write of a user.
     Autoscale { replicas: u64, reason: String, idle_slots: BTreeSet<u32> },
     /// The requested revision now waits for these.
@@ -56,7 +56,7 @@ pub fn transition(view: &View, service: &Service, event: Event<'_>, now: Timesta
         Event::Tune(specs) => transition.tune(specs),
         Event::TuneEarly(specs) => transition.set_tuned_specs(specs),
         Event::Rollback { spec, version, author } => transition.roll_back(spec, version, author),
-        Event::AutomaticRollback => transition.roll_back_automatically(),
+        Event::AutomaticRollback(spec) => transition.roll_back_automatically(spec),
         Event::Autoscale { replicas, reason, idle_slots } => {
             transition.autoscale(replicas, reason, idle_slots)
         }
@@ -127,10 +127,11 @@ impl Transition<'_> {
         }
     }
 
-    fn roll_back_automatically(&mut self) {
-        let Some((spec, version)) = self.before.automatic_rollback_target() else { return };
+    fn roll_back_automatically(&mut self, spec: &ServiceSpec) {
+        let Some((earlier, earlier_version)) = self.before.automatic_rollback_target() else { return };
+        let version = if spec.has_same_tasks(&earlier) { earlier_version } else { self.new_version() };
         let number = self.before.revisions.before_update().and_then(|target| target.number);
-        self.activate(RevisionRef { number, version, spec: Arc::new(spec) });
+        self.activate(RevisionRef { number, version, spec: Arc::new(spec.clone()) });
         // As in Swarm, no further rollback returns to the failed version.
         self.next.revisions.previous = None;
         self.next.revisions.last_good = None;

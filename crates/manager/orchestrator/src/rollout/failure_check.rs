@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    FailureAction, RestartCondition, Service, ServiceSpec, Task, TaskState, TaskTemplate, Timestamp,
-    UpdatePolicy, UpdateState, UpdateStatus,
+    FailureAction, Meta, RestartCondition, Service, ServiceSpec, SpecVersion, Task, TaskState, TaskTemplate,
+    TaskTemplateId, Timestamp, UpdatePolicy, UpdateState, UpdateStatus,
 };
 
 use super::progress::{self, UpdateProgress};
@@ -119,10 +119,10 @@ fn fail(service_plan: &mut ServicePlan<'_, '_>, due_to: &str) {
     } else if config.failure_action == FailureAction::Rollback
         && let Some((earlier, _)) = service_plan.service.automatic_rollback_target()
     {
-        let specs = [(earlier.name.clone(), Some(earlier))].into();
-        let AutomaticRollback { is_refused, note } = AutomaticRollback::decide(service_plan.view(), &specs);
-        if !is_refused {
-            roll_back(service_plan, format!("update rolled back {due_to}{note}"));
+        let AutomaticRollback { is_refused, note, specs } =
+            AutomaticRollback::of_service(service_plan.view(), &service_plan.service, earlier);
+        if let Some(spec) = specs.values().flatten().next().filter(|_| !is_refused) {
+            roll_back(service_plan, spec, format!("update rolled back {due_to}{note}"));
         } else {
             let message = format!("update paused {due_to}{note}");
             set_status(service_plan, UpdateStatus { state: UpdateState::Paused, message, ..status });
@@ -196,22 +196,43 @@ fn overtaken_by_scaling<'a>(
     late.map(|(_, task)| task).collect()
 }
 
-fn roll_back(service_plan: &mut ServicePlan<'_, '_>, message: String) {
+fn roll_back(service_plan: &mut ServicePlan<'_, '_>, spec: &ServiceSpec, message: String) {
+    let earlier_version = service_plan.service.automatic_rollback_target().map(|(_, version)| version);
     let started_at = Some(service_plan.env.now);
     let restored = crate::revision::record_automatic_rollback(
         service_plan.draft,
         &service_plan.service,
+        spec,
         &message,
         service_plan.env.now,
     );
     let restored = Arc::new(restored);
     service_plan.service = Arc::clone(&restored);
+    if let Some(version) = earlier_version.filter(|version| *version != restored.spec_version) {
+        derive_template(service_plan, version);
+    }
     restore_placement(service_plan, &restored.spec);
     let state = UpdateState::RollbackStarted;
     set_status(
         service_plan,
         UpdateStatus { state, started_at, completed_at: None, message, image_error: None, defaults: None },
     );
+}
+
+/// Stores the template of a restored spec that keeps host addresses, and so differs from its earlier version in its ports.
+fn derive_template(service_plan: &mut ServicePlan<'_, '_>, version: SpecVersion) {
+    let service = &service_plan.service;
+    let Some(earlier) = service_plan.view().template(TaskTemplateId { service: service.id, version }) else {
+        return;
+    };
+    let template = TaskTemplate {
+        id: service.template_id(),
+        meta: Meta::default(),
+        service_labels: service.spec.labels.to_map().into(),
+        endpoint: service.spec.endpoint.clone(),
+        ..TaskTemplate::clone(earlier)
+    };
+    service_plan.draft.put(template);
 }
 
 /// Gives the template the placement of an earlier spec. A change of only the placement has overwritten it.

@@ -68,7 +68,7 @@ fn rollback_advice(release: &Release) -> String {
     if !release.rollback_id.is_empty() {
         return String::new();
     }
-    if release.failure_action == "rollback" {
+    if release.failure_action == "rollback" && !release.is_default_action {
         let reason = match release
             .services
             .iter()

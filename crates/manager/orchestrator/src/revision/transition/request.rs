@@ -122,7 +122,7 @@ impl Transition<'_> {
         }
     }
 
-    fn new_version(&mut self) -> SpecVersion {
+    pub(super) fn new_version(&mut self) -> SpecVersion {
         self.next.spec_version_max.0 += 1;
         self.next.spec_version_max
     }

@@ -1,0 +1,115 @@
+//! The new images that a default rollback keeps, since the earlier ones may not be able to read the data any more.
+//!
+//! Nodes do not report writes. A container that has started is therefore assumed to have written.
+
+use image_reference::Reference;
+use model::{
+    EndCause, Mount, Release, Revision, RevisionState, STACK_IMAGE_PREFIX, Service, ServiceSpec, Task,
+    TaskState, VolumeAccess,
+};
+use store::View;
+
+use crate::revision::replaced_mounts;
+
+/// Returns the end of the message about a failure, if a service must not get the image of an earlier spec back.
+/// `failed` is the release whose rollback that would be.
+pub fn kept_image_note(
+    view: &View,
+    service: &Service,
+    earlier: &ServiceSpec,
+    failed: Option<&Release>,
+) -> Option<String> {
+    let image = image_of(&service.spec);
+    if image == image_of(earlier) || !has_started(view, service) {
+        return None;
+    }
+    let has_earlier_data = shares_data(&service.spec, earlier);
+    let reason = if has_earlier_data && is_database(view, service) {
+        "it may have converted its database"
+    } else if is_built_in_cluster(view, &service.spec) {
+        return None;
+    } else if has_earlier_data && has_sqlite_file(view, service) {
+        "it may have converted its SQLite file"
+    } else if failed.is_some_and(|release| is_healthy_everywhere(view, release, image)) {
+        "it is healthy, and may have converted its data"
+    } else {
+        return None;
+    };
+    Some(format!("; {} keeps its new image, since {reason}", service.spec.name))
+}
+
+fn image_of(spec: &ServiceSpec) -> &str {
+    &spec.task.container.image
+}
+
+fn has_image(view: &View, task: &Task, image: &str) -> bool {
+    view.template(task.template_id()).is_some_and(|template| template.task.container.image == image)
+}
+
+/// Returns `true` if the program of the present image has run, however briefly.
+fn has_started(view: &View, service: &Service) -> bool {
+    let image = image_of(&service.spec);
+    let has_run = |task: &Task| {
+        task.running_since.is_some()
+            || task.status.state == TaskState::Starting
+            || matches!(task.status.cause, Some(EndCause::Exit | EndCause::OutOfMemory | EndCause::Unhealthy))
+    };
+    let tasks = || view.tasks_of_service(service.id).filter(|task| has_image(view, task, image));
+    // With a history limit of 0, only its replacement shows that a task has ended.
+    let is_history_deleted =
+        tasks().any(|task| task.restarts.total > 0) && !tasks().any(|task| task.status.state.is_terminal());
+    is_history_deleted || tasks().any(|task| has_run(task))
+}
+
+/// Returns `false` if the present version has written only to mounts that the earlier one lacks.
+fn shares_data(present: &ServiceSpec, earlier: &ServiceSpec) -> bool {
+    let replaced = replaced_mounts(present, earlier);
+    let is_kept = |mount: &Mount| {
+        (mount.is_persistent_writable_volume() || mount.host_path().is_some() && !mount.read_only)
+            && !replaced.contains(&mount)
+    };
+    replaced.is_empty() || present.mounts().any(is_kept)
+}
+
+fn is_database(view: &View, service: &Service) -> bool {
+    let container = &service.spec.task.container;
+    let is_exclusive =
+        |mount: &Mount| !mount.read_only && container.access_of(mount) == VolumeAccess::Exclusive;
+    container.mounts.iter().any(is_exclusive)
+        || view.tasks_of_service(service.id).any(|task| task.has_exclusive_mount())
+}
+
+fn has_sqlite_file(view: &View, service: &Service) -> bool {
+    view.tasks_of_service(service.id)
+        .any(|task| task.status.mounts.as_ref().is_some_and(|it| !it.sqlite.is_empty()))
+}
+
+/// Returns `true` for the user's own code, whose migrations have to suit the previous version anyway.
+fn is_built_in_cluster(view: &View, spec: &ServiceSpec) -> bool {
+    let (image, record) = (image_of(spec), spec.stack().and_then(|stack| view.stack_record(stack)));
+    let is_recorded = record.is_some_and(|it| it.deployments.builds.iter().any(|build| build.image == image));
+    if is_recorded || image.starts_with(STACK_IMAGE_PREFIX) {
+        return true;
+    }
+    let Ok(reference) = image.parse::<Reference>() else { return false };
+    let tag = reference.tag().and_then(|tag| view.image_tag(&format!("{}:{tag}", reference.name())));
+    let mut targets = tag.into_iter().flat_map(|tag| &tag.targets);
+    targets.any(|target| !target.is_from_registry && Some(target.image) == reference.digest())
+}
+
+/// Returns `true` if an image runs, and no service to which a release has given it has failed or has yet to start it.
+fn is_healthy_everywhere(view: &View, release: &Release, image: &str) -> bool {
+    let revisions = release.services.iter().filter_map(|result| view.revision(result.revision));
+    let users: Vec<&Revision> = revisions.map(|it| &**it).filter(|it| image_of(&it.spec) == image).collect();
+    let tasks =
+        |user: &Revision| view.tasks_of_service(user.id.service).filter(move |it| has_image(view, it, image));
+    let runs = |user: &Revision| tasks(user).any(|task| task.is_live() && task.is_ready());
+    let is_healthy = |user: &Revision| {
+        let is_culprit = release.failure.as_ref().is_some_and(|failure| failure.service == user.spec.name);
+        // The failure of another service cancels an update that is still being watched.
+        let is_interrupted =
+            user.state == RevisionState::Cancelled && runs(user) && !tasks(user).any(|it| it.has_failed());
+        !is_culprit && (user.state == RevisionState::Succeeded || is_interrupted)
+    };
+    users.iter().any(|user| runs(user)) && users.iter().all(|user| is_healthy(user))
+}
