@@ -41,7 +41,11 @@ impl Rollback<'_> {
             report = risks.assess(context, request, Direction::Rollback).await?;
         }
         plan.steps.iter_mut().for_each(|step| step.warnings.retain(|it| !report.covers(it)));
-        self.print(context, &plan)?;
+        if self.prints_plan(context) {
+            self.print(context, &plan)?;
+        } else {
+            self.print_warnings(context, &plan);
+        }
         report.warn(context);
         Ok(plan)
     }
@@ -65,6 +69,27 @@ impl Rollback<'_> {
         if accepted.is_empty() { route } else { route.with("acceptRisks", Risk::join(accepted)) }
     }
 
+    /// Returns `false` for a plain `service rollback` in a script, which reads only the name, as from the docker client.
+    pub(crate) fn prints_plan(&self, context: &Context) -> bool {
+        self.to.is_some() || matches!(self.subject, Subject::Stack(_)) || context.console.is_terminal()
+    }
+
+    fn print_warnings(&self, context: &mut Context, plan: &RollbackPlan) {
+        for warning in plan.steps.iter().flat_map(|step| &step.warnings) {
+            context.console.write_error_line(&format!("warning: {warning}"));
+        }
+        if let Some(line) = self.nothing_to_restore(plan) {
+            context.console.write_error_line(&line);
+        }
+    }
+
+    fn nothing_to_restore(&self, plan: &RollbackPlan) -> Option<String> {
+        let (kind, name) = self.subject.kind_and_name();
+        plan.steps.iter().all(|step| matches!(step.action.as_str(), "keep" | "skip")).then(|| {
+            format!("Nothing to restore: to go further back, choose a revision of `drover {kind} history {name}` with --to")
+        })
+    }
+
     fn print(&self, context: &mut Context, plan: &RollbackPlan) -> Result<()> {
         let (kind, name) = self.subject.kind_and_name();
         let part = if self.is_images_only { "the images of " } else { "" };
@@ -80,8 +105,8 @@ impl Rollback<'_> {
             let warnings = step.warnings.iter().map(|warning| format!("warning: {warning}"));
             print_indented(context, self.details(step).into_iter().chain(warnings))?;
         }
-        if plan.steps.iter().all(|step| matches!(step.action.as_str(), "keep" | "skip")) {
-            context.console.write_line(&format!("Nothing to restore: to go further back, choose a revision of `drover {kind} history {name}` with --to"))?;
+        if let Some(line) = self.nothing_to_restore(plan) {
+            context.console.write_line(&line)?;
         }
         Ok(())
     }

@@ -33,7 +33,7 @@ const CHANGES: [(List, char, &str, &str); 4] = [
         "service update --detach --force",
         "All tasks are replaced, as in an update. A job runs again.",
     ),
-    (List::Services, 'B', "service rollback --detach", "The service returns to its previous specification."),
+    (List::Services, 'B', "service rollback --detach", "The service returns to its last good revision."),
     (
         List::Services,
         'X',

@@ -28,7 +28,7 @@ pub struct Revision {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub reason: String,
     pub spec: ServiceSpec,
-    /// Set in the revision to which a service returns because its previous spec differs only in scaling.
+    /// Set in the last good revision of a service, to which it returns by default.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_rollback_target: bool,
     /// The request check of its latest update.

@@ -91,7 +91,7 @@ components:
         CreatedAt: {type: string, format: date-time}
         User: {type: string, description: Empty if it is unknown.}
         Action: {type: string, enum: [create, update, rollback, automatic rollback, remove]}
-        IsRollbackTarget: {type: boolean, description: Set in the revision to which a service returns because its previous spec differs only in scaling.}
+        IsRollbackTarget: {type: boolean, description: 'Set in the last good revision of a service, to which it returns by default.'}
         Outcome: {type: string, enum: [pending, succeeded, failed, superseded]}
         Reason: {type: string, description: Why it has failed.}
         Spec: {$ref: '#/components/schemas/ServiceSpec'}

@@ -17,8 +17,8 @@ pub enum RollbackTarget {
         name: String,
         number: u32,
     },
-    /// The release before the present one, of a service that was scaled last. It keeps its tuning.
-    ScaledService {
+    /// The service keeps its tuning.
+    LastGoodOfService {
         name: String,
     },
     /// By default, the last earlier release that has succeeded.
@@ -37,7 +37,7 @@ impl RollbackTarget {
     fn stack(&self) -> Option<&str> {
         match self {
             Self::Stack { name, .. } | Self::StackImages { name, .. } => Some(name),
-            Self::Service { .. } | Self::ScaledService { .. } => None,
+            Self::Service { .. } | Self::LastGoodOfService { .. } => None,
         }
     }
 
@@ -46,9 +46,11 @@ impl RollbackTarget {
     fn is_unaffected_by(&self, view: &View, later: u32) -> bool {
         let is_automatic = |revision: &Arc<Revision>| revision.action == RevisionAction::AutomaticRollback;
         match self {
-            Self::Service { name, .. } => view.service_by_name(name).is_some_and(|service| {
-                view.revision(RevisionId { service: service.id, number: later }).is_some_and(is_automatic)
-            }),
+            Self::Service { name, .. } | Self::LastGoodOfService { name } => {
+                view.service_by_name(name).is_some_and(|service| {
+                    view.revision(RevisionId { service: service.id, number: later }).is_some_and(is_automatic)
+                })
+            }
             Self::Stack { name, number: Some(_) } | Self::StackImages { name, number: Some(_) } => {
                 view.revisions_of_stack(name, later..=later).all(is_automatic)
                     || view.releases_of_stack(name).any(|release| {
@@ -56,7 +58,7 @@ impl RollbackTarget {
                             && matches!(release.kind, ReleaseKind::AutomaticRollback { .. })
                     })
             }
-            Self::Stack { .. } | Self::StackImages { .. } | Self::ScaledService { .. } => false,
+            Self::Stack { .. } | Self::StackImages { .. } => false,
         }
     }
 }
@@ -79,11 +81,11 @@ impl Control {
             RollbackTarget::Service { name, number } => {
                 Rollback::of_service(view, &editable(name)?, *number, now)?
             }
-            RollbackTarget::ScaledService { name } => {
+            RollbackTarget::LastGoodOfService { name } => {
                 let service = editable(name)?;
-                let number = orchestrator::revision::target_after_scaling(view, &service)
+                let target = orchestrator::revision::last_good_revision(view, &service)
                     .ok_or_else(|| Error::new(ErrorKind::Invalid, "name a revision in the parameter to"))?;
-                Rollback::of_tuned_service(view, &service, number, now)?
+                Rollback::of_tuned_service(view, &service, target.id.number, now)?
             }
             RollbackTarget::Stack { name, number } => Rollback::of_stack(view, name, *number, now)?,
             RollbackTarget::StackImages { name, number } => Rollback::of_images(view, name, *number, now)?,

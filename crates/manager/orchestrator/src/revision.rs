@@ -31,8 +31,6 @@ pub(crate) use references::numbered;
 pub use references::requested;
 pub use restored_spec::{STACK_IMAGE_LABEL, replaced_mounts, replaced_secrets, with_images};
 pub use retention::{KeptNumbers, stack_numbers};
-pub use rollback::{
-    Action, Rollback, RollbackError, Step, is_abandoned, target_after_scaling, worse_verdict,
-};
+pub use rollback::{Action, Rollback, RollbackError, Step, is_abandoned, last_good_revision, worse_verdict};
 pub use stage::plan;
 pub use transition::{Event, TunedSpecs, Update, deferred_replicas, transition};

@@ -14,7 +14,7 @@ use crate::rollback::{Rollback, RollbackOptions};
 pub struct Arguments {
     /// The service's name or id
     service: String,
-    /// Restore this revision of `service history`, instead of the one before the last update
+    /// Restore this revision of `service history`, instead of the last good one
     #[arg(long, value_name = "REVISION")]
     to: Option<u32>,
     /// Show the plan of `--to`, and change nothing
@@ -29,7 +29,7 @@ pub struct Arguments {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let Arguments { service, to, dry_run, options, waiting } = arguments;
     let subject = Subject::Service(&service);
-    if to.is_none() && !passes_over_scaling(context, &service).await? {
+    if to.is_none() && !has_last_good_revision(context, &service).await? {
         return roll_back(context, &service, &options.risks, &waiting).await;
     }
     let rollback = Rollback { subject, to, is_images_only: false, options: &options };
@@ -38,24 +38,27 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
     rollback.start(context, &plan).await?;
+    if !rollback.prints_plan(context) {
+        context.console.write_line(&service)?;
+    }
     if waiting.is_detached() {
         return Ok(());
     }
     converge::wait_for_rollback(context, &service, &waiting).await
 }
 
-/// Returns `true` if the last change has only scaled the service, and a person asks. Scripts undo a scaling in this way.
-async fn passes_over_scaling(context: &Context, service: &str) -> Result<bool> {
+/// Returns `true` if the managers name a target.
+async fn has_last_good_revision(context: &Context, service: &str) -> Result<bool> {
     let revisions = match Subject::Service(service).revisions(context).await {
         Ok(revisions) => revisions,
         // Other daemons do not have the route.
         Err(client::Error::ErrorResponse { status, .. }) if status.is_client_error() => return Ok(false),
         Err(error) => return Err(error.into()),
     };
-    Ok(context.console.is_terminal() && revisions.iter().any(|revision| revision.is_rollback_target))
+    Ok(revisions.iter().any(|revision| revision.is_rollback_target))
 }
 
-/// Reverts the last update of a service.
+/// Restores the previous spec of a service, as the docker client does.
 pub(super) async fn roll_back(
     context: &mut Context,
     name: &str,

@@ -56,7 +56,7 @@ async fn of_service(app: App, Name(id): Name) -> RouteResult {
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let service = find::service(&view, &id)?;
-    let target = orchestrator::revision::target_after_scaling(&view, service);
+    let target = orchestrator::revision::last_good_revision(&view, service).map(|it| it.id.number);
     let mut revisions =
         list(&view, &orchestrator::revision::of_service(&view, service, control.proposer().now()));
     revisions.iter_mut().for_each(|revision| revision.is_rollback_target = Some(revision.number) == target);
@@ -85,7 +85,7 @@ fn list(view: &View, revisions: &[Arc<model::Revision>]) -> Vec<json::Revision> 
 fn service_target(name: String, query: &Query) -> Result<RollbackTarget, ApiError> {
     Ok(match query.number("to")? {
         Some(number) => RollbackTarget::Service { name, number },
-        None => RollbackTarget::ScaledService { name },
+        None => RollbackTarget::LastGoodOfService { name },
     })
 }
 

@@ -72,6 +72,8 @@ export function openDialog(label, content, options = {}) {
  * @param {Change} change
  */
 export function openChangeDialog(app, change) {
+  // They concern earlier changes, which this one may undo.
+  app.errors.forEach((error) => app.dismissError(error));
   new ChangeDialog(app, change).update();
 }
 

@@ -1,7 +1,7 @@
 //! The risks and notes of going back to an earlier spec.
 
 use model::{Risk, RiskFinding, Service, ServiceSpec, TuningChange};
-use orchestrator::revision::{replaced_mounts, replaced_secrets, target_after_scaling};
+use orchestrator::revision::{last_good_revision, replaced_mounts, replaced_secrets};
 use store::View;
 
 use super::volume::is_empty;
@@ -38,16 +38,20 @@ pub(super) fn unchanged_version(
     service: &Service,
     restored: &ServiceSpec,
 ) -> Option<RiskFinding> {
-    let number = target_after_scaling(view, service)?;
+    let target = last_good_revision(view, service)
+        .filter(|it| !TuningChange::is_whole_change(&it.spec, &service.spec))?;
     let mut previous = ServiceSpec::clone(&service.previous_spec()?.0);
+    let is_scaled = !TuningChange::between(&previous, &service.spec).is_empty()
+        && TuningChange::is_whole_change(&previous, &service.spec);
     // A rollback does not restore these.
     previous.labels.edit(|labels| Risk::copy_acceptances(&restored.labels, labels));
     previous.endpoint.route_format = restored.endpoint.route_format;
     let is_previous = TuningChange::is_whole_change(&previous, restored)
         && TuningChange::between(&previous, restored).is_empty();
-    is_previous.then(|| {
+    (is_scaled && is_previous).then(|| {
         let remedy = format!(
-            "restore the previous version with `drover service rollback --to {number} {}`, or change the scaling with an update",
+            "restore the previous version with `drover service rollback --to {} {}`, or change the scaling with an update",
+            target.id.number,
             restored.name
         );
         RiskFinding::new(Risk::UnchangedVersion, "this rollback undoes only the scaling", remedy)

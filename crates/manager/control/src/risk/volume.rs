@@ -157,6 +157,7 @@ impl SpecChange<'_> {
             (is_slot_volume || volume.mount.project_source().is_some())
                 && self.view.mounts_of(self.spec).all(|mount| mount.source != volume.mount.source)
                 && !leaves_to_others(self.view, self.spec, volume.mount)
+                && !has_only_project_files(self.view, &volume.mount.source)
         });
         let copies: Vec<_> = unmounted.flat_map(|volume| volume.copies(VolumeContent::Files)).collect();
         Some(format!("the data of {} is left behind", describe_copies(&copies)?))
@@ -205,7 +206,16 @@ fn is_new(volume: VolumeName<'_>) -> bool {
     volume.binding().is_none() && contents.iter().all(|content| volume.copies(*content).is_empty())
 }
 
-/// Returns `true` if nodes have a volume, and all of them report it as empty.
+/// Returns `true` for a project volume that only failed updates have mounted. Its files are those of the project.
+fn has_only_project_files(view: &View, name: &str) -> bool {
+    let is_volume = |mount: &Mount| mount.source == name && mount.project_source().is_some();
+    let mut users =
+        view.revisions().filter(|it| !it.action.is_removal() && it.spec.mounts().any(is_volume)).peekable();
+    // The first deployment of a stack may find the volume of a removed one.
+    users.peek().is_some() && users.all(|it| it.stack_number > 1 && it.state.is_failure())
+}
+
+/// Returns `true` if a volume has no data, as when nodes have it and all of them report it as empty.
 pub(super) fn is_empty(view: &View, name: &str) -> bool {
     let finds_no_files = |task: &Task| {
         let mut targets = task.status.mounts.iter().flat_map(|report| &report.empty);
@@ -214,10 +224,11 @@ pub(super) fn is_empty(view: &View, name: &str) -> bool {
             .is_some_and(|it| targets.any(|target| it.mount_at(target).is_some_and(|it| it.source == name)))
     };
     let mut copies = view.nodes().filter_map(|node| Some((node.id, node.volume(name)?))).peekable();
-    copies.peek().is_some()
+    let is_reported_empty = copies.peek().is_some()
         && copies.all(|(node, copy)| {
             copy.content == VolumeContent::Empty || view.tasks_on_node(node).any(|task| finds_no_files(task))
-        })
+        });
+    is_reported_empty || has_only_project_files(view, name)
 }
 
 pub(super) fn allows_several_nodes(view: &View, spec: &ServiceSpec) -> bool {

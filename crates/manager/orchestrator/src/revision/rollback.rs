@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Condition, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction, RevisionOutcome,
-    SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict, VerdictState,
+    Condition, Release, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction,
+    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict,
+    VerdictState,
 };
 use store::View;
 
@@ -148,22 +149,42 @@ impl Rollback {
     }
 }
 
-/// Returns the last revision that has succeeded before the present release of a service, if a return to the previous spec
-/// would only undo a scaling.
-pub fn target_after_scaling(view: &View, service: &Service) -> Option<u32> {
-    let (previous, _) = service.previous_spec().filter(|_| !service.has_pending_update())?;
-    let tuning = TuningChange::between(&previous, &service.spec);
-    let is_scaled = !service.spec.mode.is_job()
-        && !tuning.is_empty()
-        && !tuning.restricts_routes()
-        && TuningChange::is_whole_change(&previous, &service.spec);
-    let mut revisions =
-        view.revisions_of_service(service.id).rev().skip_while(|it| restored_spec::is_tuning(view, it));
-    // The revision before a rollback is the one that was rejected.
-    let release = revisions.next().filter(|it| is_scaled && it.action == RevisionAction::Update)?;
-    let target = revisions
-        .find(|it| is_good_target(view, it) && !restored_spec::is_same_release(&it.spec, &release.spec));
-    target.map(|it| it.id.number)
+/// Returns the revision to which a service returns by default, whatever was scaled since. It is the present one if that
+/// has undone a failure already. Without one, only Docker's previous spec remains.
+pub fn last_good_revision<'a>(view: &'a View, service: &Service) -> Option<&'a Arc<Revision>> {
+    if is_undone_by_previous_spec(view, service) {
+        return None;
+    }
+    let mut revisions = view
+        .revisions_of_service(service.id)
+        .rev()
+        .skip_while(|it| restored_spec::is_tuning(view, it))
+        .peekable();
+    let present = revisions.next()?;
+    let follows_failure = revisions.peek().is_some_and(|it| it.state.is_failure());
+    let is_automatic = |release: &Arc<Release>| matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
+    // The automatic rollback of a forced update makes no revision, and leaves no previous spec.
+    let has_returned = service.revisions.previous.is_none() && service.update_status.is_some()
+        || present.action == RevisionAction::AutomaticRollback
+        || view.release_of(present).is_some_and(is_automatic)
+        || present.action == RevisionAction::Rollback && follows_failure;
+    if has_returned && !present.state.is_failure() {
+        return Some(present);
+    }
+    let earlier = revisions
+        .find(|it| is_good_target(view, it) && !restored_spec::is_same_release(&it.spec, &present.spec));
+    earlier.or(Some(present).filter(|it| follows_failure && is_good_target(view, it)))
+}
+
+/// Returns `true` if the last change has brought no version: an update that waits, an unfinished restart, or a restriction.
+fn is_undone_by_previous_spec(view: &View, service: &Service) -> bool {
+    let is_restarting = service.is_rolling_out()
+        && view.latest_revision(service.id).is_some_and(|it| it.outcome() == RevisionOutcome::Succeeded);
+    let is_restricted = service.previous_spec().is_some_and(|(previous, _)| {
+        TuningChange::between(&previous, &service.spec).restricts_routes()
+            && TuningChange::is_whole_change(&previous, &service.spec)
+    });
+    service.has_pending_update() || is_restarting || is_restricted
 }
 
 /// Returns the verdict of the version to which a spec would return its service, if its last clear result is `worse`.
@@ -267,7 +288,24 @@ impl<'a> Stack<'a> {
             .filter(|to| *to < number)
     }
 
+    /// Returns the target of an automatic rollback that no command has followed, except for tuning.
+    fn automatically_restored(&self) -> Option<u32> {
+        let releases = || self.view.releases_of_stack(self.name);
+        let ReleaseKind::AutomaticRollback { to } = releases().next_back()?.kind else { return None };
+        let last = releases().filter_map(|release| release.number).max()?;
+        let mut later = self.revisions.iter().filter(|it| it.stack_number > last);
+        later
+            .all(|it| {
+                it.action == RevisionAction::AutomaticRollback || restored_spec::is_tuning(self.view, it)
+            })
+            .then_some(to)
+    }
+
     fn default_target(&self, kept: &[u32]) -> Option<u32> {
+        // A script that rolls back after a failed deployment must not go back a second time.
+        if let Some(to) = self.automatically_restored() {
+            return kept.iter().copied().rfind(|number| *number <= to && self.has_succeeded(*number));
+        }
         let latest = self.release_of(*kept.last()?);
         let is_unfinished = |to: &u32| self.steps(*to).iter().any(|step| step.action.is_change());
         if let Some(to) = self.restored_by(latest).filter(|to| kept.contains(to)).filter(is_unfinished) {

@@ -144,7 +144,7 @@ pub(super) const EXAMPLES: &[Examples] = &[
     Examples {
         commands: &["service rollback"],
         lines: &[
-            ("Undo the last update of web", "drover service rollback web"),
+            ("Return web to its last good revision", "drover service rollback web"),
             ("Restore revision 3", "drover service rollback --to 3 web"),
         ],
     },
