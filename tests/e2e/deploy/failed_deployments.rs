@@ -19,7 +19,7 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
         );
         std::fs::write(file.path(), text).unwrap();
         drover.run(&format!(
-            "stack deploy --detach=false --resolve-image never -c {} {stack}",
+            "stack deploy --detach=false --failure-action pause --resolve-image never -c {} {stack}",
             file.path().display()
         ))
     };
@@ -47,7 +47,12 @@ fn failed_deployment_fails_again_and_can_be_rolled_back() {
         .unwrap()
         .replace(JOB, &SERVICE.replace("replicas: 2", "replicas: 5"));
     std::fs::write(file.path(), scaled).unwrap();
-    drover.run(&format!("stack deploy -d --resolve-image never -c {} web", file.path().display())).success();
+    drover
+        .run(&format!(
+            "stack deploy -d --failure-action pause --resolve-image never -c {} web",
+            file.path().display()
+        ))
+        .success();
     drover.run("service rollback web_a").success();
 
     drover.run("service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Args}} web_a").prints(&["sleep 999"]);

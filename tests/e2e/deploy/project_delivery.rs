@@ -79,9 +79,10 @@ fn edits_arrive_and_written_files_stay() {
     shop.deploy_after("echo 18 >data/PG_VERSION && echo >>compose.yaml").prints(&["Keeping services"]);
 
     // The earlier script runs again, although the paused update keeps its spec.
-    assert!(!shop.deploy_after("echo exit 1 >run.sh && echo 3 >conf/a").is_success());
+    let pausing = "drover stack deploy --detach=false --failure-action pause --resolve-image never shop";
+    assert!(!shop.sh(&format!("echo exit 1 >run.sh && echo 3 >conf/a && {pausing}")).is_success());
     shop.wait_for_files("conf/a:2 uploads/photo:real");
-    assert!(!shop.deploy_after("true").is_success());
+    assert!(!shop.sh(pausing).is_success());
     shop.deploy_after("git checkout -q .").success();
 
     let older = shop.deploy_after("git checkout -q HEAD~");

@@ -40,7 +40,7 @@ impl Project {
 secrets: {{key: {{content: key{version}}}}}
 configs: {{site{version}: {{content: site}}}}"
         );
-        self.deploy("drover", &format!("--detach=false {flags}"), &file)
+        self.deploy("drover", &format!("--detach=false --failure-action pause {flags}"), &file)
     }
 }
 
@@ -169,12 +169,12 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
     service("rollback --dry-run --to 1 web").fails_with(&["risk missing-image", "localhost:5000/lost"]);
     service("rollback --dry-run --to 1 --accept-risk missing-image web").success();
     service("scale -d web=3").success();
-    service("rollback -d web 2>&1").prints(&["undoes only the scaling", "--to 2 web"]);
+    project.sh("docker service rollback -d web 2>&1").prints(&["undoes only the scaling", "--to 2 web"]);
     service("inspect -f '{{.Spec.Mode.Replicated.Replicas}} {{.Spec.TaskTemplate.ContainerSpec.Env}}' web")
         .prints(&["2 [BAD=1]"]);
     service("scale -d web=1").success();
     service("scale -d web=2").success();
-    assert_eq!(service("rollback -d web").success(), "web");
+    service("rollback -d web 2>&1").prints(&["to revision 2", "BAD=<present>"]);
 
     let fields = "{{.Spec.Mode.Replicated.Replicas}} {{json .Spec.TaskTemplate.ContainerSpec.Env}}";
     assert_eq!(service(&format!("inspect -f '{fields}' web")).success(), "2 null");
@@ -234,7 +234,7 @@ fn stack_recovers_from_crashing_versions_and_takes_its_port_back() {
   a: {{{settings}, command: {command}, ports: [{a}]}}
   b: {{{SLEEPER}, command: sleep 999, ports: [{b}]}}"
         );
-        project.deploy("drover", "--detach=false", &file)
+        project.deploy("drover", "--detach=false --failure-action pause", &file)
     };
     deploy("sleep 999", "pause", ["'8080:80/udp'", ""]).success();
     deploy("sleep 999", "pause", ["", "'8080:80/udp'"]).success();

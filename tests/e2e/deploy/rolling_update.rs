@@ -91,7 +91,7 @@ fn start_first_makes_room_for_a_host_port_and_a_requested_rollback_succeeds() {
     lab.drover("m1", "service rollback web").prints(&["converged"]);
 
     lab.drover("m1", "service update --replicas 0 web").success();
-    lab.drover("m1", "service rollback web").success();
+    lab.drover("m1", "service update --rollback web").success();
     let (tasks, _) = web.wait_until_running(1);
     assert_eq!(tasks.len(), 1);
 }

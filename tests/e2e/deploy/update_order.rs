@@ -27,7 +27,10 @@ fn old_version_serves_until_a_migration_succeeds_even_across_a_restart_of_the_ma
     let deploy = |release: &str| {
         std::fs::write(file.path(), FILE.replace("RELEASE", release)).unwrap();
         drover
-            .run(&format!("stack deploy -d --resolve-image never -c {} shop", file.path().display()))
+            .run(&format!(
+                "stack deploy -d --failure-action pause --resolve-image never -c {} shop",
+                file.path().display()
+            ))
             .success();
     };
     let migrate = |release: &str| {

@@ -292,9 +292,15 @@ fn edit_and_fail(page: &Session) {
     page.browser.click("Cancel");
 
     plan_edit(page, "- httpd", "- htpd");
-    page.confirm("Deploy", &["htpd"]);
-    page.browser.click("Revisions");
-    page.shows("table", &["by echo second >key", "shop_web: update paused", "rollback to 3\tsucceeded"]);
+    page.shows("dialog", &["htpd"]);
+    page.browser.click("Deploy");
+    page.shows("dialog", &["stack shop was rolled back to revision 3"]);
+    page.browser.click("Cancel");
+    page.browser.go("stacks/shop/revisions");
+    page.shows(
+        "table",
+        &["by echo second >key", "shop_web: update rolled back", "automatic rollback\tsucceeded"],
+    );
     page.browser.audit("stack-revisions");
 }
 

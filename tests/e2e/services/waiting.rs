@@ -28,7 +28,10 @@ impl Stack {
     fn deploy(&self, services: &str, flags: &str) -> CommandOutput {
         let file = self.dir.path().join("compose.yaml");
         std::fs::write(&file, format!("services: {{{services}}}")).unwrap();
-        self.run(&format!("stack deploy --resolve-image never {flags} -c {} s", file.display()))
+        self.run(&format!(
+            "stack deploy --failure-action pause --resolve-image never {flags} -c {} s",
+            file.display()
+        ))
     }
 }
 

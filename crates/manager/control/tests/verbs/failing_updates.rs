@@ -283,7 +283,7 @@ async fn rollback_of_a_failed_update_restores_its_entry_points() {
 }
 
 #[tokio::test]
-async fn rollback_that_would_drop_a_host_address_is_refused() {
+async fn rollback_keeps_an_added_host_address() {
     let mut cluster = PlannedCluster::with(&["web image=v1 publish=9000:80"]).await;
 
     cluster
@@ -294,7 +294,8 @@ async fn rollback_that_would_drop_a_host_address_is_refused() {
     let entry_points = control::entry_points(&cluster.manager.view(), &cluster.manager.service("web"));
     assert!(!entry_points[0].restrictions.is_empty());
     let states = revision_states(&cluster);
-    assert!(states.contains("refuses a rollback with the risk removed-restriction"), "{states}");
+    assert!(states.contains("keeps the new restrictions of web"), "{states}");
+    assert_eq!(cluster.running("web"), "v1");
 }
 
 /// Returns the states of the revisions of `web`, with the reasons of their failures.
@@ -320,7 +321,7 @@ fn exposed(rng: &mut impl Rng, allow: &str) -> String {
 }
 
 #[tokio::test]
-async fn rollback_between_random_specs_names_what_it_opens() {
+async fn rollback_between_random_specs_admits_no_further_client() {
     let mut rng = rand::rngs::StdRng::seed_from_u64(0);
     let entry_points =
         |it: &PlannedCluster| control::entry_points(&it.manager.view(), &it.manager.service("web"));
@@ -328,10 +329,9 @@ async fn rollback_between_random_specs_names_what_it_opens() {
     for (old, new) in pairs {
         let (earlier, failed) = (exposed(&mut rng, old.0), exposed(&mut rng, new.0));
         let mut cluster = PlannedCluster::with(&[&format!("{earlier} image=v1")]).await;
-        let before = entry_points(&cluster);
+        let before = entry_points(&cluster).len();
         let control = cluster.manager.control.clone().with_accepted_risks([Risk::RemovedRestriction].into());
         write(&control, &format!("{failed} image=bad on-failure=rollback")).await;
-        let during = entry_points(&cluster);
 
         cluster.run(40).await;
 
@@ -339,12 +339,13 @@ async fn rollback_between_random_specs_names_what_it_opens() {
         let returns = earlier.contains("publish") && !failed.contains("publish");
         let states = revision_states(&cluster);
         let case = format!("{earlier} | {failed}: {states}");
-        let named =
-            ["loses its", "earlier value", " returns", "cluster refuses"].map(|it| states.contains(it));
-        assert_eq!(named, [opens && old.0.is_empty(), opens && !old.0.is_empty(), returns, opens], "{case}");
-        let image = cluster.manager.service("web").spec.task.container.image.clone();
-        let expected = if opens { ("bad", during) } else { ("v1", before) };
-        assert_eq!((image.as_str(), entry_points(&cluster)), expected, "{case}");
+        let named = ["keeps the new restrictions", " returns"].map(|it| states.contains(it));
+        assert_eq!(named, [opens, returns], "{case}");
+        let spec = cluster.manager.service("web").spec.clone();
+        let allowed = spec.labels.get("drover.route.allow").map(String::as_str);
+        let expected = if opens { new.0 } else { old.0 };
+        assert_eq!(allowed, expected.strip_prefix("drover.route.allow="), "{case}");
+        assert_eq!((&*spec.task.container.image, entry_points(&cluster).len()), ("v1", before), "{case}");
     }
 }
 

@@ -7,6 +7,7 @@ mod attachments;
 mod certificates;
 mod cluster;
 mod data_path;
+mod default_rollbacks;
 mod deployed_replicas;
 mod ended_versions;
 mod exposure;

@@ -302,7 +302,7 @@ async fn automatic_rollback_keeps_the_later_edits_of_every_writer() {
 }
 
 #[tokio::test]
-async fn automatic_rollback_does_not_drop_an_added_restriction() {
+async fn automatic_rollback_keeps_an_added_restriction() {
     let web = |words: &str| format!("{words} drover.route=http://a.test");
     let option = "drover.route.allow";
     for (migrate, image) in [("bad restart=none", "v2"), ("v1", "bad")] {
@@ -315,9 +315,10 @@ async fn automatic_rollback_does_not_drop_an_added_restriction() {
         let view = cluster.manager.view();
         let failed = view.release(id).unwrap();
         let reason = &failed.failure.as_ref().unwrap().reason;
-        assert_eq!((failed.state, failed.rollback), (Failed, None), "{reason}");
+        assert_eq!(states(&cluster, [id, failed.rollback.unwrap()]), [Failed, Succeeded], "{reason}");
+        assert_eq!(cluster.running("web"), "v1");
         assert!(cluster.manager.service("web").spec.labels.contains_key(option), "{reason}");
-        assert!(reason.contains("loses its option allow"), "{reason}");
+        assert!(reason.contains("keeps the new restrictions of web"), "{reason}");
     }
 }
 
@@ -357,9 +358,9 @@ async fn automatic_rollback_does_not_remove_a_service_if_that_opens_a_path() {
             release_with_rollback(&cluster, &format!("{web} | {admin} | db after=admin image=bad")).await;
         cluster.run(90).await;
 
-        assert_eq!(cluster.running("db"), if is_refused { "bad" } else { "v1" });
         let view = cluster.manager.view();
         let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
+        assert_eq!(view.release(id).unwrap().rollback.is_none(), is_refused, "{reason}");
         assert_eq!(view.service_by_name("admin").is_some(), is_refused, "{reason}");
         assert_eq!(reason.contains("removed-restriction: http://a.test/admin"), is_refused, "{reason}");
     }
@@ -368,47 +369,40 @@ async fn automatic_rollback_does_not_remove_a_service_if_that_opens_a_path() {
 #[tokio::test]
 async fn automatic_rollback_drops_neither_an_authentication_service_nor_its_option() {
     let web = "web image=v1 drover.route=http://a.test";
-    let login = "login image=v1 drover.route=http://login.test drover.route.port=80";
+    let login = "shop_login image=v1 drover.route=http://login.test drover.route.port=80";
     let option = "drover.route.forward_auth";
-    for earlier in [web.to_owned(), format!("{web} | {login}")] {
+    for (earlier, is_refused) in [(web.to_owned(), true), (format!("{web} | {login}"), false)] {
         let mut cluster = deployed(&format!("{earlier} | db image=v1")).await;
 
-        let failing = format!("{login} | {web} {option}=http://login:80/ | db after=login image=bad");
+        let failing = format!("{login} | {web} {option}=http://login:80/ | db after=shop_login image=bad");
         let id = release_with_rollback(&cluster, &failing).await;
         cluster.run(90).await;
 
         let view = cluster.manager.view();
         let reason = &view.release(id).unwrap().failure.as_ref().unwrap().reason;
-        assert_eq!(["db", "web"].map(|name| cluster.running(name)), ["bad", "v1"], "{reason}");
-        assert!(view.service_by_name("login").is_some(), "{reason}");
+        assert_eq!(view.release(id).unwrap().rollback.is_none(), is_refused, "{reason}");
+        assert_eq!(cluster.running("web"), "v1", "{reason}");
+        assert!(view.service_by_name("shop_login").is_some(), "{reason}");
         assert!(cluster.manager.service("web").spec.labels.contains_key(option), "{reason}");
-        assert!(reason.contains("loses its option forward_auth"), "{reason}");
+        assert_eq!(reason.contains("loses its option forward_auth"), is_refused, "{reason}");
     }
 }
 
 #[tokio::test]
-async fn automatic_rollback_that_removes_a_restriction_is_a_pause() {
+async fn automatic_rollback_keeps_a_narrowed_restriction() {
     let web = "web drover.route=http://a.test drover.route.allow=10.0.0.0";
     for writer in ["release", "update"] {
         let mut cluster = deployed(&format!("{web}/8 image=v1")).await;
 
-        let message = if writer == "release" {
-            let id = release_with_rollback(&cluster, &format!("{web}/16 image=bad")).await;
-            cluster.run(60).await;
-            let view = cluster.manager.view();
-            let failed = view.release(id).unwrap();
-            assert_eq!((failed.state, failed.rollback.is_none()), (Failed, true));
-            failed.failure.as_ref().unwrap().reason.clone()
+        if writer == "release" {
+            release_with_rollback(&cluster, &format!("{web}/16 image=bad")).await;
         } else {
             cluster.update(&format!("{web}/16 image=bad on-failure=rollback")).await;
-            cluster.run(60).await;
-            assert!(cluster.status("web").starts_with("update paused"));
-            cluster.status("web")
-        };
+        }
+        cluster.run(60).await;
 
         let service = cluster.manager.service("web");
         let allowed = service.spec.labels.get("drover.route.allow").unwrap();
-        assert!(allowed.ends_with("/16"), "{writer}: {message}");
-        assert!(message.contains("the cluster refuses a rollback"), "{writer}: {message}");
+        assert_eq!((allowed.as_str(), &*cluster.running("web")), ("10.0.0.0/16", "v1"), "{writer}");
     }
 }

@@ -9,13 +9,15 @@ use crate::support::{Cluster, spec, spec_in_stack};
 use crate::users::deployer;
 
 /// Returns a release of services between `|`. `-NAME` removes one, and `MIGRATED` is a dependency on `migrate`.
+/// It pauses after a failure.
 pub fn request(services: &str) -> ReleaseRequest {
     let services = services.replace("MIGRATED", "after=migrate:service_completed_successfully");
     let steps = services.split(" | ").map(|words| match words.strip_prefix('-') {
         Some(name) => ReleaseStep::remove(name.to_owned()),
         None => ReleaseStep::put(spec_in_stack(words)),
     });
-    ReleaseRequest::new(ReleaseId::from_bits(rand::random()), "shop", steps.collect())
+    let request = ReleaseRequest::new(ReleaseId::from_bits(rand::random()), "shop", steps.collect());
+    ReleaseRequest { failure_action: Some(ReleaseFailureAction::Pause), ..request }
 }
 
 pub fn shop(migrate: &str, web: &str) -> String {

@@ -204,7 +204,7 @@ async fn scaled_service_returns_to_its_previous_release() {
             cluster.run(20).await;
         }
 
-        let target = RollbackTarget::ScaledService { name: "web".into() };
+        let target = RollbackTarget::LastGoodOfService { name: "web".into() };
         cluster.manager.control.roll_back(&target, None).await.unwrap();
         cluster.run(30).await;
 

@@ -1,0 +1,212 @@
+//! Rollbacks whose failure action or target nobody has named.
+
+use std::sync::Arc;
+
+use control::{ReleaseRequest, RollbackTarget};
+use model::ReleaseState::{Failed, Running, Succeeded};
+use model::{MountReport, ReleaseId, ReleaseOperation, Task};
+use store::Change;
+
+use crate::planned_cluster::PlannedCluster;
+use crate::releases::{deployed, guarded_release, release, request, states};
+
+/// The prefix of the images that the stack has built.
+const BUILT: &str = "localhost:5000/stacks/shop/";
+
+/// Returns a release without a failure action. Its services have none either, unless the text names one.
+fn plain_request(services: &str) -> ReleaseRequest {
+    let mut plain = ReleaseRequest { failure_action: None, ..request(services) };
+    for step in plain.steps.iter_mut().filter(|_| !services.contains("on-failure")) {
+        if let ReleaseOperation::Put(spec) = &mut step.operation {
+            spec.update.get_or_insert_default().failure_action = None;
+        }
+    }
+    plain
+}
+
+async fn plain_release(cluster: &mut PlannedCluster, services: &str) -> ReleaseId {
+    let id = cluster.manager.control.create_release(plain_request(services)).await.unwrap().id;
+    cluster.run(60).await;
+    id
+}
+
+async fn roll_back(cluster: &mut PlannedCluster, target: RollbackTarget) {
+    cluster.manager.control.roll_back(&target, None).await.unwrap();
+    cluster.run(60).await;
+}
+
+fn stack() -> RollbackTarget {
+    RollbackTarget::Stack { name: "shop".into(), number: None }
+}
+
+fn web() -> RollbackTarget {
+    RollbackTarget::LastGoodOfService { name: "web".into() }
+}
+
+fn image(cluster: &PlannedCluster, name: &str) -> String {
+    cluster.manager.service(name).spec.task.container.image.clone()
+}
+
+/// Lets the node report on the mounts of the tasks of `db`.
+async fn report(cluster: &PlannedCluster, mounts: MountReport) {
+    let view = cluster.manager.view();
+    let changes = view.tasks_of_service(cluster.manager.service("db").id).map(|task| {
+        let mut task = Task::clone(task);
+        task.status.mounts = Some(Arc::new(mounts.clone()));
+        Change::Put(task.into())
+    });
+    cluster.manager.put(changes.collect()).await;
+}
+
+/// Lets `db` fail with another spec, in a release or in an update. Returns the reason.
+async fn fail_with_mounts(
+    cluster: &mut PlannedCluster,
+    is_release: bool,
+    words: &str,
+    mounts: MountReport,
+) -> String {
+    let (control, request) = (&cluster.manager.control, plain_request(words));
+    if is_release {
+        control.create_release(request).await.unwrap();
+    } else {
+        let (db, spec) = (cluster.manager.service("db"), request.steps[0].spec().unwrap().clone());
+        control.update_service(db.id, db.meta.version, spec).await.unwrap();
+    }
+    cluster.run(2).await;
+    cluster.crash("db").await;
+    report(cluster, mounts).await;
+    cluster.run(60).await;
+    cluster.status("db")
+}
+
+#[tokio::test]
+async fn failed_release_is_rolled_back_as_a_whole_unless_its_service_pauses() {
+    for (setting, version) in [("", 1), ("on-failure=pause", 2)] {
+        let mut cluster = deployed(&format!("api image={BUILT}api:1 | web after=api image=v1")).await;
+
+        let id = plain_release(
+            &mut cluster,
+            &format!("api image={BUILT}api:2 | web after=api image=bad {setting}"),
+        )
+        .await;
+
+        assert_eq!(states(&cluster, [id]), [Failed]);
+        assert_eq!(cluster.running("api"), format!("{BUILT}api:{version}"));
+    }
+}
+
+#[tokio::test]
+async fn failed_first_deployment_keeps_its_tasks() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+
+    let id = plain_release(&mut cluster, "api image=v1 | web image=fits-never").await;
+    cluster.run(600).await;
+
+    let rollback = cluster.manager.view().release(id).unwrap().rollback;
+    assert_eq!((states(&cluster, [id]), rollback, &*cluster.running("api")), ([Failed], None, "v1"));
+}
+
+#[tokio::test]
+async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
+    for (web, expected) in [("v3", "v2"), ("v2", "v1")] {
+        let mut cluster = deployed("wiki image=v1 | web after=wiki image=v1").await;
+        let request = plain_request(&format!("wiki image=v2 | web after=wiki image={web}"));
+        let id = cluster.manager.control.create_release(request).await.unwrap().id;
+        while cluster.running("web") != web {
+            assert_eq!(states(&cluster, [id]), [Running]);
+            cluster.run(1).await;
+        }
+
+        cluster.crash("web").await;
+        cluster.run(60).await;
+
+        let reason = cluster.manager.view().release(id).unwrap().failure.clone().unwrap().reason;
+        assert_eq!([cluster.running("wiki"), cluster.running("web")], [expected, "v1"], "{reason}");
+        assert_eq!(reason.contains("wiki keeps its new image"), expected == "v2", "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn only_an_image_that_may_have_converted_data_stays_after_its_failure() {
+    let database = MountReport { exclusive: vec!["/data".into()], ..MountReport::default() };
+    let sqlite = MountReport { sqlite: vec!["/data".into()], ..MountReport::default() };
+    let built = format!("image={BUILT}db:2");
+    for is_release in [true, false] {
+        for (change, mounts, expected) in [
+            ("image=v2", &database, "v2"),
+            ("image=v2", &sqlite, "v2"),
+            ("image=v2", &MountReport::default(), "v1"),
+            (built.as_str(), &sqlite, "v1"),
+            ("image=v1 cpu=1", &database, "v1"),
+        ] {
+            let mut cluster = PlannedCluster::with(&[]).await;
+            plain_release(&mut cluster, "db image=v1 volume=data").await;
+
+            let words = format!("db volume=data {change}");
+            let status = fail_with_mounts(&mut cluster, is_release, &words, mounts.clone()).await;
+
+            assert_eq!(image(&cluster, "db"), expected, "{change}: {status}");
+            let outcome = if expected == "v2" { "db keeps its new image" } else { "rollback completed" };
+            assert!(status.contains(outcome), "{change}: {status}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn rollback_after_an_automatic_one_does_not_go_back_twice() {
+    for target in [stack(), web()] {
+        let mut cluster = deployed("web image=v1").await;
+        plain_release(&mut cluster, "web image=v2").await;
+        plain_release(&mut cluster, "web image=bad").await;
+        assert_eq!(cluster.running("web"), "v2");
+
+        roll_back(&mut cluster, target).await;
+
+        assert_eq!(cluster.running("web"), "v2");
+    }
+}
+
+#[tokio::test]
+async fn further_rollback_of_a_stack_goes_further_back() {
+    let mut cluster = deployed("api image=v1 | web image=v1").await;
+    plain_release(&mut cluster, "api image=v2 | web image=v2").await;
+    let failed = guarded_release(&cluster, "api image=v3 | web image=bad").await;
+    cluster.run(60).await;
+    let rollback = cluster.manager.view().release(failed).unwrap().rollback.unwrap();
+    assert_eq!(states(&cluster, [rollback]), [Succeeded]);
+
+    for expected in ["v2", "v1"] {
+        roll_back(&mut cluster, stack()).await;
+
+        assert_eq!(["api", "web"].map(|name| cluster.running(name)), [expected; 2]);
+    }
+}
+
+#[tokio::test]
+async fn service_returns_past_all_failed_revisions_and_keeps_its_scaling() {
+    let mut cluster = deployed("web image=v1").await;
+    for words in ["web image=bad1", "web image=bad2"] {
+        release(&cluster, words).await;
+        cluster.run(30).await;
+    }
+    cluster.manager.control.scale_service(cluster.manager.service("web").id, 2).await.unwrap();
+
+    for _ in 0..2 {
+        roll_back(&mut cluster, web()).await;
+
+        assert_eq!(cluster.running("web"), "v1 v1");
+    }
+}
+
+#[tokio::test]
+async fn project_volume_is_data_only_once_a_version_has_succeeded_with_it() {
+    for (image, is_refused) in [("bad", false), ("v2", true)] {
+        let mut cluster = deployed("web image=v1").await;
+        release(&cluster, &format!("web image={image} project=1")).await;
+        cluster.run(30).await;
+
+        let plan = cluster.manager.control.plan_rollback(&cluster.manager.view(), &stack());
+
+        assert_eq!(plan.is_err(), is_refused, "{plan:?}");
+    }
+}
