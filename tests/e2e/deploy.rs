@@ -3,6 +3,7 @@
 mod exposure;
 mod failed_deployments;
 pub mod pipelines;
+mod plain_releases;
 mod project_delivery;
 mod project_files;
 mod release_queue;

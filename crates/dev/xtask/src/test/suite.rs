@@ -24,6 +24,7 @@ const LONG: &[&str] = &[
     "storage::postgres_faults::",
     "operate::provisioning::lost_server",
     "operate::provisioning::servers_become",
+    "deploy::plain_releases::",
     "deploy::release_series::thirty_judged",
     "deploy::release_series::twenty_releases",
 ];

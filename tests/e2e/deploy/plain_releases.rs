@@ -1,0 +1,104 @@
+//! Releases of real gunicorn and PostgreSQL behind nginx, from a file without update settings or health checks.
+
+use std::fs;
+use std::path::Path;
+
+use crate::support::{Client, CommandOutput, Lab, Load, eventually, fetch, is_full_size};
+
+const PORT: u16 = 8080;
+const COMPOSE: &str = "
+name: shop
+services:
+  nginx:
+    image: nginx
+    ports: ['8080:80']
+    volumes: ['./site.conf:/etc/nginx/conf.d/default.conf:ro']
+    depends_on: [web]
+  web:
+    build: ./web
+    depends_on: [db]
+  db:
+    image: postgres
+    command: postgres -c config_file=/etc/postgresql.conf
+    environment: {POSTGRES_PASSWORD: password}
+    volumes: ['data:/var/lib/postgresql/data', './postgresql.conf:/etc/postgresql.conf:ro']
+volumes:
+  data:
+";
+const SITE: &str = "server { listen 80; location / { proxy_pass http://web:8000; } }";
+const APPLICATION: &str = r#"
+import contextlib
+import psycopg2
+
+def application(environ, start_response):
+    with contextlib.closing(psycopg2.connect("host=db user=postgres password=password")) as database:
+        database.cursor().execute("select 1")
+    start_response("STATUS", [])
+    return [b"release: RELEASE\n"]
+"#;
+
+/// What a release consists of, apart from its number.
+#[derive(Clone, Copy)]
+struct Version {
+    module: &'static str,
+    address: &'static str,
+    status: &'static str,
+    database_setting: &'static str,
+}
+
+const GOOD: Version =
+    Version { module: "app", address: "0.0.0.0", status: "200 OK", database_setting: "max_connections = 50" };
+
+#[test]
+fn good_releases_lose_no_request_and_bad_ones_are_undone() {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding("plain-releases", 1, 0, &[dir.path()]);
+    let (client, host) = (Client { lab: &lab, host: "m1", program: "drover" }, lab.address("m1"));
+    ["nginx", "gunicorn", "postgres"].into_iter().for_each(|image| client.load(image));
+    let wait_for_release = |release: u32| {
+        eventually(&format!("release {release} serves"), || match fetch(host, PORT)?.get("release") {
+            Some(served) if *served == release.to_string() => Ok(()),
+            served => Err(format!("{served:?}")),
+        });
+    };
+    deploy(&lab, dir.path(), 0, GOOD).success();
+    wait_for_release(0);
+    let last = if is_full_size() { 10 } else { 2 };
+
+    let load = Load::start(&[host], PORT);
+    for release in 1..=last {
+        deploy(&lab, dir.path(), release, GOOD).success();
+        wait_for_release(release);
+    }
+    println!("{}", load.stop().assert_no_failures());
+
+    let _visitors = Load::start(&[host], PORT);
+    for (release, bad) in [
+        (last + 1, Version { module: "missing", ..GOOD }),
+        (last + 2, Version { address: "127.0.0.1", ..GOOD }),
+        (last + 3, Version { status: "500 Internal Server Error", ..GOOD }),
+        (last, Version { database_setting: "max_conections = 50", ..GOOD }),
+    ] {
+        let output = deploy(&lab, dir.path(), release, bad);
+        println!("{}\n{}", output.stdout, output.stderr);
+
+        assert_eq!(output.code, Some(1));
+        wait_for_release(last);
+    }
+}
+
+fn deploy(lab: &Lab, dir: &Path, release: u32, version: Version) -> CommandOutput {
+    let Version { module, address, status, database_setting } = version;
+    let entrypoint = format!(r#"ENTRYPOINT ["gunicorn", "--bind", "{address}:8000", "{module}"]"#);
+    fs::create_dir_all(dir.join("web")).unwrap();
+    for (name, text) in [
+        ("compose.yaml", COMPOSE.to_owned()),
+        ("site.conf", SITE.to_owned()),
+        ("postgresql.conf", format!("{database_setting}\n")),
+        ("web/Dockerfile", format!("FROM gunicorn\nCOPY app.py .\n{entrypoint}\n")),
+        ("web/app.py", APPLICATION.replace("STATUS", status).replace("RELEASE", &release.to_string())),
+    ] {
+        fs::write(dir.join(name), text).unwrap();
+    }
+    lab.workstation("m1", dir, "drover stack deploy")
+}
