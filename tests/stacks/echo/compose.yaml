@@ -16,7 +16,8 @@ services:
       interval: 2s
     deploy:
       replicas: 3
-      update_config: {order: start-first, monitor: 1s}
+      # The docker client sends 1 for an omitted parallelism, so only a stated one is the same for both clients.
+      update_config: {order: start-first, parallelism: 1, monitor: 1s}
 
   proxy:
     image: nginx
