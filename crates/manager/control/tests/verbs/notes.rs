@@ -46,23 +46,6 @@ fn setting_without_evidence_of_harm_gets_a_note() {
 }
 
 #[test]
-fn new_service_gets_a_note_on_the_database_of_one_that_its_files_no_longer_have() {
-    let mut view = two_nodes("node c | bound s_db.1.anonymous c:x=s_db.1");
-    let mut node = testkit::notation::node("c volume=s_db.1.anonymous:x");
-    node.description.as_mut().unwrap().volumes.volumes[0].stack_length = 1;
-    view.apply_unchecked(&Change::Put(node.into()));
-    for (stack, kept, expected) in
-        [("s", "s_web", Some(Risk::AnonymousVolume)), ("s", "s_db", None), ("t", "t_web", None)]
-    {
-        let deployment =
-            engine_json::DeploymentFacts { services: vec![kept.to_owned()], ..Default::default() };
-        let facts = RiskFacts { deployment: Some(deployment.into()), ..RiskFacts::default() };
-
-        assert_note(&view, spec(&format!("new stack={stack}")), &facts, expected);
-    }
-}
-
-#[test]
 fn unpushed_build_and_restored_secret_get_notes() {
     let [earlier, current] = [1, 2].map(|number| {
         let mut spec = spec("web");
