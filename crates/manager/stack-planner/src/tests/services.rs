@@ -148,6 +148,20 @@ async fn stack_is_deployed_while_the_previous_format_is_held() {
     assert_eq!(manager.service("shop_web").spec.task.container.secrets[0].name, "shop_key");
 }
 
+#[tokio::test]
+async fn former_defaults_of_updates_stay_until_the_service_changes() {
+    let manager = TestManager::new().await;
+    let former = json!({"Parallelism": 1, "FailureAction": "pause", "Order": "stop-first"});
+    let omitted = json!({"Parallelism": 1, "DefaultParallelism": true});
+    deploy(&manager, &request(&[("web", json!({"UpdateConfig": former}))])).await;
+
+    let unchanged = deploy(&manager, &request(&[("web", json!({"UpdateConfig": omitted}))])).await;
+    deploy(&manager, &request(&[("web", json!({"UpdateConfig": omitted, "Labels": {"a": "b"}}))])).await;
+
+    assert_eq!(steps(&unchanged), ["keep service shop_web"]);
+    assert_eq!(manager.service("shop_web").requested_spec().update, Some(model::UpdateConfig::default()));
+}
+
 /// Returns a request for a job and a service with the default image `shop-app`. With a `digest`, the client has built it.
 fn with_default_image(digest: Option<char>) -> StackRequest {
     let service = container(&json!({"Image": "shop-app"}));
