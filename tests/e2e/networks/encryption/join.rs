@@ -8,7 +8,11 @@ fn new_cluster_is_encrypted_and_admits_only_nodes_with_a_working_tunnel() {
     let lab = &Lab::start_with("encryption-join", 2, 1, &["--no-init"]);
     let manager = lab.address("m1").to_string();
     lab.docker("m1", &format!("swarm init --advertise-addr {manager}")).success();
-    lab.docker("m1", "swarm update --dispatcher-heartbeat 5s").success();
+    // The leader stores the state of the tunnel after the first report of its node. That outdates the version which
+    // the client has read.
+    eventually("the settings are updated", || {
+        lab.docker("m1", "swarm update --dispatcher-heartbeat 5s").into_result()
+    });
     lab.drover("m1", "swarm settings --format {{.Name}}={{.Value}}").prints(&[
         "DataPathEncryption=true",
         "DataPathEncryptionPort=4790",
