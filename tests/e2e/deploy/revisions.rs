@@ -174,7 +174,7 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
         .prints(&["2 [BAD=1]"]);
     service("scale -d web=1").success();
     service("scale -d web=2").success();
-    service("rollback -d web 2>&1").prints(&["to revision 2", "BAD=<present>"]);
+    assert_eq!(service("rollback -d web").success(), "web");
 
     let fields = "{{.Spec.Mode.Replicated.Replicas}} {{json .Spec.TaskTemplate.ContainerSpec.Env}}";
     assert_eq!(service(&format!("inspect -f '{fields}' web")).success(), "2 null");
