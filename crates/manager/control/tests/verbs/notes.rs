@@ -2,7 +2,6 @@
 
 use control::RiskFacts;
 use model::{Risk, ServiceSpec};
-use store::Change;
 
 use crate::risks::{accepting, store_spec, two_nodes, with_mount_option, with_project_volumes};
 use crate::support::spec;
