@@ -1,4 +1,4 @@
-//! Releases of real gunicorn and PostgreSQL behind nginx, from a file without update settings or health checks.
+//! Releases of real gunicorn or node, and PostgreSQL, behind nginx, from a file without update settings or health checks.
 
 use std::fs;
 use std::path::Path;
@@ -26,7 +26,21 @@ volumes:
   data:
 ";
 const SITE: &str = "server { listen 80; location / { proxy_pass http://web:8000; } }";
-const APPLICATION: &str = r#"
+
+/// A web server, and a program for it. The words in capitals are replaced by the values of a [`Version`].
+struct Server {
+    image: &'static str,
+    instructions: &'static str,
+    program: &'static str,
+}
+
+const GUNICORN: Server = Server {
+    image: "gunicorn",
+    instructions: r#"
+COPY program app.py
+ENTRYPOINT ["gunicorn", "--bind", "ADDRESS:8000", "MODULE"]
+"#,
+    program: r#"
 import contextlib
 import psycopg2
 
@@ -35,7 +49,29 @@ def application(environ, start_response):
         database.cursor().execute("select 1")
     start_response("STATUS", [])
     return [b"release: RELEASE\n"]
-"#;
+"#,
+};
+
+/// Like most programs for node, this one has no handler for SIGTERM.
+const NODE: Server = Server {
+    image: "node",
+    instructions: r#"
+COPY program app.js
+CMD ["node", "MODULE.js"]
+"#,
+    program: r#"
+const { Pool } = require("pg");
+const database = new Pool({ host: "db", user: "postgres", password: "password" });
+database.on("error", console.error);
+
+require("http").createServer((request, response) => {
+  database.query("select 1", (error) => {
+    response.statusCode = error ? 500 : parseInt("STATUS");
+    response.end("release: RELEASE\n");
+  });
+}).listen(8000, "ADDRESS");
+"#,
+};
 
 /// What a release consists of, apart from its number.
 #[derive(Clone, Copy)]
@@ -50,24 +86,33 @@ const GOOD: Version =
     Version { module: "app", address: "0.0.0.0", status: "200 OK", database_setting: "max_connections = 50" };
 
 #[test]
-fn good_releases_lose_no_request_and_bad_ones_are_undone() {
+fn good_releases_of_gunicorn_lose_no_request_and_bad_ones_are_undone() {
+    check_releases(&GUNICORN);
+}
+
+#[test]
+fn good_releases_of_node_lose_no_request_and_bad_ones_are_undone() {
+    check_releases(&NODE);
+}
+
+fn check_releases(server: &Server) {
     let dir = tempfile::tempdir().unwrap();
-    let lab = Lab::start_hiding("plain-releases", 1, 0, &[dir.path()]);
+    let lab = Lab::start_hiding(&format!("plain-{}", server.image), 1, 0, &[dir.path()]);
     let (client, host) = (Client { lab: &lab, host: "m1", program: "drover" }, lab.address("m1"));
-    ["nginx", "gunicorn", "postgres"].into_iter().for_each(|image| client.load(image));
+    ["nginx", server.image, "postgres"].into_iter().for_each(|image| client.load(image));
     let wait_for_release = |release: u32| {
         eventually(&format!("release {release} serves"), || match fetch(host, PORT)?.get("release") {
             Some(served) if *served == release.to_string() => Ok(()),
             served => Err(format!("{served:?}")),
         });
     };
-    deploy(&lab, dir.path(), 0, GOOD).success();
+    deploy(&lab, dir.path(), server, 0, GOOD).success();
     wait_for_release(0);
     let last = if is_full_size() { 10 } else { 2 };
 
     let load = Load::start(&[host], PORT);
     for release in 1..=last {
-        deploy(&lab, dir.path(), release, GOOD).success();
+        deploy(&lab, dir.path(), server, release, GOOD).success();
         wait_for_release(release);
     }
     println!("{}", load.stop().assert_no_failures());
@@ -79,7 +124,7 @@ fn good_releases_lose_no_request_and_bad_ones_are_undone() {
         (last + 3, Version { status: "500 Internal Server Error", ..GOOD }),
         (last, Version { database_setting: "max_conections = 50", ..GOOD }),
     ] {
-        let output = deploy(&lab, dir.path(), release, bad);
+        let output = deploy(&lab, dir.path(), server, release, bad);
         println!("{}\n{}", output.stdout, output.stderr);
 
         assert_eq!(output.code, Some(1));
@@ -87,16 +132,19 @@ fn good_releases_lose_no_request_and_bad_ones_are_undone() {
     }
 }
 
-fn deploy(lab: &Lab, dir: &Path, release: u32, version: Version) -> CommandOutput {
+fn deploy(lab: &Lab, dir: &Path, server: &Server, release: u32, version: Version) -> CommandOutput {
     let Version { module, address, status, database_setting } = version;
-    let entrypoint = format!(r#"ENTRYPOINT ["gunicorn", "--bind", "{address}:8000", "{module}"]"#);
+    let fill = |template: &str| {
+        let text = template.replace("MODULE", module).replace("ADDRESS", address);
+        text.replace("STATUS", status).replace("RELEASE", &release.to_string())
+    };
     fs::create_dir_all(dir.join("web")).unwrap();
     for (name, text) in [
         ("compose.yaml", COMPOSE.to_owned()),
         ("site.conf", SITE.to_owned()),
         ("postgresql.conf", format!("{database_setting}\n")),
-        ("web/Dockerfile", format!("FROM gunicorn\nCOPY app.py .\n{entrypoint}\n")),
-        ("web/app.py", APPLICATION.replace("STATUS", status).replace("RELEASE", &release.to_string())),
+        ("web/Dockerfile", format!("FROM {}{}", server.image, fill(server.instructions))),
+        ("web/program", fill(server.program)),
     ] {
         fs::write(dir.join(name), text).unwrap();
     }
