@@ -1,5 +1,6 @@
 //! The time from a change of an application until a client has the answer of each new replica.
 
+mod default_release;
 mod scaling;
 mod testbed;
 
@@ -27,6 +28,9 @@ pub struct Arguments {
     /// Measure Drover only, without Docker
     #[arg(long)]
     alone: bool,
+    /// Measure only the releases with default settings, which have no counterpart in Docker
+    #[arg(long)]
+    defaults_only: bool,
 }
 
 const ROUND_TRIP: Duration = Duration::from_millis(50);
@@ -53,6 +57,13 @@ pub fn run(arguments: &Arguments) -> Result<()> {
     let drover = binary::path()?;
     report::warn_about_load();
     let mut testbeds = vec![Testbed::start(&drover, Orchestrator::Drover)?];
+    let (rounds, megabytes) = (arguments.rounds.max(1), arguments.megabytes);
+    default_release::prepare(&testbeds[0])?;
+    compare("Releases with default settings, in seconds", &testbeds, rounds, default_release::measure)?;
+    default_release::remove(&testbeds[0])?;
+    if arguments.defaults_only {
+        return Ok(());
+    }
     if !arguments.alone {
         testbeds.push(Testbed::start(&drover, Orchestrator::Swarm)?);
     }
@@ -60,7 +71,6 @@ pub fn run(arguments: &Arguments) -> Result<()> {
         prepare(testbed)?;
         testbed.limit_links(arguments.link)?;
     }
-    let (rounds, megabytes) = (arguments.rounds.max(1), arguments.megabytes);
     compare("One changed line, in seconds", &testbeds, rounds, |it| measure(it, Change::Line))?;
     compare("No change, in seconds", &testbeds, rounds, |it| {
         Ok(vec![("until the command ends, with its waits", it.deploy(REPLICAS)?.as_secs_f64())])

@@ -151,18 +151,21 @@ impl Testbed {
     /// Builds and deploys the directory `client`, and returns the time until the last command has ended.
     pub fn deploy(&self, replicas: usize) -> Result<Duration> {
         let commands = match self.orchestrator {
-            Orchestrator::Swarm => "docker build --push -t $IMAGE .; timeout 600 docker stack deploy",
-            Orchestrator::Drover => "timeout 600 drover stack deploy --build",
+            Orchestrator::Swarm => {
+                "docker build --push -t $IMAGE .; timeout 600 docker stack deploy --detach=false"
+            }
+            Orchestrator::Drover => "timeout 600 drover stack deploy",
         };
         let variables =
             format!("export DOCKER_HOST=ssh://$MANAGER DROVER_HOST=ssh://$MANAGER REPLICAS={replicas}");
-        self.time(CLIENT, &format!("cd client; {variables}; {commands} --detach=false -c compose.yaml app"))
-            .with_context(|| {
+        self.time(CLIENT, &format!("cd client; {variables}; {commands} -c compose.yaml app")).with_context(
+            || {
                 format!(
                     "deploy; the tasks are:\n{}",
                     self.sh(MANAGER, "$CLI stack ps --no-trunc app").unwrap_or_default()
                 )
-            })
+            },
+        )
     }
 }
 
