@@ -202,8 +202,10 @@ pub struct MountReport {
     pub empty: Vec<String>,
     /// The written volumes that began with files of the image.
     pub populated: Vec<String>,
-    /// The directories with a file that is named like a database of SQLite.
+    /// The directories with a database of SQLite.
     pub sqlite: Vec<String>,
+    /// Set once the task has ended, if it has written no file of an exclusive directory and no database of SQLite.
+    pub has_unchanged_databases: bool,
 }
 
 impl MountReport {

@@ -227,6 +227,7 @@ pub(crate) fn task_status() -> impl Strategy<Value = TaskStatus> {
                         written: vec!["/files".into()],
                         populated: vec!["/modules".into()],
                         sqlite: vec!["/data".into()],
+                        has_unchanged_databases: true,
                         empty: vec!["/cache".into()],
                         local_databases: vec!["/srv".into()],
                     }

@@ -32,6 +32,7 @@ pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
         empty: targets(&|mount| mount.is_empty_volume),
         populated: targets(&|mount| mount.is_populated && written.contains(&mount.target)),
         sqlite: targets(&|mount| mount.has_sqlite_file),
+        has_unchanged_databases: false,
     };
     (report != MountReport::default()).then_some(report)
 }

@@ -218,7 +218,16 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
     }
 }
 
-same!(MountReport { exclusive, anonymous, written, local_databases, empty, populated, sqlite });
+same!(MountReport {
+    exclusive,
+    anonymous,
+    written,
+    local_databases,
+    empty,
+    populated,
+    sqlite,
+    has_unchanged_databases
+});
 same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {
