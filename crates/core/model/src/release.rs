@@ -20,7 +20,7 @@ pub struct Release {
     pub commit: String,
     pub kind: ReleaseKind,
     pub failure_action: ReleaseFailureAction,
-    /// Set if nobody has asked for its rollback, which therefore downgrades no data.
+    /// Set if nobody has named its failure action. Its rollback then downgrades no data.
     pub is_default_action: bool,
     pub skips_request_check: bool,
     pub accepted_risks: BTreeSet<Risk>,

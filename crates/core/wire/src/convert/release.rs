@@ -48,7 +48,8 @@ impl From<&Release> for pb::Release {
             restored_number: kind.restored_number(),
             is_automatic: matches!(kind, ReleaseKind::AutomaticRollback { .. }),
             failure_action: pb::ReleaseFailureAction::from(*failure_action).into(),
-            is_default_action: *is_default_action,
+            is_default_action: *is_default_action && *failure_action == model::ReleaseFailureAction::Rollback,
+            is_named_pause: !*is_default_action && *failure_action == model::ReleaseFailureAction::Pause,
             skips_request_check: *skips_request_check,
             accepted_risks: accepted_risks.iter().map(|risk| risk.as_str().to_owned()).collect(),
             state: pb::ReleaseState::from(*state).into(),
@@ -90,6 +91,7 @@ impl TryFrom<pb::Release> for Release {
             is_automatic,
             failure_action,
             is_default_action,
+            is_named_pause,
             skips_request_check,
             accepted_risks,
             state,
@@ -117,7 +119,8 @@ impl TryFrom<pb::Release> for Release {
                 Some(to) => ReleaseKind::Rollback { to },
             },
             failure_action: convert_enum(failure_action, "failure_action")?,
-            is_default_action,
+            is_default_action: is_default_action
+                || !is_named_pause && failure_action == i32::from(pb::ReleaseFailureAction::Pause),
             skips_request_check,
             // This version finds no risk that it does not know.
             accepted_risks: accepted_risks.iter().filter_map(|name| name.parse().ok()).collect(),

@@ -132,9 +132,11 @@ impl Control {
             view.cluster().and_then(|cluster| cluster.spec.labels.extensions().release_failure_action);
         let named_action = request.failure_action.or(setting);
         // A manager of format 6 would take the default rollback for one that may downgrade data.
-        let is_default_action = named_action.is_none() && view.format() >= FormatVersion::V7;
+        let is_held = view.format() < FormatVersion::V7;
         let omitted_action =
-            if is_default_action { ReleaseFailureAction::Rollback } else { ReleaseFailureAction::Pause };
+            if is_held { ReleaseFailureAction::Pause } else { ReleaseFailureAction::Rollback };
+        // Format 6 cannot store that a pause was named.
+        let is_default_action = named_action.is_none() || is_held && named_action == Some(omitted_action);
         let now = self.proposer.now();
         Release {
             id: request.id,
