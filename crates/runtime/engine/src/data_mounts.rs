@@ -1,22 +1,17 @@
 //! The directories to which a task can write, and whether each is shared or exclusive.
 
-use std::collections::VecDeque;
 use std::ffi::OsStr;
 use std::fs::DirEntry;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use container_config::mounts::{Mount, MountSource};
-use model::{DATABASE_FILES, DirectoryContent, MountedDirectory, VolumeAccess};
+use model::{DATABASE_FILES, DirectoryContent, MountedDirectory, Timestamp, VolumeAccess};
 
 use crate::anonymous_volumes::may_hold_data;
 use crate::engine::run_blocking;
 use crate::record::Record;
 use crate::{ContainerId, Engine};
-
-const SQLITE_EXTENSIONS: [&str; 3] = ["db", "sqlite", "sqlite3"];
-/// Bound the search for such a file, which is repeated while a task runs. Programs keep it near the top of their directory.
-const SQLITE_DIRECTORIES_MAX: usize = 16;
-const SQLITE_ENTRIES_MAX: usize = 128;
 
 /// A writable volume or host directory of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,7 +28,18 @@ pub struct DataMount {
     pub is_empty_volume: bool,
     /// Set for an anonymous volume that began with files of the image.
     pub is_populated: bool,
-    pub has_sqlite_file: bool,
+    /// The path of the mounted directory or file on the host.
+    pub path: PathBuf,
+    pub sqlite_files: Vec<PathBuf>,
+}
+
+impl DataMount {
+    fn has_unchanged_databases(&self, since: SystemTime) -> bool {
+        if self.access == VolumeAccess::Exclusive {
+            return volume::is_directory_unchanged(&self.path, since);
+        }
+        self.sqlite_files.iter().all(|file| volume::is_sqlite_unchanged(file, since))
+    }
 }
 
 impl Engine {
@@ -47,6 +53,15 @@ impl Engine {
             writable.filter_map(|mount| engine.examine_mount(&record, mount)).collect()
         })
         .await
+    }
+
+    /// Returns `true` if a container mounts databases, and certainly none of their files was written since a time.
+    pub async fn has_unchanged_databases(&self, id: &ContainerId, since: Timestamp) -> bool {
+        let since = SystemTime::from(engine_json::Time::from(since));
+        let mut mounts = self.data_mounts(id).await;
+        mounts.retain(|mount| mount.access == VolumeAccess::Exclusive || !mount.sqlite_files.is_empty());
+        !mounts.is_empty()
+            && run_blocking(move || mounts.iter().all(|it| it.has_unchanged_databases(since))).await
     }
 
     /// Looks at the files of a volume or host directory, and returns `None` for other mounts. It blocks.
@@ -91,7 +106,8 @@ impl Engine {
             is_local_database,
             is_empty_volume,
             is_populated: directory.is_anonymous && self.volumes().is_populated(source),
-            has_sqlite_file: has_sqlite_file(&path),
+            sqlite_files: volume::sqlite_files(&path),
+            path,
         })
     }
 }
@@ -127,24 +143,6 @@ fn content_of(dir: &Path, mount_points: &[&OsStr]) -> DirectoryContent {
     }
 }
 
-/// Returns `true` if a mounted file, or one in a mounted directory, is named like a database of SQLite. It opens no file.
-fn has_sqlite_file(path: &Path) -> bool {
-    let has_extension =
-        |file: &Path| SQLITE_EXTENSIONS.iter().any(|it| file.extension() == Some(OsStr::new(it)));
-    let mut directories = VecDeque::from([path.to_owned()]);
-    for _ in 0..SQLITE_DIRECTORIES_MAX {
-        let Some(dir) = directories.pop_front() else { break };
-        for entry in dir.read_dir().into_iter().flatten().flatten().take(SQLITE_ENTRIES_MAX) {
-            if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-                directories.push_back(entry.path());
-            } else if has_extension(&entry.path()) {
-                return true;
-            }
-        }
-    }
-    has_extension(path)
-}
-
 /// Returns `true` for the result of one `mkdir -p`, which PostgreSQL's image runs before it checks its mounts.
 fn is_empty_path(mut entry: DirEntry) -> bool {
     while entry.file_type().is_ok_and(|kind| kind.is_dir()) {
@@ -170,17 +168,6 @@ mod tests {
 
         std::fs::write(dir.path().join("18/docker/PG_VERSION"), "18").unwrap();
         assert_eq!(content_of(dir.path(), &[]), DirectoryContent::OtherFiles);
-    }
-
-    #[test]
-    fn sqlite_file_is_found_in_a_subdirectory() {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::create_dir(dir.path().join("wiki")).unwrap();
-        std::fs::write(dir.path().join("wiki/logo.png"), "").unwrap();
-        assert!(!has_sqlite_file(dir.path()));
-
-        std::fs::write(dir.path().join("wiki/pages.sqlite3"), "").unwrap();
-        assert!(has_sqlite_file(dir.path()));
     }
 
     #[test]

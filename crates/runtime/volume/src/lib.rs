@@ -15,6 +15,7 @@
 
 mod anonymous;
 mod content;
+mod database_files;
 mod delivery;
 mod disk;
 mod error;
@@ -45,6 +46,7 @@ mod volume;
 mod volumes;
 
 pub use anonymous::{Owner, Retention, TaskRecord};
+pub use database_files::{is_directory_unchanged, is_sqlite_unchanged, sqlite_files};
 pub use delivery::Delivery;
 pub use disk::find_mount;
 pub use error::Error;

@@ -68,6 +68,8 @@ pub(crate) struct Runner {
     pub recovered_cause: Option<EndCause>,
     /// The time of the report that the task is unresponsive, while that is its status.
     pub unresponsive_since: Option<Instant>,
+    /// The time just before the first start of the container, unless an earlier agent has started it.
+    pub starting_at: Option<Timestamp>,
     /// The times at which this node has restarted the container without managers.
     pub local_restarts: Vec<Timestamp>,
     pub reports: mpsc::UnboundedSender<StatusReport>,
@@ -191,6 +193,9 @@ impl Runner {
             false => self.wait_for_admission(AdmissionStep::Start).await,
         };
         let Some(admission) = admission else { return };
+        if !is_running && self.status.state < TaskState::Starting {
+            self.starting_at = Some((self.clock)());
+        }
         self.report(TaskState::Starting, "starting", "");
         let started = match admission {
             Ok(_permits) => {
@@ -466,9 +471,15 @@ impl Runner {
         }
     }
 
-    async fn release(&self) {
+    /// Releases what an ended container holds, and adds to the status whether it has written to its databases.
+    async fn release(&mut self) {
         let task = self.assignments.borrow().task.id;
         self.runtime.release(task).await;
+        if let Some((mounts, since)) = self.status.mounts.as_mut().zip(self.starting_at)
+            && self.runtime.has_unchanged_databases(task, since).await
+        {
+            Arc::make_mut(mounts).has_unchanged_databases = true;
+        }
     }
 
     fn report(&mut self, state: TaskState, message: &str, err: &str) {

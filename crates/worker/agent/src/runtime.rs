@@ -104,6 +104,11 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::pending().await
     }
 
+    /// Returns `true` if the container of a task mounts databases, and certainly none of their files was written since a time.
+    async fn has_unchanged_databases(&self, _task: TaskId, _since: Timestamp) -> bool {
+        false
+    }
+
     /// Returns the running containers of tasks that share a volume or a writable host directory with this task.
     async fn volume_users(&self, assignment: &TaskAssignment) -> Result<Vec<VolumeUser>, Error>;
 

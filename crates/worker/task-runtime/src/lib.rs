@@ -298,6 +298,10 @@ impl agent::Runtime for Runtime {
         mounts::wait_for_change(&self.engine, id, last.as_deref()).await
     }
 
+    async fn has_unchanged_databases(&self, task: TaskId, since: model::Timestamp) -> bool {
+        self.engine.has_unchanged_databases(&container_id(task), since).await
+    }
+
     async fn keep_image(&self, image: &agent::AssignedImage) -> Result<agent::HeldImage, RuntimeError> {
         self.fetch_assigned(image).await
     }

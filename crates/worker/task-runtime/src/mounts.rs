@@ -31,7 +31,7 @@ pub fn report(mounts: &[DataMount], written: &[String]) -> Option<MountReport> {
         local_databases: targets(&|mount| mount.is_local_database),
         empty: targets(&|mount| mount.is_empty_volume),
         populated: targets(&|mount| mount.is_populated && written.contains(&mount.target)),
-        sqlite: targets(&|mount| mount.has_sqlite_file),
+        sqlite: targets(&|mount| !mount.sqlite_files.is_empty()),
         has_unchanged_databases: false,
     };
     (report != MountReport::default()).then_some(report)

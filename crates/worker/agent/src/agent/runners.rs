@@ -97,6 +97,7 @@ impl Agent {
             status: status.clone(),
             recovered_cause,
             unresponsive_since: None,
+            starting_at: None,
             local_restarts: Vec::new(),
             reports: self.reports.0.clone(),
             pending_exits: self.pending_exits.0.clone(),

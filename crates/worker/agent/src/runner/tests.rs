@@ -40,6 +40,7 @@ impl Scenario {
             runtime: fake.clone(),
             assignments,
             status,
+            starting_at: None,
             local_restarts: Vec::new(),
             reports: report_sender,
             pending_exits: mpsc::unbounded_channel().0,
