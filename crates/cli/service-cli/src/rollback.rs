@@ -29,7 +29,7 @@ pub(crate) struct Rollback<'a> {
 impl Rollback<'_> {
     /// Prints the plan and its risks, or fails if one is refused.
     pub(crate) async fn plan(&self, context: &mut Context) -> Result<RollbackPlan> {
-        let mut plan: RollbackPlan = context.engine.get(self.route(self.to)).await?;
+        let mut plan: RollbackPlan = context.engine.get(self.route()).await?;
         let (risks, mut report) = (&self.options.risks, RiskReport::default());
         if plan.steps.iter().any(|step| !step.warnings.is_empty()) {
             let removed = plan.steps.iter().filter(|step| step.action == "remove");
@@ -52,19 +52,16 @@ impl Rollback<'_> {
 
     /// Executes a plan, unless there is a newer revision.
     pub(crate) async fn start(&self, context: &Context, plan: &RollbackPlan) -> Result<RollbackStarted> {
-        let route = match self.subject {
-            // A number would restore the tuning of that revision too.
-            Subject::Service(_) => self.route(self.to),
-            Subject::Stack(_) => self.route(Some(plan.to)).with_flag("release", true),
-        };
+        // The number of the plan would also restore what the default keeps: tuning and the images of databases.
+        let route = self.route().with_flag("release", matches!(self.subject, Subject::Stack(_)));
         let body = context.engine.post_empty(route.with("latest", plan.latest.to_string())).await?;
         Ok(if body.is_empty() { RollbackStarted::default() } else { serde_json::from_slice(&body)? })
     }
 
-    fn route(&self, to: Option<u32>) -> Route {
+    fn route(&self) -> Route {
         let accepted = &self.options.risks.accept_risk;
         let route =
-            self.subject.route("rollback").with("to", to.map(|to| to.to_string()).unwrap_or_default());
+            self.subject.route("rollback").with("to", self.to.map(|to| to.to_string()).unwrap_or_default());
         let route = route.with_flag("imagesOnly", self.is_images_only);
         if accepted.is_empty() { route } else { route.with("acceptRisks", Risk::join(accepted)) }
     }

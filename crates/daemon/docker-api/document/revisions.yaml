@@ -15,7 +15,7 @@ paths:
       summary: Check the rollback of a service to a revision, and return its steps
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, that with `IsRollbackTarget`, with the present tuning.'}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, that with `IsRollbackTarget`, with the present tuning, and an image that a default rollback keeps.'}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
       responses:
         '200':
@@ -26,7 +26,7 @@ paths:
       summary: Restore a revision of a service
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, that with `IsRollbackTarget`, with the present tuning.'}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, that with `IsRollbackTarget`, with the present tuning, and an image that a default rollback keeps.'}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}
       responses:
@@ -48,7 +48,7 @@ paths:
       summary: Check the rollback of a stack to a revision, and return its steps
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded.'}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded, with the images that a default rollback keeps.'}
         - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
       responses:
@@ -60,7 +60,7 @@ paths:
       summary: Restore a revision of a stack
       x-drover-extension: true
       parameters:
-        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded.'}
+        - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded, with the images that a default rollback keeps.'}
         - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}

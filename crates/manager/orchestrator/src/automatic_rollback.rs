@@ -13,6 +13,7 @@ use route_resolution::{
 use store::{Draft, Key, View};
 
 pub use kept_image::kept_image_note;
+pub(crate) use kept_image::still_kept_image_note;
 
 /// The limit of the openings that a message names.
 const NAMED_MAX: usize = 10;

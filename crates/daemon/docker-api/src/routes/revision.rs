@@ -139,7 +139,7 @@ async fn plan(app: &App, target: &RollbackTarget, query: &Query) -> Result<json:
 }
 
 fn step_json(view: &View, step: Step, unchecked_images: &[String]) -> json::RollbackStep {
-    let Step { name, action, runs_once, is_incomplete } = step;
+    let Step { name, action, runs_once, is_incomplete, kept_image } = step;
     let (verb, current_spec) = match &action {
         Action::Create { .. } => ("create", None),
         Action::Update { current, .. } => ("update", Some(current.requested_spec().into())),
@@ -155,6 +155,8 @@ fn step_json(view: &View, step: Step, unchecked_images: &[String]) -> json::Roll
             warnings.push(format!("{image} may be missing: a node or its registry has not answered"));
         }
     }
+    warnings
+        .extend(kept_image.map(|note| format!("{note}; naming a revision with --to restores the image too")));
     if is_incomplete {
         warnings.push(format!("{name} has not completed in this revision, and its dependents start without it: to run it first, deploy the files of the revision"));
     }

@@ -103,7 +103,7 @@ export function openRestoreDialog(app, kind, name, number) {
   /** @type {{ To: number, Latest: number, Steps: Step[] }} */
   let plan;
   const options = { imagesOnly: false };
-  const choices = (/** @type {string[]} */ accepted) => `imagesOnly=${options.imagesOnly}&acceptRisks=${accepted}`;
+  const choices = (/** @type {string[]} */ accepted) => `${number ? `to=${number}&` : ""}imagesOnly=${options.imagesOnly}&acceptRisks=${accepted}`;
   openChangeDialog(app, {
     title: `Roll back ${name}`,
     confirm: "Roll back",
@@ -111,15 +111,12 @@ export function openRestoreDialog(app, kind, name, number) {
     acceptsRisks: true,
     fields: kind === "stack" ? () => [checkbox("Restore only the images", options, "imagesOnly")] : undefined,
     preview: async (accepted) => {
-      plan = await request("GET", `${path}?${number ? `to=${number}&` : ""}${choices(accepted)}`);
+      plan = await request("GET", `${path}?${choices(accepted)}`);
       const restored = options.imagesOnly ? `The images of revision ${plan.To} are` : `Revision ${plan.To} is`;
       return [`${restored} restored. The data in volumes is not.`, ...plan.Steps.flatMap(stepEffects)];
     },
-    command: () => {
-      const to = plan?.To ?? number;
-      return commandLine(kind, "rollback", ...(to ? ["--to", String(to)] : []), ...(options.imagesOnly ? ["--images-only"] : []), name);
-    },
-    apply: (accepted) => request("POST", `${path}?to=${plan.To}&latest=${plan.Latest}&${choices(accepted)}`),
+    command: () => commandLine(kind, "rollback", ...(number ? ["--to", String(number)] : []), ...(options.imagesOnly ? ["--images-only"] : []), name),
+    apply: (accepted) => request("POST", `${path}?latest=${plan.Latest}&${choices(accepted)}`),
   });
 }
 

@@ -123,6 +123,10 @@ async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
         let reason = cluster.manager.view().release(id).unwrap().failure.clone().unwrap().reason;
         assert_eq!([cluster.running("wiki"), cluster.running("web")], [expected, "v1"], "{reason}");
         assert_eq!(reason.contains("wiki keeps its new image"), expected == "v2", "{reason}");
+
+        roll_back(&mut cluster, stack()).await;
+
+        assert_eq!([cluster.running("wiki"), cluster.running("web")], [expected, "v1"]);
     }
 }
 
@@ -130,11 +134,14 @@ async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
 async fn only_an_image_that_may_have_converted_data_stays_after_its_failure() {
     let database = MountReport { exclusive: vec!["/data".into()], ..MountReport::default() };
     let sqlite = MountReport { sqlite: vec!["/data".into()], ..MountReport::default() };
+    let unchanged = |mounts: &MountReport| MountReport { has_unchanged_databases: true, ..mounts.clone() };
     let built = format!("image={BUILT}db:2");
     for is_release in [true, false] {
         for (change, mounts, expected) in [
             ("image=v2", &database, "v2"),
             ("image=v2", &sqlite, "v2"),
+            ("image=v2", &unchanged(&database), "v1"),
+            ("image=v2", &unchanged(&sqlite), "v1"),
             ("image=v2", &MountReport::default(), "v1"),
             (built.as_str(), &sqlite, "v1"),
             ("image=v1 cpu=1", &database, "v1"),
@@ -149,6 +156,27 @@ async fn only_an_image_that_may_have_converted_data_stays_after_its_failure() {
             let outcome = if expected == "v2" { "db keeps its new image" } else { "rollback completed" };
             assert!(status.contains(outcome), "{change}: {status}");
         }
+    }
+}
+
+#[tokio::test]
+async fn kept_image_returns_only_with_a_named_revision() {
+    let database = MountReport { exclusive: vec!["/data".into()], ..MountReport::default() };
+    let of_db = RollbackTarget::LastGoodOfService { name: "db".into() };
+    for (is_release, target) in [(true, stack()), (true, of_db.clone()), (false, stack()), (false, of_db)] {
+        let mut cluster = PlannedCluster::with(&[]).await;
+        plain_release(&mut cluster, "db image=v1 volume=data").await;
+        fail_with_mounts(&mut cluster, is_release, "db image=v2 volume=data", database.clone()).await;
+
+        let plan = cluster.manager.control.plan_rollback(&cluster.manager.view(), &target).unwrap();
+        roll_back(&mut cluster, target).await;
+
+        assert_eq!(image(&cluster, "db"), "v2");
+        assert!(plan.steps[0].kept_image.as_ref().unwrap().starts_with("db keeps its new image"));
+
+        roll_back(&mut cluster, RollbackTarget::Service { name: "db".into(), number: 1 }).await;
+
+        assert_eq!(image(&cluster, "db"), "v1");
     }
 }
 

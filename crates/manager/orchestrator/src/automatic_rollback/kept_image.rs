@@ -1,11 +1,11 @@
 //! The new images that a default rollback keeps, since the earlier ones may not be able to read the data any more.
 //!
-//! Nodes do not report writes. A container that has started is therefore assumed to have written.
+//! A task that has started counts as having written, until it has ended and its node has found its databases unchanged.
 
 use image_reference::Reference;
 use model::{
-    EndCause, Mount, Release, Revision, RevisionState, STACK_IMAGE_PREFIX, Service, ServiceSpec, Task,
-    TaskState, VolumeAccess,
+    EndCause, FormatVersion, Mount, Release, ReleaseFailureAction, ReleaseState, Revision, RevisionAction,
+    RevisionState, STACK_IMAGE_PREFIX, Service, ServiceSpec, Task, TaskState, VolumeAccess,
 };
 use store::View;
 
@@ -20,15 +20,15 @@ pub fn kept_image_note(
     failed: Option<&Release>,
 ) -> Option<String> {
     let image = image_of(&service.spec);
-    if image == image_of(earlier) || !has_started(view, service) {
+    if image == image_of(earlier) {
         return None;
     }
-    let has_earlier_data = shares_data(&service.spec, earlier);
-    let reason = if has_earlier_data && is_database(view, service) {
+    let has_written = shares_data(&service.spec, earlier) && may_have_written(view, service);
+    let reason = if has_written && is_database(view, service) {
         "it may have converted its database"
     } else if is_built_in_cluster(view, &service.spec) {
         return None;
-    } else if has_earlier_data && has_sqlite_file(view, service) {
+    } else if has_written && has_sqlite_file(view, service) {
         "it may have converted its SQLite file"
     } else if failed.is_some_and(|release| is_healthy_everywhere(view, release, image)) {
         "it is healthy, and may have converted its data"
@@ -36,6 +36,32 @@ pub fn kept_image_note(
         return None;
     };
     Some(format!("; {} keeps its new image, since {reason}", service.spec.name))
+}
+
+/// Like [`kept_image_note`], for the rollback of a user who names no revision. It keeps only an image that has come with an
+/// unsuccessful change without a failure action, so that it does not undo the decision of the default rollback.
+pub(crate) fn still_kept_image_note(view: &View, service: &Service, earlier: &ServiceSpec) -> Option<String> {
+    let has_present_image = |revision: &Revision| image_of(&revision.spec) == image_of(&service.spec);
+    // An update that waits may have another image.
+    let revisions = view.revisions_of_service(service.id).rev().skip_while(|it| !has_present_image(it));
+    let first = revisions.take_while(|it| has_present_image(it)).last()?;
+    let release = view.release_of(first).map(|it| &**it);
+    let is_unsuccessful_default = match release {
+        Some(release) => {
+            release.is_default_action
+                && release.failure_action == ReleaseFailureAction::Rollback
+                && release.state != ReleaseState::Succeeded
+        }
+        None => {
+            view.format() >= FormatVersion::V7
+                && first.spec.update.as_ref().is_none_or(|config| config.failure_action.is_none())
+                && first.state != RevisionState::Succeeded
+        }
+    };
+    if first.action != RevisionAction::Update || !is_unsuccessful_default {
+        return None;
+    }
+    kept_image_note(view, service, earlier, release.filter(|it| it.state == ReleaseState::Failed))
 }
 
 fn image_of(spec: &ServiceSpec) -> &str {
@@ -46,19 +72,20 @@ fn has_image(view: &View, task: &Task, image: &str) -> bool {
     view.template(task.template_id()).is_some_and(|template| template.task.container.image == image)
 }
 
-/// Returns `true` if the program of the present image has run, however briefly.
-fn has_started(view: &View, service: &Service) -> bool {
+/// Returns `false` if all tasks with the present image are known to have left the databases unchanged.
+fn may_have_written(view: &View, service: &Service) -> bool {
     let image = image_of(&service.spec);
     let has_run = |task: &Task| {
         task.running_since.is_some()
             || task.status.state == TaskState::Starting
             || matches!(task.status.cause, Some(EndCause::Exit | EndCause::OutOfMemory | EndCause::Unhealthy))
     };
+    let is_cleared = |task: &Task| task.status.mounts.as_ref().is_some_and(|it| it.has_unchanged_databases);
     let tasks = || view.tasks_of_service(service.id).filter(|task| has_image(view, task, image));
-    // With a history limit of 0, only its replacement shows that a task has ended.
-    let is_history_deleted =
-        tasks().any(|task| task.restarts.total > 0) && !tasks().any(|task| task.status.state.is_terminal());
-    is_history_deleted || tasks().any(|task| has_run(task))
+    let ended_count = tasks().filter(|task| task.status.state.is_terminal()).count();
+    // The first task may have written, and have left the history since.
+    let is_history_deleted = tasks().any(|task| task.restarts.total as usize > ended_count);
+    is_history_deleted || tasks().any(|task| has_run(task) && !is_cleared(task))
 }
 
 /// Returns `false` if the present version has written only to mounts that the earlier one lacks.

@@ -10,6 +10,7 @@ use model::{
 };
 use store::View;
 
+use crate::automatic_rollback::still_kept_image_note;
 use crate::revision::history::{self, is_same_revision, with_unrecorded_values};
 use crate::revision::{restored_spec, retention};
 
@@ -31,6 +32,19 @@ pub struct Step {
     pub runs_once: bool,
     /// Set if it has never completed with the spec of the revision, and the rollback does not run it.
     pub is_incomplete: bool,
+    /// Says why the service keeps its present image, if it does.
+    pub kept_image: Option<String>,
+}
+
+impl Step {
+    /// Keeps the image that a default rollback has kept, or would keep.
+    fn keep_image(&mut self, view: &View) {
+        let Action::Update { current, target } = &self.action else { return };
+        let Some(note) = still_kept_image_note(view, current, &target.spec) else { return };
+        self.action =
+            restore(view, current, target, &restored_spec::with_images(&target.spec, &current.spec));
+        self.kept_image = Some(note.trim_start_matches("; ").to_owned());
+    }
 }
 
 /// What a rollback does with a service. Targets have the present, or else the last, number of replicas.
@@ -90,16 +104,17 @@ impl Rollback {
         Self::of_service_with(view, service, to, now, |target| target.spec.clone())
     }
 
-    /// Like [`Self::of_service`], but the service keeps its tuning.
+    /// Like [`Self::of_service`], but the service keeps its tuning, and an image that may have converted its data.
     pub fn of_tuned_service(
         view: &View,
         service: &Arc<Service>,
         to: u32,
         now: Timestamp,
     ) -> Result<Self, RollbackError> {
-        Self::of_service_with(view, service, to, now, |target| {
-            restored_spec::with_tuning(view, target, service)
-        })
+        let tuned = |target: &Revision| restored_spec::with_tuning(view, target, service);
+        let mut rollback = Self::of_service_with(view, service, to, now, tuned)?;
+        rollback.steps.iter_mut().for_each(|step| step.keep_image(view));
+        Ok(rollback)
     }
 
     fn of_service_with(
@@ -120,6 +135,7 @@ impl Rollback {
             action: restore(view, service, target, &spec_of(target)),
             runs_once: runs_once(&target.spec, &awaited),
             is_incomplete: false,
+            kept_image: None,
         };
         Ok(Self { to, latest: revisions.last().map_or(to, |latest| latest.id.number), steps: vec![step] })
     }
@@ -261,6 +277,7 @@ impl<'a> Stack<'a> {
 
     fn plan(&self, to: Option<u32>) -> Result<Rollback, RollbackError> {
         let (name, kept) = (self.name.to_owned(), self.kept());
+        let is_named = to.is_some();
         let to = match to {
             _ if kept.is_empty() => return Err(RollbackError::UnknownStack(name)),
             Some(number) if kept.contains(&number) => number,
@@ -268,7 +285,11 @@ impl<'a> Stack<'a> {
             None => self.default_target(&kept).ok_or(RollbackError::NoSuccess(name))?,
         };
         let latest = *retention::recent_stack_numbers(self.view, self.name).end();
-        Ok(Rollback { to, latest, steps: self.steps(to) })
+        let mut steps = self.steps(to);
+        if !is_named {
+            steps.iter_mut().for_each(|step| step.keep_image(self.view));
+        }
+        Ok(Rollback { to, latest, steps })
     }
 
     /// Returns the revision that one tunes, or else that one itself.
@@ -386,11 +407,17 @@ impl<'a> Stack<'a> {
             };
             let action = if runs_once { self.without_run(action) } else { action };
             let is_incomplete = runs_once && !self.has_ever_succeeded(target);
-            steps.push(Step { name: name.to_owned(), action, runs_once, is_incomplete });
+            steps.push(Step { name: name.to_owned(), action, runs_once, is_incomplete, kept_image: None });
         }
         for (name, service) in present {
             let runs_once = runs_once(service.requested_spec(), &awaited);
-            let step = |action| Step { name: name.to_owned(), action, runs_once, is_incomplete: false };
+            let step = |action| Step {
+                name: name.to_owned(),
+                action,
+                runs_once,
+                is_incomplete: false,
+                kept_image: None,
+            };
             steps.extend(self.remove(service).map(step));
         }
         // Waiting updates and jobs end before the rollback of a dependency could let them start.
