@@ -73,7 +73,7 @@ export function openDialog(label, content, options = {}) {
  */
 export function openChangeDialog(app, change) {
   // They concern earlier changes, which this one may undo.
-  app.errors.forEach((error) => app.dismissError(error));
+  app.alerts.forEach(({ text }) => app.dismissAlert(text));
   new ChangeDialog(app, change).update();
 }
 

@@ -27,7 +27,7 @@ import { CurrentUsage } from "./usage.js";
 
 const USAGE_INTERVAL_MS = 3000;
 const INFO_INTERVAL_MS = 60000;
-const ERRORS_MAX = 3;
+const ALERTS_MAX = 3;
 
 export class App {
   #usage = new CurrentUsage(undefined);
@@ -38,8 +38,8 @@ export class App {
     this.state = new ClusterState();
     this.resources = new Resources(refresh);
     this.connection = new Connection(this.state, refresh, () => this.resources.reload());
-    /** @type {string[]} */
-    this.errors = [];
+    /** @type {{ text: string, isWarning: boolean }[]} */
+    this.alerts = [];
   }
 
   /** `true` if the state is current, and changes are possible. */
@@ -123,13 +123,30 @@ export class App {
    * @param {unknown} reason
    */
   showError(reason) {
-    this.errors = [...new Set([...this.errors, message(reason)])].slice(-ERRORS_MAX);
+    this.#showAlert(message(reason), false);
+  }
+
+  /**
+   * Shows the warning of a change that has succeeded.
+   *
+   * @param {string} text
+   */
+  showWarning(text) {
+    this.#showAlert(text, true);
+  }
+
+  /**
+   * @param {string} text
+   * @param {boolean} isWarning
+   */
+  #showAlert(text, isWarning) {
+    this.alerts = [...this.alerts.filter((other) => other.text !== text), { text, isWarning }].slice(-ALERTS_MAX);
     this.refresh();
   }
 
-  /** @param {string} error */
-  dismissError(error) {
-    this.errors = this.errors.filter((other) => other !== error);
+  /** @param {string} text */
+  dismissAlert(text) {
+    this.alerts = this.alerts.filter((other) => other.text !== text);
     this.refresh();
   }
 }

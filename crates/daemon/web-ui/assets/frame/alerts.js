@@ -1,4 +1,4 @@
-// What stays above every page: that its state is old, and the errors of actions.
+// What stays above every page: that its state is old, and the errors and warnings of actions.
 
 import { element } from "../core/dom.js";
 import { dateTime, duration } from "../core/format.js";
@@ -8,15 +8,15 @@ import { href } from "../core/router.js";
 
 /** @param {App} app */
 export function alerts(app) {
-  const errors = app.errors.map((error) =>
+  const banners = app.alerts.map(({ text, isWarning }) =>
     element(
       "div",
-      { class: "banner error", key: `error ${error}` },
-      element("span", { role: "alert" }, error),
-      element("button", { class: "small", onclick: () => app.dismissError(error) }, "Dismiss"),
+      { class: isWarning ? "banner progress" : "banner error", key: `alert ${text}` },
+      element("span", { role: "alert" }, text),
+      element("button", { class: "small", onclick: () => app.dismissAlert(text) }, "Dismiss"),
     ),
   );
-  return [!app.isLive && app.connection.status !== "connecting" && staleBanner(app), ...errors];
+  return [!app.isLive && app.connection.status !== "connecting" && staleBanner(app), ...banners];
 }
 
 /** @param {App} app */

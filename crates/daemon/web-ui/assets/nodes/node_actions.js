@@ -78,7 +78,7 @@ function openRemoveDialog(app, node) {
     command: () => commandLine("node", "rm", ...(isForced ? ["--force"] : []), app.state.nodeReference(node)),
     apply: async () => {
       const response = await app.navigateAfter(request("DELETE", `/nodes/${node.ID}?force=${isForced}`), href("nodes"));
-      if (response?.Warnings?.length) app.showError(`${node.Name} was removed: ${response.Warnings.join("; ")}`);
+      if (response?.Warnings?.length) app.showWarning(`${node.Name} was removed: ${response.Warnings.join("; ")}`);
     },
   });
 }

@@ -53,7 +53,7 @@ export function openUpdateDialog(app, { ID, UpdateState }, { effect, edit, finis
       const { version, spec, effects } = await prepared;
       /** @type {{ Warnings?: string[] }} */
       const { Warnings } = await request("POST", `/services/${ID}/update?version=${version}&acceptRisks=${accepted}`, (await finish?.(spec)) ?? spec);
-      for (const text of Warnings ?? []) if (!effects.includes(`Warning: ${text}`)) app.showError(`Warning: ${text}`);
+      for (const text of Warnings ?? []) if (!effects.includes(`Warning: ${text}`)) app.showWarning(`Warning: ${text}`);
     },
   });
 }

@@ -84,7 +84,7 @@ export function openPlanDialog(app, { Stack, Project, WithRegistryAuth, exportIn
       const command = { Command: "deploy", Stack, Project: { ...Project, AcceptRisks: accepted }, Index, WithRegistryAuth };
       const { Warnings } = await app.navigateAfter(run(command), href("stacks", Stack));
       const unseen = Warnings.split("\n").filter((line) => !shownWarnings.includes(line));
-      if (unseen.length > 0) app.showError(`Warnings of the release of ${Stack}:\n${unseen.join("\n")}`);
+      if (unseen.length > 0) app.showWarning(`Warnings of the release of ${Stack}:\n${unseen.join("\n")}`);
     },
   });
 }
