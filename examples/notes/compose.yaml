@@ -1,6 +1,3 @@
-x-drover-release:
-  failure_action: rollback        # a failed release is undone as a whole
-
 services:
   web:
     build: .
@@ -16,7 +13,6 @@ services:
       start_interval: 1s
     deploy:
       replicas: 3
-      update_config: {order: start-first, monitor: 2s}
 
   migrate:                        # a job, because web waits for its completion
     build: .

@@ -210,8 +210,8 @@ fn write_release(dir: &Path, release: u32) {
             (SERVE, format!("{code}\n{SERVE}")),
         ],
     );
-    let updates = format!("monitor: {monitor}");
-    edit("compose.yaml", &[("monitor: 2s", updates)]);
+    let updates = format!("replicas: 3\n      update_config: {{monitor: {monitor}}}");
+    edit("compose.yaml", &[("replicas: 3", updates)]);
 }
 
 /// Waits until all three replicas answer with a release, and no other release answers in between.
