@@ -50,6 +50,11 @@ fn contract_holds_while_servers_are_added_lost_and_retired() {
     map_in_parallel(parallel_count(), scenarios, |scenario| check(&[scenario], 1));
 }
 
+#[test]
+fn database_keeps_only_an_image_with_which_it_has_written() {
+    check(&[Scenario::with_database_upgrades(0)], 1);
+}
+
 fn check_selected_seeds(hosts: u8) {
     let mut scenarios = selected_scenarios(SEEDS, Scenario::new);
     scenarios.retain(|scenario| scenario.project.hosts == hosts);

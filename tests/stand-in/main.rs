@@ -68,7 +68,7 @@ fn defect() -> String {
 
 async fn run_web(stop: impl Future) -> io::Result<()> {
     match defect().as_str() {
-        "ExitsAtOnce" => Err(io::Error::other("a setting is missing")),
+        "ExitsAtOnce" | "ExitsAfterDatabaseUpgrade" => Err(io::Error::other("a setting is missing")),
         "ExitsDuringRollout" => {
             thread::spawn(|| {
                 thread::sleep(TIME_TO_CRASH);
@@ -130,7 +130,12 @@ fn uploads(name: &str) -> io::Result<String> {
 /// Locks the files. A second server leaves a mark and continues, as PostgreSQL continues in another container.
 fn open_database() -> io::Result<File> {
     let dir = Path::new(DATABASE_DIR);
-    fs::write(dir.join("PG_VERSION"), "17\n")?;
+    let version = env::var("PG_MAJOR").unwrap_or_else(|_| "17".to_owned());
+    // It converts the files of an earlier version.
+    if fs::read_to_string(dir.join("PG_VERSION")).is_ok_and(|stored| stored.trim() > version.as_str()) {
+        return Err(io::Error::other("the files are those of a later version"));
+    }
+    fs::write(dir.join("PG_VERSION"), version + "\n")?;
     let lock = File::create(dir.join("postmaster.pid"))?;
     if lock.try_lock().is_err() {
         File::create(dir.join("corrupt"))?;

@@ -7,6 +7,7 @@ use std::process::Command;
 use super::cluster::{Cluster, MANAGER, REGISTRY};
 use super::model::Model;
 use super::project::{Stack, Storage};
+use super::step::Defect;
 use crate::support::CommandOutput;
 
 const IGNORED: &str = "data\nkey.txt\n";
@@ -17,10 +18,15 @@ pub fn write(cluster: &Cluster, stack: &Stack, model: &Model) -> PathBuf {
     let path = cluster.projects.path().join(format!("{}-{}", stack.name, model.checkout));
     let on_server = cluster.lab.host_dir(MANAGER).join("private").join(path.strip_prefix("/").unwrap());
     let dir = if project.is_on_server { &on_server } else { &path };
+    let database_variable = match version.defect {
+        Some(Defect::DatabaseRefusesFiles) => "PG_MAJOR=16",
+        Some(Defect::ExitsAfterDatabaseUpgrade) => "PG_MAJOR=18",
+        _ => "LANG=C",
+    };
     let files = [
         ("compose.yaml", project.compose_file(stack, version)),
         ("Dockerfile", format!("FROM {REGISTRY}/base\nCOPY code /app/code\n")),
-        ("db/Dockerfile", format!("FROM {REGISTRY}/postgres\nENV LANG=C\n")),
+        ("db/Dockerfile", format!("FROM {REGISTRY}/postgres\nENV {database_variable}\n")),
         (".dockerignore", IGNORED.to_owned()),
         ("code", version.code.to_string()),
         ("conf/site.conf", version.configuration.to_string()),

@@ -91,6 +91,9 @@ impl Display for Violation {
                 write!(f, "clause 3: a replica lacks {} {view}, the first from request {}", ids.len(), ids[0])
             }
             Self::NotRestored(store) => write!(f, "clause 3: {} from after the backup remain", store.name()),
+            Self::KeptImageUnreported => {
+                write!(f, "clause 3: the output does not say that the database keeps its image")
+            }
             Self::SecondDatabase => write!(f, "clause 3: the database has run twice on its files"),
             Self::CommandFailed { stderr } => {
                 write!(f, "clause 4: a command failed: {}", stderr.lines().last().unwrap_or_default())

@@ -10,9 +10,9 @@ use rand::{Rng, SeedableRng};
 use super::cluster::Cluster;
 use super::known_defects;
 use super::model::{Model, WITHDRAWAL_MAX};
-use super::project::Project;
+use super::project::{Project, Storage};
 use super::report::Failure;
-use super::step::{Client, Edit, Fault, Incident, ServerChange, Step};
+use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
 use super::team::Team;
 use super::violation::Violation;
 use super::visitors::{INTERVAL, Visitors};
@@ -75,6 +75,23 @@ impl Scenario {
         scenario.steps.truncate(STEPS_BEFORE_SERVER_CHANGES + 1);
         scenario.steps.extend((STEPS + 1..).zip(steps.into_iter().chain([Step::LoseAllServers, release])));
         scenario
+    }
+
+    /// Returns two failed releases with new images of the database. It has to lose the first one, and to keep the second.
+    pub fn with_database_upgrades(seed: u64) -> Self {
+        let scenario = Self::new(seed);
+        let project = Project {
+            is_built: true,
+            database: Some(Storage::Volume),
+            types_flags: false,
+            ..scenario.project
+        };
+        let steps = [
+            Step::FirstDeployment,
+            Step::BadRelease(Defect::DatabaseRefusesFiles, Recovery::AutomaticRollback, None),
+            Step::BadRelease(Defect::ExitsAfterDatabaseUpgrade, Recovery::Rollback, None),
+        ];
+        Self { project, steps: steps.into_iter().enumerate().collect(), ..scenario }
     }
 
     /// Returns the number of hosts that are in no cluster at first.

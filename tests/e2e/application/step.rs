@@ -63,7 +63,7 @@ pub enum Edit {
     RenameDatabase,
 }
 
-/// What is wrong with a version of the web service or of its migration.
+/// What is wrong with a version of the web service, its migration or its database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defect {
     ExitsAtOnce,
@@ -75,6 +75,11 @@ pub enum Defect {
     FitsNoNode,
     MigrationFails,
     MigrationHangs,
+    /// The new image of the database cannot read its files, and exits.
+    DatabaseRefusesFiles,
+    /// The new image of the database converts its files, and then the web service exits. No later step may deploy the
+    /// earlier image.
+    ExitsAfterDatabaseUpgrade,
 }
 
 /// What happens once a release has begun.

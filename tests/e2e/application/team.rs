@@ -173,6 +173,11 @@ impl<'a> Team<'a> {
         if is_interrupted && !gives_up {
             return Err(Violation::CommandDidNotEnd);
         }
+        let names_kept_image =
+            [&output.stdout, &output.stderr].iter().any(|it| it.contains("keeps its new image"));
+        if defect == Defect::ExitsAfterDatabaseUpgrade && !names_kept_image {
+            return Err(Violation::KeptImageUnreported);
+        }
         let is_refused = has_failed && self.latest_release() == earlier;
         if has_failed && !is_refused {
             // A service and the stack may have been rolled back since.

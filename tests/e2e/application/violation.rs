@@ -15,6 +15,7 @@ pub enum Violation {
     WrongVersion { file: &'static str, expected: u32, served: Option<u32> },
     LostData { view: String, ids: Vec<u32> },
     NotRestored(Store),
+    KeptImageUnreported,
     SecondDatabase,
     CommandFailed { stderr: String },
     LostRequests { count: usize, first: String },
