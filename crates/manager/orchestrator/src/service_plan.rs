@@ -148,7 +148,7 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         let predecessor = earlier.iter().find(|task| task.spec_version == spec_version);
         let mut task = Task {
             spec_version,
-            restarts: predecessor.map(|task| Restarts::after(task)).unwrap_or_default(),
+            restarts: predecessor.map(|task| self.restarts_after(task)).unwrap_or_default(),
             node_failures: predecessor
                 .or_else(|| self.task_of_last_run(key))
                 .map(|task| NodeFailures::after(task))
@@ -162,6 +162,16 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
         };
         task.inheritance = inheritance::of_next_task(self.view(), &self.service, task.slot, earlier);
         self.slots.add(self.draft, task);
+    }
+
+    /// A later revision of the same version, such as a repeated deployment, may have corrected the cause of a crash loop.
+    fn restarts_after(&self, predecessor: &Task) -> Restarts {
+        let mut restarts = Restarts::after(predecessor);
+        let revision = self.view().latest_revision(self.service.id);
+        if revision.is_some_and(|revision| predecessor.meta.created_at < revision.at) {
+            restarts.consecutive = restarts.consecutive.min(1);
+        }
+        restarts
     }
 
     /// Returns the newest task that an earlier run of the current version had in this slot.

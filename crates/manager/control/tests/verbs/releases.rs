@@ -92,6 +92,20 @@ async fn past_crash_of_an_unchanged_service_fails_no_hotfix() {
 }
 
 #[tokio::test]
+async fn repeated_deployment_counts_only_its_own_failures() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+    let first = release(&cluster, "web image=bad").await;
+    cluster.run(60).await;
+
+    let second = release(&cluster, "web image=bad").await;
+    cluster.run(24).await;
+    let meanwhile = states(&cluster, [first, second]);
+    cluster.run(40).await;
+
+    assert_eq!((meanwhile, states(&cluster, [second])), ([Failed, Running], [Failed]));
+}
+
+#[tokio::test]
 async fn paused_update_of_an_unchanged_service_rolls_back_no_hotfix() {
     let mut cluster = deployed("web image=v1 | worker x2 image=v1").await;
     release(&cluster, "web image=v2 | worker x2 image=bad").await;
