@@ -41,6 +41,15 @@ impl Error {
     pub fn not_found(kind: &str, name: &str) -> Self {
         Self::new(ErrorKind::NotFound, format!("{kind} {name} not found"))
     }
+
+    /// Names the service that the error concerns, unless the message starts with it.
+    pub fn of_service(self, name: &str) -> Self {
+        let subject = format!("service {name}");
+        if self.message.strip_prefix(&subject).is_some_and(|rest| rest.starts_with([':', ' '])) {
+            return self;
+        }
+        Self::new(self.kind, format!("{subject}: {}", self.message))
+    }
 }
 
 impl From<Invalid> for Error {
@@ -79,6 +88,23 @@ impl From<UpdateError> for Error {
             | UpdateError::Read(_)
             | UpdateError::AwaitsMigration(_)
             | UpdateError::Outcome(_) => Self::new(ErrorKind::Unavailable, error.to_string()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn service_is_named_once() {
+        for (message, expected) in [
+            ("no port", "service web: no port"),
+            ("service web: no port", "service web: no port"),
+            ("service web has no port", "service web has no port"),
+            ("service web2 has the port", "service web: service web2 has the port"),
+        ] {
+            assert_eq!(Error::new(ErrorKind::Invalid, message).of_service("web").message, expected);
         }
     }
 }

@@ -143,13 +143,8 @@ impl Control {
     }
 
     fn order_steps(&self, mut view: View, steps: Vec<Step>) -> Result<Vec<Step>, Error> {
-        let attempt = |step: &Step| {
-            self.try_step(&mut view, step).map_err(|Error { kind, message }| {
-                let subject = format!("service {}: ", step.name);
-                let reason = message.strip_prefix(&subject).unwrap_or(&message);
-                Error::new(kind, format!("{subject}{reason}"))
-            })
-        };
+        let attempt =
+            |step: &Step| self.try_step(&mut view, step).map_err(|error| error.of_service(&step.name));
         order_by_dry_run(steps, |_, _| false, attempt)
     }
 

@@ -48,7 +48,7 @@ impl Planner<'_> {
 
     pub(crate) fn refuse_services(&mut self, trial: &Trial) {
         for (name, error) in trial.refusals.iter().take(REFUSALS_MAX) {
-            self.refuse(ObjectKind::Service, name, &format!("service {name}: {error}"));
+            self.refuse(ObjectKind::Service, name, &error.clone().of_service(name).message);
         }
     }
 }

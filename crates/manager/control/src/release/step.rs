@@ -29,7 +29,7 @@ impl From<Error> for Refusal {
 
 impl From<Refusal> for Error {
     fn from(Refusal { service, error }: Refusal) -> Self {
-        if service.is_empty() { error } else { Self::new(error.kind, format!("service {service}: {error}")) }
+        if service.is_empty() { error } else { error.of_service(&service) }
     }
 }
 
