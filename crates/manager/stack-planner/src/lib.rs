@@ -9,6 +9,7 @@
 
 mod builds;
 mod commit;
+mod compose_keys;
 mod images;
 mod middleware_order;
 mod mounts;

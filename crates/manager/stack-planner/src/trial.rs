@@ -5,6 +5,7 @@ use engine_json::ObjectKind;
 use model::{NetworkSpec, Secret, ServiceSpec};
 use store::View;
 
+use crate::compose_keys::replace_flags;
 use crate::planner::Planner;
 use crate::secrets::first_name;
 use crate::services::ServiceChange;
@@ -48,7 +49,8 @@ impl Planner<'_> {
 
     pub(crate) fn refuse_services(&mut self, trial: &Trial) {
         for (name, error) in trial.refusals.iter().take(REFUSALS_MAX) {
-            self.refuse(ObjectKind::Service, name, &error.clone().of_service(name).message);
+            let message = replace_flags(&error.clone().of_service(name).message);
+            self.refuse(ObjectKind::Service, name, &message);
         }
     }
 }

@@ -56,6 +56,16 @@ async fn port_moves_to_a_service_that_precedes_its_owner() {
 }
 
 #[tokio::test]
+async fn refusal_names_the_keys_of_a_compose_file() {
+    let fields = json!({"Labels": {(label::AUTOSCALE.name): "1..3"}});
+
+    let text = refusal(&TestManager::new().await, &request(&[("web", fields)])).await;
+
+    assert!(text.contains("set deploy.x-drover-autoscale_target to"), "{text}");
+    assert!(text.contains("deploy.resources.reservations.cpus;") && !text.contains("--"), "{text}");
+}
+
+#[tokio::test]
 async fn service_that_the_files_lack_is_named_or_pruned() {
     let (manager, api) = (TestManager::new().await, request(&[("api", json!({}))]));
     deploy(&manager, &request(&[("web", json!({}))])).await;
