@@ -393,7 +393,11 @@ impl Runner {
                 self.report_exit(Ok(exit))
             }
             Ok(exit) => {
-                if let Some(container) = &mut self.status.container {
+                // A container that was only prepared has run no program, which could have an exit code.
+                let has_started = self.status.state >= TaskState::Starting;
+                if let Some(container) =
+                    self.status.container.as_mut().filter(|it| has_started || it.pid != 0)
+                {
                     container.pid = 0;
                     container.exit_code = exit.code;
                 }

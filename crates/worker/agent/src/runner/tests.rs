@@ -350,6 +350,18 @@ async fn task_shut_down_before_start_is_never_started() {
 }
 
 #[tokio::test]
+async fn prepared_container_is_stopped_without_an_exit_code() {
+    let mut scenario = Scenario::begin("1→a assigned to-ready");
+    scenario.expect_reports(UP_TO_READY).await;
+
+    scenario.set_desired_state(Shutdown);
+
+    let status = scenario.reports.recv().await.unwrap().status;
+    assert_eq!((status.state, status.container.unwrap().exit_code), (Shutdown, 0));
+    assert!(scenario.withdraw().await.is_clean());
+}
+
+#[tokio::test]
 async fn stop_cancels_the_image_pull() {
     let mut scenario = Scenario::begin("1→a assigned");
     scenario.fake.script(|script| script.prepare_hangs = true);
