@@ -55,7 +55,7 @@ x-app: &app
 services:
   migrate: {build: ., command: 'true'}
   web: {<<: *app, command: httpd -f -h /www, x-drover-routes: [{url: 'http://blog.test', port: 80}]}
-  api: {<<: *app}
+  api: {<<: *app, volumes: ['./compose.yaml:/settings:ro']}
   clock: {<<: *app}
   worker: {<<: *app, stop_signal: SIGTERM, stop_grace_period: 1s}
 ";
@@ -131,7 +131,7 @@ fn check_short_output(lab: &Lab, project: &Path) {
     let unchanged = deploy("ENV VERSION=2", "").prints(&["is up to date", "http://blog.test"]);
     let failed = deploy("RUN seq 30 && false", "").stdout;
 
-    assert!(release.lines().count() <= 25, "{release}");
+    assert!(release.lines().count() <= 25 && !release.contains("Mounting"), "{release}");
     assert!(unchanged.lines().count() <= 3, "{unchanged}");
     assert!(
         failed.contains("Step 3/") && failed.contains("\n1\n2\n") && !failed.contains("Step 2/"),

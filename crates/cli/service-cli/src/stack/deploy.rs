@@ -147,12 +147,14 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
     Ok(Deployment { plan, result, before, is_settled })
 }
 
-/// Standard output keeps the lines of Docker, which scripts read.
+/// Prints the mounts of the project's files, unless all of them stay as they are.
 fn print_mounts(context: &mut Context, plan: &StackPlan) -> Result<()> {
-    let is_unchanged = |step: &PlanStep| {
-        step.action == PlanAction::Keep && step.project_mounts.iter().all(|mount| mount.changes.is_empty())
+    let changes_mounts = |step: &PlanStep| {
+        let has_new_mounts =
+            step.action == PlanAction::Create || step.fields.iter().any(|it| it.field.ends_with(".Mounts"));
+        step.project_mounts.iter().any(|mount| has_new_mounts || !mount.changes.is_empty())
     };
-    if plan.steps.iter().all(is_unchanged) {
+    if !plan.steps.iter().any(changes_mounts) {
         return Ok(());
     }
     let mut sources: BTreeMap<_, BTreeSet<&String>> = BTreeMap::new();

@@ -9,24 +9,32 @@ use crate::stack::stack_filter;
 
 const EXIT_CODE_KILLED: i32 = 137;
 
-/// Warns once for each service that a release has updated. The release has ended, so a failure to read is no error.
+/// Names one task of each service that a release has updated. The release has ended, so a failure to read is no error.
 pub(super) async fn warn(context: &mut Context, release: &Release) {
     let updated = release.services.iter().filter(|service| service.action == ReleaseAction::Update);
     if updated.clone().next().is_none() {
         return;
     }
     let tasks = poll::tasks(context, stack_filter(&release.stack)).await.unwrap_or_default();
+    let mut names = Vec::new();
     for service in updated {
         let own: Vec<&Task> = tasks.iter().filter(|task| task.service_id == service.id).collect();
-        if let Some(line) = warning(&service.name, &own) {
-            context.console.write_error_line(&escape::line(&line));
-        }
+        names.extend(killed_task(&service.name, &own));
     }
+    let subject = match names.as_slice() {
+        [] => return,
+        [name] => format!("task {name} was"),
+        several => format!("tasks {} were", several.join(", ")),
+    };
+    context.console.write_error_line(&escape::line(&format!(
+        "WARNING: {subject} killed for ignoring the stop signal. If a shell starts the program, use `exec`; otherwise \
+         handle the signal, set `init: true`, or raise `stop_grace_period`"
+    )));
 }
 
-/// Judges the task that was stopped last. It may be that of an earlier release, since a `start-first` update does not
-/// wait for its last old task.
-fn warning(service: &str, tasks: &[&Task]) -> Option<String> {
+/// Returns the name of the task that was stopped last, if it had to be killed. It may be that of an earlier release, since
+/// a `start-first` update does not wait for its last old task.
+fn killed_task(service: &str, tasks: &[&Task]) -> Option<String> {
     let stopped = tasks.iter().filter(|task| task.status.state == "shutdown");
     let containers = stopped.filter_map(|task| Some((task, task.status.container_status.as_ref()?)));
     let (task, container) = containers.max_by_key(|(task, _)| task.status.timestamp)?;
@@ -37,10 +45,7 @@ fn warning(service: &str, tasks: &[&Task]) -> Option<String> {
         return None;
     }
     let replica = if task.slot == 0 { task.node_id.clone() } else { task.slot.to_string() };
-    Some(format!(
-        "WARNING: task {service}.{replica} was killed, since it did not exit on its stop signal. If a shell starts the \
-         program, use `exec`; otherwise handle the signal, set `init: true`, or raise `stop_grace_period`"
-    ))
+    Some(format!("{service}.{replica}"))
 }
 
 #[cfg(test)]
@@ -65,9 +70,9 @@ mod tests {
         ] {
             let tasks = [&stopped(2021, exit_code, &spec), &stopped(2020, 137, &json!({}))];
 
-            let line = warning("worker", &tasks).unwrap_or_default();
+            let name = killed_task("worker", &tasks);
 
-            assert_eq!(line.contains("worker.2 was killed"), is_named, "{spec}");
+            assert_eq!(name.as_deref(), is_named.then_some("worker.2"), "{spec}");
         }
     }
 }
