@@ -129,14 +129,15 @@ fn check_short_output(lab: &Lab, project: &Path) {
 
     let release = deploy("ENV VERSION=2", "").prints(&["http://blog.test", "task blog_worker.1 was killed"]);
     let unchanged = deploy("ENV VERSION=2", "").prints(&["is up to date", "http://blog.test"]);
-    let failed = deploy("RUN seq 30 && false", "").stdout;
 
     assert!(release.lines().count() <= 25 && !release.contains("Mounting"), "{release}");
     assert!(unchanged.lines().count() <= 3, "{unchanged}");
-    assert!(
-        failed.contains("Step 3/") && failed.contains("\n1\n2\n") && !failed.contains("Step 2/"),
-        "{failed}"
-    );
+    for flags in ["", "--quiet"] {
+        let failed = deploy("RUN seq 30 && false", flags).stdout;
+
+        assert!(failed.contains("Step 3/") && !failed.contains("Step 2/"), "{failed}");
+        assert!(failed.contains("\n1\n2\n") && failed.matches("\n29\n").count() == 1, "{failed}");
+    }
 }
 
 #[test]

@@ -10,6 +10,8 @@ use format::{ellipsize, escape};
 
 /// Limit for the output that a quiet build keeps until it has failed.
 const QUIET_RECORDS_MAX: usize = 10_000;
+/// The text after which the error of a step repeats the end of its log.
+const EXCERPT_HEADING: &str = "\nlast lines of its output:";
 
 /// Where and when output is shown. The quiet styles show it only after a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub(crate) enum Style {
     QuietStderr,
     /// Warnings and the log of a failed step, on standard error. A terminal shows the current step meanwhile.
     Brief,
+    /// The log of a failed step, on standard error.
+    FailedStep,
     /// The records of the Engine API, on standard error.
     Json,
 }
@@ -32,7 +36,9 @@ pub(crate) async fn show(
 ) -> Result<Option<String>> {
     let mut display = ProgressDisplay::new(match style {
         Style::Stdout | Style::QuietStdout => ProgressOutput::Stdout,
-        Style::Stderr | Style::QuietStderr | Style::Brief | Style::Json => ProgressOutput::Stderr,
+        Style::Stderr | Style::QuietStderr | Style::Brief | Style::FailedStep | Style::Json => {
+            ProgressOutput::Stderr
+        }
     });
     let (mut digest, mut withheld) = (None, VecDeque::new());
     while let Some(mut progress) = lines.next_json::<Progress>().await? {
@@ -49,8 +55,7 @@ pub(crate) async fn show(
             set_status_line(console, style, "");
             withheld.iter().try_for_each(|progress| display.update(console, progress))?;
             let code = u8::try_from(error.code).unwrap_or(u8::MAX).max(1);
-            let message = if style == Style::Json { String::new() } else { error.message };
-            return Err(ExitError { code, message }.into());
+            return Err(ExitError { code, message: error_message(style, error.message) }.into());
         }
         if let Some(Aux::Built(built)) = &progress.aux {
             digest = Some(built.id.clone());
@@ -60,7 +65,7 @@ pub(crate) async fn show(
         match style {
             Style::Stdout | Style::Stderr => display.update(console, &progress)?,
             // A pull that has fallen back to an older image is never silent.
-            Style::QuietStdout | Style::QuietStderr | Style::Brief
+            Style::QuietStdout | Style::QuietStderr | Style::Brief | Style::FailedStep
                 if progress.status.starts_with("Warning:") =>
             {
                 set_status_line(console, style, "");
@@ -70,11 +75,15 @@ pub(crate) async fn show(
                 set_status_line(console, style, "");
                 console.write_error_line(progress.stream.trim_end())
             }
-            Style::Brief if progress.stream.starts_with("Step ") && progress.stream.contains(" : ") => {
+            Style::Brief | Style::FailedStep
+                if progress.stream.starts_with("Step ") && progress.stream.contains(" : ") =>
+            {
                 set_status_line(console, style, progress.stream.trim_end());
                 withheld = VecDeque::from([progress]);
             }
-            Style::QuietStdout | Style::QuietStderr | Style::Brief => withheld.push_back(progress),
+            Style::QuietStdout | Style::QuietStderr | Style::Brief | Style::FailedStep => {
+                withheld.push_back(progress)
+            }
             Style::Json => {}
         }
         if withheld.len() > QUIET_RECORDS_MAX {
@@ -83,6 +92,18 @@ pub(crate) async fn show(
     }
     set_status_line(console, style, "");
     Ok(digest)
+}
+
+/// Returns the part of an error that the output has not shown.
+fn error_message(style: Style, mut message: String) -> String {
+    match style {
+        Style::Json => message.clear(),
+        Style::Brief | Style::FailedStep => {
+            message.truncate(message.find(EXCERPT_HEADING).unwrap_or(message.len()))
+        }
+        Style::Stdout | Style::Stderr | Style::QuietStdout | Style::QuietStderr => {}
+    }
+    message
 }
 
 /// Replaces the last line of a terminal, in the style that has such a line.

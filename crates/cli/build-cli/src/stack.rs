@@ -30,7 +30,7 @@ pub struct BuiltImage {
 /// What the builds of a stack print.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BuildLog {
-    /// Nothing, unless one fails.
+    /// Only the log of a failed step.
     Quiet,
     /// The names of the images, warnings, and the log of a failed step.
     Brief,
@@ -47,7 +47,7 @@ pub async fn build_stack(
     log: BuildLog,
 ) -> Result<BTreeMap<String, String>> {
     let style = match log {
-        BuildLog::Quiet => Style::QuietStderr,
+        BuildLog::Quiet => Style::FailedStep,
         BuildLog::Brief => Style::Brief,
         BuildLog::Plain => Style::Stderr,
     };
