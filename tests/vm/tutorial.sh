@@ -91,7 +91,7 @@ deploy_tutorial() {
     sed -i 's/connect_timeout=10/connect_timeout=100/' notes/*.py
     openssl rand -hex 16 | workstation drover secret create db-password -
 
-    workstation drover stack deploy --build --detach -c notes/compose.yaml notes
+    workstation drover stack deploy --detach -c notes/compose.yaml notes
 }
 
 # create_on HOST…

@@ -116,8 +116,8 @@ pub(super) const EXAMPLES: &[Examples] = &[
         commands: &["service update"],
         lines: &[
             (
-                "Replace the image, and roll back if the new tasks fail",
-                "drover service update --image shop:2 --update-failure-action rollback web",
+                "Replace the image; the former one returns if the new tasks fail",
+                "drover service update --image shop:2 web",
             ),
             (
                 "Set a variable; each new task starts before the old one stops",
