@@ -4,6 +4,7 @@
 //! * [`record`]: stores the revisions to which the changes of a user refer.
 //! * [`plan`]: the planning stage that stores the states of revisions, and deletes expired ones.
 //! * [`state`], [`replica_state`], [`cancel`] and [`needs_retry`]: a revision as part of a release.
+//! * [`progress()`]: the progress and the outcome of a command on one service.
 //! * [`of_service`] and [`of_stack`]: the revisions as users see them.
 //! * [`Rollback`]: the steps that restore one.
 //!
@@ -13,6 +14,7 @@ mod attempt;
 mod failure;
 mod history;
 mod outcome;
+mod progress;
 mod recording;
 mod references;
 mod restored_spec;
@@ -25,6 +27,7 @@ mod transition;
 pub use attempt::{cancel, has_recovered, needs_retry, replica_state, state};
 pub use failure::{FAILURES_MAX, job_failure};
 pub use history::{is_same_revision, latest, of_service, of_stack};
+pub use progress::{Operation, Phase, Progress, baseline, progress};
 pub use recording::{Author, discard, record};
 pub(crate) use recording::{apply, record_automatic_rollback};
 pub(crate) use references::numbered;

@@ -1,6 +1,7 @@
 //! A revision as one attempt of a release: its state, its cancellation, and whether another attempt is needed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::{
     Condition, Failure, FailureCause, Revision, RevisionEvent, RevisionId, RevisionState, Service, Task,
@@ -48,21 +49,29 @@ pub fn replica_state(view: &View, service: &Service, since: Timestamp, now: Time
     let slots = Slots::of(view, service, Scope::All);
     let is_planned = service.spec.replicas().is_none_or(|replicas| slots.iter().count() as u64 >= replicas);
     let monitor = outcome::monitor(service);
-    let is_new = |task: &&Arc<Task>| task.meta.created_at >= since;
-    // A worker may end after each batch, so that not all of its replicas ever run at once.
-    let has_stayed_up = |task: &Arc<Task>| match task.is_in_service() {
-        true => task.is_live() && rollout::running_since(task).plus(monitor) <= now,
-        false => task.status.state == TaskState::Complete && task.final_uptime() >= monitor,
-    };
-    let is_unproven = |slot: &Slot| {
-        slot.desired_tasks().filter(is_new).any(|task| !task.is_unschedulable())
-            && !slot.tasks().iter().filter(is_new).any(has_stayed_up)
-    };
-    if is_planned && !slots.iter().any(|(_, slot)| is_unproven(slot)) {
+    let is_proven = |slot: &Slot| proven_at(slot, since, monitor).is_some_and(|time| time <= now);
+    if is_planned && slots.iter().all(|(_, slot)| is_proven(slot)) {
         RevisionState::Succeeded
     } else {
         RevisionState::RollingOut
     }
+}
+
+/// Returns the time at which a slot has stayed up with a task that was created after `since`; `None` while none runs.
+/// A slot that has no such task, or no room for it, has nothing to prove.
+pub(super) fn proven_at(slot: &Slot, since: Timestamp, monitor: Duration) -> Option<Timestamp> {
+    let is_new = |task: &&Arc<Task>| task.meta.created_at >= since;
+    if slot.desired_tasks().filter(is_new).all(|task| task.is_unschedulable()) {
+        return Some(Timestamp(0));
+    }
+    let times = slot.tasks().iter().filter(is_new).filter_map(|task| {
+        if task.is_in_service() {
+            return task.is_live().then(|| rollout::running_since(task).plus(monitor));
+        }
+        // A worker may end after each batch, so that not all of its replicas ever run at once.
+        (task.status.state == TaskState::Complete && task.final_uptime() >= monitor).then_some(Timestamp(0))
+    });
+    times.min()
 }
 
 /// Returns the changes after which nothing of a revision starts by itself: its pending update or first start never

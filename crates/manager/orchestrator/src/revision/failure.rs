@@ -112,15 +112,23 @@ pub fn job_failure(view: &View, service: &Service) -> Option<String> {
 }
 
 fn of_run(view: &View, job: &Service) -> Option<String> {
-    // The tasks of a job that waits may be those of its previous run.
-    if job.is_blocked() || !super::history::is_unscheduled_job(&job.spec) {
+    if !job.spec.mode.is_job() {
         return None;
     }
-    let slots = Slots::of(view, job, Scope::All);
-    let (message, _) = slots
-        .iter()
-        .find_map(|(_, slot)| given_up(view, job, slot).or_else(|| crash_loop(job, slot, Timestamp(0))))?;
+    let (message, _) = of_any_slot(view, job)?;
     Some(format!("job {}: {message}", job.spec.name))
+}
+
+/// Returns the failure of a slot that is given up or keeps failing, whenever that has begun.
+pub(super) fn of_any_slot(view: &View, service: &Service) -> Option<(String, TaskId)> {
+    // The tasks of a job that waits may be those of its previous run.
+    if service.is_blocked() || service.spec.schedule().is_some() {
+        return None;
+    }
+    let slots = Slots::of(view, service, Scope::All);
+    slots.iter().find_map(|(_, slot)| {
+        given_up(view, service, slot).or_else(|| crash_loop(service, slot, Timestamp(0)))
+    })
 }
 
 fn is_in_release(view: &View, service: &Service) -> bool {
