@@ -147,6 +147,9 @@ class Services(TestCase):
         [forecast] = send(manager, "POST", "/drover/forecast", json=request).json()
 
         self.assertCountEqual([node["Name"] for node in finding["Nodes"]], ["m1", "w1"])
+        progress = send(manager, "GET", "/drover/services/pending/progress").json()
+        self.assertEqual((progress["Phase"], progress["Done"], progress["Wanted"]), ("starting", 0, 1))
+        self.assertEqual(send(manager, "GET", "/drover/stacks/none/progress").json(), [])
         self.assertEqual(send(manager, "GET", "/drover/services/pending/scaling-decisions").json(), [])
         self.assertEqual((forecast["Nodes"], list(forecast["Waiting"].values())), ({}, [1]))
 

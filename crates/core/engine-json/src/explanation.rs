@@ -17,6 +17,9 @@ pub struct Explanation {
     pub wanted: u64,
     /// The reasons for the difference.
     pub findings: Vec<Finding>,
+    /// The ids that the conditions behind the findings have as problems, once they last.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<String>,
     /// The entries of `/drover/problems` that affect the service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<problem::Problem>,
@@ -64,13 +67,6 @@ pub struct Finding {
     pub help: String,
     /// The reasons of the nodes that reject the tasks.
     pub nodes: Vec<NodeFinding>,
-}
-
-impl Finding {
-    /// The state of an update that waits until a node has its image.
-    pub const AWAITING_IMAGE: &str = "waiting for image";
-    /// The state of an update that ignores failures, and has completed although no node can get its image.
-    pub const UPDATE_NOT_APPLIED: &str = "update not applied";
 }
 
 /// The reason why a node rejects a task.

@@ -65,6 +65,7 @@ mod route;
 mod schedule;
 mod secret;
 mod service;
+mod service_progress;
 mod spec_images;
 mod stack_objects;
 mod stack_plan;
@@ -157,6 +158,7 @@ pub use service::{
     EmptyObject, JobStatus, Mode, Replicated, ReplicatedJob, Service, ServiceCreated, ServiceSpec,
     ServiceStatus, ServiceUpdated,
 };
+pub use service_progress::{ProgressPhase, ServiceProgress, TaskProgress};
 pub use stack_objects::StackObjects;
 pub use stack_plan::{
     ClientQueries, PlanAction, PlanEffects, PlanStep, PlannedMount, StackDeployment, StackPlan,

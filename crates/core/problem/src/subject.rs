@@ -32,16 +32,6 @@ impl Problem {
             || (self.object.kind == ObjectKind::Cluster && self.kind == "port-unavailable")
     }
 
-    /// Returns `true` if it says why replicas are missing or get no clients, as the findings of their service do earlier.
-    pub fn explains_replicas(&self) -> bool {
-        use Kind::*;
-        let of_tasks =
-            [CrashLoop, OutOfMemory, Unhealthy, ImageUnavailable, StartFailed, StartStalled, NotRestarted];
-        let of_waits = [Unschedulable, VolumeUnavailable, DuplicateVolume, DependencyBlocked, UpdatePaused];
-        let others = [JobFailed, RunSkipped, NotListening, PortUnavailable];
-        of_tasks.into_iter().chain(of_waits).chain(others).any(|kind| self.is(kind))
-    }
-
     /// Returns the number of steps by which it usually follows its cause: replicas fail first, and then their clients.
     fn distance_from_cause(&self) -> u8 {
         use Kind::*;

@@ -11,6 +11,34 @@ paths:
           description: The explanation.
           content: {application/json: {schema: {$ref: '#/components/schemas/Explanation'}}}
 
+  /drover/services/{id}/progress:
+    get:
+      operationId: inspectServiceProgress
+      summary: Return the progress and the outcome of a command that has written a service
+      description: >-
+        Read `Baseline` before the write, and repeat the request with it afterwards, until the phase is `succeeded` or `failed`.
+      x-drover-extension: true
+      parameters:
+        - {name: since, in: query, schema: {type: string, format: date-time}, description: The baseline; omit it after a creation.}
+        - {name: operation, in: query, schema: {type: string, enum: [update, retry, rollback, scale]}, description: 'What the command has asked for; by default, `update`. `retry` is an update that changes nothing.'}
+      responses:
+        '200':
+          description: The progress.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ServiceProgress'}}}
+
+  /drover/stacks/{name}/progress:
+    get:
+      operationId: listStackProgress
+      summary: Return the progress of each service of a stack
+      description: The outcome of a deployment is that of its release.
+      x-drover-extension: true
+      parameters:
+        - {name: since, in: query, schema: {type: string, format: date-time}, description: The creation of a release.}
+      responses:
+        '200':
+          description: The progress.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/ServiceProgress'}}}}
+
   /drover/services/{id}/rebalance:
     post:
       operationId: rebalanceService
@@ -385,6 +413,7 @@ components:
         Wanted: {type: integer, description: Number of desired tasks.}
         ScheduleStatus:
           $ref: '#/components/schemas/ScheduleStatus'
+        Conditions: {type: array, items: {type: string}, description: 'The ids that the conditions behind the findings have as problems, once they last.'}
         Problems: {type: array, items: {$ref: '#/components/schemas/Problem'}}
         Silenced: {type: array, items: {$ref: '#/components/schemas/SilencedProblem'}}
         Incomplete: {type: string, description: The reason why problems may be missing.}
@@ -398,6 +427,37 @@ components:
           type: array
           items: {$ref: '#/components/schemas/MissingCopy'}
           description: The images of the spec that too few nodes hold.
+
+    ServiceProgress:
+      type: object
+      description: The report on a creation, an update, a rollback or a scaling.
+      required: [Name, Phase, Baseline, IsJob, HasUnfinishedUpdate, Done, Wanted, Tasks, Message, Reason, RemainingMilliseconds, FailedTask, Notes]
+      properties:
+        Name: {type: string}
+        Phase: {type: string, enum: [waiting, starting, rolling-back, verifying, awaiting-ports, succeeded, failed]}
+        Baseline: {type: string, format: date-time, description: The parameter `since` for a command that writes after this report.}
+        IsJob: {type: boolean}
+        HasUnfinishedUpdate: {type: boolean, description: 'Set while an update or a rollback waits, runs or is paused.'}
+        Done: {type: integer, description: The number of replicas that run or have finished.}
+        Wanted: {type: integer}
+        Tasks:
+          type: array
+          items: {$ref: '#/components/schemas/TaskProgress'}
+          description: All tasks of a small service, and otherwise some of those with an error.
+        Message: {type: string, description: 'What the command waits for, or its outcome.'}
+        Reason: {type: string, description: The reason of a failure.}
+        RemainingMilliseconds: {type: integer, description: The least time for which the replicas are still watched.}
+        FailedTask: {type: string, description: The id of the task whose log may explain a failure. It may belong to a dependency.}
+        Notes: {type: array, items: {type: string}, description: The consequences and remedies of a failure; otherwise warnings.}
+
+    TaskProgress:
+      type: object
+      description: The progress of one replica.
+      required: [Label, State, Error]
+      properties:
+        Label: {type: string, description: 'Its position or node, such as `1/3`.'}
+        State: {type: string, description: Empty if it has no task yet.}
+        Error: {type: string, description: The reason why it has failed or waits.}
 
     MissingCopy:
       type: object

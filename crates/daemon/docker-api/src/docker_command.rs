@@ -8,10 +8,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use control::{ScalingProgress, ScalingStart};
 use engine_json as json;
 use http::{Request, header};
 use model::{Service, ServiceId, Timestamp, Version};
+use orchestrator::revision::{self, Operation, Phase};
 use store::View;
 
 /// What the docker client has done on one connection.
@@ -27,7 +27,8 @@ struct State {
 /// The kind of the last write of a service.
 #[derive(Clone)]
 pub(crate) enum Write {
-    Scaling(ScalingStart),
+    /// With the baseline before it.
+    Scaling(Timestamp),
     Deployment,
     Update,
 }
@@ -66,14 +67,16 @@ impl DockerCommand {
     /// Returns the status of the command's write, unless the stored status describes it.
     pub fn status(&self, view: &View, service: &Service, now: Timestamp) -> Option<json::UpdateStatus> {
         let (state, message) = match self.lock().writes.get(&service.id)? {
-            Write::Scaling(start) if unfinished_update(service).is_some() => {
-                match start.progress(view, service, now) {
-                    ScalingProgress::Starting => ("updating", "scaling in progress".to_owned()),
-                    ScalingProgress::Completed => ("completed", "scaling completed".to_owned()),
-                    ScalingProgress::Failed(error) => ("paused", format!("an added replica fails: {error}")),
+            Write::Scaling(since) if unfinished_update(service).is_some() => {
+                match revision::progress(view, service, Operation::Scale, *since, now).phase {
+                    Phase::Succeeded | Phase::AwaitingPorts => ("completed", "scaling completed".to_owned()),
+                    Phase::Failed(failure) => ("paused", failure.message),
+                    Phase::Waiting | Phase::Starting | Phase::RollingBack | Phase::Verifying(_) => {
+                        ("updating", "scaling in progress".to_owned())
+                    }
                 }
             }
-            Write::Deployment => ("paused", orchestrator::revision::job_failure(view, service)?),
+            Write::Deployment => ("paused", revision::job_failure(view, service)?),
             Write::Scaling(_) | Write::Update => return None,
         };
         Some(json::UpdateStatus { state: state.to_owned(), started_at: None, completed_at: None, message })
@@ -96,9 +99,7 @@ mod tests {
     #[test]
     fn scaling_concerns_neither_other_clients_nor_the_next_command_of_a_connection() {
         let (connection, id) = (DockerCommand::default(), ServiceId::from_bits(1));
-        let service = testkit::notation::service("web");
-        connection
-            .record_write(id, Write::Scaling(ScalingStart::new(&View::default(), &service, Timestamp(0))));
+        connection.record_write(id, Write::Scaling(Timestamp(0)));
 
         let requests = [("curl/8", "/tasks"), ("Docker-Client/28", "/tasks"), ("Docker-Client/28", "/_ping")];
         let found = requests.map(|(agent, path)| {

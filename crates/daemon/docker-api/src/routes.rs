@@ -44,6 +44,7 @@ mod node_retirement;
 mod one_off;
 mod openapi;
 mod problem;
+mod progress;
 mod project_archive;
 mod rebalance;
 mod recovery;
@@ -138,6 +139,7 @@ fn all() -> Routes {
         .merge(service::routes())
         .merge(explanation::routes())
         .merge(problem::routes())
+        .merge(progress::routes())
         .merge(project_archive::routes())
         .merge(rebalance::routes())
         .merge(recovery::routes())

@@ -116,7 +116,7 @@ pub use former_node::{FormerNode, former_nodes};
 pub use image_registry::{ImageRegistry, NewManifest, ReferenceName};
 pub use image_tag::ImageTags;
 pub use kept_settings::{drops_project_paths, keep_project_data, keep_settings};
-pub use manual_scaling::{ScalingProgress, ScalingStart, scaled_replicas};
+pub use manual_scaling::scaled_replicas;
 pub use network::is_used;
 pub use node_drain::Quorum;
 pub use node_retirement::{Retirement, RetirementOptions};

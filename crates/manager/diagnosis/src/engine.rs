@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use engine_json::Explanation;
 use model::{Service, ServiceId, TaskState, Timestamp};
-use problem::Detected;
 use problem::node_report::Reports;
+use problem::{Detected, ObjectKind};
 use store::{Difference, Object, View};
 
 use crate::conditions::Conditions;
@@ -212,7 +212,24 @@ pub fn explain(view: &View, service: &Service, now: Timestamp) -> Explanation {
     let (id, name) = (service.id.to_string(), service.spec.name.clone());
     let missing_copies = image::missing_copies(view, service);
     let unobserved = requests::unobserved(&service.spec).unwrap_or_default();
-    Explanation { id, name, unobserved, running, wanted, findings, missing_copies, ..Explanation::default() }
+    let mut detected = found.problems;
+    if !findings.is_empty() {
+        // These rules examine the whole view.
+        let shared = port::problems(view).into_iter().chain(volume::duplicates(view));
+        detected.extend(shared.filter(|it| it.problem.concerns(ObjectKind::Service, &id)));
+    }
+    let conditions = detected.into_iter().map(|it| it.problem.id).collect();
+    Explanation {
+        id,
+        name,
+        unobserved,
+        running,
+        wanted,
+        findings,
+        conditions,
+        missing_copies,
+        ..Explanation::default()
+    }
 }
 
 #[cfg(test)]
@@ -261,6 +278,17 @@ mod tests {
 
         assert_eq!(explanation.running, 0);
         assert!(explanation.findings.iter().any(|it| it.reason == "its container is restarting"));
+    }
+
+    #[test]
+    fn conditions_of_an_explanation_have_the_ids_of_their_problems() {
+        let view = parse("node a | web status=paused : 1→a running");
+
+        let explanation = explain(&view, view.services().next().unwrap(), NOW);
+
+        let problems = crate::problems(&view, &Reports::new(), NOW);
+        let paused = problems.iter().find(|it| it.problem.is(problem::Kind::UpdatePaused)).unwrap();
+        assert!(explanation.conditions.contains(&paused.problem.id), "{explanation:?}");
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! * [`Engine`]: evaluates all rules on an [`Input`]. Each subject, such as placement or updates, has one module.
 //! * [`explain`]: the same rules for one service, with the conditions that pass by themselves.
+//! * [`service_progress`]: the report on a command that has written a service.
 //! * The warnings of writes and plans, from the same modules.
 //! * [`Summary`]: the state of a service in one word, which all interfaces show.
 //!
@@ -27,6 +28,7 @@ mod node;
 mod observations;
 mod placement;
 mod port;
+mod progress;
 mod rebalance;
 mod release;
 mod replicas;
@@ -54,6 +56,7 @@ pub use network::is_under_maintenance;
 pub use network::traefik::ignored_route_warning;
 pub use node::{REDUNDANCY_PREFIX, redundancy, with_autolock};
 pub use placement::no_eligible_node_warning;
+pub use progress::service_progress;
 pub use requests::{Traffic, tasks_with_failing_requests};
 pub use summary::{ServiceState, Summary};
 pub use update::waiting_services;

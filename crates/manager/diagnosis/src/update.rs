@@ -33,8 +33,7 @@ fn progress(replicas: &Replicas<'_>, paused: Option<&Detected>) -> Option<Findin
     let since = status.started_at.unwrap_or(service.meta.updated_at);
     let state = match status.state {
         UpdateState::Updating | UpdateState::RollbackStarted if image.is_some() => {
-            let reason = format!("the old tasks run until a node has image {}", image?.name);
-            return Some(finding(Finding::AWAITING_IMAGE, since, &reason, ""));
+            return Some(finding("waiting for image", since, &image_wait(&image?), ""));
         }
         UpdateState::Updating => "updating",
         UpdateState::RollbackStarted => "rolling back",
@@ -44,14 +43,22 @@ fn progress(replicas: &Replicas<'_>, paused: Option<&Detected>) -> Option<Findin
             let AwaitedImage { name, failure: Some(failure) } = image? else { return None };
             let reason = format!("the old tasks still run because {}", failure.describe(&name));
             let help = advice(failure.cause, replicas.name(), &failure.node);
-            return Some(finding(Finding::UPDATE_NOT_APPLIED, service.meta.updated_at, &reason, &help));
+            return Some(finding("update not applied", service.meta.updated_at, &reason, &help));
         }
     };
-    let help = paused.map(|it| match &it.problem.remedy {
+    Some(finding(state, since, &status.message, &paused.map(help).unwrap_or_default()))
+}
+
+pub(crate) fn image_wait(image: &AwaitedImage) -> String {
+    format!("the old tasks run until a node has image {}", image.name)
+}
+
+/// Returns the remedy of a paused update as one sentence.
+pub(crate) fn help(paused: &Detected) -> String {
+    match &paused.problem.remedy {
         Remedy { text, risk: Some(risk), proposal: None, .. } => format!("{text}, but {risk}"),
         Remedy { text, .. } => text.clone(),
-    });
-    Some(finding(state, since, &status.message, &help.unwrap_or_default()))
+    }
 }
 
 fn pending(replicas: &Replicas<'_>) -> Option<Finding> {
@@ -67,7 +74,7 @@ fn pending(replicas: &Replicas<'_>) -> Option<Finding> {
 }
 
 /// Returns the problem of a paused update or rollback, which includes the failure that has paused it.
-fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
+pub(crate) fn paused(replicas: &Replicas<'_>, reports: &Reports) -> Option<Detected> {
     let service = replicas.service;
     let status = service.update_status.as_ref().filter(|status| status.state.is_paused())?;
     let updated = || replicas.tasks.iter().copied().filter(|task| task.spec_version == service.spec_version);

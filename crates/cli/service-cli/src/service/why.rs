@@ -69,6 +69,7 @@ fn page(explanation: &Explanation, traffic: Option<TrafficSummary>, console: &cl
         running,
         wanted,
         findings,
+        conditions,
         problems,
         silenced,
         incomplete: _,
@@ -96,9 +97,11 @@ fn page(explanation: &Explanation, traffic: Option<TrafficSummary>, console: &cl
     }
     page.push_str(&crate::problems::render_silenced(silenced));
     // Findings say what replicas wait for, until that is a problem.
-    for finding in findings.iter().filter(|_| !problems.iter().any(problem::Problem::explains_replicas)) {
-        page.push('\n');
-        page.push_str(&paragraph(finding, now));
+    if !problems.iter().any(|problem| conditions.contains(&problem.id)) {
+        for finding in findings {
+            page.push('\n');
+            page.push_str(&paragraph(finding, now));
+        }
     }
     if !unobserved.is_empty() {
         page.push_str(&format!("\n{}\n", format::escape::line(unobserved)));
@@ -200,7 +203,8 @@ the service: update paused {age}
     async fn problem_of_the_replicas_replaces_their_findings() {
         for (kind, has_finding) in [("crash-loop", false), ("backup-incomplete", true)] {
             let explanation = json!({
-                "Problems": [{"Kind": kind, "Cause": "the problem"}],
+                "Problems": [{"ID": format!("{kind}/s1"), "Kind": kind, "Cause": "the problem"}],
+                "Conditions": ["crash-loop/s1"],
                 "Findings": [{"Tasks": ["web.1"], "Reason": "the finding"}],
             });
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use control::{Control, ScalingStart, find};
+use control::{Control, find};
 use engine_json as json;
 use http::StatusCode;
 use model::{Mode, NetworkId, ServiceId, TaskState};
@@ -289,9 +289,9 @@ async fn write_spec(
         && let Some(replicas) = control::scaled_replicas(read.requested_spec(), &spec)
         && (!names_credentials || spec.mode != read.requested_spec().mode)
     {
-        let start = ScalingStart::new(&control.view(), service, control.proposer().now());
+        let since = orchestrator::revision::baseline(&control.view(), service);
         control.scale_service(id, replicas).await?;
-        command.record_write(id, Write::Scaling(start));
+        command.record_write(id, Write::Scaling(since));
         let status = docker_command::unfinished_update(service);
         return Ok(status.map(|status| format!("service {}: {}", spec.name, status.message)));
     }
