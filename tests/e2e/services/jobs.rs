@@ -45,7 +45,7 @@ fn failures(lab: &Lab, drover: Client<'_>) {
     assert_eq!(states, ["Complete", "Failed"], "{tasks:#?}");
 
     let never = format!("{create} --name never --restart-max-attempts 1 test/box:1 sh -c 'exit 3'");
-    drover.run(&never).fails_with(&["1 of 1 tasks failed", "task: non-zero exit (3)"]);
+    drover.run(&never).fails_with(&["job never has failed", "task: non-zero exit (3)"]);
     assert_eq!(Service::named(lab, "m1", "never").tasks().unwrap().len(), 2);
     drover.run("service create --mode global-job --update-delay 1s test/box:1").fails_with(&["for jobs"]);
 }

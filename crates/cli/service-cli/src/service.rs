@@ -10,7 +10,6 @@ pub mod logs;
 pub(crate) mod ls;
 pub(crate) mod mounted_image;
 mod pretty;
-pub(crate) mod progress;
 mod ps;
 mod rebalance;
 mod restart;

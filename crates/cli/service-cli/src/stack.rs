@@ -29,11 +29,9 @@ mod volume_source;
 mod wait;
 mod web;
 
-use std::io;
-
 use anyhow::Result;
 use clap::Subcommand;
-use client::{Console, Context};
+use client::Context;
 use compose::NAMESPACE_LABEL;
 use engine_json::Filters;
 
@@ -91,12 +89,6 @@ impl Command {
             Self::Wait(arguments) => wait::run(context, arguments).await,
         }
     }
-}
-
-/// Returns a context for requests that run beside those which may print.
-fn without_output(context: &Context) -> Context {
-    let console = Console::with_streams(Box::new(io::sink()), Box::new(io::sink()), "");
-    Context { engine: context.engine.clone(), console }
 }
 
 /// Returns the filter that matches the objects of a stack.

@@ -110,9 +110,6 @@ impl From<model::UpdatePolicy> for UpdateConfig {
 }
 
 impl UpdateConfig {
-    /// The default of `monitor` in nanoseconds.
-    pub const MONITOR_DEFAULT: i64 = 5_000_000_000;
-
     /// Returns a configuration that omits every setting.
     pub fn omitted() -> Self {
         Self::from(&model::UpdateConfig::default())

@@ -46,10 +46,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     created.warnings.iter().flatten().for_each(|warning| context.console.write_error_line(warning));
     schedule::print_preview(context, &spec, None);
     context.console.write_line(&created.id)?;
-    if arguments.waiting.is_detached() {
-        return Ok(());
-    }
-    converge::wait(context, &created.id, &arguments.waiting).await
+    converge::Wait::after_creation(&created.id, &arguments.waiting).run(context).await
 }
 
 /// Returns the id of a network, which is given by name or id.

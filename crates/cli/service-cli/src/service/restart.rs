@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, retry_on_conflict};
-use engine_json::Service;
 
 use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
 
@@ -18,17 +17,13 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let name = &arguments.service;
-    let before = retry_on_conflict(async || force_update(context, name).await).await?;
+    let wait = converge::Wait::before(context, "update", name, &arguments.waiting).await?;
+    retry_on_conflict(async || force_update(context, name).await).await?;
     context.console.write_line(name)?;
-    if arguments.waiting.is_detached() {
-        return Ok(());
-    }
-    let replicas = converge::WaitingReplicas::AwaitedIfAdded(&before);
-    converge::wait_after_change(context, name, &before, &arguments.waiting, replicas).await
+    wait.run(context).await
 }
 
-/// Returns the service as it was before the update.
-async fn force_update(context: &mut Context, name: &str) -> Result<Service> {
+async fn force_update(context: &mut Context, name: &str) -> Result<()> {
     let service = fetch_existing(context, name).await?;
     let mut spec = service.spec.clone();
     let command = if service.schedule_status.is_some() { "run" } else { "update --force" };
@@ -37,8 +32,7 @@ async fn force_update(context: &mut Context, name: &str) -> Result<Service> {
         "{name} is a job: `drover service {command} {name}` runs it again"
     );
     spec.task_template.force_update += 1;
-    submit_update(context, &service, &spec, UpdateKind::Change).await?;
-    Ok(service)
+    submit_update(context, &service, &spec, UpdateKind::Change).await
 }
 
 #[cfg(test)]

@@ -37,14 +37,12 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if dry_run {
         return Ok(context.console.write_line("Dry run: nothing was changed")?);
     }
+    let wait = converge::Wait::before(context, "rollback", &service, &waiting).await?;
     rollback.start(context, &plan).await?;
     if !rollback.prints_plan(context) {
         context.console.write_line(&service)?;
     }
-    if waiting.is_detached() {
-        return Ok(());
-    }
-    converge::wait_for_rollback(context, &service, &waiting).await
+    wait.run(context).await
 }
 
 /// Returns `true` if the managers name a target.
@@ -66,10 +64,8 @@ pub(super) async fn roll_back(
     options: &ConvergeOptions,
 ) -> Result<()> {
     let service = fetch_existing(context, name).await?;
+    let wait = converge::Wait::before(context, "rollback", name, options).await?;
     submit_update(context, &service, &service.spec, UpdateKind::Rollback(&risks.accept_risk)).await?;
     context.console.write_line(name)?;
-    if options.is_detached() {
-        return Ok(());
-    }
-    converge::wait_for_rollback(context, name, options).await
+    wait.run(context).await
 }

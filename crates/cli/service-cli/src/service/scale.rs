@@ -1,13 +1,12 @@
 //! `service scale`
 
-use std::collections::BTreeSet;
-
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use client::{Context, ExitError, combine_failures, retry_on_conflict};
 use engine_json::{Service, ServiceSpec};
 
-use super::{ConvergeOptions, UpdateKind, converge, fetch_existing, submit_update};
+use super::converge::Wait;
+use super::{ConvergeOptions, UpdateKind, fetch_existing, submit_update};
 use crate::risk::RiskOptions;
 
 /// Arguments of `service scale`.
@@ -22,52 +21,38 @@ pub struct Arguments {
     risks: RiskOptions,
 }
 
-/// A service before its scaling.
-struct Before {
-    service: Service,
-    /// Absent unless it has an unfinished update.
-    updated_slots: Option<BTreeSet<u32>>,
-}
-
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let scales = arguments.scales.iter().map(|text| parse_scale(text)).collect::<Result<Vec<_>>>()?;
     let mut failures: Vec<String> = Vec::new();
-    let mut scaled: Vec<(&str, Before)> = Vec::new();
+    let mut scaled: Vec<(&str, Wait<'_>)> = Vec::new();
     for (name, replicas) in scales {
-        let outcome = match parse_replicas(replicas) {
-            Ok(replicas) => {
-                retry_on_conflict(async || scale(context, name, replicas, &arguments.risks).await).await
-            }
-            Err(error) => Err(error),
-        };
-        match outcome {
-            Ok(before) => scaled.push((name, before)),
+        match start(context, name, replicas, &arguments).await {
+            Ok(wait) => scaled.push((name, wait)),
             Err(error) => failures.push(format!("{name}: {error:#}")),
         }
     }
-    if !arguments.waiting.is_detached() {
-        for (name, before) in scaled {
-            if let Err(error) = wait(context, name, &before, &arguments.waiting).await {
-                if error.is::<ExitError>() {
-                    failures.iter().for_each(|failure| context.console.write_error_line(failure));
-                    return Err(error);
-                }
-                failures.push(format!("{name}: {error:#}"));
+    for (name, wait) in scaled {
+        if let Err(error) = wait.run(context).await {
+            if error.is::<ExitError>() {
+                failures.iter().for_each(|failure| context.console.write_error_line(failure));
+                return Err(error);
             }
+            failures.push(format!("{name}: {error:#}"));
         }
     }
     combine_failures(&failures)
 }
 
-async fn wait(context: &mut Context, name: &str, before: &Before, options: &ConvergeOptions) -> Result<()> {
-    let (service, replicas) = (&before.service, converge::WaitingReplicas::Awaited);
-    if let Some(slots) = &before.updated_slots {
-        converge::wait_for_added_replicas(context, service, options, slots).await
-    } else if service.pending_update.is_some() && service.job_status.is_none() {
-        converge::wait_for_running_version(context, service, options, replicas).await
-    } else {
-        converge::wait_after_change(context, name, service, options, replicas).await
-    }
+async fn start<'a>(
+    context: &mut Context,
+    name: &'a str,
+    replicas: &str,
+    arguments: &'a Arguments,
+) -> Result<Wait<'a>> {
+    let replicas = parse_replicas(replicas)?;
+    let wait = Wait::before(context, "scale", name, &arguments.waiting).await?;
+    retry_on_conflict(async || scale(context, name, replicas, &arguments.risks).await).await?;
+    Ok(wait)
 }
 
 fn parse_scale(text: &str) -> Result<(&str, &str)> {
@@ -90,12 +75,13 @@ fn scaled_spec(service: &Service, replicas: u64, risks: &RiskOptions) -> Result<
     Ok(spec)
 }
 
-async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOptions) -> Result<Before> {
+async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOptions) -> Result<()> {
     let service = fetch_existing(context, name).await?;
     let spec = scaled_spec(&service, replicas, risks)?;
-    let updated_slots = converge::slots_under_update(context, &service).await?;
+    let state = service.update_status.as_ref().map(|status| status.state.as_str());
+    let is_paused = matches!(state, Some("paused" | "rollback_paused"));
     // An update without a change would resume a paused one. A pending spec may have another count than the running one.
-    if spec != service.spec || service.pending_update.is_some() || !converge::is_paused(&service) {
+    if spec != service.spec || service.pending_update.is_some() || !is_paused {
         submit_update(context, &service, &spec, UpdateKind::Change).await?;
     }
     context.console.write_line(&format!("{name} scaled to {replicas}"))?;
@@ -105,5 +91,5 @@ async fn scale(context: &mut Context, name: &str, replicas: u64, risks: &RiskOpt
              `drover service update --autoscale none {name}`, which starts one replica, and scale it to 0 again"
         ));
     }
-    Ok(Before { service, updated_slots })
+    Ok(())
 }

@@ -51,21 +51,21 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.change.runs_job_implicitly(&service.spec) {
         announce_run(context, &service.spec.name).await;
     }
+    let mut wait = converge::Wait::before(context, "update", name, &arguments.waiting).await?;
     let mut known = Some(service);
-    let before = retry_on_conflict(async || {
+    let is_changed = retry_on_conflict(async || {
         let service = match known.take() {
             Some(service) => service,
             None => fetch_existing(context, name).await?,
         };
-        update(context, &service, &arguments).await.map(|()| service)
+        update(context, &service, &arguments).await
     })
     .await?;
-    context.console.write_line(name)?;
-    if arguments.waiting.is_detached() {
-        return Ok(());
+    if !is_changed {
+        wait.mark_as_retry();
     }
-    let replicas = converge::WaitingReplicas::AwaitedIfAdded(&before);
-    converge::wait_after_change(context, name, &before, &arguments.waiting, replicas).await
+    context.console.write_line(name)?;
+    wait.run(context).await
 }
 
 async fn changed_spec(context: &Context, service: &Service, change: &UpdateFlags) -> Result<ServiceSpec> {
@@ -75,8 +75,8 @@ async fn changed_spec(context: &Context, service: &Service, change: &UpdateFlags
     Ok(spec)
 }
 
-/// Applies the flags to this version of the service.
-async fn update(context: &mut Context, service: &Service, arguments: &Arguments) -> Result<()> {
+/// Applies the flags to this version of the service. Returns `true` if they change its spec.
+async fn update(context: &mut Context, service: &Service, arguments: &Arguments) -> Result<bool> {
     let mut spec = changed_spec(context, service, &arguments.change).await?;
     secret::resolve(context, &mut spec).await?;
     let mut unresolved_image = None;
@@ -98,7 +98,7 @@ async fn update(context: &mut Context, service: &Service, arguments: &Arguments)
     post_update(context, route, &spec).await?;
     schedule::print_preview(context, &spec, Some(service));
     unresolved_image.iter().for_each(|unresolved| unresolved.warn_of_update(context, Some(&service.spec)));
-    Ok(())
+    Ok(spec != service.spec)
 }
 
 /// Warns that the removal of a schedule runs the job, before anything is changed.

@@ -16,8 +16,11 @@ pub(crate) fn line(service: &Service) -> Option<String> {
     })
 }
 
-pub(crate) fn print(context: &mut Context, service: &Service) {
-    if let Some(line) = line(service) {
+/// Prints the verdict of a service, unless that cannot be read.
+pub(super) async fn print(context: &mut Context, name: &str) {
+    if let Ok(service) = super::fetch(context, name).await
+        && let Some(line) = line(&service)
+    {
         context.console.write_error_line(&line);
     }
 }

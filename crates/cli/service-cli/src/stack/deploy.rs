@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use clap::Args;
 use client::{Context, Error, Route, credentials};
 use engine_json::{
-    ObjectKind, PlanAction, PlanStep, Release, ReleaseAction, ReleaseState, RouteSummary, Service,
-    StackDeployment, StackPlan, StackRequest,
+    ObjectKind, PlanAction, PlanStep, Release, ReleaseAction, ReleaseState, RouteSummary, StackDeployment,
+    StackPlan, StackRequest,
 };
 use format::escape;
 use http::StatusCode;
@@ -16,7 +16,7 @@ use http::StatusCode;
 use super::options::DeployOptions;
 use super::planning::{Planning, print_changes};
 use super::wait::{self, ReleaseWait};
-use super::{git, progress, release, without_output};
+use super::{git, progress, release};
 use crate::service::converge::until_interrupted;
 
 /// The number of times that a deployment plans again because of simultaneous ones.
@@ -80,8 +80,6 @@ impl Arguments {
 struct Deployment {
     plan: StackPlan,
     result: StackDeployment,
-    /// The services of the stack before it.
-    before: Vec<Service>,
     /// Set if it has succeeded without a change, and its services are known to have converged.
     is_settled: bool,
 }
@@ -114,11 +112,9 @@ fn is_conflict(error: &anyhow::Error) -> bool {
 
 /// Gets the plan, uploads its archives, and lets the manager commit it.
 async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Planning) -> Result<Deployment> {
-    let (stack, silent) = (&planning.stack.name.clone(), without_output(context));
+    let stack = &planning.stack.name.clone();
     let route = Route::new(planning.path("plan"));
-    let (plan, before) =
-        tokio::join!(planning.fetch(context, route), silent.engine.get(progress::services_route(stack)));
-    let plan = plan?;
+    let plan = planning.fetch(context, route).await?;
     let shown = planning.request.expected.replace(plan.effects());
     if shown.is_none() || !plan.refusals.is_empty() {
         planning.report(context, &plan)?;
@@ -129,7 +125,7 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
         print_mounts(context, &plan)?;
     }
     planning.archives.upload(context, &plan.archives).await?;
-    // The tasks of an unchanged stack do not depend on its release, so they are read in the same round trip.
+    // The progress of an unchanged stack does not depend on its release, so it is read in the same round trip.
     let convergence = async {
         let services = plan.steps.iter().filter(|step| step.kind == ObjectKind::Service);
         if services.clone().any(|step| step.action != PlanAction::Keep) || arguments.is_detached() {
@@ -143,8 +139,7 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
     let is_settled = has_converged
         && result.release.state == ReleaseState::Succeeded
         && result.release.services.iter().all(|service| service.action == ReleaseAction::Keep);
-    let before: Vec<Service> = before.unwrap_or_default();
-    Ok(Deployment { plan, result, before, is_settled })
+    Ok(Deployment { plan, result, is_settled })
 }
 
 /// Prints the mounts of the project's files, unless all of them stay as they are.
@@ -180,7 +175,7 @@ async fn follow(
     let StackDeployment { written, release, warnings, pruned } = &deployment.result;
     let stack = &release.stack;
     print_objects(context, written)?;
-    let mut wait = ReleaseWait::new(stack, Some(&deployment.before), arguments.quiet);
+    let mut wait = ReleaseWait::of_deployment(stack, arguments.quiet);
     wait.report_writes(context, release)?;
     for line in release.services.iter().flat_map(|service| &service.warnings).chain(warnings) {
         context.console.write_error_line(line);

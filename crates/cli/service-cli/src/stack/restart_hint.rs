@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use client::Context;
 use engine_json::Task;
 
-use crate::service::converge::failure::is_restarted_by_default;
 use crate::task::NameCache;
 
 /// The ids of the services that have got the hint.
@@ -26,6 +25,11 @@ impl RestartHints {
             ));
         }
     }
+}
+
+/// Returns `true` if a task has exited with 0, and is replaced only because its service sets no restart policy.
+pub(super) fn is_restarted_by_default(task: &Task) -> bool {
+    task.status.state == "complete" && task.job_iteration.is_none() && task.spec.restart_policy.is_none()
 }
 
 /// Returns the service of each slot whose latest version has been restarted twice after an exit with 0.

@@ -9,13 +9,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use client::Context;
-use engine_json::{Release, ReleaseAction, ReleaseService, ReleaseState, Revision, Service};
+use engine_json::{ProgressPhase, Release, ReleaseAction, ReleaseService, ReleaseState, Revision, Service};
 
-use super::progress::{self, Awaited, Expectation, POLL, StackProgress};
+use super::progress::{self, POLL, StackProgress};
 use super::release;
 use crate::revision;
 use crate::service::converge::remedies::Remedies;
-use crate::service::converge::{is_rolling_back, poll, until_interrupted};
+use crate::service::converge::{poll, until_interrupted};
 use crate::service::verdict;
 
 /// Arguments of `stack wait`.
@@ -63,7 +63,7 @@ fn later_revision_warnings(revisions: &[Revision], releases: &[Release]) -> Vec<
 pub(super) async fn until_ended(context: &mut Context, stack: &str, id: &str, is_quiet: bool) -> Result<()> {
     until_interrupted(context, &resume_command(stack, id), tokio::signal::ctrl_c(), async |context| {
         let release = release::fetch(context, stack, id).await?;
-        ReleaseWait::new(stack, None, is_quiet).run(context, release).await.map(drop)
+        ReleaseWait::new(stack, is_quiet).run(context, release).await.map(drop)
     })
     .await
 }
@@ -75,8 +75,8 @@ pub(super) fn resume_command(stack: &str, id: &str) -> String {
 /// The wait for one release.
 pub(super) struct ReleaseWait<'a> {
     stack: &'a str,
-    /// The services before the release, if this command has deployed it.
-    before: Option<&'a [Service]>,
+    /// Set if this command has deployed the release.
+    is_deployment: bool,
     is_quiet: bool,
     /// The services whose writes are reported.
     reported: BTreeSet<String>,
@@ -84,23 +84,24 @@ pub(super) struct ReleaseWait<'a> {
     kept: BTreeSet<String>,
     /// The last line that has said what visitors get.
     serving_line: String,
-    awaited: Awaited<'a>,
     progress: StackProgress<'a>,
 }
 
 impl<'a> ReleaseWait<'a> {
-    pub(super) fn new(stack: &'a str, before: Option<&'a [Service]>, is_quiet: bool) -> Self {
-        let (awaited, progress) = (Awaited(BTreeMap::new()), StackProgress::new(stack, is_quiet));
+    fn new(stack: &'a str, is_quiet: bool) -> Self {
         Self {
             stack,
-            before,
+            is_deployment: false,
             is_quiet,
             reported: BTreeSet::new(),
             kept: BTreeSet::new(),
             serving_line: String::new(),
-            awaited,
-            progress,
+            progress: StackProgress::new(stack, is_quiet),
         }
+    }
+
+    pub(super) fn of_deployment(stack: &'a str, is_quiet: bool) -> Self {
+        Self { is_deployment: true, ..Self::new(stack, is_quiet) }
     }
 
     /// Notes the services that were written since the last call. A deployment prints them.
@@ -113,17 +114,16 @@ impl<'a> ReleaseWait<'a> {
             };
             lines.push(line);
             match service.action {
-                ReleaseAction::Create => {
-                    self.awaited.0.insert(name.clone(), Expectation::Deployed { before: None });
+                ReleaseAction::Create | ReleaseAction::Update => {
+                    self.progress.awaited.insert(name.clone());
                 }
-                ReleaseAction::Update => self.await_existing(name),
                 ReleaseAction::Keep => {
                     self.kept.insert(name.clone());
                 }
                 ReleaseAction::Remove | ReleaseAction::Cancel | ReleaseAction::Undecided => {}
             }
         }
-        if self.before.is_none() {
+        if !self.is_deployment {
             return Ok(());
         }
         if lines.len() > 1 && release.services.iter().all(|service| service.action == ReleaseAction::Keep) {
@@ -137,22 +137,13 @@ impl<'a> ReleaseWait<'a> {
         Ok(())
     }
 
-    fn await_existing(&mut self, name: &str) {
-        let deployed = self
-            .before
-            .map(|all| Expectation::Deployed { before: all.iter().find(|it| it.spec.name == name) });
-        self.awaited.0.insert(name.to_owned(), deployed.unwrap_or(Expectation::Existing));
-    }
-
     /// Adds the unchanged services that lack replicas to the awaited ones.
     async fn await_unfinished(&mut self, context: &Context) -> Result<()> {
         let names = std::mem::take(&mut self.kept);
         if names.is_empty() {
             return Ok(());
         }
-        for name in progress::unfinished_by_name(context, self.stack, &names).await? {
-            self.await_existing(&name);
-        }
+        self.progress.awaited.extend(progress::unfinished_by_name(context, self.stack, &names).await?);
         Ok(())
     }
 
@@ -213,16 +204,16 @@ impl<'a> ReleaseWait<'a> {
                 self.progress.display.erase(&mut context.console)?;
                 return Ok(release);
             }
-            if !self.awaited.0.is_empty() {
-                self.progress.poll(context, &self.awaited).await?;
+            if !self.progress.awaited.is_empty() {
+                self.progress.poll(context, release.created_at).await?;
                 // A log keeps every line, so it gets the progress only when that explains a long wait.
                 if context.console.is_terminal() || remedies.has_stalled() {
-                    self.progress.draw(context, &self.awaited).await?;
+                    self.progress.draw(context)?;
                 }
             }
-            let StackProgress { display, services, tasks, .. } = &mut self.progress;
+            let StackProgress { display, services, .. } = &mut self.progress;
             if release.state != ReleaseState::Queued {
-                remedies.print_if_due(context, display, (services, tasks), &release.remedy).await?;
+                remedies.print_if_due(context, display, services, &release.remedy).await?;
             } else if waiting_line != release::waiting_line(&release) {
                 waiting_line = release::waiting_line(&release);
                 display.print_line(&mut context.console, &waiting_line)?;
@@ -234,29 +225,26 @@ impl<'a> ReleaseWait<'a> {
 
     /// Polls the services of an ended release, except for those that a later one has changed.
     async fn poll_own_services(&mut self, context: &mut Context, own: &Release) -> Result<()> {
-        self.progress.poll(context, &self.awaited).await?;
+        self.progress.poll(context, own.created_at).await?;
         let releases = poll::retry(|| release::list(context, self.stack)).await?.unwrap_or_default();
         let later = releases.iter().skip_while(|release| release.id != own.id).skip(1);
         for service in later.flat_map(|release| &release.services) {
             if !matches!(service.action, ReleaseAction::Keep | ReleaseAction::Undecided) {
-                self.awaited.0.remove(&service.name);
+                self.progress.awaited.remove(&service.name);
             }
         }
-        self.progress.services.retain(|service| self.awaited.0.contains_key(&service.spec.name));
+        let StackProgress { services, awaited, .. } = &mut self.progress;
+        services.retain(|service| awaited.contains(&service.name));
         Ok(())
     }
 
     /// Reports a success, and warns of the services that lack replicas nevertheless.
     async fn report_success(&mut self, context: &mut Context, release: &Release) -> Result<()> {
-        if self.awaited.0.is_empty() && self.before.is_some() {
+        if self.progress.awaited.is_empty() && self.is_deployment {
             return Ok(());
         }
         self.poll_own_services(context, release).await?;
-        // Such an update is that of another command.
-        self.progress.services.retain(|service| !progress::has_unfinished_update(service));
-        self.progress.remove_idle(context).await;
-        self.progress.warn_of_missing_replicas();
-        self.progress.finish(context, &self.awaited).await?;
+        self.progress.finish(context, release.created_at).await?;
         killed::warn(context, release).await;
         Ok(())
     }
@@ -267,9 +255,9 @@ impl<'a> ReleaseWait<'a> {
         // Hints about the last tasks precede their output.
         self.poll_own_services(context, release).await?;
         failure::print_output(context, release).await;
-        while self.progress.services.iter().any(is_rolling_back) {
+        while self.progress.is_in(ProgressPhase::RollingBack) {
             if context.console.is_terminal() {
-                self.progress.draw(context, &self.awaited).await?;
+                self.progress.draw(context)?;
             }
             tokio::time::sleep(POLL).await;
             self.poll_own_services(context, release).await?;
@@ -285,7 +273,7 @@ impl<'a> ReleaseWait<'a> {
         context.console.write_line(&format!(
             "The release has failed: rolling back stack {stack} to revision {target}"
         ))?;
-        let rollback = Self::new(stack, None, self.is_quiet).follow(context, rollback).await?;
+        let rollback = Self::new(stack, self.is_quiet).follow(context, rollback).await?;
         Ok(if rollback.state == ReleaseState::Succeeded {
             format!("{message}\nstack {stack} was rolled back to revision {target}")
         } else {

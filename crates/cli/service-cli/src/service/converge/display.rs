@@ -1,12 +1,19 @@
 //! Displays the progress of a command that waits.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::Result;
 use client::Console;
+use engine_json::{ProgressPhase, ServiceProgress, TaskProgress};
+use format::{ellipsize, escape};
 
-use crate::service::progress::{LineStatus, Progress, TaskLine};
+/// The task states on the way to running, in order.
+const STARTUP_STATES: [&str; 9] =
+    ["new", "allocated", "pending", "assigned", "accepted", "preparing", "ready", "starting", "running"];
+/// The maximum length of a displayed error: a line must fit a terminal of 80 columns, or redrawing it in place fails.
+const ERROR_CHARACTERS_MAX: usize = 68;
+const BAR_WIDTH: usize = 50;
+const STABILIZING: &str = "verify: Waiting ";
 
 /// A progress display: lines that are redrawn in place on a terminal, and one line per change in a pipe.
 #[derive(Default)]
@@ -20,7 +27,6 @@ pub(crate) struct ProgressDisplay {
     footer: String,
     overall: String,
     reported_errors: BTreeMap<String, String>,
-    deferred_warnings: Vec<String>,
 }
 
 impl ProgressDisplay {
@@ -29,61 +35,57 @@ impl ProgressDisplay {
     }
 
     /// Displays the progress of the tasks.
-    pub(crate) fn draw(&mut self, console: &mut Console, progress: &Progress) -> Result<()> {
+    pub(crate) fn draw(
+        &mut self,
+        console: &mut Console,
+        overall: &str,
+        tasks: &[TaskProgress],
+    ) -> Result<()> {
         if self.is_quiet {
             return Ok(());
         }
         if console.is_terminal() {
-            self.body = vec![format!("{} ", progress.overall)];
-            self.body.extend(progress.lines.iter().map(TaskLine::show));
+            self.body = vec![format!("{overall} ")];
+            self.body.extend(tasks.iter().map(with_bar));
             return self.redraw(console);
         }
-        if self.overall != progress.overall {
-            self.overall.clone_from(&progress.overall);
-            console.write_line(&progress.overall)?;
+        if self.overall != overall {
+            overall.clone_into(&mut self.overall);
+            console.write_line(&escape::line(overall))?;
         }
-        for line in &progress.lines {
-            match &line.stage {
-                LineStatus::Failing(reason) if self.reported_errors.get(&line.label) != Some(reason) => {
-                    self.reported_errors.insert(line.label.clone(), reason.clone());
-                    console.write_line(&format!("{}: {reason}", line.label.trim()))?;
-                }
-                LineStatus::Failing(_) => {}
-                LineStatus::NotCreated | LineStatus::InState(_) => {
-                    self.reported_errors.remove(&line.label);
-                }
+        for task in tasks {
+            let former = self.reported_errors.insert(task.label.clone(), task.error.clone());
+            if !task.error.is_empty() && former.as_ref() != Some(&task.error) {
+                console.write_line(&escape::line(&format!(
+                    "{}: {}",
+                    task.label.trim(),
+                    short_error(task)
+                )))?;
             }
         }
         Ok(())
     }
 
-    /// Displays the remaining monitor period: every second on a terminal, once in a pipe.
-    pub(crate) fn show_stabilizing(&mut self, console: &mut Console, remaining: Duration) -> Result<()> {
-        const WAITING: &str = "verify: Waiting ";
-        if !console.is_terminal() && self.footer.starts_with(WAITING) {
-            return Ok(());
+    /// Displays what is left once all replicas run. The monitor period appears every second on a terminal, and once in a pipe.
+    pub(crate) fn show_status(&mut self, console: &mut Console, services: &[ServiceProgress]) -> Result<()> {
+        let in_phase = |phase: ProgressPhase| services.iter().filter(move |service| service.phase == phase);
+        let was_stabilizing = self.footer.starts_with(STABILIZING);
+        let earlier = [ProgressPhase::Waiting, ProgressPhase::Starting, ProgressPhase::RollingBack];
+        if services.iter().any(|service| earlier.contains(&service.phase)) {
+            if was_stabilizing {
+                self.set_footer(console, "verify: Detected task failure")?;
+            }
+        } else if let Some(rest) =
+            in_phase(ProgressPhase::Verifying).map(|it| it.remaining_milliseconds).max()
+        {
+            let seconds = rest.div_ceil(1000).max(1);
+            if console.is_terminal() || !was_stabilizing {
+                let footer = format!("{STABILIZING}{seconds} seconds to verify that tasks are stable...");
+                self.set_footer(console, &footer)?;
+            }
+        } else if let Some(service) = in_phase(ProgressPhase::AwaitingPorts).next() {
+            self.set_footer(console, &format!("verify: {}...", service.message))?;
         }
-        self.set_footer(
-            console,
-            &format!("{WAITING}{} seconds to verify that tasks are stable...", remaining.as_secs() + 1),
-        )
-    }
-
-    /// Keeps a warning until the result is shown, since redrawing would overwrite it.
-    pub(super) fn defer_warning(&mut self, warning: String) {
-        self.deferred_warnings.push(warning);
-    }
-
-    /// Displays the end of the wait, with the warnings about replicas that have no room.
-    pub(crate) fn show_result(
-        &mut self,
-        console: &mut Console,
-        subject: &str,
-        warnings: &[String],
-    ) -> Result<()> {
-        let result = if warnings.is_empty() { "converged" } else { "updated, with waiting replicas" };
-        self.set_footer(console, &format!("verify: {subject} {result}"))?;
-        warnings.iter().chain(&self.deferred_warnings).for_each(|warning| console.write_error_line(warning));
         Ok(())
     }
 
@@ -93,7 +95,7 @@ impl ProgressDisplay {
             return Ok(());
         }
         self.drawn_lines.clear();
-        Ok(console.write_line(&format::escape::line(text))?)
+        Ok(console.write_line(&escape::line(text))?)
     }
 
     /// Removes the progress from a terminal, so that other output can take its place.
@@ -130,10 +132,64 @@ impl ProgressDisplay {
             out.push_str(&format!("\x1b[{}A", self.drawn_lines.len()));
         }
         for line in &lines {
-            out.push_str(&format!("\r\x1b[2K{}\n", format::escape::line(line)));
+            out.push_str(&format!("\r\x1b[2K{}\n", escape::line(line)));
         }
         out.push_str("\x1b[J");
         self.drawn_lines = lines;
         Ok(console.write_bytes(out.as_bytes())?)
+    }
+}
+
+/// Returns the first line of the progress of a service, such as `overall progress: 1 out of 3 tasks`.
+pub(crate) fn overall(service: &ServiceProgress) -> String {
+    if service.phase == ProgressPhase::Waiting {
+        return service.message.clone();
+    }
+    let label = match (service.phase == ProgressPhase::RollingBack, service.is_job) {
+        (true, _) => "rolling back update",
+        (false, true) => "job progress",
+        (false, false) => "overall progress",
+    };
+    format!("{label}: {}", counts(service))
+}
+
+pub(crate) fn counts(service: &ServiceProgress) -> String {
+    format!(
+        "{} out of {} {}",
+        service.done,
+        service.wanted,
+        if service.is_job { "complete" } else { "tasks" }
+    )
+}
+
+fn short_error(task: &TaskProgress) -> String {
+    ellipsize(&task.error.replace('\n', " "), ERROR_CHARACTERS_MAX)
+}
+
+/// Returns the line of a task on a terminal.
+fn with_bar(task: &TaskProgress) -> String {
+    let TaskProgress { label, state, error } = task;
+    if !error.is_empty() || state.is_empty() {
+        return format!("{label}: {} ", short_error(task));
+    }
+    let steps = STARTUP_STATES.iter().position(|step| step == state).map_or(0, |at| at + 1);
+    let filled_width =
+        if state == "complete" { BAR_WIDTH } else { (BAR_WIDTH * steps / STARTUP_STATES.len()).max(1) };
+    let (done, left) = ("=".repeat(filled_width), " ".repeat(BAR_WIDTH - filled_width));
+    format!("{label}: {state:<9} [{done}>{left}] ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_bars_advance_with_the_task_state() {
+        let bar = |state: &str| {
+            with_bar(&TaskProgress { label: "1/1".into(), state: state.into(), error: String::new() })
+        };
+
+        assert_eq!(bar("running"), format!("1/1: running   [{}>] ", "=".repeat(50)));
+        assert!(bar("new").len() == bar("running").len() && bar("new").contains("[=====>"));
     }
 }

@@ -1,14 +1,12 @@
 //! The last output of a task that has failed.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use client::{Context, Error, Route};
 use engine_json::{Service, Task};
 use format::{EXCERPT_INPUT_LINES, ellipsize, escape, log_excerpt};
 
-use super::failure::has_failed;
-use super::{has_rollback, is_paused, poll};
+use super::poll;
 
 const LINES_MAX: usize = 20;
 const LINE_CHARACTERS_MAX: usize = 500;
@@ -52,10 +50,12 @@ async fn print_log(context: &mut Context, service_name: &str, task: &Task) {
     }
 }
 
-/// Prints the last log lines of the task that has made the update or the run of a service fail.
-pub(crate) async fn print_cause(context: &mut Context, service: &Service) {
-    if let Ok(Some(task)) = find_cause(context, service).await {
-        print_with_error(context, service, &task).await;
+/// Prints the last log lines of the task that has failed a command, unless managers have deleted it.
+pub(super) async fn print_cause(context: &mut Context, id: &str) {
+    if let Ok(task) = context.engine.get::<Task>(Route::new(format!("/tasks/{id}"))).await
+        && let Ok(service) = poll::service(context, &task.service_id).await
+    {
+        print_with_error(context, &service, &task).await;
     }
 }
 
@@ -69,22 +69,8 @@ pub(crate) async fn print_with_error(context: &mut Context, service: &Service, t
     }
 }
 
-async fn find_cause(context: &Context, service: &Service) -> Result<Option<Task>, Error> {
-    let mut tasks = poll::current_tasks(context, poll::service_filter(service)).await?;
-    let message = service.update_status.as_ref().map_or("", |status| &status.message);
-    if let Some(named) = tasks.iter().find(|task| message.contains(&task.id)) {
-        return Ok(Some(named.clone()));
-    }
-    // The named task may have left the history. A rollback is paused by tasks of the restored version.
-    if has_rollback(service) && !is_paused(service) {
-        // The version that has failed is the newest of the others.
-        let restored: BTreeSet<String> = tasks.into_iter().map(|task| task.id).collect();
-        tasks = poll::tasks(context, poll::service_filter(service)).await?;
-        tasks.retain(|task| !restored.contains(&task.id));
-        let spec = tasks.iter().max_by_key(|task| task.created_at).map(|task| task.spec.clone());
-        tasks.retain(|task| Some(&task.spec) == spec.as_ref());
-    }
-    Ok(tasks.into_iter().filter(has_failed).max_by_key(|task| task.created_at))
+pub(crate) fn has_failed(task: &Task) -> bool {
+    matches!(task.status.state.as_str(), "failed" | "rejected")
 }
 
 async fn read(context: &Context, task: &Task, output: &mut Vec<u8>) -> Result<(), Error> {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use client::{Context, Error, Route, percent_encode_path};
 use engine_json::{Explanation, Filters, Node, Service, Task};
+use http::StatusCode;
 
 use crate::service::fetch;
 
@@ -31,6 +32,11 @@ fn is_transient(error: &Error) -> bool {
         Error::ErrorResponse { status, .. } => status.is_server_error(),
         Error::InvalidResponse(_) | Error::Request(_) | Error::Operation(_) | Error::Stream(_) => false,
     }
+}
+
+/// Returns `true` if the daemon lacks the object or the route. Only administrators get 404 for a missing route.
+pub(crate) fn is_refused(error: &Error) -> bool {
+    matches!(error, Error::ErrorResponse { status: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN, .. })
 }
 
 pub(crate) async fn service(context: &Context, name: &str) -> Result<Service, Error> {

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use client::Context;
-use engine_json::{Service, Task};
+use engine_json::{ProgressPhase, ServiceProgress};
 use tokio::time::Instant;
 
-use super::ProgressDisplay;
+use super::{ProgressDisplay, poll};
 
 /// The time without a further ready task after which advice is due. It exceeds the start of most programs.
 const INTERVAL: Duration = Duration::from_secs(30);
@@ -19,7 +19,7 @@ const SERVICES_MAX: usize = 5;
 pub(crate) struct Remedies {
     due_at: Instant,
     /// The largest number of tasks that have been ready or complete together.
-    ready_max: usize,
+    ready_max: u64,
     has_stalled: bool,
     printed: BTreeSet<String>,
 }
@@ -39,11 +39,10 @@ impl Remedies {
         &mut self,
         context: &mut Context,
         display: &mut ProgressDisplay,
-        (services, tasks): (&[Service], &[Task]),
+        services: &[ServiceProgress],
         overall: &str,
     ) -> Result<()> {
-        let started = tasks.iter().filter(|task| matches!(&*task.status.state, "running" | "complete"));
-        let ready = started.filter(|task| !super::readiness::lacks_port(task)).count();
+        let ready: u64 = services.iter().map(|service| service.done).sum();
         if ready > self.ready_max {
             (self.ready_max, self.due_at) = (ready, Instant::now() + INTERVAL);
         }
@@ -51,16 +50,14 @@ impl Remedies {
             return Ok(());
         }
         (self.has_stalled, self.due_at) = (true, Instant::now() + INTERVAL);
-        let has_problem = |task: &Task| !task.status.err.is_empty() || super::readiness::lacks_port(task);
-        let is_held_up = |service: &&Service| {
-            service.pending_update.is_some()
-                || tasks.iter().any(|task| task.service_id == service.id && has_problem(task))
+        let is_held_up = |service: &&ServiceProgress| {
+            service.phase == ProgressPhase::Waiting || service.tasks.iter().any(|task| !task.error.is_empty())
         };
         let mut lines = Vec::new();
         for service in services.iter().filter(is_held_up).take(SERVICES_MAX) {
-            let findings = super::explain(context, service).await;
+            let findings = poll::explanation(context, &service.name).await.unwrap_or_default().findings;
             if let Some(finding) = findings.iter().find(|finding| !finding.help.is_empty()) {
-                lines.push(format!("{}: {}", service.spec.name, finding.help));
+                lines.push(format!("{}: {}", service.name, finding.help));
             }
         }
         if !overall.is_empty() {
@@ -72,14 +69,5 @@ impl Remedies {
             }
         }
         Ok(())
-    }
-}
-
-/// Returns a further line for the error of a paused update, with the command for a rollback if one can help.
-pub(super) async fn after_failure(context: &Context, service: &Service) -> String {
-    let findings = super::explain(context, service).await;
-    match findings.iter().find(|finding| finding.state == "update paused") {
-        Some(finding) => format!("\n{}", format::escape::line(&finding.help)),
-        None => String::new(),
     }
 }

@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 
 use super::{CREATE, DEPLOY, DETACHED, LIST, PLAN, SHOP, deployed, manager, run, write_requests};
 
+const PROGRESS: &str = "GET /drover/stacks/shop/progress";
+
 fn release(state: &str) -> Value {
     json!({"ID": "r1", "Stack": "shop", "State": state, "Services": [{"Name": "shop_web", "Action": "create"}]})
 }
@@ -53,21 +55,18 @@ async fn unchanged_stack_is_read_again_unless_it_was_settled_at_its_release() {
         kept["Services"][0]["Action"] = json!("keep");
         kept
     };
-    for (state, missing_replicas, expected) in [("succeeded", 0, 1), ("succeeded", 1, 2), ("running", 0, 2)] {
+    for (state, missing_replicas, expected) in [("succeeded", 0, 1), ("succeeded", 1, 3), ("running", 0, 2)] {
         let mut all = manager_with(&kept("succeeded"));
         all.extend(deployed());
         all.insert(PLAN.into(), (200, json!({"Steps": [{"Action": "keep", "Name": "shop_web"}]})));
         all.insert(CREATE.into(), (200, json!({"Release": kept(state)})));
-        for (route, replicas) in [("GET /services", 0), ("GET /services #2", missing_replicas)] {
-            let mut services = all["GET /services"].1.clone();
-            services[0]["Spec"]["Mode"]["Replicated"]["Replicas"] = json!(replicas);
-            all.insert(route.into(), (200, services));
-        }
+        all.insert(PROGRESS.into(), (200, json!([{"Name": "shop_web", "Wanted": missing_replicas}])));
 
         let outcome = run(DEPLOY, SHOP, all).await;
 
-        let reads = outcome.requests.iter().filter(|(route, _)| route.starts_with("GET /tasks")).count();
+        let reads = outcome.requests.iter().filter(|(route, _)| route.starts_with(PROGRESS)).count();
         assert_eq!((outcome.code, reads), (0, expected), "{state} {missing_replicas}: {}", outcome.err);
+        assert_eq!(outcome.out.contains("with waiting replicas"), missing_replicas > 0, "{}", outcome.out);
     }
 }
 

@@ -4,8 +4,9 @@ use client::Context;
 use engine_json::{Release, Service};
 use format::escape;
 
-use crate::service::converge::failure::{has_failed, is_restarted_by_default};
-use crate::service::converge::{dependencies, last_output, poll};
+use crate::service::converge::last_output::{self, has_failed};
+use crate::service::converge::poll;
+use crate::stack::restart_hint::is_restarted_by_default;
 
 /// Prints the last log lines of the task that has failed a release. A later release may have replaced its version.
 pub(super) async fn print_output(context: &mut Context, release: &Release) {
@@ -58,7 +59,10 @@ pub(super) fn describe(release: &Release, services: &[Service]) -> String {
     if is_rolled_back {
         return format!("{summary}; see {logs}");
     }
-    let consequences = dependencies::consequences(services);
+    let pending = services.iter().filter(|service| service.pending_update.is_some());
+    let consequences: String = pending
+        .flat_map(|service| ["\n", service.spec.name.as_str(), " keeps its previous version"])
+        .collect();
     let further = if task.is_some() { format!(" and {logs}") } else { String::new() };
     format!("{summary}; see `drover service why {name}`{further}{consequences}{}", rollback_advice(release))
 }

@@ -7,7 +7,7 @@ use engine_json::{Release, ReleaseState, Revision, RouteSummary, Service, Task};
 use format::escape;
 
 use crate::revision;
-use crate::service::converge::{has_rollback, poll};
+use crate::service::converge::poll;
 use crate::stack::{progress, release, stack_filter};
 
 /// What the managers report about a stack.
@@ -136,7 +136,7 @@ impl Snapshot {
 /// Returns `true` if a task has the version that the request check of its service has rejected.
 fn is_rejected(service: &Service, task: &Task) -> bool {
     service.verdict.as_ref().is_some_and(|verdict| verdict.result == "worse")
-        && !has_rollback(service)
+        && !service.update_status.as_ref().is_some_and(|status| status.state.starts_with("rollback_"))
         && task.spec.container_spec == service.spec.task_template.container_spec
 }
 
