@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use load_balancer::{BackendRegistry, Upstream};
 use tokio::sync::watch;
@@ -11,6 +12,8 @@ use crate::{AppProtocol, Backend, VirtualIp, VirtualIpDelta};
 
 /// Stands for the ports of a virtual IP that have no destination of their own.
 const OTHER_PORTS: u16 = 0;
+/// The time for which a removed destination serves connections that were redirected before, and are accepted only now.
+const REMOVAL_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The destinations of all containers.
 #[derive(Debug, Default)]
@@ -24,11 +27,15 @@ struct State {
     keys: BTreeMap<String, BTreeMap<Ipv4Addr, String>>,
     /// The networks of each container.
     networks: BTreeMap<u64, Vec<String>>,
+    /// The destinations of all other ports that have left the table with backends, as at the end of a planned gap.
+    removed: Vec<(Arc<Destination>, Instant)>,
 }
 
 /// One HTTP port of a virtual IP, or all its other ports.
 #[derive(Debug)]
 pub(super) struct Destination {
+    network: String,
+    address: Ipv4Addr,
     pub(super) protocol: AppProtocol,
     pub(super) service: String,
     pub(super) upstream: Arc<Upstream>,
@@ -98,41 +105,57 @@ impl State {
     ) {
         for (key, virtual_ip) in virtual_ips {
             let VirtualIp { network, address, service_id, service, http_ports, has_all_ports, backends } =
-                virtual_ip;
-            let ports = http_ports.into_iter().chain(has_all_ports.then_some(OTHER_PORTS)).map(|port| {
+                &virtual_ip;
+            let ports = http_ports.iter().copied().chain(has_all_ports.then_some(OTHER_PORTS)).map(|port| {
                 let kept = previous.get_mut(&key).and_then(|ports| ports.remove(&port));
-                let destination = kept.unwrap_or_else(|| Destination::new(port, &service, registry));
+                let destination = kept.unwrap_or_else(|| Destination::new(port, &virtual_ip, registry));
                 destination
                     .upstream
-                    .replace(registry.services.get(&service_id, &service), at_port(&backends, port));
+                    .replace(registry.services.get(service_id, service), at_port(backends, port));
                 (port, destination)
             });
             self.ports.insert(key.clone(), ports.collect());
-            self.keys.entry(network).or_default().insert(address, key);
+            self.keys.entry(network.clone()).or_default().insert(*address, key);
         }
+        self.removed.retain(|(_, removed_at)| removed_at.elapsed() < REMOVAL_GRACE_PERIOD);
         for removed in previous.values().flat_map(BTreeMap::values) {
             removed.is_removed.send_replace(true);
             if !removed.upstream.has_backends() {
                 // Held clients would wait for a backend that is never added.
                 removed.upstream.replace(None, Vec::new());
+            } else if removed.protocol == AppProtocol::Bytes {
+                self.removed.push((removed.clone(), Instant::now()));
             }
         }
     }
 
     fn find(&self, container: u64, address: SocketAddrV4) -> Option<&Arc<Destination>> {
         // The last network comes first, as in the container's packet filter.
-        self.networks.get(&container)?.iter().rev().find_map(|network| {
-            let ports = self.ports.get(self.keys.get(network)?.get(address.ip())?)?;
-            ports.get(&address.port()).or_else(|| ports.get(&OTHER_PORTS))
+        let mut networks = self.networks.get(&container)?.iter().rev();
+        networks.find_map(|network| {
+            self.find_current(network, address).or_else(|| self.find_removed(network, address))
         })
+    }
+
+    fn find_current(&self, network: &str, address: SocketAddrV4) -> Option<&Arc<Destination>> {
+        let ports = self.ports.get(self.keys.get(network)?.get(address.ip())?)?;
+        ports.get(&address.port()).or_else(|| ports.get(&OTHER_PORTS))
+    }
+
+    fn find_removed(&self, network: &str, address: SocketAddrV4) -> Option<&Arc<Destination>> {
+        let (destination, removed_at) =
+            self.removed.iter().rfind(|(it, _)| it.network == network && it.address == *address.ip())?;
+        (removed_at.elapsed() < REMOVAL_GRACE_PERIOD).then_some(destination)
     }
 }
 
 impl Destination {
-    fn new(port: u16, service: &str, registry: &Arc<BackendRegistry>) -> Arc<Destination> {
+    fn new(port: u16, virtual_ip: &VirtualIp, registry: &Arc<BackendRegistry>) -> Arc<Destination> {
         Arc::new(Destination {
+            network: virtual_ip.network.clone(),
+            address: virtual_ip.address,
             protocol: if port == OTHER_PORTS { AppProtocol::Bytes } else { AppProtocol::Http },
-            service: service.to_owned(),
+            service: virtual_ip.service.clone(),
             upstream: Arc::new(Upstream::new(registry.clone())),
             is_removed: watch::Sender::new(false),
         })

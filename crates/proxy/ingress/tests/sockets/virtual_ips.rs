@@ -154,6 +154,23 @@ fn connection_waits_for_the_table_and_keeps_its_port_and_the_listener_itself_lea
 }
 
 #[test]
+fn connection_that_is_accepted_after_the_end_of_a_gap_reaches_the_last_backend() {
+    let ingress = start();
+    let container = move || {
+        become_container(&ingress, 1, "blue");
+        translate("10.0.1.5 tcp dport 5432", echo("database"));
+        ingress.apply(table(&[("blue", &[5])]));
+        ingress.apply(Table::default());
+
+        let mut late = TcpStream::connect((VIRTUAL_IP, 5432)).unwrap();
+
+        late.set_read_timeout(Some(DEADLINE)).unwrap();
+        assert_eq!(line(&mut late), "database");
+    };
+    thread::spawn(container).join().unwrap();
+}
+
+#[test]
 fn load_of_a_container_outlives_its_listener_and_ends_with_its_address() {
     let ingress = start();
     let policies = [("blue".into(), Policy { max_concurrency: NonZeroU32::new(2), ..limited() })].into();
