@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
-use std::net::{Shutdown, SocketAddr};
+use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream};
 use std::num::NonZeroU32;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
@@ -109,6 +109,26 @@ fn request_beyond_the_length_or_the_timeout_of_the_queue_gets_503() {
         assert_eq!((status.as_u16(), fields["retry-after"].to_str().unwrap()), (503, "1"));
         assert_eq!((service.counters().queue_overflows, service.counters().queue_timeouts), expected);
         assert_eq!((service.load().rejected, service.load().waiting), (2, 1));
+    }
+}
+
+#[test]
+fn held_connection_beyond_the_length_or_the_timeout_of_the_queue_is_reset() {
+    let full = Policy { queue_length: 1, ..holding() };
+    let slow = Policy { queue_timeout: Duration::from_millis(200), ..holding() };
+    for (policy, expected) in [(full, (1, 0)), (slow, (0, 1))] {
+        let service = Service::start(Bytes, holding(), &[]);
+        let _held = connect(service.port);
+        wait_for_queue(&service.ingress, 1);
+        service.update(policy, &[]);
+
+        let result = TcpStream::connect((Ipv4Addr::LOCALHOST, service.port)).and_then(|mut client| {
+            client.set_read_timeout(Some(DEADLINE))?;
+            client.read(&mut [0])
+        });
+
+        assert_eq!(result.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+        assert_eq!((service.counters().queue_overflows, service.counters().queue_timeouts), expected);
     }
 }
 
