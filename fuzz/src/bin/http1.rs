@@ -3,10 +3,16 @@
 #![no_main]
 
 use http1::{
-    Body, ClientInfo, Consumed, FIELDS_MAX, ProxyRole, ResponseContext, Version, read_request, read_response,
+    Body, ClientInfo, Consumed, FIELDS_MAX, ProxyRole, ResponseContext, Version, peek_request, peek_status,
+    read_request, read_response,
 };
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
+    assert!(
+        peek_request(input)
+            .is_none_or(|(method, path)| input.starts_with(&[method, path].join(&input[method.len()])))
+    );
+    assert!(peek_status(input).is_none_or(|status| input[9..].starts_with(status.to_string().as_bytes())));
     // The proxy adds fields, with which a forwarded head may exceed the limit.
     let has_room = input.iter().filter(|byte| **byte == b'\n').count() + 16 < FIELDS_MAX;
     for role in [ProxyRole::Intermediate, ProxyRole::EdgeHttps] {

@@ -7,10 +7,6 @@ use std::net::IpAddr;
 
 use crate::http::source;
 
-/// The part of a request line that tells requests apart.
-const LINE_BYTES_MAX: usize = 256;
-const METHODS: [&[u8]; 7] = [b"GET", b"HEAD", b"POST", b"PUT", b"PATCH", b"DELETE", b"OPTIONS"];
-
 /// The position in the stream of one client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StatusReader {
@@ -23,19 +19,16 @@ impl StatusReader {
     /// Takes the bytes of one read from the client.
     pub(super) fn read_request(&mut self, bytes: &[u8]) {
         let Self::AwaitsRequest { client } = *self else { return };
-        let mut words = bytes[..bytes.len().min(LINE_BYTES_MAX)].split(|byte| matches!(byte, b' ' | b'?'));
-        *self = match (words.next(), words.next()) {
-            (Some(method), Some(path)) if METHODS.contains(&method) => {
-                Self::AwaitsResponse { client, source: source(client, method, path) }
-            }
-            _ => Self::Off,
+        *self = match http1::peek_request(bytes) {
+            Some((method, path)) => Self::AwaitsResponse { client, source: source(client, method, path) },
+            None => Self::Off,
         };
     }
 
     /// Takes the bytes of one read from the server. Returns the source and the status of a final response that begins there.
     pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<(u32, u16)> {
         let Self::AwaitsResponse { client, source } = *self else { return None };
-        match parse_status(bytes) {
+        match http1::peek_status(bytes) {
             Some(status @ 200..) => {
                 *self = Self::AwaitsRequest { client };
                 return Some((source, status));
@@ -45,11 +38,6 @@ impl StatusReader {
         }
         None
     }
-}
-
-fn parse_status(bytes: &[u8]) -> Option<u16> {
-    let after_version = bytes.strip_prefix(b"HTTP/1.1 ").or_else(|| bytes.strip_prefix(b"HTTP/1.0 "))?;
-    std::str::from_utf8(after_version.get(..3)?).ok()?.parse().ok()
 }
 
 #[cfg(test)]
