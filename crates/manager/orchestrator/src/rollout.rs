@@ -314,6 +314,9 @@ fn finish(service_plan: &mut ServicePlan<'_, '_>, config: &UpdatePolicy) {
     if let Some(time) = next_end {
         service_plan.wake_at(time);
     }
+    if outdated.iter().any(|task| task.spec_version != service_plan.service.spec_version) {
+        verdict::repeat_for_kept_connections(service_plan);
+    }
     for task in outdated {
         service_plan.stop(&task);
     }

@@ -167,8 +167,10 @@ fn has_outage(
     let requests = &evidence.requests;
     let start = task_starts(view, service)
         .chain(gap::end(view, service, now))
+        .chain(gap::of_kept_connections(view, service, now))
         .fold(verdict.started_at, Timestamp::max);
-    // On a plain TCP port, clients that keep their connections never reach the new version.
+    // On a plain TCP port, clients that keep their connections reach the new version only once the old one has stopped.
+    // The orchestrator then asks for another verdict.
     let old_responses = requests.old.iter().filter(|sample| sample.at >= start).count();
     if !service.spec.has_proxied_requests() && requests.new.is_empty() && old_responses >= KEPT_RESPONSES_MIN
     {

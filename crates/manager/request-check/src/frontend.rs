@@ -55,7 +55,8 @@ pub(crate) fn decide(
         return None;
     }
     let Some(start) = last_start(view, service, &frontends) else { return Some(unknown) };
-    let start = start.max(gap::of_backends(view, service, now).unwrap_or_default());
+    let gap_end = gap::of_backends(view, service, now).max(gap::of_kept_connections(view, service, now));
+    let start = start.max(gap_end.unwrap_or_default());
     let (old, mut new): (_, Vec<Sample>) = samples.into_iter().partition(|sample| sample.at < start);
     // Old replicas may have sent all successes. Few visitors could not prove that only a part of the requests fails.
     let has_old_replica = view

@@ -1,12 +1,14 @@
-//! The planned gaps of a release, whose errors say nothing about a new version.
+//! The times in which responses say nothing about a new version: the planned gaps of a release, and the drain of old tasks.
 
 use std::time::Duration;
 
-use model::{Service, Timestamp};
+use model::{Service, TaskState, Timestamp, UpdateOrder};
 use store::View;
 
 /// The time for which a task may refuse connections to a port that no earlier version has served.
 const NEW_PORT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest wait for the end of an old task, whose node may be down.
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the end of the last gap that concerns the update of a service; `now` if that is not known yet.
 pub(crate) fn end(view: &View, service: &Service, now: Timestamp) -> Option<Timestamp> {
@@ -53,6 +55,23 @@ fn of_new_port(view: &View, service: &Service) -> Option<Timestamp> {
         } else {
             deadline
         })
+    });
+    ends.max()
+}
+
+/// Returns the time at which the stopped tasks of a start-first update have ended; `now` while they drain. Until then, they
+/// answer in the TCP connections that their clients keep.
+pub(crate) fn of_kept_connections(view: &View, service: &Service, now: Timestamp) -> Option<Timestamp> {
+    if service.spec.has_proxied_requests() || service.rollout_policy().order != UpdateOrder::StartFirst {
+        return None;
+    }
+    let old = view.tasks_of_service(service.id).filter(|task| task.spec_version != service.spec_version);
+    let ends = old.filter(|task| task.desired_state.is_stop()).map(|task| {
+        if task.status.state == TaskState::Running {
+            now.min(task.meta.updated_at.plus(STOP_TIMEOUT))
+        } else {
+            task.meta.updated_at
+        }
     });
     ends.max()
 }

@@ -157,6 +157,20 @@ pub(super) fn await_before_last_batch(
     false
 }
 
+/// Withdraws the verdict that lets the last old tasks stop, unless it has counted responses of the new version. Without
+/// proxied requests, clients and frontends that keep their connections reach that version only afterwards.
+pub(super) fn repeat_for_kept_connections(service_plan: &mut ServicePlan<'_, '_>) {
+    let (view, service) = (service_plan.view(), &service_plan.service);
+    let is_inconclusive = service.current_verdict().is_some_and(|verdict| match verdict.state {
+        VerdictState::TooLittleEvidence => true,
+        VerdictState::Passed => !http_frontends(view, service).is_empty(),
+        VerdictState::Collecting | VerdictState::Due | VerdictState::Worse => false,
+    });
+    if is_inconclusive && !service.spec.has_proxied_requests() && enforces_verdict(view, service) {
+        set_state(service_plan, VerdictState::Collecting);
+    }
+}
+
 fn set_state(service_plan: &mut ServicePlan<'_, '_>, state: VerdictState) {
     let Some(verdict) = service_plan.service.current_verdict().copied() else { return };
     Arc::make_mut(&mut service_plan.service).request_check.record(Verdict { state, ..verdict });

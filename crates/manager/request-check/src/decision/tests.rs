@@ -1,5 +1,7 @@
 //! The decisions together with the orchestrator.
 
+use std::ops::Range;
+
 use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
 use model::SpecVersion;
 use model::UpdateState::{self, Completed, Paused, RollbackStarted, Updating};
@@ -45,7 +47,15 @@ fn reports(cluster: &TestCluster, requests: u32, errors: u32) -> Reports {
 
 /// Lets the controller and the orchestrator take turns.
 fn settle(cluster: &mut TestCluster, reports: &Reports) -> (Option<VerdictState>, UpdateState) {
-    for _ in 0..3 {
+    settle_turns(cluster, reports, 3)
+}
+
+fn settle_turns(
+    cluster: &mut TestCluster,
+    reports: &Reports,
+    turns: usize,
+) -> (Option<VerdictState>, UpdateState) {
+    for _ in 0..turns {
         let (mut service, view) = (web(cluster), &cluster.view);
         if let Some(next) =
             observed(view, &service, NOW).and_then(|it| decide(view, &service, it, reports, NOW))
@@ -195,6 +205,52 @@ fn last_old_task_stays_until_the_verdict_and_after_a_rejection() {
 
         assert_eq!(settle(cluster, &reports), states);
         assert_eq!(has_old_task(cluster), errors > 0);
+    }
+}
+
+/// Returns the responses of a service, two per second, by their version and their age in seconds.
+fn responses_of(cluster: &TestCluster, service: &str, periods: &[(u32, Range<u32>, bool)]) -> Reports {
+    let versions = [1, 2].map(|version| {
+        let own = periods.iter().filter(|period| period.0 == version);
+        let samples = own.flat_map(|(_, ages, is_error)| {
+            let ages_ms = (ages.start * 1000 + 1..ages.end * 1000).step_by(500);
+            ages_ms.map(|age_ms| ResponseSample { age_ms, source: age_ms, is_error: *is_error })
+        });
+        VersionResponses { version, requests: 0, errors: 0, samples: samples.collect(), probes: Vec::new() }
+    });
+    let id = cluster.view.service_by_name(service).unwrap().id.to_string();
+    let services = [(id, versions.to_vec())].into();
+    Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false }
+}
+
+#[test]
+fn version_that_kept_connections_have_avoided_is_judged_after_the_old_task_has_ended() {
+    let nginx = "| nginx stack=s publish=8080:80 drover.depends_on=web:service_started : 1→a running";
+    for (words, others, answering, version, is_error, expected) in [
+        ("publish=8080:8000", "", "web", 2, true, (Some(Worse), Paused)),
+        ("publish=8080:8000", "", "web", 2, false, (Some(Passed), Completed)),
+        ("", nginx, "nginx", 1, true, (Some(Worse), Paused)),
+        ("", nginx, "nginx", 1, false, (Some(Passed), Completed)),
+    ] {
+        let cluster = &mut TestCluster::parse(&format!(
+            "cluster history=5 | node a | web stack=s v2 previous=v1 {words} order=start-first status=updating/60s \
+             : 1→a running 99s made=100s v1, 1→a running 59s made=60s {others}"
+        ));
+        let set_old_task = |cluster: &mut TestCluster, state, age_seconds: i64| {
+            let stopped = cluster.view.tasks().find(|task| task.desired_state.is_stop());
+            let mut task = model::Task::clone(stopped.expect("the old task has to stop"));
+            task.status.state = state;
+            task.meta.updated_at = Timestamp(NOW.0 - age_seconds * 1_000_000_000);
+            cluster.view.apply_unchecked(&store::Change::Put(task.into()));
+        };
+        let kept = responses_of(cluster, answering, &[(1, 0..80, false)]);
+        let moved = responses_of(cluster, answering, &[(1, 40..80, false), (version, 0..40, is_error)]);
+
+        assert_eq!(settle_turns(cluster, &kept, 2), (Some(Due), Updating), "{answering}");
+        set_old_task(cluster, TaskState::Running, 1);
+        assert_eq!(settle(cluster, &kept), (Some(Due), Updating), "{answering}");
+        set_old_task(cluster, TaskState::Shutdown, 40);
+        assert_eq!(settle(cluster, &moved), expected, "{answering} {is_error}");
     }
 }
 
