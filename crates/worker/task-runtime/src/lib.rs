@@ -232,7 +232,9 @@ impl agent::Runtime for Runtime {
         let spec = &assignment.spec.task.container;
         let grace = match spec.stop_grace_period {
             Some(grace) => grace,
-            None if self.engine.containers().lacks_stop_handler(&id) => GRACE_WITHOUT_HANDLER,
+            None if self.engine.containers().lacks_stop_handler(&id) && !self.has_database(&id).await => {
+                GRACE_WITHOUT_HANDLER
+            }
             None => model::ContainerSpec::STOP_GRACE_DEFAULT,
         };
         let exit = self.engine.stop_task(&id, grace).await.map_err(|error| runtime_error(&error))?;
@@ -388,6 +390,12 @@ impl agent::Runtime for Runtime {
 }
 
 impl Runtime {
+    /// Returns `true` if a container has the directory of a database. Without the stop signal, a database below a shell still
+    /// uses its grace period, to write what it has acknowledged asynchronously.
+    async fn has_database(&self, id: &ContainerId) -> bool {
+        self.engine.data_mounts(id).await.iter().any(|mount| mount.access == model::VolumeAccess::Exclusive)
+    }
+
     async fn wait_for_exit(&self, task: TaskId) -> Result<container::Exit, RuntimeError> {
         self.engine.wait_task(&container_id(task)).await.map_err(|error| runtime_error(&error))
     }

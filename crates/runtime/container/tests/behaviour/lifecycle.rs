@@ -39,6 +39,19 @@ pub fn stop_sends_sigkill_after_the_grace_period(host: &TestHost) {
     assert!(duration >= grace, "{duration:?}");
 }
 
+pub fn only_a_process_1_with_the_default_action_lacks_a_stop_handler(host: &TestHost) {
+    for (id, trap) in [("handles", "trap 'exit 3' TERM"), ("ignores", "trap '' TERM"), ("default", "true")] {
+        host.run(&host.script(id, &format!("{trap}; echo ready; while :; do sleep 100; done")));
+        host.wait_for_log(id, "ready");
+    }
+
+    // The answer is uncertain while the process is runnable.
+    wait_until(|| host.handle().lacks_stop_handler("default"));
+
+    assert!(!host.handle().lacks_stop_handler("handles"));
+    assert!(!host.handle().lacks_stop_handler("ignores"));
+}
+
 pub fn container_outlives_its_handle(host: &TestHost) {
     let mut spec = host.script("lasting", "trap 'exit 5' TERM; echo begin; while :; do sleep 0.05; done");
     spec.labels.insert("who".into(), "me".into());

@@ -33,6 +33,7 @@ pub const TESTS: &[Test] = tests![
     log::terminal_combines_stdout_and_stderr,
     lifecycle::exit_code_and_signals_are_reported,
     lifecycle::stop_sends_sigkill_after_the_grace_period,
+    lifecycle::only_a_process_1_with_the_default_action_lacks_a_stop_handler,
     lifecycle::container_outlives_its_handle,
     lifecycle::killing_the_shim_kills_its_container,
     lifecycle::shim_killed_while_no_daemon_runs_is_noticed,
