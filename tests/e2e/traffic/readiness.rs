@@ -272,6 +272,42 @@ fn clients_wait_while_the_only_replica_is_replaced() {
     assert!(pages.iter().all(|page| page.is_ok() && *page == expected), "{pages:?}");
 }
 
+#[test]
+fn clients_wait_while_the_only_replica_with_a_volume_is_renamed() {
+    let (lab, dir) = (start("renamed", 0), tempfile::tempdir().unwrap());
+    let deploy = |name: &str| {
+        let file = format!(
+            "services:
+  {name}:
+    image: busybox
+    init: true
+    command: [sh, -c, 'echo {name} >/data/index.html; exec httpd -f -p 80 -h /data']
+    volumes: ['data:/data']
+    ports: ['8080:80']
+volumes: {{data: {{}}}}"
+        );
+        let path = dir.path().join("compose.yaml");
+        std::fs::write(&path, file).unwrap();
+        lab.drover("m1", &format!("stack deploy --prune --resolve-image never -c {} s", path.display()))
+    };
+    let url = format!("http://{}:8080", lab.address("m1"));
+    deploy("old").success();
+    eventually("the first task answers", || fetch(&lab, &url, "/"));
+
+    let last = thread::scope(|scope| {
+        let deployment = scope.spawn(|| deploy("new").success());
+        loop {
+            let has_ended = deployment.is_finished();
+            let page = fetch(&lab, &url, "/").unwrap();
+            if has_ended {
+                break page;
+            }
+        }
+    });
+
+    assert_eq!(last, "new");
+}
+
 fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
     let container = newest_container(lab, name);
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();

@@ -2,16 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use model::{KeptImage, Network, NetworkId, NodeId, SecretKind, Service, ServiceId, ServiceSpec, Task};
+use model::{
+    KeptImage, Network, NetworkId, NodeId, Release, SecretKind, Service, ServiceId, ServiceSpec, Task,
+};
 use store::{Difference, Object};
 use wire::assignment::ItemKey;
 
-use super::data_path;
 use super::index::Index;
 use super::own_items::{is_equivalent, task_keys};
-use super::snapshot::{EndpointStatus, Snapshot, ingress_ports, is_active, is_assigned, networks_of};
+use super::snapshot::{EndpointStatus, Snapshot, is_active, is_assigned, networks_of};
 use super::topic::Topic;
 use super::withdrawal::withdrawn_endpoints;
+use super::{data_path, policy};
 use crate::liveness::heartbeat_period;
 use crate::pacing::is_allocation;
 
@@ -150,16 +152,23 @@ impl<'a> Collector<'a> {
                             .extend(self.after.view.tasks_on_node(cutover.node).map(|task| task.service));
                     }
                 }
-                Object::Release(release) if !release.final_removals().is_empty() => {
-                    self.services.extend(release.services.iter().map(|result| result.revision.service));
-                }
+                Object::Release(release) => self.add_release(release),
                 Object::ManifestReference(_)
                 | Object::ImageTag(_)
                 | Object::StackRecord(_)
                 | Object::BackupRecord(_)
-                | Object::VolumeOperation(_)
-                | Object::Release(_) => {}
+                | Object::VolumeOperation(_) => {}
             }
+        }
+    }
+
+    fn add_release(&mut self, release: &Release) {
+        if !release.final_removals().is_empty() {
+            self.services.extend(release.services.iter().map(|result| result.revision.service));
+        }
+        let after = self.after;
+        for service in policy::early_successors(release).filter_map(|id| after.view.service(id)) {
+            self.add_service(service);
         }
     }
 
@@ -235,7 +244,8 @@ impl<'a> Collector<'a> {
             self.add_templates(service.id);
         }
         let keys = &mut self.keys;
-        keys.proxies.extend(ingress_ports(service).map(|port| ItemKey::Port(port.published, port.protocol)));
+        let ports = service.endpoint.ports.iter().chain(&service.spec.endpoint.ports);
+        keys.proxies.extend(ports.map(|port| ItemKey::Port(port.published, port.protocol)));
         keys.proxies.insert(ItemKey::Policy(service.id));
         keys.proxies.extend(service.spec.endpoint.route_format.map(|_| ItemKey::Routes(service.id)));
         keys.has_node_settings |= self.after.view.binds_replicas(&service.spec);

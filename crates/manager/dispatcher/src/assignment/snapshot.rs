@@ -80,7 +80,7 @@ impl Snapshot {
             (Topic::Proxy, ItemKey::Port(published, protocol)) => {
                 let services = oldest_first(view.services_using_port(published));
                 services.into_iter().find_map(|service| {
-                    let mut ports = ingress_ports(service);
+                    let mut ports = ingress_ports(view, service);
                     let port = ports.find(|port| (port.published, port.protocol) == (published, protocol))?;
                     Some(AssignmentItem::Port(assigned_port(service, port)))
                 })
@@ -244,8 +244,13 @@ impl Snapshot {
     fn ports(&self) -> &Ports {
         self.ports.get_or_init(|| {
             let mut ports = BTreeMap::new();
-            for service in oldest_first(self.view.services_with_ports()) {
-                for port in ingress_ports(service) {
+            let view = &self.view;
+            let releases = view.stacks_with_releases().flat_map(|stack| view.releases_of_stack(stack));
+            let successors = releases.flat_map(|release| policy::early_successors(release));
+            let mut services = view.services_with_ports();
+            services.extend(successors.filter_map(|id| view.service(id)));
+            for service in oldest_first(services) {
+                for port in ingress_ports(view, service) {
                     ports
                         .entry((port.published, port.protocol))
                         .or_insert_with(|| assigned_port(service, port));
@@ -303,8 +308,14 @@ fn find_network(view: &View, target: &str) -> Option<NetworkId> {
     by_id.or_else(|| view.network_by_name(target)).map(|network| network.id)
 }
 
-pub(super) fn ingress_ports(service: &model::Service) -> impl Iterator<Item = &model::PortSpec> {
-    service.endpoint.ports.iter().filter(|port| port.mode == PublishMode::Ingress)
+fn ingress_ports<'a>(
+    view: &View,
+    service: &'a model::Service,
+) -> impl Iterator<Item = &'a model::PortSpec> + use<'a> {
+    // Otherwise a port would be closed between the removal of a service and the allocation for its successor.
+    let precedes_allocation = service.endpoint.spec.is_none() && policy::is_early_successor(view, service);
+    let ports = if precedes_allocation { &service.spec.endpoint.ports } else { &service.endpoint.ports };
+    ports.iter().filter(|port| port.mode == PublishMode::Ingress && port.published != 0)
 }
 
 /// A service keeps a port that it shares with its [successor](View::replaced_service), until it is removed.

@@ -31,6 +31,9 @@ fn gap_is_planned_only_while_an_update_leaves_a_server_without_a_replica() {
         ("x2 status=updating : 1→a shutdown to-shutdown v1, 1→a starting, 2→a running v1", false),
         ("x0 status=updating : 1→a running to-remove v1", false),
         ("status=paused : 1→a shutdown to-shutdown v1, 1→a failed", false),
+        ("status=paused : 1→a failed to-shutdown, 1→a starting", false),
+        ("status=paused : 1→a failed to-shutdown, 1→a starting v1", true),
+        ("status=paused : 1→a failed to-shutdown, 1→a running v1", false),
         ("publish=80:80 : 1→a failed to-shutdown, 1→a starting", false),
     ] {
         let input = AssignmentInput { view: &cluster(service), managers: &ManagerAddresses::new() };
