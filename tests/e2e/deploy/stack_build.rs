@@ -228,6 +228,10 @@ fn second_checkout_of_a_commit_restarts_nothing_and_removes_what_its_files_have_
     sh("cd laptop; drover stack deploy").prints(&["Removing service shop_seed"]);
     assert_ne!(spec(), first);
     assert_eq!(drover.run("service ls --format {{.Name}}").success(), "shop_web");
+
+    write("compose.yaml", "services: {web: {image: busybox}}");
+    lab.workstation("m1", dir.path(), "drover stack plan").fails_with(&["the stack needs a name"]);
+    sh("COMPOSE_PROJECT_NAME=blog drover stack plan").prints(&["create service blog_web"]);
 }
 
 #[test]
