@@ -6,10 +6,14 @@
 //! * [`bind`] and the stage [`plan`] store the origin of each middleware that a service uses. Its routes then take the
 //!   middleware from that origin or are closed.
 //! * [`Exposure`] lists the entry points of a service with their restrictions, and compares them.
+//! * [`label_format`] and [`shares_middlewares`] return what is stored with the labels of a spec.
+//! * [`auth_problem`] says why an authentication service cannot answer.
 //! * [`preview()`] warns about the effects of a write.
 //!
 //! A reference that cannot be resolved stays in its route, which the proxy then closes. The crate does no I/O.
 
+mod admission;
+mod auth_server;
 mod binding;
 mod dependents;
 mod exposure;
@@ -20,6 +24,8 @@ mod resolution;
 mod scope;
 mod stage;
 
+pub use admission::{accepts_traefik_labels, label_format, shares_middlewares, with_format};
+pub use auth_server::{auth_problem, has_running_task};
 pub use binding::bind;
 pub use dependents::{changed_definitions, dependents, dependents_of_bound_sets};
 pub use exposure::{

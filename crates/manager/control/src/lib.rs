@@ -136,7 +136,6 @@ pub use risk::{
 pub use rollback::RollbackTarget;
 pub use route_problem::{CertificateFault, RouteFault, RouteProblem};
 pub use route_status::{RouteStatus, certificate_expiries, route_statuses};
-pub use routes::label_format;
 pub use service::spec_warnings;
 pub use spec_change::scale_down_warning;
 pub use stack_record::{abandon_paths, record_paths, stack_record};

@@ -30,7 +30,7 @@ use store::View;
 pub use assessment::{TriedWrite, assess, created_services};
 pub use deployment::deployment_report;
 pub use exposure::{exposure_warnings, removal_risks};
-pub(crate) use exposure::{is_restriction, route_warnings, unprotected_share, with_format};
+pub(crate) use exposure::{route_warnings, unprotected_share};
 pub use note::notes;
 use renamed_database::renamed_database;
 pub use writers::{former_server, is_second_writer};

@@ -1,32 +1,15 @@
-//! Option sets and shared middlewares: who shares, and what keeps their routes open.
+//! Option sets and shared middlewares: what keeps their routes open.
 
 use std::collections::BTreeSet;
 
-use model::{ClusterLabels, Definitions, Service, ServiceId, ServiceSpec, UserRole};
+use model::{ClusterLabels, Definitions, Service, ServiceId, ServiceSpec};
 use route::Reference;
-use route_resolution::Resolution;
+use route_resolution::{Resolution, label_format, shares_middlewares};
 use store::View;
 
-use crate::routes::label_format;
 use crate::{Error, ErrorKind};
 
 const NAMES_MAX: usize = 5;
-
-/// Returns `true` if other stacks may use the middlewares of a spec: no user who is limited to some stacks can have
-/// written them. The decision is stored, so that adding or removing a user changes no route.
-pub(crate) fn shares_middlewares(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> bool {
-    if let Some(previous) = previous.map(Service::requested_spec)
-        && (previous.stack(), previous.middlewares()) == (spec.stack(), spec.middlewares())
-        && (previous.endpoint.shares_middlewares || previous.task.force_update == spec.task.force_update)
-    {
-        return previous.endpoint.shares_middlewares;
-    }
-    let mut users = view.cluster().into_iter().flat_map(|cluster| cluster.users.values());
-    !spec.middlewares().is_empty()
-        && !users.any(|user| {
-            user.role == UserRole::Deploy && !user.stacks.is_empty() && user.may_change(spec.stack())
-        })
-}
 
 /// Returns the warnings about middlewares that get another origin, and about routes that will be closed. These are
 /// accepted, since a stack may define the middleware on a service that it creates later.

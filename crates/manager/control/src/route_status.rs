@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use model::{Certificate, CertificateId, Protocol, Service, Timestamp};
 use route::{Host, Route, Scheme};
-use route_resolution::Resolution;
+use route_resolution::{Resolution, auth_problem, has_running_task};
 use store::View;
 
 use crate::certificate_source::WITHHELD;
@@ -82,7 +82,7 @@ pub fn route_statuses<'v>(view: &'v View, now: Timestamp) -> Vec<RouteStatus<'v>
 fn closure(view: &View, service: &Service, route: &Route) -> Option<String> {
     match route.policy.is_closed() {
         true => Some(format!("closed: {}", Resolution::of(view, &service.spec).failure(route)?)),
-        false if route.bound_sets.is_empty() => crate::route_auth::problem(view, &route.policy),
+        false if route.bound_sets.is_empty() => auth_problem(view, &route.policy),
         false => route.distinct_hosts().into_iter().find_map(|host| closure_on_host(view, route, host)),
     }
 }
@@ -100,7 +100,7 @@ fn closure_on_host(view: &View, route: &Route, host: &Host) -> Option<String> {
             "closed: an option set protects {host}, and cannot apply to TLS passthrough: use https://"
         ));
     }
-    crate::route_auth::problem(view, &policy)
+    auth_problem(view, &policy)
 }
 
 /// Returns for each route its conflict with another service, which two managers can accept at the same moment, or
@@ -231,8 +231,4 @@ fn node_problems(view: &View, scheme: Scheme) -> Vec<RouteProblem> {
 fn is_port_closed(view: &View, service: &Service, port: u16) -> bool {
     let mut tasks = view.tasks_of_service(service.id).filter(|task| task.is_in_service());
     tasks.all(|task| task.status.listeners.as_ref().is_some_and(|it| it.open.iter().all(|open| open != port)))
-}
-
-pub(crate) fn has_running_task(view: &View, service: &Service) -> bool {
-    view.tasks_of_service(service.id).any(|task| task.is_in_service() && !task.desired_state.is_stop())
 }

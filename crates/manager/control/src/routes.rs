@@ -11,22 +11,6 @@ use tokio::sync::MutexGuard;
 
 use crate::{Control, Error, ErrorKind, traefik};
 
-/// Returns the format in which a spec has routes.
-///
-/// The decision stands until the labels change or the update is forced. Otherwise a change of the cluster's settings
-/// could add or remove routes in the middle of `service scale`, or refuse it.
-pub fn label_format(view: &View, spec: &ServiceSpec, previous: Option<&Service>) -> Option<LabelFormat> {
-    if let Some(previous) = previous.map(Service::requested_spec)
-        && (&previous.labels, previous.task.force_update) == (&spec.labels, spec.task.force_update)
-    {
-        return previous.endpoint.route_format;
-    }
-    match LabelFormat::detect(&spec.labels)? {
-        LabelFormat::Drover => Some(LabelFormat::Drover),
-        LabelFormat::Traefik => traefik::label_format(view, &spec.labels),
-    }
-}
-
 impl Control {
     /// Waits for other changes of routes on this manager, if a spec may claim a URL or a port of routes.
     ///

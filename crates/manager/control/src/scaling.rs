@@ -5,7 +5,7 @@ use model::{
 };
 use store::View;
 
-use crate::{Error, ErrorKind, routes};
+use crate::{Error, ErrorKind};
 
 const PROXY_OPTIONS: &str = "a route, a tcp port published with ingress mode, or --balance-requests";
 
@@ -13,7 +13,7 @@ const PROXY_OPTIONS: &str = "a route, a tcp port published with ingress mode, or
 pub(crate) fn warnings(view: &View, spec: &ServiceSpec) -> Vec<String> {
     let mut spec = spec.clone();
     spec.endpoint.route_format =
-        routes::label_format(view, &spec, view.service_by_name(&spec.name).map(|it| &**it));
+        route_resolution::label_format(view, &spec, view.service_by_name(&spec.name).map(|it| &**it));
     let (extensions, bounds) = (spec.labels.extensions(), spec.autoscale_bounds());
     let (is_http, scales_from_zero) = (spec.has_proxied_requests(), extensions.autoscale.scales_from_zero());
     // Clients wait in the queue during each planned gap.

@@ -11,8 +11,8 @@ use orchestrator::revision::{Event, TunedSpecs};
 use store::{Change, Key, View};
 
 use crate::{
-    Control, Error, error::ErrorKind, find, network_references, routes, scaling, secret, unsupported,
-    version_check, volume_options,
+    Control, Error, error::ErrorKind, find, network_references, scaling, secret, unsupported, version_check,
+    volume_options,
 };
 
 /// The maximum number of replicas of a service, which is the number of tasks that a whole cluster is designed for.
@@ -306,9 +306,9 @@ pub(crate) fn new_service(view: &View, id: ServiceId, spec: ServiceSpec) -> Serv
 fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> Result<ServiceSpec, Error> {
     crate::schedule_spec::admit(view, &mut spec, previous)?;
     crate::format::fill_update_configs(view, &mut spec);
-    spec.endpoint.route_format = routes::label_format(view, &spec, previous);
+    spec.endpoint.route_format = route_resolution::label_format(view, &spec, previous);
     spec.validate()?;
-    spec.endpoint.shares_middlewares = crate::route_references::shares_middlewares(view, &spec, previous);
+    spec.endpoint.shares_middlewares = route_resolution::shares_middlewares(view, &spec, previous);
     placeholder::check_service(&spec).map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     unsupported::check_service(&spec)?;
     crate::format::check_service(view, &spec, previous.map(|service| &service.spec))?;

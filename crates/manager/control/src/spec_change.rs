@@ -4,7 +4,7 @@ use model::{Risk, Service, ServiceSpec, SpecVersion, TuningChange};
 use orchestrator::revision::{self, Event, TunedSpecs, Update};
 use store::{Change, View};
 
-use crate::{Control, Error, ended_version, route_references, scaling};
+use crate::{Control, Error, ended_version, scaling};
 
 /// Returns the warning about a deployed spec that undoes the scaling by a user. It may rename the service.
 pub fn scale_down_warning(service: &Service, deployed: &ServiceSpec) -> Option<String> {
@@ -119,7 +119,7 @@ impl Control {
         if change.restricts_routes() {
             running.validate()?;
             running.endpoint.shares_middlewares =
-                route_references::shares_middlewares(view, &running, Some(service));
+                route_resolution::shares_middlewares(view, &running, Some(service));
             self.check_routes(view, &running, Some(service))?;
         }
         running.validate_scaling()?;

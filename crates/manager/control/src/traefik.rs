@@ -1,22 +1,17 @@
 //! Whether a cluster reads the labels of Traefik.
 
-use model::{ClusterLabels, FormatVersion, LabelFormat, Labels, ServiceSpec};
+use model::{ClusterLabels, FormatVersion, LabelFormat, ServiceSpec};
+use route_resolution::accepts_traefik_labels;
 use store::View;
 
 use crate::{Error, ErrorKind};
 
-/// Returns the format of labels with routes of Traefik; `None` if the cluster does not serve them.
-pub(crate) fn label_format(view: &View, labels: &Labels) -> Option<LabelFormat> {
-    (is_accepted(view) && route::has_traefik_enable(labels)).then_some(LabelFormat::Traefik)
-}
-
-fn is_accepted(view: &View) -> bool {
-    view.cluster().is_some_and(|cluster| cluster.spec.labels.extensions().accepts_traefik_labels)
-}
-
 /// Completes the `next` settings of a cluster, so that managers of format version 6 read the labels in the same way.
 pub(crate) fn update_settings(view: &View, next: &mut ClusterLabels) {
-    if view.format() < FormatVersion::V7 && !is_accepted(view) && next.extensions().accepts_traefik_labels {
+    if view.format() < FormatVersion::V7
+        && !accepts_traefik_labels(view)
+        && next.extensions().accepts_traefik_labels
+    {
         next.insert(label::TRAEFIK_STRICT.name.to_owned(), true.to_string());
     }
 }
@@ -24,7 +19,7 @@ pub(crate) fn update_settings(view: &View, next: &mut ClusterLabels) {
 /// Returns what is unsafe about the routes of a spec, with the remedy.
 pub(crate) fn warning(view: &View, spec: &ServiceSpec) -> Option<&'static str> {
     // Traefik itself may serve the labels, in a cluster that does not.
-    if is_mixture(spec) && (is_accepted(view) || route::has_traefik_middlewares(&spec.labels)) {
+    if is_mixture(spec) && (accepts_traefik_labels(view) || route::has_traefik_middlewares(&spec.labels)) {
         return Some(
             "unsafe: the labels of Traefik have no effect beside drover.route: move their middlewares to its options, \
              and remove them",
@@ -52,7 +47,7 @@ pub(crate) fn check_mixture(
     previous: Option<&ServiceSpec>,
 ) -> Result<(), Error> {
     let is_unchanged = |previous: &ServiceSpec| route_labels(previous).eq(route_labels(spec));
-    if !is_accepted(view) || !is_mixture(spec) || previous.is_some_and(is_unchanged) {
+    if !accepts_traefik_labels(view) || !is_mixture(spec) || previous.is_some_and(is_unchanged) {
         return Ok(());
     }
     let text = format!(

@@ -66,7 +66,7 @@ pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
             Action::Remove { .. } => None,
             Action::Cancel { .. } | Action::Keep | Action::Skip => return true,
         };
-        specs.insert(step.name.clone(), spec.map(|it| crate::risk::with_format(view, &it).into_owned()));
+        specs.insert(step.name.clone(), spec.map(|it| route_resolution::with_format(view, &it).into_owned()));
         true
     });
     let mut decision = AutomaticRollback::decide(view, &specs);

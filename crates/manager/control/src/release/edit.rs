@@ -5,8 +5,6 @@ use std::collections::BTreeSet;
 use model::{Service, ServiceSpec, SpecPart, TuningChange};
 use store::View;
 
-use crate::routes;
-
 /// An update of the requested spec of a service.
 #[derive(Clone, Copy)]
 pub(super) struct SpecEdit<'a> {
@@ -57,6 +55,6 @@ impl SpecEdit<'_> {
 /// Checks a spec of a service without the objects to which it refers, which other steps may yet change.
 pub(super) fn is_valid(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
     let mut spec = spec.clone();
-    spec.endpoint.route_format = routes::label_format(view, &spec, Some(service));
+    spec.endpoint.route_format = route_resolution::label_format(view, &spec, Some(service));
     spec.validate().is_ok() && spec.validate_scaling().is_ok()
 }

@@ -13,7 +13,7 @@ use super::step;
 pub(super) fn is_removed_last(view: &View, release: &Release, removal: &ReleaseStep) -> bool {
     let Some(old) = step::current(view, &release.stack, removal) else { return false };
     let moves_clients = |spec: &ServiceSpec| {
-        let (name, spec) = (&old.spec.name, crate::risk::with_format(view, spec));
+        let (name, spec) = (&old.spec.name, route_resolution::with_format(view, spec));
         let was_client =
             view.service_by_name(&spec.name).is_some_and(|present| present.spec.depends_on(name));
         spec.shares_entry_point(&old.spec) || was_client && spec.is_proxied() && !spec.depends_on(name)

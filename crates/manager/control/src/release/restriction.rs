@@ -9,8 +9,7 @@ use store::{Change, View};
 
 use super::step;
 use super::transaction::Transaction;
-use crate::risk::is_restriction;
-use crate::{Error, route_auth, route_references, routes};
+use crate::Error;
 
 impl Transaction {
     /// Adds the restrictions in the specs of a submitted release to all specs that are in effect before them.
@@ -66,7 +65,7 @@ impl AddedRestrictions<'_> {
         let changes = earlier.filter_map(|release| {
             let at = release.steps.iter().position(|step| step.name == self.wanted.name)?;
             let mut spec = release.steps[at].spec()?.clone();
-            spec.endpoint.route_format = routes::label_format(self.view, &spec, Some(self.service));
+            spec.endpoint.route_format = route_resolution::label_format(self.view, &spec, Some(self.service));
             let operation = ReleaseOperation::Put(Box::new(self.restricted(&spec)?));
             let mut release = Release::clone(release);
             release.steps[at].operation = operation;
@@ -90,7 +89,7 @@ impl AddedRestrictions<'_> {
             let mut next = ServiceSpec { mode: spec.mode.clone(), ..tuning.apply(&spec) };
             if next.middlewares() != spec.middlewares() {
                 next.endpoint.shares_middlewares =
-                    route_references::shares_middlewares(self.view, &next, None);
+                    route_resolution::shares_middlewares(self.view, &next, None);
             }
             if next.validate().is_ok() && self.only_restricts(&spec, &next) {
                 spec = next;
@@ -118,10 +117,10 @@ impl AddedRestrictions<'_> {
         let mut kept = old.policy.middlewares.iter().filter(|it| !matches!(it, route::Middleware::Deny(_)));
         let awaits_server = added.auth_servers().any(|server| self.is_changing(server));
         kept.all(|it| new.policy.middlewares.contains(it))
-            && added.middlewares.iter().all(is_restriction)
+            && added.middlewares.iter().all(|it| route_resolution::restriction_name(it).is_some())
             && !added.is_closed()
             && !awaits_server
-            && route_auth::problem(self.view, &added).is_none()
+            && route_resolution::auth_problem(self.view, &added).is_none()
     }
 
     /// Returns `true` if only a version of the server that does not run yet may be able to authenticate.

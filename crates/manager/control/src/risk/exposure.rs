@@ -1,19 +1,16 @@
 //! The risks and warnings that follow from the exposure of a service.
 
-use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use model::{Cluster, LabelFormat, Risk, RiskFinding, Service, ServiceSpec};
 use route::{Middleware, Reference, Route};
 use route_resolution::{
     ChangeSet, Comparison, Exposure, MissingRestriction, ReroutedUrl, UnrestrictedEntryPoint,
-    missing_in_share, restriction_name,
+    missing_in_share, restriction_name, shares_middlewares, with_format,
 };
 use store::{Draft, View};
 
 use super::{RiskFacts, rollback};
-use crate::route_references::shares_middlewares;
-use crate::routes::label_format;
 use crate::volume_name::short_list;
 use crate::{Control, Error, ErrorKind};
 
@@ -216,22 +213,6 @@ pub(crate) fn unprotected_share(
     };
     let text = format!("service '{name}' serves {open} without the {what} of '{other}'");
     Some(RiskFinding::new(Risk::OpenEntryPoint, text, format!("give both {}", restriction_name(&missing)?)))
-}
-
-pub(crate) fn is_restriction(middleware: &Middleware) -> bool {
-    restriction_name(middleware).is_some()
-}
-
-/// A spec from a client has no format yet.
-pub(crate) fn with_format<'s>(view: &View, spec: &'s ServiceSpec) -> Cow<'s, ServiceSpec> {
-    let service = view.service_by_name(&spec.name).map(|it| &**it);
-    let mut spec = Cow::Borrowed(spec);
-    if spec.endpoint.route_format.is_none()
-        && let Some(format) = label_format(view, &spec, service)
-    {
-        spec.to_mut().endpoint.route_format = Some(format);
-    }
-    spec
 }
 
 fn has_same_entry_points(one: &ServiceSpec, other: &ServiceSpec) -> bool {
