@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{Meta, RegistryAuth, ReleaseId, RevisionId, Risk, ServiceSpec};
 
-/// A deployment or rollback of a stack. Written by: `control`.
+/// A deployment or rollback of a stack. Written by: `release-planner`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Release {
     /// Chosen by the client, so that it can repeat its request.

@@ -31,7 +31,7 @@ impl AuthorizedProposer {
             size_limit::check_objects(&changes)?;
             changes.extend(crate::record_paths(view, &changes));
             orchestrator::revision::record(view, &self.author, self.inner.now(), &mut changes);
-            changes.extend(crate::release::adjusted_releases(view, &self.author, None, &changes));
+            changes.extend(release_planner::adjusted_releases(view, &self.author, None, &changes));
             Ok(changes)
         };
         self.inner.update(decide).await

@@ -6,9 +6,9 @@ use model::{
     Availability, DrainMode, NetworkId, NetworkSpec, Node, NodeId, Secret, ServiceId, ServiceSpec,
     VolumeContent,
 };
+use release_planner::written_services;
 use store::{Change, Key, View};
 
-use crate::step_order::written_services;
 use crate::{Control, Error, RiskFacts, find, network, node, node_drain, volume_release};
 
 /// A copy of the cluster state to which operations are applied with all their checks, without proposing them.

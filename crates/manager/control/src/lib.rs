@@ -79,7 +79,6 @@ mod spec_change;
 mod stack_record;
 mod stack_restore;
 mod stack_writes;
-mod step_order;
 mod traefik;
 mod unsupported;
 mod upgrade_lock;
@@ -125,9 +124,8 @@ pub use proxy_subnet::{add_network_defaults, check_proxy_subnet};
 pub use recovery::{PlacedCopy, unmet_constraints, unreplaced_services, unrestored_volumes};
 pub use registry_auth::for_revision as revision_credentials;
 pub use registry_login::Grants;
-pub use release::{
-    ReleaseRequest, RunningJobs, blocking_job, find_release, release_remedy, release_wait_reason,
-};
+pub use release::{ReleaseRequest, find_release};
+pub use release_planner::{RunningJobs, blocking_job, release_remedy, release_wait_reason};
 pub use restore::{NewManager, StateOrigin, restored_view, view_from_target};
 pub use risk::{
     OpenRisk, RiskFacts, TriedWrite, UnpushedBuild, assess, created_services, deployment_report,

@@ -1,41 +1,24 @@
-//! Releases of stacks: their creation and cancellation, and the controller that continues them.
-//!
-//! All three decide with the same functions on a [`Transaction`], without I/O. A release that has to wait for nothing
-//! therefore writes its services in the entry that creates it.
+//! The commits of releases, and the controller that continues them. `release_planner` makes their decisions.
 
-mod automatic_rollback;
-mod edit;
-mod job_stop;
-mod later_write;
-mod order;
-mod outcome;
-mod progress;
-mod queue;
-mod remedy;
-mod replacement;
 mod request;
-mod restriction;
-mod step;
-mod transaction;
-mod tuning;
+mod validator;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use authorization::Operation;
-use model::{DeploymentRecord, Release, ReleaseId, ReleaseKind, ReleaseState};
+use model::{Release, ReleaseId, ReleaseKind};
 use orchestrator::revision::Rollback;
+use release_planner::RunningJobs;
 use store::View;
 
 use crate::stack_record::record_deployment;
-use crate::{Control, Error, RiskFacts};
-pub(crate) use later_write::adjusted_releases;
-pub use queue::release_wait_reason;
-pub use remedy::{blocking_job, release_remedy};
+use crate::{Control, Error};
+pub use request::ReleaseRequest;
 pub(crate) use request::rollback_step;
-pub use request::{ReleaseRequest, RunningJobs};
-use transaction::Transaction;
+use validator::ReleaseValidator;
+
+type Transaction<'a> = release_planner::Transaction<ReleaseValidator<'a>>;
 
 /// The longest time between two rounds, which limits the delay of timeouts and of a new leader.
 const INTERVAL_MAX: Duration = Duration::from_secs(1);
@@ -51,12 +34,21 @@ pub fn find_release(view: &View, stack: &str, id: ReleaseId) -> Result<Arc<Relea
 impl Control {
     /// Commits a release, unless its id exists. One that follows a success, and neither changes nor awaits a service, is
     /// not stored.
-    pub async fn create_release(&self, mut request: ReleaseRequest) -> Result<Arc<Release>, Error> {
+    pub async fn create_release(&self, request: ReleaseRequest) -> Result<Arc<Release>, Error> {
         request.validate()?;
-        let facts = std::mem::take(&mut request.risk_facts);
         let _routes = self.route_lock.lock().await;
-        let release = |view: &View| self.new_release(view, &request);
-        self.submit_release(&facts, request.running_jobs, &request.record, &release).await
+        let mut submitted = None;
+        let updated = self.proposer().update(|view| {
+            self.authorize_release(view, &request.stack)?;
+            let mut transaction = self.transaction(view, Some(&request));
+            submitted = Some(transaction.submit(self.new_release(view, &request), request.running_jobs)?);
+            let record =
+                record_deployment(&transaction.view, &request.stack, &request.record, transaction.now);
+            transaction.apply(record)?;
+            Ok::<_, Error>(transaction.into_changes())
+        });
+        let view = updated.await?;
+        Ok(stored(&view, submitted))
     }
 
     /// Commits the rollback of a stack as a release. The caller holds the lock of routes.
@@ -66,16 +58,20 @@ impl Control {
         rollback: &Rollback,
     ) -> Result<Arc<Release>, Error> {
         let id = ReleaseId::from_bits(rand::random());
-        let release = |view: &View| {
-            let request = ReleaseRequest::for_rollback(view, id, stack, rollback);
-            Release {
+        let mut submitted = None;
+        let mut decide = |transaction: &mut Transaction<'_>| -> Result<(), Error> {
+            let view = &transaction.view;
+            self.authorize_release(view, stack)?;
+            let release = Release {
                 kind: ReleaseKind::Rollback { to: rollback.to },
-                services: request::unfinished_services(view, rollback, self.proposer.now()),
-                ..self.new_release(view, &request)
-            }
+                services: release_planner::unfinished_services(view, rollback, transaction.now),
+                ..self.new_release(view, &ReleaseRequest::for_rollback(view, id, stack, rollback))
+            };
+            submitted = Some(transaction.submit(release, RunningJobs::Await)?);
+            Ok(())
         };
-        self.submit_release(&BTreeMap::new(), RunningJobs::Await, &DeploymentRecord::default(), &release)
-            .await
+        let view = self.commit_transaction(&mut decide).await?;
+        Ok(stored(&view, submitted))
     }
 
     /// Refuses a client that may not change a stack.
@@ -85,41 +81,26 @@ impl Control {
         Ok(self.proposer.authorize(view, Operation::Edit(&release.into()))?)
     }
 
-    async fn submit_release(
-        &self,
-        facts: &BTreeMap<String, RiskFacts>,
-        running_jobs: RunningJobs,
-        record: &DeploymentRecord,
-        release: &(dyn Fn(&View) -> Release + Sync),
-    ) -> Result<Arc<Release>, Error> {
-        let mut submitted = None;
-        let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
-            let release = release(&transaction.view);
-            self.authorize_release(&transaction.view, &release.stack)?;
-            let release = transaction.submit(release, facts, running_jobs)?;
-            let changes = record_deployment(&transaction.view, &release.stack, record, transaction.now);
-            transaction.apply(changes)?;
-            submitted = Some(release);
-            Ok(())
-        };
-        let view = self.commit_transaction(&mut decide).await?;
-        let release = submitted.expect("a transaction is decided before its commit");
-        Ok(view.release(release.id).cloned().unwrap_or_else(|| Arc::new(release)))
-    }
-
     /// Ends a release without a rollback, so that nothing further of it starts. One that has ended keeps its outcome.
     pub async fn cancel_release(&self, stack: &str, id: ReleaseId) -> Result<Arc<Release>, Error> {
-        let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
+        let mut decide = |transaction: &mut Transaction<'_>| -> Result<(), Error> {
             self.authorize_release(&transaction.view, stack)?;
-            let mut release = Arc::unwrap_or_clone(find_release(&transaction.view, stack, id)?);
-            if release.state.has_ended() {
-                return Ok(());
-            }
-            transaction.cancel_revisions(&release)?;
-            outcome::end(&mut release, ReleaseState::Cancelled, None);
-            transaction.put(release)
+            find_release(&transaction.view, stack, id)?;
+            Ok(transaction.cancel_release(id)?)
         };
         find_release(&self.commit_transaction(&mut decide).await?, stack, id)
+    }
+
+    /// Stops the running jobs of a stack that have no schedule, and returns their names.
+    pub async fn stop_jobs(&self, stack: &str) -> Result<Vec<String>, Error> {
+        let mut names = Vec::new();
+        let mut decide = |transaction: &mut Transaction<'_>| -> Result<(), Error> {
+            self.authorize_release(&transaction.view, stack)?;
+            names = transaction.stop_jobs(stack)?;
+            Ok(())
+        };
+        self.commit_transaction(&mut decide).await?;
+        Ok(names)
     }
 
     /// Continues releases while this manager is the leader.
@@ -157,14 +138,11 @@ impl Control {
         let stacks: Vec<&str> = view.stacks_with_releases().collect();
         let mut result = Ok(());
         for stack in stacks {
-            let mut decide = |transaction: &mut Transaction| {
-                if queue::is_being_removed(&transaction.view, stack, transaction.now) {
-                    return Ok(());
-                }
-                transaction.advance(stack)
+            let mut decide = |transaction: &mut Transaction<'_>| -> Result<(), Error> {
+                Ok(transaction.continue_releases(stack)?)
             };
             // Most rounds change nothing, and need no linearizable read.
-            let mut trial = Transaction::new(self, &view);
+            let mut trial = self.transaction(&view, None);
             if decide(&mut trial).is_ok() && trial.into_changes().is_empty() {
                 continue;
             }
@@ -179,12 +157,23 @@ impl Control {
     /// Commits a decision, whose steps are authorized for the users of their releases.
     async fn commit_transaction(&self, decide: &mut Decision<'_>) -> Result<View, Error> {
         let updated = self.proposer().update(|view| {
-            let mut transaction = Transaction::new(self, view);
+            let mut transaction = self.transaction(view, None);
             decide(&mut transaction)?;
             Ok(transaction.into_changes())
         });
         updated.await
     }
+
+    fn transaction<'a>(&'a self, view: &View, request: Option<&'a ReleaseRequest>) -> Transaction<'a> {
+        let validator = ReleaseValidator { control: self, request };
+        Transaction::new(validator, view, self.proposer.now(), rand::random::<u128>)
+    }
 }
 
-type Decision<'a> = dyn FnMut(&mut Transaction) -> Result<(), Error> + Send + 'a;
+/// Returns a submitted release as the log has it, if it was stored.
+fn stored(view: &View, submitted: Option<Release>) -> Arc<Release> {
+    let release = submitted.expect("a transaction is decided before its commit");
+    view.release(release.id).cloned().unwrap_or_else(|| Arc::new(release))
+}
+
+type Decision<'a> = dyn FnMut(&mut Transaction<'_>) -> Result<(), Error> + Send + 'a;

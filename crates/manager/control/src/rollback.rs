@@ -5,9 +5,9 @@ use std::sync::Arc;
 use authorization::Operation;
 use model::{Release, ReleaseKind, Revision, RevisionAction, RevisionId, ServiceId};
 use orchestrator::revision::{Action, Rollback, RollbackError, Step};
+use release_planner::{apply_dry_run, order_by_dry_run};
 use store::{Change, View};
 
-use crate::step_order::{apply_dry_run, order_by_dry_run};
 use crate::{Control, Error, ErrorKind, find, release};
 
 /// The revision that a rollback restores.
@@ -145,13 +145,13 @@ impl Control {
     fn order_steps(&self, mut view: View, steps: Vec<Step>) -> Result<Vec<Step>, Error> {
         let attempt =
             |step: &Step| self.try_step(&mut view, step).map_err(|error| error.of_service(&step.name));
-        order_by_dry_run(steps, |_, _| false, attempt)
+        order_by_dry_run(steps, |_| None, attempt).into_result()
     }
 
     fn try_step(&self, view: &mut View, step: &Step) -> Result<(), Error> {
         let changes = self.step_changes(view, step)?;
         self.proposer.authorize_changes(view, &changes)?;
-        apply_dry_run(view, self.proposer.now(), changes)
+        Ok(apply_dry_run(view, self.proposer.now(), changes)?)
     }
 
     fn step_changes(&self, view: &View, step: &Step) -> Result<Vec<Change>, Error> {

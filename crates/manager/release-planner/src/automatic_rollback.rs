@@ -11,11 +11,11 @@ use orchestrator::revision::{self, Action, Rollback, Step};
 use orchestrator::{AutomaticRollback, kept_image_note};
 use store::View;
 
-use super::edit::is_valid;
-use super::step;
+use crate::edit::is_valid;
+use crate::step;
 
 /// Returns `true` if a failed release stays as it is. The `pause` of the failed service takes precedence over the default.
-pub(super) fn pauses(view: &View, failed: &Release) -> bool {
+pub(crate) fn pauses(view: &View, failed: &Release) -> bool {
     let culprit = failed
         .services
         .iter()
@@ -26,7 +26,7 @@ pub(super) fn pauses(view: &View, failed: &Release) -> bool {
 }
 
 /// Reduces the rollback of a stack to the changes of a failed release, and of the superseded ones before it.
-pub(super) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> AutomaticRollback {
+pub(crate) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> AutomaticRollback {
     let releases = || view.releases_of_stack(&failed.stack).map(|it| &**it);
     let superseded = releases().filter(|it| {
         it.state == ReleaseState::Superseded && it.sequence < failed.sequence && it.number > Some(rollback.to)

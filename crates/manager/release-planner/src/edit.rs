@@ -7,7 +7,7 @@ use store::View;
 
 /// An update of the requested spec of a service.
 #[derive(Clone, Copy)]
-pub(super) struct SpecEdit<'a> {
+pub(crate) struct SpecEdit<'a> {
     pub service: &'a Service,
     pub after: &'a ServiceSpec,
 }
@@ -53,7 +53,7 @@ impl SpecEdit<'_> {
 }
 
 /// Checks a spec of a service without the objects to which it refers, which other steps may yet change.
-pub(super) fn is_valid(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
+pub(crate) fn is_valid(view: &View, service: &Service, spec: &ServiceSpec) -> bool {
     let mut spec = spec.clone();
     spec.endpoint.route_format = route_resolution::label_format(view, &spec, Some(service));
     spec.validate().is_ok() && spec.validate_scaling().is_ok()

@@ -2,29 +2,28 @@
 
 use model::{Release, Service, StopCause, Task, TaskState};
 use orchestrator::revision;
-use store::Change;
+use store::{Change, Conflict};
 
-use super::queue;
-use super::transaction::Transaction;
-use crate::{Control, Error};
+use crate::{Transaction, Validator, queue};
 
-impl Control {
-    /// Stops the running jobs of a stack that have no schedule, and returns their names.
-    pub async fn stop_jobs(&self, stack: &str) -> Result<Vec<String>, Error> {
-        let mut jobs = Vec::new();
-        let mut decide = |transaction: &mut Transaction| -> Result<(), Error> {
-            self.authorize_release(&transaction.view, stack)?;
-            jobs = queue::active_jobs(&transaction.view, stack, transaction.now);
-            jobs.iter().try_for_each(|job| transaction.stop_job(job))
-        };
-        self.commit_transaction(&mut decide).await?;
-        Ok(jobs.iter().map(|job| job.spec.name.clone()).collect())
-    }
+/// What a new release does about the jobs that delay it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RunningJobs {
+    Await,
+    /// It also supersedes all earlier releases, which would otherwise start their own jobs or rollbacks.
+    Stop,
 }
 
-impl Transaction {
+impl<V: Validator> Transaction<V> {
+    /// Stops the running jobs of a stack that have no schedule, and returns their names.
+    pub fn stop_jobs(&mut self, stack: &str) -> Result<Vec<String>, Conflict> {
+        let jobs = queue::active_jobs(&self.view, stack, self.now);
+        jobs.iter().try_for_each(|job| self.stop_job(job))?;
+        Ok(jobs.iter().map(|job| job.spec.name.clone()).collect())
+    }
+
     /// Ends all that a new release could wait for: the earlier releases, the migrations, and the jobs that it changes.
-    pub(super) fn preempt(&mut self, release: &Release) -> Result<(), Error> {
+    pub(crate) fn preempt(&mut self, release: &Release) -> Result<(), Conflict> {
         let view = self.view.clone();
         for earlier in view.releases_of_stack(&release.stack) {
             if !earlier.state.has_ended() {
@@ -39,7 +38,7 @@ impl Transaction {
         Ok(())
     }
 
-    fn stop_job(&mut self, job: &Service) -> Result<(), Error> {
+    fn stop_job(&mut self, job: &Service) -> Result<(), Conflict> {
         let mut changes = revision::cancel(&self.view, revision::requested(&self.view, job), self.now);
         for task in self.view.tasks_of_service(job.id).filter(|task| task.is_live()) {
             let mut task = Task::clone(task);

@@ -12,8 +12,8 @@ use model::{
 use orchestrator::revision::{self, Author};
 use store::{Change, Key, Object, View};
 
-use super::edit::SpecEdit;
-use super::{outcome, queue, step};
+use crate::edit::SpecEdit;
+use crate::{outcome, queue, step};
 
 /// A write of a service, in the state before it.
 struct LaterWrite<'a> {
@@ -49,7 +49,7 @@ enum Effect {
 }
 
 /// Returns the writes of releases that follow from changes with their revisions. `own` is the release that makes them.
-pub(crate) fn adjusted_releases(
+pub fn adjusted_releases(
     view: &View,
     author: &Author,
     own: Option<ReleaseId>,
@@ -77,7 +77,7 @@ pub(crate) fn adjusted_releases(
 }
 
 /// Returns the writes of the releases whose remaining steps could undo those of one that starts.
-pub(super) fn adjusted_for_start(view: &View, release: &Release) -> Vec<Change> {
+pub(crate) fn adjusted_for_start(view: &View, release: &Release) -> Vec<Change> {
     let writes = release.steps.iter().map(|step| {
         (release.stack.as_str(), LaterWrite { name: &step.name, kind: WriteKind::PlannedStep, changes: &[] })
     });

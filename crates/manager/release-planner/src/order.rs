@@ -5,18 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::{Release, ReleaseKind, ReleaseStep, ServiceSpec};
 use store::View;
 
-use super::queue::{dependencies, is_unscheduled_job};
-use super::replacement;
-use super::step::{self, Refusal};
-use super::transaction::Transaction;
-use crate::step_order::order_by_dry_run;
+use crate::queue::{dependencies, is_unscheduled_job, removed_running_job};
+use crate::{Error, Transaction, Validator, order_by_dry_run, replacement, step};
 
-impl Transaction {
+impl<V: Validator> Transaction<V> {
     /// Returns the steps in an order in which each is accepted.
-    pub(super) fn ordered_steps(&mut self, release: &Release) -> Result<Vec<ReleaseStep>, Refusal> {
+    pub(crate) fn ordered_steps(&mut self, release: &Release) -> Result<Vec<ReleaseStep>, Error<V::Error>> {
         self.created = step::created_services(&self.view, release);
-        let steps: Vec<&ReleaseStep> = release.steps.iter().collect();
+        let mut steps: Vec<&ReleaseStep> = release.steps.iter().collect();
         if release.kind != ReleaseKind::Deploy {
+            // The other steps must not wait for the end of a job.
+            steps.sort_by_key(|step| removed_running_job(&self.view, &release.stack, step).is_some());
             return self.try_phases(release, &[&steps[..]]);
         }
         let (puts, removals): (Vec<_>, Vec<_>) = steps.into_iter().partition(|step| step.spec().is_some());
@@ -64,7 +63,11 @@ impl Transaction {
         Some(ordered)
     }
 
-    fn try_phases(&self, release: &Release, phases: &[&[&ReleaseStep]]) -> Result<Vec<ReleaseStep>, Refusal> {
+    fn try_phases(
+        &self,
+        release: &Release,
+        phases: &[&[&ReleaseStep]],
+    ) -> Result<Vec<ReleaseStep>, Error<V::Error>> {
         let (mut view, mut ordered) = (self.view.clone(), Vec::new());
         for steps in phases {
             ordered.extend(self.try_phase(&mut view, release, steps.to_vec())?);
@@ -72,36 +75,23 @@ impl Transaction {
         Ok(ordered)
     }
 
-    /// Keeps the given order, except that a step follows those of its dependencies, since an update waits only for the
-    /// changes that it sees.
     fn try_phase(
         &self,
         view: &mut View,
         release: &Release,
         remaining: Vec<&ReleaseStep>,
-    ) -> Result<Vec<ReleaseStep>, Refusal> {
+    ) -> Result<Vec<ReleaseStep>, Error<V::Error>> {
         // Rollbacks do not wait, and first starts also wait for services that do not exist yet.
         let has_updates = release.kind == ReleaseKind::Deploy
             && remaining.iter().any(|step| {
                 step::current(view, &release.stack, step).is_some() && step::is_change(view, release, step)
             });
-        let mut awaited: BTreeSet<&str> =
-            remaining.iter().copied().filter(|_| has_updates).map(|step| step.name.as_str()).collect();
-        let mut known_count = 0;
-        let ordered = order_by_dry_run(
+        let order = order_by_dry_run(
             remaining,
-            |step, accepted| {
-                for step in &accepted[known_count..] {
-                    awaited.remove(step.name.as_str());
-                }
-                known_count = accepted.len();
-                step.spec().into_iter().flat_map(dependencies).any(|name| awaited.contains(name))
-            },
-            |step| {
-                self.try_step(view, release, step)
-                    .map_err(|error| Refusal { service: step.name.clone(), error })
-            },
-        )?;
+            |step| if has_updates { step.spec() } else { None },
+            |step| self.try_step(view, release, step),
+        );
+        let ordered = order.into_result()?;
         Ok(ordered.into_iter().map(|step| ReleaseStep { awaits_migrations: false, ..step.clone() }).collect())
     }
 }

@@ -7,10 +7,10 @@ use model::{
     FailureCause, Release, ReleaseFailure, ReleaseFailureAction, ReleaseKind, ReleaseState, RevisionState,
     StepAction, StepResult, Takeover, Timestamp,
 };
-use orchestrator::revision;
+use orchestrator::revision::{self, Action, Rollback};
 use store::View;
 
-use super::{queue, replacement};
+use crate::{queue, replacement};
 
 /// It exceeds the time that an update gives a task to listen or to get a place, whose failure names the cause.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(10 * 60);
@@ -18,7 +18,7 @@ const CHANGED: &str = "another command has changed the service";
 const REMOVED: &str = "the service was removed";
 
 /// Returns the outcome of a running release with its reason, once it has one.
-pub(super) fn decide(
+pub(crate) fn decide(
     view: &View,
     release: &Release,
     now: Timestamp,
@@ -36,7 +36,7 @@ pub(super) fn decide(
 }
 
 /// Returns `true` if the next step is a final removal, whose service still has to serve.
-pub(super) fn awaits_successors(view: &View, release: &Release, now: Timestamp) -> bool {
+pub(crate) fn awaits_successors(view: &View, release: &Release, now: Timestamp) -> bool {
     if !replacement::has_only_final_removals(release) {
         return false;
     }
@@ -58,12 +58,36 @@ fn stall(view: &View, release: &Release, now: Timestamp) -> Option<(ReleaseState
     is_stalled.then(|| (ReleaseState::Failed, Some(because("", &reason))))
 }
 
-pub(super) fn principal(release: &Release) -> Option<Principal> {
+/// Returns the services that have their restored specs already, but do not run well with them yet. A rollback is judged by
+/// these too, so that its repetition waits or fails as the first attempt does.
+pub fn unfinished_services(view: &View, rollback: &Rollback, now: Timestamp) -> Vec<StepResult> {
+    let kept = rollback.steps.iter().filter(|step| matches!(step.action, Action::Keep) && !step.runs_once);
+    let mut results = Vec::new();
+    for service in kept.filter_map(|step| view.service_by_name(&step.name)) {
+        let Some(state) = queue::state_of(view, service, now) else { continue };
+        if !state.is_final() || (state.is_failure() && !revision::has_recovered(view, service, now)) {
+            let (name, revision) = (service.spec.name.clone(), revision::requested(view, service));
+            results.push(StepResult { name, action: StepAction::Keep, revision });
+        }
+    }
+    results
+}
+
+/// Returns the user whose role limits the steps of a release; `None` for full access.
+pub fn principal(view: &View, release: &Release) -> Option<Principal> {
+    // It restores only stored specs, and the removal of a user must not leave a stack half deployed.
+    if matches!(release.kind, ReleaseKind::AutomaticRollback { .. }) && is_user_removed(view, release) {
+        return None;
+    }
+    stored_principal(release)
+}
+
+fn stored_principal(release: &Release) -> Option<Principal> {
     release.principal.clone().map(|(name, certificate_digest)| Principal { name, certificate_digest })
 }
 
-pub(super) fn is_user_removed(view: &View, release: &Release) -> bool {
-    principal(release).is_some_and(|it| it.find(view).is_err())
+pub(crate) fn is_user_removed(view: &View, release: &Release) -> bool {
+    stored_principal(release).is_some_and(|it| it.find(view).is_err())
 }
 
 fn of_revisions(
@@ -116,7 +140,7 @@ fn of_revisions(
 }
 
 /// Returns the reason why a release cannot succeed after a takeover.
-pub(super) fn loss(service: &str, takeover: Takeover) -> Option<ReleaseFailure> {
+pub(crate) fn loss(service: &str, takeover: Takeover) -> Option<ReleaseFailure> {
     match takeover {
         Takeover::Lossless => None,
         Takeover::Changed | Takeover::MigrationChanged => Some(because(service, CHANGED)),
@@ -148,12 +172,12 @@ fn failure(service: &str, state: &RevisionState) -> ReleaseFailure {
     ReleaseFailure { task: failure.task, ..because(service, &failure.message) }
 }
 
-pub(super) fn because(service: &str, reason: &str) -> ReleaseFailure {
+pub(crate) fn because(service: &str, reason: &str) -> ReleaseFailure {
     ReleaseFailure { service: service.to_owned(), reason: reason.to_owned(), task: None }
 }
 
 /// Sets the outcome, and discards the remaining steps with their credentials.
-pub(super) fn end(release: &mut Release, state: ReleaseState, failure: Option<ReleaseFailure>) {
+pub(crate) fn end(release: &mut Release, state: ReleaseState, failure: Option<ReleaseFailure>) {
     (release.state, release.failure) = (state, failure);
     release.steps.clear();
 }

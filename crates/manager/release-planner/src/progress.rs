@@ -1,7 +1,6 @@
 //! The transitions of the releases of a stack.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
@@ -9,12 +8,11 @@ use model::{
     RevisionState, ServiceId, StepAction, StepResult,
 };
 use orchestrator::revision::{self, Rollback};
-use store::{Change, View};
+use store::{Change, Conflict, View};
 
-use super::step::{self, Refusal};
-use super::transaction::Transaction;
-use super::{ReleaseRequest, RunningJobs, automatic_rollback, later_write, outcome, queue};
-use crate::{Error, ErrorKind, RiskFacts};
+use crate::{
+    Error, RunningJobs, Transaction, Validator, automatic_rollback, later_write, outcome, queue, step,
+};
 
 const QUEUED_MAX: usize = 16;
 /// The number of kept releases of a stack. It exceeds that of its revisions.
@@ -22,18 +20,18 @@ const RELEASES_MAX: usize = 64;
 /// The time in which a client can read an outcome although the stack is gone.
 const OUTCOME_RETENTION: Duration = Duration::from_secs(60);
 
-impl Transaction {
+impl<V: Validator> Transaction<V> {
     /// Checks all steps of a new release, and starts or queues it.
-    pub(super) fn submit(
+    pub fn submit(
         &mut self,
         mut release: Release,
-        facts: &BTreeMap<String, RiskFacts>,
         running_jobs: RunningJobs,
-    ) -> Result<Release, Error> {
+    ) -> Result<Release, Error<V::Error>> {
         if let Some(known) = self.view.release(release.id) {
-            let conflict =
-                Error::new(ErrorKind::AlreadyExists, format!("another stack has the release {}", known.id));
-            return if known.stack == release.stack { Ok(Release::clone(known)) } else { Err(conflict) };
+            if known.stack != release.stack {
+                return Err(Error::ForeignId(known.id));
+            }
+            return Ok(Release::clone(known));
         }
         if running_jobs == RunningJobs::Stop {
             self.preempt(&release)?;
@@ -42,7 +40,6 @@ impl Transaction {
         if release.kind == ReleaseKind::Deploy {
             self.advance(&release.stack)?;
         }
-        self.risk_facts = Arc::new(facts.clone());
         if queue::start_blocker(&self.view, &release, self.now).is_some() {
             self.tune_at_once(&release)?;
         }
@@ -52,11 +49,7 @@ impl Transaction {
         } else if self.in_state(&release.stack, ReleaseState::Queued).len() < QUEUED_MAX {
             self.ordered_steps(&release)?;
         } else {
-            let stack = &release.stack;
-            let text = format!(
-                "stack {stack} has {QUEUED_MAX} queued releases: wait, or end one with `drover stack cancel`"
-            );
-            return Err(Error::new(ErrorKind::FailedPrecondition, text));
+            return Err(Error::QueueFull { stack: release.stack, count: QUEUED_MAX });
         }
         if release.kind == ReleaseKind::Deploy {
             self.restrict_earlier_specs(&release)?;
@@ -70,15 +63,22 @@ impl Transaction {
         Ok(release)
     }
 
-    /// Makes the changes that are due in a stack.
-    pub(super) fn advance(&mut self, stack: &str) -> Result<(), Error> {
+    /// Makes the changes that are due in a stack, unless its services are being removed.
+    pub fn continue_releases(&mut self, stack: &str) -> Result<(), Conflict> {
+        if queue::is_being_removed(&self.view, stack, self.now) {
+            return Ok(());
+        }
+        self.advance(stack)
+    }
+
+    fn advance(&mut self, stack: &str) -> Result<(), Conflict> {
         for id in self.in_state(stack, ReleaseState::Running) {
             let Some(mut release) = self.unfinished(id) else { continue };
             if !release.steps.is_empty()
                 && outcome::decide(&self.view, &release, self.now).is_none()
-                && let Err(Refusal { service, error }) = self.execute(&mut release)
+                && let Err(error) = self.execute(&mut release)
             {
-                self.fail(&mut release, outcome::because(&service, &error.message))?;
+                self.fail(&mut release, error.failure())?;
             } else {
                 self.conclude(&mut release)?;
             }
@@ -101,7 +101,7 @@ impl Transaction {
         self.view.release(id).filter(|it| !it.state.has_ended()).map(|it| Release::clone(it))
     }
 
-    fn start(&mut self, release: &mut Release) -> Result<(), Refusal> {
+    fn start(&mut self, release: &mut Release) -> Result<(), Error<V::Error>> {
         self.supersede(release)?;
         release.steps = self.ordered_steps(release)?;
         release.state = ReleaseState::Running;
@@ -109,23 +109,20 @@ impl Transaction {
     }
 
     /// Starts a release whose refusal no request can return. It then fails without any change.
-    fn start_unattended(&mut self, mut release: Release) -> Result<(), Error> {
+    fn start_unattended(&mut self, mut release: Release) -> Result<(), Conflict> {
         let (mut attempt, mut started) = (self.clone(), release.clone());
-        match attempt.start(&mut started).and_then(|()| Ok(attempt.check()?)) {
+        let result = attempt
+            .start(&mut started)
+            .and_then(|()| self.validator.check_entry(attempt.clone().into_changes()).map_err(Error::Entry));
+        match result {
             Ok(()) => (*self, release) = (attempt, started),
-            Err(Refusal { service, error }) => {
-                outcome::end(
-                    &mut release,
-                    ReleaseState::Failed,
-                    Some(outcome::because(&service, &error.message)),
-                );
-            }
+            Err(error) => outcome::end(&mut release, ReleaseState::Failed, Some(error.failure())),
         }
         self.put(release)
     }
 
     /// Ends the releases that a successor replaces as a whole, and takes its services out of the steps of the others.
-    fn supersede(&mut self, successor: &Release) -> Result<(), Error> {
+    fn supersede(&mut self, successor: &Release) -> Result<(), Conflict> {
         let view = self.view.clone();
         for other in view.releases_of_stack(&successor.stack).filter(|it| is_replaced(&view, it, successor)) {
             self.supersede_release(&view, other, successor)?;
@@ -135,12 +132,12 @@ impl Transaction {
     }
 
     /// Ends a release and its waiting updates. `view` is the state before the successor.
-    pub(super) fn supersede_release(
+    pub(crate) fn supersede_release(
         &mut self,
         view: &View,
         other: &Release,
         successor: &Release,
-    ) -> Result<(), Error> {
+    ) -> Result<(), Conflict> {
         for id in own_revisions(view, other) {
             let Some(service) = view.service(id.service) else { continue };
             let is_repeated = || successor.steps.iter().any(|step| step.name == service.spec.name);
@@ -159,10 +156,10 @@ impl Transaction {
     }
 
     /// Executes steps until one has to wait.
-    fn execute(&mut self, release: &mut Release) -> Result<(), Refusal> {
+    fn execute(&mut self, release: &mut Release) -> Result<(), Error<V::Error>> {
         // Services that are created together get their nodes in the order of their ids.
         let ids: BTreeSet<ServiceId> =
-            release.steps.iter().map(|_| ServiceId::from_bits(rand::random())).collect();
+            release.steps.iter().map(|_| ServiceId::from_bits((self.new_id)())).collect();
         self.created = step::created_services(&self.view, release);
         for id in ids {
             if queue::awaited_migration(&self.view, release, self.now).is_some()
@@ -175,18 +172,18 @@ impl Transaction {
                 return Ok(self.cancel(requested)?);
             }
             if let Err(error) = self.execute_step(release, id) {
-                let is_conflict = matches!(error.kind, ErrorKind::Invalid | ErrorKind::FailedPrecondition);
+                let is_conflict = matches!(&error, Error::Step { error, .. } if V::is_conflict(error));
                 if is_conflict && queue::may_get_resources(&self.view, release, self.now) {
                     break;
                 }
-                return Err(Refusal { service: release.steps[0].name.clone(), error });
+                return Err(error);
             }
         }
         Ok(())
     }
 
     /// Ends a release that has an outcome.
-    fn conclude(&mut self, release: &mut Release) -> Result<(), Error> {
+    fn conclude(&mut self, release: &mut Release) -> Result<(), Conflict> {
         match outcome::decide(&self.view, release, self.now) {
             Some((ReleaseState::Failed, Some(failure))) => return self.fail(release, failure),
             Some((state, failure)) => outcome::end(release, state, failure),
@@ -195,7 +192,7 @@ impl Transaction {
         self.scale_down_if_due(release)
     }
 
-    fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Error> {
+    fn fail(&mut self, release: &mut Release, failure: ReleaseFailure) -> Result<(), Conflict> {
         // A default rollback may not follow, as in a first deployment. If it does, it ends these jobs itself.
         let keeps_jobs = (release.failure_action == ReleaseFailureAction::Pause || release.is_default_action)
             && !outcome::is_user_removed(&self.view, release);
@@ -207,11 +204,9 @@ impl Transaction {
         outcome::end(release, ReleaseState::Failed, Some(failure));
         self.put(release.clone())?;
         let Some(rollback) = self.plan_rollback(release) else { return Ok(()) };
-        let id = ReleaseId::from_bits(rand::random());
+        let id = ReleaseId::from_bits((self.new_id)());
         release.rollback = Some(id);
-        let request = ReleaseRequest::for_rollback(&self.view, id, &release.stack, &rollback);
-        let successor = self.control_of(release).new_release(&self.view, &request);
-        self.risk_facts = Arc::default();
+        let successor = self.validator.rollback_release(&self.view, release, id, &rollback);
         self.start_unattended(Release {
             kind: ReleaseKind::AutomaticRollback { to: rollback.to },
             ..successor
@@ -241,22 +236,25 @@ impl Transaction {
         (!decision.is_refused && !rollback.steps.is_empty()).then_some(rollback)
     }
 
-    /// Ensures that nothing further of a release starts.
-    pub(super) fn cancel_revisions(&mut self, release: &Release) -> Result<(), Error> {
+    /// Ends an unfinished release without a rollback, so that nothing further of it starts.
+    pub fn cancel_release(&mut self, id: ReleaseId) -> Result<(), Conflict> {
+        let Some(mut release) = self.unfinished(id) else { return Ok(()) };
         // In a later view, a cancelled dependency would fail the updates that wait for it.
         let (view, now) = (self.view.clone(), self.now);
-        own_revisions(&view, release)
-            .into_iter()
-            .try_for_each(|id| self.apply(revision::cancel(&view, id, now)))
+        for id in own_revisions(&view, &release) {
+            self.apply(revision::cancel(&view, id, now))?;
+        }
+        outcome::end(&mut release, ReleaseState::Cancelled, None);
+        self.put(release)
     }
 
-    fn cancel(&mut self, id: RevisionId) -> Result<(), Error> {
+    fn cancel(&mut self, id: RevisionId) -> Result<(), Conflict> {
         let changes = revision::cancel(&self.view, id, self.now);
         self.apply(changes)
     }
 
     /// Deletes the oldest releases, and those of a removed stack.
-    fn expire(&mut self, stack: &str) -> Result<(), Error> {
+    fn expire(&mut self, stack: &str) -> Result<(), Conflict> {
         let view = self.view.clone();
         let is_removed =
             view.services_of_stack(stack).next().is_none() && view.removals_of_stack(stack).next().is_none();

@@ -11,7 +11,7 @@ use model::{
 use orchestrator::revision;
 use store::{Draft, Env, Touched, View};
 
-use super::step;
+use crate::step;
 
 /// The time for the leader to plan a write: to create the tasks of a job, or to release a port.
 const PLANNING_TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 const REMOVAL_PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// Returns `true` while a removal may be one of a series, during which no step or rollback may create a service.
-pub(super) fn is_being_removed(view: &View, stack: &str, now: Timestamp) -> bool {
+pub(crate) fn is_being_removed(view: &View, stack: &str, now: Timestamp) -> bool {
     view.removals_of_stack(stack)
         .any(|it| it.action == RevisionAction::Remove && now < it.at.plus(REMOVAL_PAUSE_MAX))
 }
@@ -41,7 +41,7 @@ pub fn release_wait_reason(view: &View, release: &Release, now: Timestamp) -> Op
 }
 
 /// Returns the reason why a release may not start. Rollbacks never wait.
-pub(super) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> Option<String> {
+pub(crate) fn start_blocker(view: &View, release: &Release, now: Timestamp) -> Option<String> {
     if release.kind != ReleaseKind::Deploy {
         return None;
     }
@@ -84,20 +84,20 @@ fn running_migration(view: &View, release: &Release, now: Timestamp) -> Option<A
 }
 
 /// Returns the jobs without a schedule that run, or are about to.
-pub(super) fn active_jobs(view: &View, stack: &str, now: Timestamp) -> Vec<Arc<Service>> {
+pub(crate) fn active_jobs(view: &View, stack: &str, now: Timestamp) -> Vec<Arc<Service>> {
     let services = view.services_of_stack(stack);
     services.filter(|job| is_running_job(view, job) || is_starting_job(view, job, now)).cloned().collect()
 }
 
 /// Returns `true` for a migration, and for a job that a remaining step changes or removes.
-pub(super) fn is_obstacle(view: &View, release: &Release, job: &Service) -> bool {
+pub(crate) fn is_obstacle(view: &View, release: &Release, job: &Service) -> bool {
     let name = &job.spec.name;
     needs_completion(view, release, name)
         || release.steps.iter().any(|step| step.name == *name && step::is_change(view, release, step))
 }
 
 /// Returns `true` during the grace period of a job that a user has stopped.
-pub(super) fn is_stopping_job(view: &View, job: &Service) -> bool {
+pub(crate) fn is_stopping_job(view: &View, job: &Service) -> bool {
     view.tasks_of_service(job.id).any(|task| {
         orchestrator::is_stopped_by_user(task)
             && task.is_stopping()
@@ -105,7 +105,7 @@ pub(super) fn is_stopping_job(view: &View, job: &Service) -> bool {
     })
 }
 
-pub(super) fn is_running_job(view: &View, job: &Service) -> bool {
+pub(crate) fn is_running_job(view: &View, job: &Service) -> bool {
     is_unscheduled_job(&job.spec)
         && view
             .tasks_of_service(job.id)
@@ -125,7 +125,7 @@ fn is_being_planned(service: &Service, now: Timestamp) -> bool {
 }
 
 /// Returns `true` if neither a release nor a task for which it waits has changed for this time, beyond `monitor` and `delay`.
-pub(super) fn is_stalled(view: &View, release: &Release, now: Timestamp, timeout: Duration) -> bool {
+pub(crate) fn is_stalled(view: &View, release: &Release, now: Timestamp, timeout: Duration) -> bool {
     let has_progress = |service: &Arc<Service>| {
         let configs = service.spec.update.iter().chain(&service.spec.rollback);
         let pause = configs.map(|it| it.delay.saturating_add(it.monitor.unwrap_or_default())).max();
@@ -144,7 +144,7 @@ pub(super) fn is_stalled(view: &View, release: &Release, now: Timestamp, timeout
 
 /// Returns `true` while a job of a release runs, or a node pulls an image, waits for a health check or stops a task. These
 /// write no status.
-pub(super) fn has_working_task(view: &View, release: &Release) -> bool {
+pub(crate) fn has_working_task(view: &View, release: &Release) -> bool {
     let is_working = |task: &Arc<Task>| {
         let is_starting = matches!(task.status.state, TaskState::Preparing | TaskState::Starting);
         let is_stopping = task.is_stopping() && task.may_be_running();
@@ -158,7 +158,7 @@ pub(super) fn has_working_task(view: &View, release: &Release) -> bool {
 }
 
 /// Returns a job that has to succeed before the next step.
-pub(super) fn awaited_migration<'a>(
+pub(crate) fn awaited_migration<'a>(
     view: &'a View,
     release: &'a Release,
     now: Timestamp,
@@ -170,7 +170,7 @@ pub(super) fn awaited_migration<'a>(
 }
 
 /// Returns `true` if a service or a remaining step depends on the completion of a job.
-pub(super) fn needs_completion(view: &View, release: &Release, job: &str) -> bool {
+pub(crate) fn needs_completion(view: &View, release: &Release, job: &str) -> bool {
     let specs = view
         .services()
         .map(|it| it.requested_spec())
@@ -180,7 +180,7 @@ pub(super) fn needs_completion(view: &View, release: &Release, job: &str) -> boo
 }
 
 /// Returns the job that a step removes, while a task of it runs.
-pub(super) fn removed_running_job<'a>(
+pub(crate) fn removed_running_job<'a>(
     view: &'a View,
     stack: &str,
     step: &ReleaseStep,
@@ -190,7 +190,7 @@ pub(super) fn removed_running_job<'a>(
 }
 
 /// Returns `true` if the service of an earlier step may still give up a port, route or volume that the next one needs.
-pub(super) fn may_get_resources(view: &View, release: &Release, now: Timestamp) -> bool {
+pub(crate) fn may_get_resources(view: &View, release: &Release, now: Timestamp) -> bool {
     let wanted =
         release.steps.first().and_then(ReleaseStep::spec).into_iter().flat_map(|it| &it.endpoint.ports);
     let wanted: BTreeSet<u16> = wanted.map(|port| port.published).collect();
@@ -205,27 +205,32 @@ pub(super) fn may_get_resources(view: &View, release: &Release, now: Timestamp) 
 
 /// Returns `true` if the next pass changes the ports of a service. After a time without a leader, it is late.
 fn is_allocation_due(view: &View, service: &Service, now: Timestamp) -> bool {
-    let (mut draft, mut next_id) = (Draft::new(view.clone()), rand::random::<u128>);
+    // The draft is discarded, so its ids only have to differ.
+    let (mut draft, mut last_id) = (Draft::new(view.clone()), 0_u128);
+    let mut next_id = || {
+        last_id += 1;
+        last_id
+    };
     allocator::plan(&mut draft, &Touched::Everything, &mut Env::new(now, &mut next_id));
     draft.view().service(service.id).is_some_and(|planned| planned.endpoint.ports != service.endpoint.ports)
 }
 
 /// Returns the services of the executed steps.
-pub(super) fn services_of<'a>(
+pub(crate) fn services_of<'a>(
     view: &'a View,
     release: &'a Release,
 ) -> impl Iterator<Item = &'a Arc<Service>> {
     release.services.iter().filter_map(|result| view.service(result.revision.service))
 }
 
-pub(super) fn state_of(view: &View, service: &Service, now: Timestamp) -> Option<RevisionState> {
+pub(crate) fn state_of(view: &View, service: &Service, now: Timestamp) -> Option<RevisionState> {
     revision::state(view, revision::requested(view, service), now)
 }
 
-pub(super) fn is_unscheduled_job(spec: &ServiceSpec) -> bool {
+pub(crate) fn is_unscheduled_job(spec: &ServiceSpec) -> bool {
     spec.mode.is_job() && spec.schedule().is_none()
 }
 
-pub(super) fn dependencies(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
+pub(crate) fn dependencies(spec: &ServiceSpec) -> impl Iterator<Item = &str> {
     spec.labels.extensions().dependencies.iter().map(|dependency| dependency.service.as_str())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use model::{Release, ReleaseKind, ReleaseState, Service};
 use store::View;
 
-use super::queue;
+use crate::queue;
 
 /// Returns a running job that keeps an unfinished release from changing services.
 pub fn blocking_job<'a>(view: &'a View, release: &'a Release) -> Option<&'a Arc<Service>> {

@@ -7,10 +7,10 @@ use model::{
 };
 use store::{Change, View};
 
-use super::step;
+use crate::step;
 
 /// Returns `true` if the service of a removal has to serve until the other steps have succeeded.
-pub(super) fn is_removed_last(view: &View, release: &Release, removal: &ReleaseStep) -> bool {
+pub(crate) fn is_removed_last(view: &View, release: &Release, removal: &ReleaseStep) -> bool {
     let Some(old) = step::current(view, &release.stack, removal) else { return false };
     let moves_clients = |spec: &ServiceSpec| {
         let (name, spec) = (&old.spec.name, route_resolution::with_format(view, spec));
@@ -47,7 +47,7 @@ fn may_run_beside_successor(view: &View, service: &Service) -> bool {
 }
 
 /// Returns the state against which the next step is checked. Final removals have freed their routes and ports in it.
-pub(super) fn view_for_step(view: &View, release: &Release) -> View {
+pub(crate) fn view_for_step(view: &View, release: &Release) -> View {
     let mut after = view.clone();
     if !has_only_final_removals(release) {
         for service in replaced_services(view, release) {
@@ -57,13 +57,13 @@ pub(super) fn view_for_step(view: &View, release: &Release) -> View {
     after
 }
 
-pub(super) fn has_only_final_removals(release: &Release) -> bool {
+pub(crate) fn has_only_final_removals(release: &Release) -> bool {
     release.final_removals().len() == release.steps.len()
 }
 
 /// Returns `true` if a service of a release has its image but no place for any task, and would get one from the replicas of
 /// the `others`. With a place for one task, the new version has to succeed first.
-pub(super) fn needs_room(view: &View, release: &Release, others: &[&Arc<Service>], now: Timestamp) -> bool {
+pub(crate) fn needs_room(view: &View, release: &Release, others: &[&Arc<Service>], now: Timestamp) -> bool {
     let written = release.services.iter().filter(|result| result.action.writes_spec());
     written.filter_map(|result| view.service(result.revision.service)).any(|service| {
         let live = view.tasks_of_service(service.id).filter(|task| task.is_live());
@@ -80,7 +80,7 @@ pub(super) fn needs_room(view: &View, release: &Release, others: &[&Arc<Service>
 }
 
 /// Returns `true` while an earlier replica of a proxied service finishes its requests, which may need a replaced service.
-pub(super) fn has_draining_client(view: &View, release: &Release) -> bool {
+pub(crate) fn has_draining_client(view: &View, release: &Release) -> bool {
     let services = release.services.iter().filter_map(|result| view.service(result.revision.service));
     let mut tasks = services
         .filter(|service| service.spec.is_proxied())
@@ -90,7 +90,7 @@ pub(super) fn has_draining_client(view: &View, release: &Release) -> bool {
     })
 }
 
-pub(super) fn replaced_services<'a>(view: &'a View, release: &'a Release) -> Vec<&'a Arc<Service>> {
+pub(crate) fn replaced_services<'a>(view: &'a View, release: &'a Release) -> Vec<&'a Arc<Service>> {
     release
         .final_removals()
         .iter()

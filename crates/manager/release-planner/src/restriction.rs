@@ -5,15 +5,13 @@ use std::collections::BTreeSet;
 use model::{Release, ReleaseOperation, Service, ServiceSpec, Timestamp, TuningChange};
 use orchestrator::revision::{Event, TunedSpecs, transition};
 use route::{AuthServer, Route};
-use store::{Change, View};
+use store::{Change, Conflict, View};
 
-use super::step;
-use super::transaction::Transaction;
-use crate::Error;
+use crate::{Transaction, Validator, step};
 
-impl Transaction {
+impl<V: Validator> Transaction<V> {
     /// Adds the restrictions in the specs of a submitted release to all specs that are in effect before them.
-    pub(super) fn restrict_earlier_specs(&mut self, release: &Release) -> Result<(), Error> {
+    pub(crate) fn restrict_earlier_specs(&mut self, release: &Release) -> Result<(), Conflict> {
         let view = self.view.clone();
         let written = release.services.iter().filter(|it| it.action.writes_spec()).filter_map(|it| {
             let service = view.service(it.revision.service)?;
@@ -24,7 +22,7 @@ impl Transaction {
         for (service, wanted) in written.chain(remaining).filter(|(it, _)| !it.spec.mode.is_job()) {
             let added = AddedRestrictions { view: &self.view, release, service, wanted };
             let mut changes = Vec::from_iter(added.service_change(self.now));
-            if self.control_of(release).proposer.authorize_changes(&self.view, &changes).is_ok() {
+            if self.validator.authorize(&self.view, release, &changes).is_ok() {
                 changes.extend(added.step_changes());
                 self.apply(changes)?;
             }

@@ -6,41 +6,32 @@ use model::{
     Mode, Release, ReleaseKind, ReleaseOperation, ReleaseStep, Risk, Service, ServiceId, ServiceSpec,
     StepAction, StepResult,
 };
-use orchestrator::revision;
+use orchestrator::revision::{self, Author};
 use store::{Change, View};
 
-use super::transaction::Transaction;
-use super::{adjusted_releases, replacement};
-use crate::step_order::{apply_dry_run, written_services};
-use crate::{Control, Error, size_limit};
+use crate::{Error, StepWrite, Transaction, Validator, adjusted_releases, apply_dry_run, replacement};
 
-/// The refusal of a release.
-pub(super) struct Refusal {
-    /// Empty if it concerns no single step.
-    pub service: String,
-    pub error: Error,
-}
-
-impl From<Error> for Refusal {
-    fn from(error: Error) -> Self {
-        Self { service: String::new(), error }
-    }
-}
-
-impl From<Refusal> for Error {
-    fn from(Refusal { service, error }: Refusal) -> Self {
-        if service.is_empty() { error } else { error.of_service(&service) }
+/// Returns the origin of the revisions that the steps of a release make.
+pub fn author(release: &Release) -> Author {
+    Author {
+        user: release.user.clone(),
+        deployment: release.id.to_string(),
+        is_deployment: true,
+        release: Some(release.id),
+        is_rollback: release.kind.restored_number().is_some(),
+        restored_stack_number: release.kind.restored_number(),
+        stack_number: release.number,
     }
 }
 
 /// Returns the service of a step. A release changes none outside of its stack.
-pub(super) fn current<'a>(view: &'a View, stack: &str, step: &ReleaseStep) -> Option<&'a Arc<Service>> {
+pub(crate) fn current<'a>(view: &'a View, stack: &str, step: &ReleaseStep) -> Option<&'a Arc<Service>> {
     let service = view.service_by_name(&step.name)?;
     (service.spec.name == step.name && service.requested_spec().stack() == Some(stack)).then_some(service)
 }
 
 /// Returns `true` if a step creates, changes or removes its service.
-pub(super) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> bool {
+pub(crate) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> bool {
     match (step.spec(), current(view, &release.stack, step)) {
         (Some(spec), Some(service)) => {
             let mut spec = with_present_values(step, spec, service);
@@ -64,7 +55,7 @@ fn is_scale_down_pending(view: &View, service: &Service, spec: &ServiceSpec) -> 
 }
 
 /// Returns a spec with the values that files do not have, and that may have changed while its release was queued.
-pub(super) fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, service: &Service) -> ServiceSpec {
+pub(crate) fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, service: &Service) -> ServiceSpec {
     let (mut spec, present) = (spec.clone(), service.requested_spec());
     spec.task.force_update = spec.task.force_update.max(present.task.force_update);
     let bounds = spec.autoscale_bounds();
@@ -86,30 +77,33 @@ pub(super) fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, servic
 }
 
 /// Returns the names of the services that a release has created, or will create.
-pub(super) fn created_services(view: &View, release: &Release) -> Arc<[String]> {
+pub(crate) fn created_services(view: &View, release: &Release) -> Arc<[String]> {
     let created = release.services.iter().filter(|result| result.action == StepAction::Create);
     let planned =
         release.steps.iter().map(|step| &step.name).filter(|name| view.service_by_name(name).is_none());
     created.map(|result| &result.name).chain(planned).cloned().collect()
 }
 
-impl Transaction {
+impl<V: Validator> Transaction<V> {
     /// Executes the first step of a release. `id` is that of a new service.
-    pub(super) fn execute_step(&mut self, release: &mut Release, id: ServiceId) -> Result<(), Error> {
-        let step = &release.steps[0];
-        let control = self.control_of_step(release, step);
+    pub(crate) fn execute_step(
+        &mut self,
+        release: &mut Release,
+        id: ServiceId,
+    ) -> Result<(), Error<V::Error>> {
+        let (step, author) = (&release.steps[0], author(release));
         let before = current(&self.view, &release.stack, step).map(|it| revision::requested(&self.view, it));
         let view = replacement::view_for_step(&self.view, release);
-        let (action, mut changes) = control.release_step_changes(&view, release, step, id)?;
-        changes.extend(crate::record_paths(&self.view, &changes));
-        revision::record(&self.view, &control.proposer.author, self.now, &mut changes);
-        changes.extend(adjusted_releases(&self.view, &control.proposer.author, Some(release.id), &changes));
+        let (action, mut changes) = self.validate(&view, self.write(&view, release, step, id))?;
+        changes.extend(self.validator.record_changes(&self.view, &changes));
+        revision::record(&self.view, &author, self.now, &mut changes);
+        changes.extend(adjusted_releases(&self.view, &author, Some(release.id), &changes));
         self.apply(changes)?;
         let step = release.steps.remove(0);
         let after = current(&self.view, &release.stack, &step).map(|it| revision::requested(&self.view, it));
         if let Some(revision) = after.or(before) {
             let latest = self.view.latest_revision(revision.service);
-            let own = latest.filter(|it| it.deployment == control.proposer.author.deployment);
+            let own = latest.filter(|it| it.deployment == author.deployment);
             release.number = release.number.or(own.map(|it| it.stack_number));
             release.services.push(StepResult { name: step.name, action, revision });
         }
@@ -117,87 +111,49 @@ impl Transaction {
     }
 
     /// Applies a step to a copy of the state, as if its update had started.
-    pub(super) fn try_step(
+    pub(crate) fn try_step(
         &self,
         view: &mut View,
         release: &Release,
         step: &ReleaseStep,
-    ) -> Result<(), Error> {
-        let control = self.control_of_step(release, step);
-        let trial = Control { is_dry_run: true, ..control.clone() };
-        let (_, mut changes) =
-            trial.release_step_changes(view, release, step, ServiceId::from_bits(rand::random()))?;
-        size_limit::check_objects(&changes)?;
-        for service in written_services(&mut changes) {
-            // A dry run accepts missing certificates.
-            control.check_routes(view, &service.spec, view.service(service.id).map(Arc::as_ref))?;
-        }
-        apply_dry_run(view, self.now, changes)
+    ) -> Result<(), Error<V::Error>> {
+        let write = self.write(view, release, step, ServiceId::from_bits((self.new_id)()));
+        let (_, changes) = self.validate(view, StepWrite { is_trial: true, ..write })?;
+        Ok(apply_dry_run(view, self.now, changes)?)
     }
 
-    fn control_of_step(&self, release: &Release, step: &ReleaseStep) -> Control {
-        let mut facts = self.risk_facts.get(&step.name).cloned().unwrap_or_default();
-        facts.is_automatic = matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
-        facts.created = Arc::clone(&self.created);
-        self.control_of(release).with_registry_auth(step.registry_auth.clone()).with_risk_facts(facts)
-    }
-}
-
-impl Control {
-    /// Returns the validated and authorized changes of a step.
-    fn release_step_changes(
+    fn write<'a>(
         &self,
-        view: &View,
-        release: &Release,
-        step: &ReleaseStep,
+        view: &'a View,
+        release: &'a Release,
+        step: &'a ReleaseStep,
         id: ServiceId,
-    ) -> Result<(StepAction, Vec<Change>), Error> {
+    ) -> StepWrite<'a> {
         let service = current(view, &release.stack, step);
-        let (action, mut changes) = match step.spec().zip(service) {
-            Some((_, service)) if !is_change(view, release, step) => {
-                (StepAction::Keep, self.renewal_changes(view, service))
-            }
+        let operation = match step.spec().zip(service) {
+            _ if !is_change(view, release, step) => None,
             Some((spec, service)) => {
-                let operation = ReleaseOperation::Put(Box::new(with_present_values(step, spec, service)));
-                self.operation_changes(view, operation, Some(service), id)?
+                Some(ReleaseOperation::Put(Box::new(with_present_values(step, spec, service))))
             }
-            None => self.operation_changes(view, step.operation.clone(), service, id)?,
+            None => Some(step.operation.clone()),
         };
-        if release.skips_request_check {
-            written_services(&mut changes).for_each(Service::skip_request_check);
+        StepWrite {
+            release,
+            step,
+            service,
+            operation,
+            id,
+            created: Arc::clone(&self.created),
+            is_trial: false,
         }
-        self.proposer.authorize_changes(view, &changes)?;
-        Ok((action, changes))
     }
 
-    /// Returns the validated changes of an operation of a deployment or rollback. `id` is that of a new service.
-    pub(crate) fn operation_changes(
+    fn validate(
         &self,
         view: &View,
-        operation: ReleaseOperation,
-        service: Option<&Arc<Service>>,
-        id: ServiceId,
-    ) -> Result<(StepAction, Vec<Change>), Error> {
-        let is_rollback = self.proposer.author.is_rollback;
-        Ok(match (operation, service) {
-            (ReleaseOperation::Put(spec), None) => {
-                (StepAction::Create, self.create_changes(view, id, *spec)?)
-            }
-            (ReleaseOperation::Put(spec), Some(service)) => {
-                let write = if is_rollback { Self::restore_changes } else { Self::update_changes };
-                (StepAction::Update, write(self, view, service, service.meta.version, *spec)?)
-            }
-            (ReleaseOperation::Remove, Some(service)) => {
-                (StepAction::Remove, vec![Change::Delete(service.id.into(), service.meta.version)])
-            }
-            (ReleaseOperation::Cancel, Some(service)) if service.has_pending_update() => {
-                (StepAction::Cancel, self.roll_back_spec(view, service, &service.spec, None))
-            }
-            // The cancellation is recorded in the revision of the job.
-            (ReleaseOperation::Cancel, Some(service)) => {
-                (StepAction::Cancel, vec![Change::Put(Arc::clone(service).into())])
-            }
-            (ReleaseOperation::Remove | ReleaseOperation::Cancel, None) => (StepAction::Keep, Vec::new()),
-        })
+        write: StepWrite<'_>,
+    ) -> Result<(StepAction, Vec<Change>), Error<V::Error>> {
+        let name = write.step.name.clone();
+        self.validator.step_changes(view, write).map_err(|error| Error::Step { service: name, error })
     }
 }

@@ -4,20 +4,17 @@ use std::sync::Arc;
 
 use model::{Release, ReleaseState, ReleaseStep, Service, ServiceId, TuningChange};
 use orchestrator::revision::{self, Author, Event};
-use store::{Change, View};
+use store::{Change, Conflict, View};
 
-use super::transaction::Transaction;
-use super::{adjusted_releases, queue, replacement, step};
-use crate::Error;
+use crate::{Error, Transaction, Validator, adjusted_releases, queue, replacement, step};
 
-impl Transaction {
+impl<V: Validator> Transaction<V> {
     /// Applies a release that only tunes the one before it, as `service update` would. Its steps then keep the services.
-    pub(super) fn tune_at_once(&mut self, release: &Release) -> Result<(), Error> {
+    pub(crate) fn tune_at_once(&mut self, release: &Release) -> Result<(), Error<V::Error>> {
         let tunings: Option<Vec<_>> =
             release.steps.iter().map(|it| tuning_of(&self.view, &release.stack, it)).collect();
         let deployment = format!("tuning of {}", release.id);
         let author = Author { user: release.user.clone(), deployment, ..Author::default() };
-        let control = self.control_of(release).with_author(author.clone());
         for (id, tuning) in tunings.into_iter().flatten() {
             let view = &self.view;
             let Some(service) = view.service(id) else { continue };
@@ -30,10 +27,10 @@ impl Transaction {
                 continue;
             }
             // What the present version does not allow is left to the step.
-            let Ok(mut changes) = control.update_changes(view, service, service.meta.version, spec) else {
+            let Ok(mut changes) = self.validator.update_changes(view, release, &author, service, spec) else {
                 continue;
             };
-            control.proposer.authorize_changes(view, &changes)?;
+            self.validator.authorize(view, release, &changes).map_err(Error::Entry)?;
             revision::record(view, &author, self.now, &mut changes);
             changes.extend(adjusted_releases(view, &author, None, &changes));
             self.apply(changes)?;
@@ -42,7 +39,7 @@ impl Transaction {
     }
 
     /// Applies the lower numbers of replicas that a release has deferred, once it has succeeded or needs their room for that.
-    pub(super) fn scale_down_if_due(&mut self, release: &Release) -> Result<(), Error> {
+    pub(crate) fn scale_down_if_due(&mut self, release: &Release) -> Result<(), Conflict> {
         let (view, now) = (&self.view, self.now);
         let is_deferred = |service: &&Arc<Service>| {
             service.tuning.deferred_scale_down.is_some_and(|deferred| deferred.release == Some(release.id))

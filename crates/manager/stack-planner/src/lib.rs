@@ -5,7 +5,7 @@
 //! * [`Plan::commit`] writes a plan, and chooses nothing.
 //! * [`stack_project`] and [`eligible_nodes`] also serve the routes of clients that plan for themselves.
 //!
-//! It reads no compose files, and does not carry out releases: `compose` and `control` do.
+//! It reads no compose files, and does not carry out releases: `compose` and `release-planner` do.
 
 mod builds;
 mod commit;

@@ -6,14 +6,23 @@ use super::{Rule, Violation};
 
 pub const RULE: Rule = Rule {
     name: "pure core",
-    description: "model, store, timing, orchestrator, allocator, scheduler, encryption, authorization and diagnosis do no I/O: no runtime, no clock, no randomness, \
-           no environment, no `async`, no hash maps; time and ids are arguments, so that decisions are deterministic",
+    description: "model, store, timing, orchestrator, allocator, scheduler, encryption, authorization, release-planner and diagnosis do no I/O: \
+           no runtime, no clock, no randomness, no environment, no `async`, no hash maps; time and ids are arguments, so that decisions are deterministic",
     check,
 };
 
 /// The crates that make decisions, and the data model.
-pub const CRATES: &[&str] =
-    &["model", "store", "timing", "orchestrator", "allocator", "scheduler", "encryption", "authorization"];
+pub const CRATES: &[&str] = &[
+    "model",
+    "store",
+    "timing",
+    "orchestrator",
+    "allocator",
+    "scheduler",
+    "encryption",
+    "authorization",
+    "release-planner",
+];
 /// Pure crates whose input has the types of crates with I/O, so that only their own code is checked.
 const WITH_ANY_DEPENDENCY: &[&str] = &["diagnosis"];
 /// The only other crates that [`CRATES`] may use.

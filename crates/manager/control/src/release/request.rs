@@ -4,23 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
     DeploymentRecord, FormatVersion, Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind,
-    ReleaseOperation, ReleaseState, ReleaseStep, StepAction, StepResult, Timestamp,
+    ReleaseOperation, ReleaseState, ReleaseStep,
 };
-use orchestrator::revision::{self, Action, Rollback, Step};
+use orchestrator::revision::{Action, Rollback, Step};
+use release_planner::RunningJobs;
 use store::View;
 
-use super::queue;
 use crate::{Control, Error, ErrorKind, RiskFacts, network_references, registry_auth, size_limit};
 
 const TEXT_BYTES_MAX: usize = 4096;
-
-/// What a new release does about the jobs that delay it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RunningJobs {
-    Await,
-    /// It also supersedes all earlier releases, which would otherwise start their own jobs or rollbacks.
-    Stop,
-}
 
 /// A deployment of a stack.
 #[derive(Debug, Clone)]
@@ -61,9 +53,7 @@ impl ReleaseRequest {
     }
 
     pub(super) fn for_rollback(view: &View, id: ReleaseId, stack: &str, rollback: &Rollback) -> Self {
-        let mut steps: Vec<_> = rollback.steps.iter().filter_map(|step| rollback_step(view, step)).collect();
-        // The other steps must not wait for the end of a job.
-        steps.sort_by_key(|step| queue::removed_running_job(view, stack, step).is_some());
+        let steps = rollback.steps.iter().filter_map(|step| rollback_step(view, step)).collect();
         Self { failure_action: Some(ReleaseFailureAction::Pause), ..Self::new(id, stack, steps) }
     }
 
@@ -99,21 +89,6 @@ pub(crate) fn rollback_step(view: &View, Step { name, action, .. }: &Step) -> Op
         Action::Cancel { .. } => Some(ReleaseStep::new(name.clone(), ReleaseOperation::Cancel)),
         Action::Keep | Action::Skip => None,
     }
-}
-
-/// Returns the services that have their restored specs already, but do not run well with them yet. A rollback is judged by
-/// these too, so that its repetition waits or fails as the first attempt does.
-pub(super) fn unfinished_services(view: &View, rollback: &Rollback, now: Timestamp) -> Vec<StepResult> {
-    let kept = rollback.steps.iter().filter(|step| matches!(step.action, Action::Keep) && !step.runs_once);
-    let mut results = Vec::new();
-    for service in kept.filter_map(|step| view.service_by_name(&step.name)) {
-        let Some(state) = queue::state_of(view, service, now) else { continue };
-        if !state.is_final() || (state.is_failure() && !revision::has_recovered(view, service, now)) {
-            let (name, revision) = (service.spec.name.clone(), revision::requested(view, service));
-            results.push(StepResult { name, action: StepAction::Keep, revision });
-        }
-    }
-    results
 }
 
 impl Control {
