@@ -3,6 +3,7 @@
 use control::{DryRun, Error, RiskFacts, TriedWrite};
 use engine_json::ObjectKind;
 use model::{NetworkSpec, Secret, ServiceSpec};
+use release_planner::order_by_dry_run;
 use store::View;
 
 use crate::compose_keys::replace_flags;
@@ -55,7 +56,7 @@ impl Planner<'_> {
     }
 }
 
-/// Tries the writes in this order. A refused one is tried again after the others, which may release its port or route.
+/// Tries the writes as their release will, beginning with this order.
 pub(crate) fn try_services(
     mut dry_run: DryRun,
     changes: &[ServiceChange<'_>],
@@ -70,21 +71,15 @@ pub(crate) fn try_services(
             Err(invalid) => refusals.push((change.spec.name.clone(), invalid.into())),
         }
     }
+    let has_updates = changes.iter().any(|change| change.current.is_some() && change.is_written());
     let mut writes = Vec::new();
-    let refused = loop {
-        let (count, mut refused) = (writes.len(), Vec::new());
-        for spec in remaining {
-            let before = dry_run.view().clone();
-            match dry_run.put_service(spec.clone()) {
-                Ok(()) => writes.push(TriedWrite { before, spec, facts: facts.clone() }),
-                Err(error) => refused.push((spec, error)),
-            }
-        }
-        if writes.len() == count {
-            break refused;
-        }
-        remaining = refused.into_iter().map(|(spec, _)| spec).collect();
+    let attempt = |spec: &ServiceSpec| -> Result<(), Error> {
+        let before = dry_run.view().clone();
+        dry_run.put_service(spec.clone())?;
+        writes.push(TriedWrite { before, spec: spec.clone(), facts: facts.clone() });
+        Ok(())
     };
+    let refused = order_by_dry_run(remaining, |spec| has_updates.then_some(spec), attempt).refused;
     let view = dry_run.into_view();
     refusals.extend(refused.iter().map(|(spec, error)| (spec.name.clone(), error.clone())));
     for spec in refused.into_iter().map(|(spec, _)| spec).chain(unchanged) {
