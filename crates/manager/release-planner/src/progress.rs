@@ -52,7 +52,7 @@ impl<V: Validator> Transaction<V> {
             return Err(Error::QueueFull { stack: release.stack, count: QUEUED_MAX });
         }
         if release.kind == ReleaseKind::Deploy {
-            self.restrict_earlier_specs(&release)?;
+            self.restrict_services(&release)?;
         }
         if release.state != ReleaseState::Succeeded
             || !is_observer(&release)

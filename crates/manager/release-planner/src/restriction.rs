@@ -1,17 +1,18 @@
 //! The restrictions that a release adds to routes. They do not wait for its new versions.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use model::{Release, ReleaseOperation, Service, ServiceSpec, Timestamp, TuningChange};
-use orchestrator::revision::{Event, TunedSpecs, transition};
+use model::{Release, ReleaseKind, ReleaseStep, Service, ServiceSpec, Timestamp, TuningChange};
+use orchestrator::revision::{Author, Event, TunedSpecs, transition};
 use route::{AuthServer, Route};
 use store::{Change, Conflict, View};
 
-use crate::{Transaction, Validator, step};
+use crate::{Transaction, Validator, adjusted_releases, step};
 
 impl<V: Validator> Transaction<V> {
-    /// Adds the restrictions in the specs of a submitted release to all specs that are in effect before them.
-    pub(crate) fn restrict_earlier_specs(&mut self, release: &Release) -> Result<(), Conflict> {
+    /// Tunes the services of a submitted release with the restrictions that wait in its specs.
+    pub(crate) fn restrict_services(&mut self, release: &Release) -> Result<(), Conflict> {
         let view = self.view.clone();
         let written = release.services.iter().filter(|it| it.action.writes_spec()).filter_map(|it| {
             let service = view.service(it.revision.service)?;
@@ -20,29 +21,49 @@ impl<V: Validator> Transaction<V> {
         let remaining =
             release.steps.iter().filter_map(|it| step::current(&view, &release.stack, it).zip(it.spec()));
         for (service, wanted) in written.chain(remaining).filter(|(it, _)| !it.spec.mode.is_job()) {
-            let added = AddedRestrictions { view: &self.view, release, service, wanted };
-            let mut changes = Vec::from_iter(added.service_change(self.now));
-            if self.validator.authorize(&self.view, release, &changes).is_ok() {
-                changes.extend(added.step_changes());
-                self.apply(changes)?;
+            let added = AddedRestrictions { view: &self.view, release, wanted };
+            let Some(next) = added.restricted_service(service, self.now) else { continue };
+            // Earlier releases take a write that keeps the requested spec for a scaling to the present count.
+            let is_edit = next.requested_spec() != service.requested_spec();
+            let mut changes = vec![Change::Put(next.into())];
+            if self.validator.authorize(&self.view, release, &changes).is_err() {
+                continue;
             }
+            if is_edit {
+                changes.extend(adjusted_releases(&self.view, &Author::default(), None, &changes));
+            }
+            self.apply(changes)?;
         }
         Ok(())
     }
+}
+
+/// Returns the spec of a step with the restrictions that wait in later releases. The service may have lacked their routes.
+pub(crate) fn with_later_restrictions(view: &View, release: &Release, mut spec: ServiceSpec) -> ServiceSpec {
+    if spec.mode.is_job() {
+        return spec;
+    }
+    let service = view.service_by_name(&spec.name).map(Arc::as_ref);
+    let later = view.releases_of_stack(&release.stack).filter(|it| it.sequence > release.sequence);
+    for other in later.filter(|it| it.kind == ReleaseKind::Deploy) {
+        let step = other.steps.iter().find(|it| it.name == spec.name);
+        let Some(wanted) = step.and_then(ReleaseStep::spec) else { continue };
+        spec.endpoint.route_format = route_resolution::label_format(view, &spec, service);
+        spec = AddedRestrictions { view, release: other, wanted }.restricted(&spec).unwrap_or(spec);
+    }
+    spec
 }
 
 /// The restrictions of one service.
 struct AddedRestrictions<'a> {
     view: &'a View,
     release: &'a Release,
-    service: &'a Service,
     wanted: &'a ServiceSpec,
 }
 
 impl AddedRestrictions<'_> {
-    /// Returns a write that makes no revision: the restrictions belong to that of the release.
-    fn service_change(&self, now: Timestamp) -> Option<Change> {
-        let service = self.service;
+    /// Returns a service with the restrictions. It has no new revision: they belong to that of the release.
+    fn restricted_service(&self, service: &Service, now: Timestamp) -> Option<Service> {
         let [running, requested] =
             [&service.spec, service.requested_spec()].map(|spec| self.restricted(spec));
         if running.is_none() && requested.is_none() {
@@ -54,22 +75,7 @@ impl AddedRestrictions<'_> {
         };
         let mut next = transition(self.view, service, Event::TuneEarly(specs), now);
         route_resolution::bind(self.view, &mut next);
-        Some(Change::Put(next.into()))
-    }
-
-    /// Returns the writes of the earlier releases that would open the routes again.
-    fn step_changes(&self) -> Vec<Change> {
-        let earlier = self.view.releases_of_stack(&self.release.stack).filter(|it| it.id != self.release.id);
-        let changes = earlier.filter_map(|release| {
-            let at = release.steps.iter().position(|step| step.name == self.wanted.name)?;
-            let mut spec = release.steps[at].spec()?.clone();
-            spec.endpoint.route_format = route_resolution::label_format(self.view, &spec, Some(self.service));
-            let operation = ReleaseOperation::Put(Box::new(self.restricted(&spec)?));
-            let mut release = Release::clone(release);
-            release.steps[at].operation = operation;
-            Some(Change::Put(release.into()))
-        });
-        changes.collect()
+        Some(next)
     }
 
     /// Returns an earlier spec with the restrictions that work there, if there are any.

@@ -9,6 +9,7 @@ use model::{
 use orchestrator::revision::{self, Author};
 use store::{Change, View};
 
+use crate::restriction::with_later_restrictions;
 use crate::{Error, StepWrite, Transaction, Validator, adjusted_releases, apply_dry_run, replacement};
 
 /// Returns the origin of the revisions that the steps of a release make.
@@ -130,13 +131,11 @@ impl<V: Validator> Transaction<V> {
         id: ServiceId,
     ) -> StepWrite<'a> {
         let service = current(view, &release.stack, step);
-        let operation = match step.spec().zip(service) {
-            _ if !is_change(view, release, step) => None,
-            Some((spec, service)) => {
-                Some(ReleaseOperation::Put(Box::new(with_present_values(step, spec, service))))
-            }
-            None => Some(step.operation.clone()),
-        };
+        let operation = is_change(view, release, step).then(|| {
+            let Some(spec) = step.spec() else { return step.operation.clone() };
+            let spec = service.map_or_else(|| spec.clone(), |it| with_present_values(step, spec, it));
+            ReleaseOperation::Put(Box::new(with_later_restrictions(view, release, spec)))
+        });
         StepWrite {
             release,
             step,

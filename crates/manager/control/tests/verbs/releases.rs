@@ -518,6 +518,31 @@ async fn added_restriction_does_not_wait_for_its_version() {
 }
 
 #[tokio::test]
+async fn added_restriction_protects_a_route_that_a_queued_release_adds() {
+    let admin = "admin image=v1 drover.route=http://a.test";
+    for earlier in ["", " | admin image=v1"] {
+        let mut cluster = deployed(&format!("{}{earlier}", shop("v1", "v1"))).await;
+        release(&cluster, &shop("v2", "v2")).await;
+        release(&cluster, &format!("{} | {admin}", shop("v3", "v3"))).await;
+
+        release(&cluster, &format!("{} | {admin} drover.route.allow=::1", shop("v4", "v4"))).await;
+
+        let has = |cluster: &PlannedCluster, name: &str| {
+            cluster
+                .manager
+                .view()
+                .service_by_name("admin")
+                .is_some_and(|it| it.spec.labels.contains_key(name))
+        };
+        for _ in 0..60 {
+            cluster.run(1).await;
+            assert_eq!(has(&cluster, "drover.route"), has(&cluster, label::ROUTE_ALLOW.name), "{earlier}");
+        }
+        assert!(has(&cluster, "drover.route"), "{earlier}");
+    }
+}
+
+#[tokio::test]
 async fn changed_restriction_waits_for_its_version() {
     let web = |image, range| format!("{image} drover.route=http://a.test drover.route.allow={range}");
     let cluster = deployed(&shop("v1", &web("v1", "::1"))).await;
