@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Meta, RegistryAuth, ReleaseId, RevisionId, Risk, ServiceSpec};
+use crate::{Meta, RecordedRisk, RegistryAuth, ReleaseId, RevisionId, Risk, ServiceSpec};
 
 /// A deployment or rollback of a stack. Written by: `release-planner`.
 #[derive(Debug, Clone, PartialEq)]
@@ -129,6 +129,8 @@ pub struct ReleaseStep {
     pub keeps_replicas: bool,
     /// Set if the migrations of the earlier steps have to succeed first.
     pub awaits_migrations: bool,
+    /// The risks that only the plan could see. The service gets them with this step.
+    pub risks: Vec<RecordedRisk>,
 }
 
 /// What a step does.
@@ -143,7 +145,14 @@ pub enum ReleaseOperation {
 
 impl ReleaseStep {
     pub fn new(name: String, operation: ReleaseOperation) -> Self {
-        Self { name, operation, registry_auth: None, keeps_replicas: false, awaits_migrations: false }
+        Self {
+            name,
+            operation,
+            registry_auth: None,
+            keeps_replicas: false,
+            awaits_migrations: false,
+            risks: Vec::new(),
+        }
     }
 
     pub fn put(spec: ServiceSpec) -> Self {

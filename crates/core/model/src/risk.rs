@@ -248,6 +248,18 @@ pub struct RecordedRisk {
     pub settings: String,
 }
 
+impl crate::Service {
+    /// It bounds what clients can add to a service.
+    const RECORDED_RISKS_MAX: usize = 32;
+
+    /// Records a risk, unless the service has it already, or has too many.
+    pub fn add_risk(&mut self, risk: RecordedRisk) {
+        if self.recorded_risks.len() < Self::RECORDED_RISKS_MAX && !self.recorded_risks.contains(&risk) {
+            self.recorded_risks.push(risk);
+        }
+    }
+}
+
 impl crate::ServiceSpec {
     /// Returns a short text that changes with the labels of the routes.
     pub fn route_labels_hash(&self) -> String {

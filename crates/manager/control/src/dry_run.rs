@@ -46,7 +46,7 @@ impl DryRun {
         self.apply(changes)
     }
 
-    /// Like [`Control::put_secret`].
+    /// Writes a new secret or config, or one whose labels have changed since its version.
     pub fn put_secret(&mut self, secret: Secret) -> Result<(), Error> {
         secret.spec.validate(secret.kind)?;
         self.apply([Change::Put(secret.into())])

@@ -1,5 +1,6 @@
 //! The commits of releases, and the controller that continues them. `release_planner` makes their decisions.
 
+mod deployment;
 mod request;
 mod validator;
 
@@ -12,7 +13,6 @@ use orchestrator::revision::Rollback;
 use release_planner::RunningJobs;
 use store::View;
 
-use crate::stack_record::record_deployment;
 use crate::{Control, Error};
 pub use request::ReleaseRequest;
 pub(crate) use request::rollback_step;
@@ -32,25 +32,6 @@ pub fn find_release(view: &View, stack: &str, id: ReleaseId) -> Result<Arc<Relea
 }
 
 impl Control {
-    /// Commits a release, unless its id exists. One that follows a success, and neither changes nor awaits a service, is
-    /// not stored.
-    pub async fn create_release(&self, request: ReleaseRequest) -> Result<Arc<Release>, Error> {
-        request.validate()?;
-        let _routes = self.route_lock.lock().await;
-        let mut submitted = None;
-        let updated = self.proposer().update(|view| {
-            self.authorize_release(view, &request.stack)?;
-            let mut transaction = self.transaction(view, Some(&request));
-            submitted = Some(transaction.submit(self.new_release(view, &request), request.running_jobs)?);
-            let record =
-                record_deployment(&transaction.view, &request.stack, &request.record, transaction.now);
-            transaction.apply(record)?;
-            Ok::<_, Error>(transaction.into_changes())
-        });
-        let view = updated.await?;
-        Ok(stored(&view, submitted))
-    }
-
     /// Commits the rollback of a stack as a release. The caller holds the lock of routes.
     pub(crate) async fn release_rollback(
         &self,

@@ -33,6 +33,7 @@ pub use exposure::{exposure_warnings, removal_risks};
 pub(crate) use exposure::{route_warnings, unprotected_share};
 pub use note::notes;
 use renamed_database::renamed_database;
+pub use report::planned_risks;
 pub use writers::{former_server, is_second_writer};
 
 /// What is known about a service beyond its spec.

@@ -24,12 +24,6 @@ impl Control {
         created.await.map(|_| id)
     }
 
-    /// Writes a new secret or config, or one whose labels have changed since its version.
-    pub async fn put_secret(&self, secret: Secret) -> Result<(), Error> {
-        secret.spec.validate(secret.kind)?;
-        self.proposer.update(|_| Ok(vec![Change::Put(secret.clone().into())])).await.map(drop)
-    }
-
     /// Replaces the labels of a secret or config, based on the version that the user has read. Nothing else can be
     /// changed: `spec` must have the same name, and the same data and templating or none.
     pub async fn update_secret(

@@ -1,6 +1,6 @@
 //! The limits on the size of what clients write.
 
-use model::ReleaseStep;
+use model::{ReleaseStep, Secret};
 use store::{Change, Object};
 use wire::entry::size_of_spec;
 
@@ -9,6 +9,8 @@ use crate::{Error, ErrorKind};
 const OBJECT_BYTES_MAX: usize = 1 << 20;
 /// One entry has room for three copies of these specs: the ended revisions, the new ones, and their task templates.
 const DEPLOYMENT_BYTES_MAX: usize = 4 << 20;
+/// The room that this entry has beside them for secrets and configs.
+const SECRETS_BYTES_MAX: usize = 2 << 20;
 
 /// Refuses an object that is too large. The earlier specs of a service do not count.
 pub(crate) fn check_objects(changes: &[Change]) -> Result<(), Error> {
@@ -37,4 +39,14 @@ pub(crate) fn check_deployment(steps: &[ReleaseStep]) -> Result<(), Error> {
          large values into configs"
     );
     Err(Error::new(ErrorKind::Invalid, text))
+}
+
+/// Removes and returns the secrets and configs for which the entry of a deployment has no room.
+pub(crate) fn take_excess_secrets(secrets: &mut Vec<Secret>) -> Vec<Secret> {
+    let mut size = 0;
+    let first = secrets.iter().position(|secret| {
+        size += wire::entry::size_of(&Change::Put(secret.clone().into()));
+        size > SECRETS_BYTES_MAX
+    });
+    secrets.split_off(first.unwrap_or(secrets.len()))
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use model::{
-    Release, ReleaseFailure, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState, RevisionId,
-    RevisionState, ServiceId, StepAction, StepResult,
+    FormatVersion, Release, ReleaseFailure, ReleaseFailureAction, ReleaseId, ReleaseKind, ReleaseState,
+    RevisionId, RevisionState, ServiceId, StepAction, StepResult,
 };
 use orchestrator::revision::{self, Rollback};
 use store::{Change, Conflict, View};
@@ -53,6 +53,11 @@ impl<V: Validator> Transaction<V> {
         }
         if release.kind == ReleaseKind::Deploy {
             self.restrict_services(&release)?;
+        }
+        if self.view.format() < FormatVersion::V7 {
+            // Steps cannot store risks yet, so existing services get them at once.
+            release.steps.iter().try_for_each(|step| self.add_risks(&release, step))?;
+            release.steps.iter_mut().for_each(|step| step.risks.clear());
         }
         if release.state != ReleaseState::Succeeded
             || !is_observer(&release)

@@ -7,7 +7,7 @@ use model::{
     StepAction, StepResult,
 };
 use orchestrator::revision::{self, Author};
-use store::{Change, View};
+use store::{Change, Conflict, View};
 
 use crate::restriction::with_later_restrictions;
 use crate::{Error, StepWrite, Transaction, Validator, adjusted_releases, apply_dry_run, replacement};
@@ -101,12 +101,28 @@ impl<V: Validator> Transaction<V> {
         changes.extend(adjusted_releases(&self.view, &author, Some(release.id), &changes));
         self.apply(changes)?;
         let step = release.steps.remove(0);
+        self.add_risks(release, &step)?;
         let after = current(&self.view, &release.stack, &step).map(|it| revision::requested(&self.view, it));
         if let Some(revision) = after.or(before) {
             let latest = self.view.latest_revision(revision.service);
             let own = latest.filter(|it| it.deployment == author.deployment);
             release.number = release.number.or(own.map(|it| it.stack_number));
             release.services.push(StepResult { name: step.name, action, revision });
+        }
+        Ok(())
+    }
+
+    /// Records the risks of a step in its service. An unchanged one that the user may not write stays as it is.
+    pub(crate) fn add_risks(&mut self, release: &Release, step: &ReleaseStep) -> Result<(), Conflict> {
+        if step.risks.is_empty() {
+            return Ok(());
+        }
+        let Some(stored) = current(&self.view, &release.stack, step) else { return Ok(()) };
+        let mut service = Service::clone(stored);
+        step.risks.iter().for_each(|risk| service.add_risk(risk.clone()));
+        let changes = vec![Change::Put(service.into())];
+        if self.validator.authorize(&self.view, release, &changes).is_ok() {
+            self.apply(changes)?;
         }
         Ok(())
     }

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use control::{Control, Error, ErrorKind, ReleaseRequest};
-use engine_json::{ObjectKind, PlanAction, PlanStep, ReportedRisks, StackDeployment};
-use model::{Release, RiskFinding, SecretKind, ServiceSpec, StepAction};
+use engine_json::{ObjectKind, PlanAction, PlanStep, StackDeployment};
+use model::{Release, SecretKind, ServiceSpec, StepAction};
 
 use crate::Plan;
+use crate::planner::stack_objects;
 use crate::unused_objects::{StoredObject, Users};
 
 /// The reason why a plan has not led to a release.
 #[derive(Debug, thiserror::Error)]
 pub enum CommitError {
-    /// A simultaneous deployment has created or removed one of its objects. A new plan takes that into account.
+    /// A simultaneous deployment has changed the objects of its stack. A new plan takes that into account.
     #[error("another command has changed the stack: {0}")]
     Outdated(Error),
     #[error(transparent)]
@@ -20,7 +21,7 @@ pub enum CommitError {
 }
 
 impl Plan {
-    /// Writes the networks, secrets and configs, commits the release, and removes the objects that nothing uses.
+    /// Commits the plan as one log entry. Then it removes the objects that nothing uses, which may fail without harm.
     ///
     /// The result lacks the release, which is returned beside it.
     pub async fn commit(
@@ -29,16 +30,18 @@ impl Plan {
         request: ReleaseRequest,
     ) -> Result<(Arc<Release>, StackDeployment), CommitError> {
         let before = control.view();
-        self.write_objects(control).await.map_err(|error| match error.kind {
-            ErrorKind::AlreadyExists | ErrorKind::OutOfSequence => CommitError::Outdated(error),
-            _ => CommitError::Failed(error),
-        })?;
-        let removes_first = request.removes_first;
-        let request = ReleaseRequest { steps: self.steps.clone(), record: self.record.clone(), ..request };
+        let (stack, removes_first) = (request.stack.clone(), request.removes_first);
+        let request = ReleaseRequest {
+            steps: self.steps.clone(),
+            record: self.record.clone(),
+            abandoned_paths: self.abandoned_paths.clone(),
+            networks: self.networks.clone(),
+            secrets: self.secrets.clone(),
+            ..request
+        };
         let release = match control.create_release(request).await {
             Ok(release) => release,
-            Err(error) if self.lacks_secret(control) => return Err(CommitError::Outdated(error)),
-            Err(error) => return Err(CommitError::Failed(error)),
+            Err(error) => return Err(self.classify(control, &stack, error).await),
         };
         let is_written = |step: &&PlanStep| {
             step.kind != ObjectKind::Service && matches!(step.action, PlanAction::Create | PlanAction::Update)
@@ -48,33 +51,24 @@ impl Plan {
         if !removes_first && self.has_pruned_before_migration(&before, &release) {
             result.warnings.push("warning: services are removed before the jobs have run, since a dependency takes over a volume, port or route".to_owned());
         }
-        for spec in self.steps.iter().filter_map(|step| step.spec()) {
-            let Some(report) = self.reports.get(&spec.name) else { continue };
-            if let Err(error) = record_risks(control, spec, report).await {
-                result
-                    .warnings
-                    .push(format!("warning: cannot record the risks of service {}: {error}", spec.name));
-            }
-        }
         result.pruned = remove_unused(control, &release.stack, &self.orphans).await;
         remove_unused(control, &release.stack, &self.versioned_secrets).await;
         Ok((release, result))
     }
 
-    async fn write_objects(&self, control: &Control) -> Result<(), Error> {
-        for network in &self.networks {
-            control.create_network(network.clone()).await?;
+    async fn classify(&self, control: &Control, stack: &str, error: Error) -> CommitError {
+        if error.kind == ErrorKind::Unavailable {
+            return CommitError::Failed(error);
         }
-        for secret in &self.secrets {
-            control.put_secret(secret.clone()).await?;
+        let is_changed = match control.linearizable_view().await {
+            Ok(view) => stack_objects(&view, stack).fingerprint() != self.output.index,
+            Err(unavailable) => return CommitError::Failed(unavailable),
+        };
+        if is_changed || error.kind == ErrorKind::OutOfSequence {
+            CommitError::Outdated(error)
+        } else {
+            CommitError::Failed(error)
         }
-        Ok(())
-    }
-
-    fn lacks_secret(&self, control: &Control) -> bool {
-        let view = control.view();
-        let mut secrets = self.writes.iter().flat_map(|write| &write.spec.task.container.secrets);
-        secrets.any(|secret| view.secret(secret.id).is_none())
     }
 
     /// Returns `true` if a new release has removed a service already, although it runs a job on which others depend.
@@ -88,16 +82,6 @@ impl Plan {
         removed.filter_map(|it| before.service_by_name(&it.name)).any(|service| !runs_once(&service.spec))
             && self.writes.iter().any(|write| is_migration(&write.spec))
     }
-}
-
-async fn record_risks(control: &Control, spec: &ServiceSpec, report: &ReportedRisks) -> Result<(), Error> {
-    // A queued release has yet to create it. The next deployment then reports its risks again.
-    if control.view().service_by_name(&spec.name).is_none() {
-        return Ok(());
-    }
-    let found: Result<Vec<_>, _> = report.found.iter().cloned().map(RiskFinding::try_from).collect();
-    control.report_planned_risks(spec, &found?).await?;
-    control.report_abandoned(&spec.name, &report.abandoned).await
 }
 
 /// Returns what has happened to each object. One that cannot be removed now is left to the next deployment.

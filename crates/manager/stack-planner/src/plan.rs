@@ -37,7 +37,7 @@ pub struct Plan {
     pub steps: Vec<ReleaseStep>,
     pub networks: Vec<NetworkSpec>,
     pub(crate) secrets: Vec<Secret>,
-    pub(crate) reports: BTreeMap<String, ReportedRisks>,
+    pub(crate) abandoned_paths: Vec<String>,
     pub(crate) orphans: Vec<StoredObject>,
     pub(crate) versioned_secrets: Vec<StoredObject>,
     pub(crate) record: DeploymentRecord,
@@ -134,7 +134,7 @@ impl Planner<'_> {
         self.describe_services(&changes, &trial.view, &files);
         self.describe_orphans(&orphans);
         let mut steps: Vec<_> = removed.into_iter().map(ReleaseStep::remove).collect();
-        steps.extend(order.iter().filter_map(|index| self.release_step(&changes[*index])));
+        steps.extend(order.iter().filter_map(|index| self.release_step(&changes[*index], &records.reports)));
         trial.writes.truncate(changes.iter().filter(|change| change.is_written()).count());
         Some(Plan {
             output: StackPlan::default(),
@@ -144,7 +144,7 @@ impl Planner<'_> {
             steps,
             networks,
             secrets: versions.written,
-            reports: records.reports,
+            abandoned_paths: records.reports.into_values().flat_map(|report| report.abandoned).collect(),
             orphans,
             versioned_secrets: self.versioned_secrets(),
             record: self.deployment_record(),
@@ -185,14 +185,23 @@ impl Planner<'_> {
     }
 
     /// An unchanged service gets its stored spec, which the file may spell differently.
-    fn release_step(&self, change: &ServiceChange<'_>) -> Option<ReleaseStep> {
+    fn release_step(
+        &self,
+        change: &ServiceChange<'_>,
+        reports: &BTreeMap<String, ReportedRisks>,
+    ) -> Option<ReleaseStep> {
         let spec = match change.current.filter(|_| change.differences.is_empty()) {
             Some(_) => self.view.service_by_name(&change.spec.name)?.requested_spec().clone(),
             None => change.spec.clone().try_into().ok()?,
         };
         let auth = &change.request.registry_auth;
         let has_auth = !auth.is_empty() && RegistryAuth::from_header(auth).is_ok();
+        let found = reports.get(&change.spec.name).into_iter().flat_map(|report| report.found.clone());
         Some(ReleaseStep {
+            risks: control::planned_risks(
+                &spec,
+                found.filter_map(|it| model::RiskFinding::try_from(it).ok()),
+            ),
             registry_auth: has_auth.then(|| model::RegistryAuth(auth.clone())),
             keeps_replicas: services::keeps_replicas(change.request),
             ..ReleaseStep::put(spec)

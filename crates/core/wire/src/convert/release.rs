@@ -4,6 +4,7 @@ use model::{
     Release, ReleaseFailure, ReleaseKind, ReleaseOperation, ReleaseStep, SpecPart, StepResult, Takeover,
 };
 
+use super::service::known_risk;
 use crate::field::{
     convert_enum, convert_list, convert_optional, convert_required, to_messages, to_optional_message,
 };
@@ -142,7 +143,7 @@ impl TryFrom<pb::Release> for Release {
 
 impl From<&ReleaseStep> for pb::ReleaseStep {
     fn from(step: &ReleaseStep) -> Self {
-        let ReleaseStep { name, operation, registry_auth, keeps_replicas, awaits_migrations } = step;
+        let ReleaseStep { name, operation, registry_auth, keeps_replicas, awaits_migrations, risks } = step;
         let operation = match operation {
             ReleaseOperation::Put(_) => pb::ReleaseOperation::Put,
             ReleaseOperation::Remove => pb::ReleaseOperation::Remove,
@@ -155,6 +156,7 @@ impl From<&ReleaseStep> for pb::ReleaseStep {
             registry_auth: to_optional_message(registry_auth),
             keeps_replicas: *keeps_replicas,
             awaits_migrations: *awaits_migrations,
+            risks: to_messages(risks),
         }
     }
 }
@@ -163,8 +165,15 @@ impl TryFrom<pb::ReleaseStep> for ReleaseStep {
     type Error = Error;
 
     fn try_from(step: pb::ReleaseStep) -> Result<Self, Error> {
-        let pb::ReleaseStep { name, operation, spec, registry_auth, keeps_replicas, awaits_migrations } =
-            step;
+        let pb::ReleaseStep {
+            name,
+            operation,
+            spec,
+            registry_auth,
+            keeps_replicas,
+            awaits_migrations,
+            risks,
+        } = step;
         let operation = match pb::ReleaseOperation::try_from(operation) {
             Ok(pb::ReleaseOperation::Put) => {
                 ReleaseOperation::Put(Box::new(convert_required::<_, model::ServiceSpec>(spec, "spec")?))
@@ -176,7 +185,8 @@ impl TryFrom<pb::ReleaseStep> for ReleaseStep {
             }
         };
         let registry_auth = convert_optional(registry_auth, "registry_auth")?;
-        Ok(Self { name, operation, registry_auth, keeps_replicas, awaits_migrations })
+        let risks = risks.into_iter().filter_map(known_risk).collect();
+        Ok(Self { name, operation, registry_auth, keeps_replicas, awaits_migrations, risks })
     }
 }
 

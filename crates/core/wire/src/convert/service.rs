@@ -123,7 +123,7 @@ impl From<&RecordedRisk> for pb::RecordedRisk {
 }
 
 /// Returns `None` for a name that this release does not have.
-fn known_risk(recorded: pb::RecordedRisk) -> Option<RecordedRisk> {
+pub(super) fn known_risk(recorded: pb::RecordedRisk) -> Option<RecordedRisk> {
     let pb::RecordedRisk { name, text, remedy, settings } = recorded;
     Some(RecordedRisk { finding: RiskFinding { risk: name.parse().ok()?, text, remedy }, settings })
 }

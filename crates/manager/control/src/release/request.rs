@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    DeploymentRecord, FormatVersion, Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseKind,
-    ReleaseOperation, ReleaseState, ReleaseStep,
+    DeploymentRecord, FormatVersion, Meta, NetworkSpec, Release, ReleaseFailureAction, ReleaseId,
+    ReleaseKind, ReleaseOperation, ReleaseState, ReleaseStep, Secret,
 };
 use orchestrator::revision::{Action, Rollback, Step};
 use release_planner::RunningJobs;
@@ -33,6 +33,12 @@ pub struct ReleaseRequest {
     pub risk_facts: BTreeMap<String, RiskFacts>,
     /// What it adds to the record of the stack.
     pub record: DeploymentRecord,
+    /// The locations in that record whose risk the user has seen.
+    pub abandoned_paths: Vec<String>,
+    /// The networks to create.
+    pub networks: Vec<NetworkSpec>,
+    /// The secrets and configs that are new, or whose labels have changed since their version.
+    pub secrets: Vec<Secret>,
 }
 
 impl ReleaseRequest {
@@ -49,6 +55,9 @@ impl ReleaseRequest {
             running_jobs: RunningJobs::Await,
             risk_facts: BTreeMap::new(),
             record: DeploymentRecord::default(),
+            abandoned_paths: Vec::new(),
+            networks: Vec::new(),
+            secrets: Vec::new(),
         }
     }
 
@@ -74,6 +83,7 @@ impl ReleaseRequest {
                 return refuse(format!("service {name} needs the label {}={stack}", model::STACK_LABEL));
             }
         }
+        self.secrets.iter().try_for_each(|secret| secret.spec.validate(secret.kind))?;
         size_limit::check_deployment(&self.steps)
     }
 }

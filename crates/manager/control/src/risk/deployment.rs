@@ -1,4 +1,4 @@
-//! The risks that depend on the facts of a client. Writes lack these, so the result is recorded separately.
+//! The risks that depend on the facts of a client. Writes lack these, so the steps of a release carry the result.
 
 use engine_json::ReportedRisks;
 use model::{Risk, ServiceSpec};

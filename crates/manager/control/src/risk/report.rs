@@ -9,8 +9,7 @@ use store::{Change, View};
 use super::settings;
 use crate::{Control, Error, ErrorKind, find};
 
-/// These bound what clients can add to a service.
-const RECORDS_MAX: usize = 32;
+/// It bounds what clients can add to a service.
 const FINDING_BYTES_MAX: usize = 2048;
 
 impl Control {
@@ -33,35 +32,38 @@ impl Control {
         found: &[RiskFinding],
         ended: &[RiskFinding],
     ) -> Result<(), Error> {
-        self.proposer.update(|view: &View| changes(view, name, None, found, ended)).await.map(|_| ())
+        self.proposer.update(|view: &View| changes(view, name, found, ended)).await.map(|_| ())
     }
+}
 
-    /// Like [`Self::report_risks`], for a spec that a release may not have written yet.
-    pub async fn report_planned_risks(&self, spec: &ServiceSpec, found: &[RiskFinding]) -> Result<(), Error> {
-        self.proposer.update(|view: &View| changes(view, &spec.name, Some(spec), found, &[])).await.map(drop)
-    }
+/// Returns the records of the risks that a plan has found in a spec.
+pub fn planned_risks(spec: &ServiceSpec, found: impl Iterator<Item = RiskFinding>) -> Vec<RecordedRisk> {
+    found.filter(|finding| !is_too_large(finding)).filter_map(|finding| record(spec, finding)).collect()
+}
+
+fn is_too_large(finding: &RiskFinding) -> bool {
+    finding.text.len() + finding.remedy.len() > FINDING_BYTES_MAX
+}
+
+fn record(spec: &ServiceSpec, finding: RiskFinding) -> Option<RecordedRisk> {
+    Some(RecordedRisk { settings: settings(finding.risk, spec)?, finding })
 }
 
 fn changes(
     view: &View,
     name: &str,
-    planned: Option<&ServiceSpec>,
     found: &[RiskFinding],
     ended: &[RiskFinding],
 ) -> Result<Vec<Change>, Error> {
     let mut service = Service::clone(find::service(view, name)?);
     service.recorded_risks.retain(|it| !ended.contains(&it.finding));
     for finding in found {
-        if finding.text.len() + finding.remedy.len() > FINDING_BYTES_MAX {
+        if is_too_large(finding) {
             let text = format!("risk {} has more than {FINDING_BYTES_MAX} bytes", finding.risk);
             return Err(Error::new(ErrorKind::Invalid, text));
         }
-        let Some(settings) = settings(finding.risk, planned.unwrap_or(service.requested_spec())) else {
-            continue;
-        };
-        let record = RecordedRisk { finding: finding.clone(), settings };
-        if service.recorded_risks.len() < RECORDS_MAX && !service.recorded_risks.contains(&record) {
-            service.recorded_risks.push(record);
+        if let Some(risk) = record(service.requested_spec(), finding.clone()) {
+            service.add_risk(risk);
         }
     }
     Ok(vec![Change::Put(service.into())])

@@ -466,6 +466,40 @@ async fn large_stack_is_deployed_and_rolled_back_in_one_entry_each_up_to_its_lim
 }
 
 #[tokio::test]
+async fn configs_beyond_the_room_of_an_entry_precede_their_deployment() {
+    let cluster = Cluster::with_format(FormatVersion::CURRENT, || testkit::notation::NOW).await;
+    let config = |number: u128| {
+        let (name, data) = (format!("c{number}"), model::SecretData(vec![b'x'; 500_000]));
+        let spec = model::SecretSpec { name, labels: Default::default(), data, is_template: false };
+        let (id, kind) = (model::SecretId::from_bits(number), model::SecretKind::Config);
+        model::Secret { id, meta: model::Meta::default(), kind, spec }
+    };
+    let request =
+        ReleaseRequest { secrets: (1..=34).map(config).collect(), ..large_request(4, 1_000_000, "v1") };
+    let index = cluster.view().index();
+
+    cluster.control.create_release(request).await.unwrap();
+
+    assert_eq!((cluster.view().index(), cluster.view().secrets().count()), (index + 31, 34));
+}
+
+#[tokio::test]
+async fn service_that_a_queued_release_creates_gets_the_risks_of_its_plan() {
+    let mut cluster = deployed(&shop("v1", "v1")).await;
+    release(&cluster, &shop("v2", "v2")).await;
+    let mut queued = request(&format!("db image=v1 | {}", shop("v3", "v3")));
+    let finding = model::RiskFinding::new(model::Risk::AbandonedData, "text", "remedy");
+    let risks = control::planned_risks(queued.steps[0].spec().unwrap(), [finding].into_iter());
+    queued.steps[0].risks.clone_from(&risks);
+
+    let state = cluster.manager.control.create_release(queued).await.unwrap().state;
+    cluster.run(50).await;
+
+    assert_eq!((state, risks.len()), (Queued, 1));
+    assert_eq!(cluster.manager.service("db").recorded_risks, risks);
+}
+
+#[tokio::test]
 async fn rollback_during_an_automatic_one_waits_for_the_restored_replicas() {
     let mut cluster = deployed("web image=v1").await;
     let failed = guarded_release(&cluster, "web image=bad").await;

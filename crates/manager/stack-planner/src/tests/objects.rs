@@ -31,6 +31,31 @@ async fn objects_precede_services_and_are_written_once() {
 }
 
 #[tokio::test]
+async fn deployment_is_one_entry() {
+    let (manager, request) = (TestManager::new().await, with_network(with_secret(web(), "a"), &json!({})));
+    let index = manager.view().index();
+
+    deploy(&manager, &request).await;
+
+    let view = manager.view();
+    assert_eq!((view.index(), view.secrets().count(), view.services().count()), (index + 1, 1, 1));
+    assert!(view.network_by_name("shop_default").is_some());
+}
+
+#[tokio::test]
+async fn refused_commit_leaves_no_object() {
+    let (manager, request) = (TestManager::new().await, with_network(with_secret(web(), "a"), &json!({})));
+    let plan = plan(&manager, &request).await.unwrap();
+    manager.control.create_service(testkit::notation::service("shop_web").spec).await.unwrap();
+    let index = manager.view().index();
+
+    let result = commit(&manager, &plan).await;
+
+    assert!(matches!(result, Err(CommitError::Failed(_))), "{result:?}");
+    assert_eq!(manager.view().index(), index);
+}
+
+#[tokio::test]
 async fn changed_secret_gets_a_new_version_and_earlier_content_its_former_one() {
     let manager = TestManager::new().await;
     deploy(&manager, &with_secret(web(), "a")).await;
