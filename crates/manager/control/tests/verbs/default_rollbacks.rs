@@ -107,6 +107,19 @@ async fn failed_first_deployment_keeps_its_tasks() {
 }
 
 #[tokio::test]
+async fn stack_that_has_never_succeeded_is_not_rolled_back() {
+    let mut cluster = PlannedCluster::with(&[]).await;
+
+    for web in ["bad1", "bad1", "bad2"] {
+        let id = plain_release(&mut cluster, &format!("db image=v1 | web after=db image={web}")).await;
+        cluster.run(60).await;
+
+        let rollback = cluster.manager.view().release(id).unwrap().rollback;
+        assert_eq!((states(&cluster, [id]), rollback, &*image(&cluster, "web")), ([Failed], None, web));
+    }
+}
+
+#[tokio::test]
 async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
     for (web, expected) in [("v3", "v2"), ("v2", "v1")] {
         let mut cluster = deployed("wiki image=v1 | web after=wiki image=v1").await;

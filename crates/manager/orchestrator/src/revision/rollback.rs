@@ -159,8 +159,13 @@ impl Rollback {
     /// A release that was superseded has never served as a whole.
     pub fn automatic(view: &View, name: &str, failed: u32, now: Timestamp) -> Option<Self> {
         let stack = Stack::new(view, name, Scope::Unattended, now);
+        let earlier = Vec::from_iter(stack.kept().into_iter().filter(|number| *number < failed));
         let has_served = |number: u32| stack.has_succeeded(number) || stack.has_partly_succeeded(number);
-        let to = stack.kept().into_iter().rfind(|number| *number < failed && has_served(*number))?;
+        let to = *earlier.iter().rfind(|number| has_served(**number))?;
+        // A failed first deployment is no target, although some of its services work.
+        if !stack.has_only_good_services(to) && !earlier.iter().any(|number| stack.has_succeeded(*number)) {
+            return None;
+        }
         stack.plan(Some(to)).ok()
     }
 }
@@ -363,6 +368,13 @@ impl<'a> Stack<'a> {
                 && !history::is_unscheduled_job(&revision.spec)
                 && is_good_target(self.view, revision)
         })
+    }
+
+    /// Returns `true` if each service of a revision, except for jobs, has had a good revision by then.
+    fn has_only_good_services(&self, number: u32) -> bool {
+        let mut services = self.services_at(number).into_values();
+        services
+            .all(|it| history::is_unscheduled_job(&it.spec) || is_good_target(self.view, self.last_good(it)))
     }
 
     /// Returns the last good revision of a service up to this one, or else this one.

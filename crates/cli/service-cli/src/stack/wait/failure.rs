@@ -87,8 +87,11 @@ fn rollback_advice(release: &Release) -> String {
             "\nstack {0} was not rolled back, since {reason}; see `drover stack rollback --dry-run {0}`",
             release.stack
         )
-    } else if release.revision.is_some_and(|number| number > 1) {
-        format!("\n`drover stack rollback {}` restores the last successful release", release.stack)
+    } else if release.failure_action != "rollback" && release.revision.is_some_and(|number| number > 1) {
+        format!(
+            "\n`drover stack rollback {}` restores the last successful release, if there is one",
+            release.stack
+        )
     } else {
         String::new()
     }
