@@ -224,6 +224,25 @@ async fn further_rollback_of_a_stack_goes_further_back() {
 }
 
 #[tokio::test]
+async fn failed_releases_displace_no_good_one() {
+    let release = |api: &str, web: &str| format!("api image={BUILT}{api} | web after=api image={web}");
+    let mut cluster = deployed(&release("v1", "v1")).await;
+    plain_release(&mut cluster, &release("v2", "v2")).await;
+    for version in 3..=7 {
+        plain_release(&mut cluster, &release(&format!("v{version}"), &format!("bad{version}"))).await;
+    }
+
+    for expected in ["v2", "v1"] {
+        roll_back(&mut cluster, stack()).await;
+
+        assert_eq!(
+            [cluster.running("api"), cluster.running("web")],
+            [format!("{BUILT}{expected}"), expected.into()]
+        );
+    }
+}
+
+#[tokio::test]
 async fn service_returns_past_all_failed_revisions_and_keeps_its_scaling() {
     let mut cluster = deployed("web image=v1").await;
     for words in ["web image=bad1", "web image=bad2"] {

@@ -1,10 +1,11 @@
 //! Which revisions are kept: the last ten, the latest release, the last success before it, and up to 50 since then.
+//! If automatic rollbacks have returned to that success, the one before it is kept too.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use model::{Revision, RevisionAction, RevisionId, RevisionOutcome, ServiceId};
+use model::{ReleaseKind, Revision, RevisionAction, RevisionId, RevisionOutcome, ServiceId};
 use store::View;
 
 use crate::revision::restored_spec::{is_stack_tuning, is_tuning};
@@ -17,16 +18,21 @@ const REVISIONS_MAX: u32 = 50;
 /// The numbers of the revisions that can be restored.
 #[derive(Debug)]
 pub struct KeptNumbers {
-    /// The last success before the latest release, and that release, if they are older than the others.
+    /// The last successes before the latest release, and that release, if they are older than the others.
     pinned: Vec<u32>,
     pub recent: RangeInclusive<u32>,
 }
 
 impl KeptNumbers {
-    fn new(latest: u32, release: Option<u32>, success: Option<u32>) -> Self {
+    /// Keeps what follows a success, and the `later` numbers, which ascend, in any case.
+    fn new(latest: u32, success: Option<u32>, later: &[Option<u32>]) -> Self {
         let oldest =
             success.unwrap_or(0).clamp(oldest_of(REVISIONS_MAX, latest), oldest_of(REVISIONS_MIN, latest));
-        let pinned = success.into_iter().chain(release).filter(|number| *number < oldest).collect();
+        let pinned = success
+            .into_iter()
+            .chain(later.iter().flatten().copied())
+            .filter(|number| *number < oldest)
+            .collect();
         Self { pinned, recent: oldest..=latest }
     }
 
@@ -58,7 +64,27 @@ fn kept_of_stack(view: &View, stack: &str, latest: u32) -> KeptNumbers {
         |number: &u32| *number >= oldest_of(REVISIONS_MAX, latest) || is_complete(view, stack, *number);
     let mut numbers = stored_stack_numbers(view, stack, latest);
     let release = numbers.find(|number| !is_stack_tuning(view, stack, *number));
-    KeptNumbers::new(latest, release.filter(is_restorable), numbers.filter(has_succeeded).find(is_restorable))
+    let is_automatic = |number: u32| {
+        view.revisions_of_stack(stack, number..=number).any(|revision| is_automatic_rollback(view, revision))
+    };
+    let mut successes = numbers.filter(|it| has_succeeded(it) && !is_automatic(*it) && is_restorable(it));
+    let (success, release) = (successes.next(), release.filter(is_restorable));
+    // That success is in effect again, so that the next rollback of a user needs the one before it.
+    let is_restored = success.is_some_and(|success| {
+        stored_stack_numbers(view, stack, latest).take_while(|number| *number > success).any(is_automatic)
+    });
+    if is_restored && let Some(earlier) = successes.next() {
+        return KeptNumbers::new(latest, Some(earlier), &[success, release]);
+    }
+    KeptNumbers::new(latest, success, &[release])
+}
+
+/// Returns `true` for a revision of the automatic rollback of a service or a stack.
+pub(crate) fn is_automatic_rollback(view: &View, revision: &Revision) -> bool {
+    revision.action == RevisionAction::AutomaticRollback
+        || view
+            .release_of(revision)
+            .is_some_and(|it| matches!(it.kind, ReleaseKind::AutomaticRollback { .. }))
 }
 
 /// Returns the numbers up to `last` of which a stack has stored changes, newest first.
@@ -121,7 +147,7 @@ pub(crate) fn expired<'a>(view: &'a View, ended: &Revision, next: &Revision) -> 
     let mut newest_first = [next, ended].into_iter().chain(earlier);
     let release = newest_first.find(|it| !is_tuning(view, it)).map(|it| it.id.number);
     let success = newest_first.find(|it| it.outcome() == RevisionOutcome::Succeeded).map(|it| it.id.number);
-    let kept = KeptNumbers::new(next.id.number, release, success);
+    let kept = KeptNumbers::new(next.id.number, success, &[release]);
     let mut expired: Vec<_> =
         view.revisions_of_service(service).filter(|it| !kept.contains(it.id.number)).collect();
     if let Some(stack) = expired.last().copied().and_then(|revision| revision.spec.stack()) {

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{
-    Condition, Release, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction,
-    RevisionOutcome, SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict,
-    VerdictState,
+    Condition, ReleaseKind, ReleaseState, RestartCondition, Revision, RevisionAction, RevisionOutcome,
+    SecretId, Service, ServiceSpec, TaskState, Timestamp, TuningChange, Verdict, VerdictState,
 };
 use store::View;
 
@@ -183,11 +182,9 @@ pub fn last_good_revision<'a>(view: &'a View, service: &Service) -> Option<&'a A
         .peekable();
     let present = revisions.next()?;
     let follows_failure = revisions.peek().is_some_and(|it| it.state.is_failure());
-    let is_automatic = |release: &Arc<Release>| matches!(release.kind, ReleaseKind::AutomaticRollback { .. });
     // The automatic rollback of a forced update makes no revision, and leaves no previous spec.
     let has_returned = service.revisions.previous.is_none() && service.update_status.is_some()
-        || present.action == RevisionAction::AutomaticRollback
-        || view.release_of(present).is_some_and(is_automatic)
+        || retention::is_automatic_rollback(view, present)
         || present.action == RevisionAction::Rollback && follows_failure;
     if has_returned && !present.state.is_failure() {
         return Some(present);
