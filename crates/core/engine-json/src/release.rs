@@ -81,6 +81,9 @@ pub struct Release {
     /// The commands that end the wait for an unfinished release.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub remedy: String,
+    /// What visitors get now. Only the inspection of a failed release has it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub visitors: String,
     /// The automatic rollback that followed its failure.
     #[serde(rename = "RollbackID")]
     pub rollback_id: String,
@@ -183,6 +186,7 @@ impl From<&model::Release> for Release {
             reason,
             waits_for: String::new(),
             remedy: String::new(),
+            visitors: String::new(),
             rollback_id: release.rollback.map(|id| id.to_string()).unwrap_or_default(),
             services: release.services.iter().map(ReleaseService::from).chain(remaining).collect(),
         }

@@ -97,6 +97,7 @@ components:
         Reason: {type: string, description: Why it has failed or was superseded.}
         WaitsFor: {type: string, description: What delays its start or its next step.}
         Remedy: {type: string, description: The commands that end the wait for an unfinished release.}
+        Visitors: {type: string, description: What visitors get now. Only the inspection of a failed release has it.}
         RollbackID: {type: string, description: The automatic rollback that followed its failure.}
         Services: {type: array, items: {$ref: '#/components/schemas/ReleaseService'}}
 

@@ -40,6 +40,7 @@ mod start;
 mod summary;
 mod symptom;
 mod update;
+mod visitors;
 mod volume;
 mod volume_operation;
 
@@ -60,4 +61,5 @@ pub use progress::service_progress;
 pub use requests::{Traffic, tasks_with_failing_requests};
 pub use summary::{ServiceState, Summary};
 pub use update::waiting_services;
+pub use visitors::visitors;
 pub use volume::{DuplicateVolume, duplicate_volumes};

@@ -181,7 +181,7 @@ pub(crate) fn nodes_of(tasks: &[&Task]) -> BTreeSet<NodeId> {
     tasks.iter().filter_map(|task| task.node).collect()
 }
 
-fn has_opened_port(task: &Task) -> bool {
+pub(crate) fn has_opened_port(task: &Task) -> bool {
     task.status.listeners.as_ref().is_some_and(|it| !it.open.is_empty())
 }
 

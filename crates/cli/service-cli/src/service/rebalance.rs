@@ -1,18 +1,16 @@
 //! `service rebalance`
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, bail};
 use clap::Args;
-use client::{Context, Error, Route, for_each_name, percent_encode_path};
+use client::{Context, Route, for_each_name, percent_encode_path};
 use engine_json::{Rebalance, TaskMove};
 
 use super::ConvergeOptions;
-use super::converge::until_interrupted;
+use super::converge::{poll, until_interrupted};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The time for which errors of the manager are retried, since it may be electing a leader.
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Arguments of `service rebalance`.
 #[derive(Debug, Args)]
@@ -50,7 +48,7 @@ fn route(name: &str) -> Route {
 async fn wait(context: &mut Context, name: &str, options: &ConvergeOptions) -> Result<()> {
     let mut shown = None;
     loop {
-        let rebalance = fetch(context, name).await?;
+        let rebalance: Rebalance = poll::retry(|| context.engine.get(route(name))).await?;
         if !options.quiet {
             for line in progress(name, shown.as_ref(), &rebalance) {
                 context.console.write_line(&format::escape::line(&line))?;
@@ -68,20 +66,6 @@ async fn wait(context: &mut Context, name: &str, options: &ConvergeOptions) -> R
             _ => bail!(summary),
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-async fn fetch(context: &Context, name: &str) -> Result<Rebalance, Error> {
-    let started = Instant::now();
-    loop {
-        match context.engine.get(route(name)).await {
-            Err(Error::ErrorResponse { status, .. })
-                if status.is_server_error() && started.elapsed() < ELECTION_TIMEOUT =>
-            {
-                tokio::time::sleep(POLL_INTERVAL).await
-            }
-            result => return result,
-        }
     }
 }
 

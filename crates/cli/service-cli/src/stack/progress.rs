@@ -15,12 +15,8 @@ use crate::service::converge::{ProgressDisplay, display, poll, print_warnings};
 /// The polling interval.
 pub(super) const POLL: Duration = Duration::from_millis(200);
 
-pub(super) fn services_route(stack: &str) -> Route {
-    Route::new("/services").with_filters(&stack_filter(stack))
-}
-
 pub(super) async fn services(context: &Context, stack: &str) -> Result<Vec<Service>> {
-    Ok(poll::retry(|| context.engine.get(services_route(stack))).await?)
+    Ok(poll::retry(|| context.engine.get(Route::new("/services").with_filters(&stack_filter(stack)))).await?)
 }
 
 /// Returns the reports on the named services; none if the daemon lacks the route, since the outcome is that of the release.

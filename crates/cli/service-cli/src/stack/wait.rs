@@ -2,7 +2,6 @@
 
 mod failure;
 mod killed;
-mod serving;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -152,7 +151,7 @@ impl<'a> ReleaseWait<'a> {
         let release = self.follow(context, release).await?;
         let (stack, name) = (self.stack, release::name(&release));
         if release.state == ReleaseState::Failed {
-            self.print_serving(context).await;
+            self.print_serving(context, &release.id).await;
         }
         self.print_verdicts(context, &release).await;
         match release.state {
@@ -160,7 +159,7 @@ impl<'a> ReleaseWait<'a> {
             ReleaseState::Queued | ReleaseState::Running => Ok(release),
             ReleaseState::Failed => {
                 let message = self.explain_failure(context, &release).await?;
-                self.print_serving(context).await;
+                self.print_serving(context, &release.id).await;
                 bail!(message)
             }
             ReleaseState::Cancelled | ReleaseState::Superseded => {
@@ -174,11 +173,11 @@ impl<'a> ReleaseWait<'a> {
     }
 
     /// Prints what visitors get, unless the last such line still holds.
-    async fn print_serving(&mut self, context: &mut Context) {
-        let Some(line) = Box::pin(serving::line(context, self.stack)).await else { return };
-        if line != self.serving_line {
-            context.console.write_error_line(&line);
-            self.serving_line = line;
+    async fn print_serving(&mut self, context: &mut Context, id: &str) {
+        let Ok(Release { visitors, .. }) = release::fetch(context, self.stack, id).await else { return };
+        if !visitors.is_empty() && visitors != self.serving_line {
+            context.console.write_error_line(&format::escape::line(&visitors));
+            self.serving_line = visitors;
         }
     }
 

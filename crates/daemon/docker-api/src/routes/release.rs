@@ -40,7 +40,11 @@ async fn inspect(app: App, Path((stack, id)): Path<(String, String)>) -> RouteRe
     let control = app.control()?;
     let view = control.linearizable_view().await?;
     let release = control::find_release(&view, &stack, parse_id(&id)?)?;
-    Ok(respond::ok(&release_json(&control, &view, &release)))
+    let mut response = release_json(&control, &view, &release);
+    if release.state == model::ReleaseState::Failed {
+        response.visitors = diagnosis::visitors(&view, &release).unwrap_or_default();
+    }
+    Ok(respond::ok(&response))
 }
 
 async fn cancel(app: App, Path((stack, id)): Path<(String, String)>) -> RouteResult {

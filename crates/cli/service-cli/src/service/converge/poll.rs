@@ -1,10 +1,9 @@
 //! The requests of a command that waits.
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use client::{Context, Error, Route, percent_encode_path};
-use engine_json::{Explanation, Filters, Node, Service, Task};
+use engine_json::{Explanation, Filters, Service, Task};
 use http::StatusCode;
 
 use crate::service::fetch;
@@ -63,10 +62,4 @@ pub(crate) async fn tasks(context: &Context, filters: Filters) -> Result<Vec<Tas
 pub(crate) async fn current_tasks(context: &Context, mut filters: Filters) -> Result<Vec<Task>, Error> {
     filters.add("_up-to-date", "true");
     tasks(context, filters).await
-}
-
-/// Returns the ids of the nodes that are not down.
-pub(crate) async fn active_nodes(context: &Context) -> Result<BTreeSet<String>, Error> {
-    let nodes: Vec<Node> = retry(|| context.engine.get(Route::new("/nodes"))).await?;
-    Ok(nodes.into_iter().filter(|node| node.status.state != "down").map(|node| node.id).collect())
 }
