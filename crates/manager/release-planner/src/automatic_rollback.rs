@@ -11,7 +11,7 @@ use orchestrator::revision::{self, Action, Rollback, Step};
 use orchestrator::{AutomaticRollback, kept_image_note};
 use store::View;
 
-use crate::edit::is_valid;
+use crate::edit::{edited_parts, is_valid};
 use crate::step;
 
 /// Returns `true` if a failed release stays as it is. The `pause` of the failed service takes precedence over the default.
@@ -109,8 +109,7 @@ fn restore_capacity(view: &View, step: &mut Step) {
 
 /// Returns a restored spec with the later edits that are valid for it.
 fn with_edits(view: &View, release: &Release, service: &Service, restored: &ServiceSpec) -> ServiceSpec {
-    let edits = release.edits.iter().filter(|(name, _)| *name == restored.name);
-    let parts: Vec<&SpecPart> = edits.map(|(_, part)| part).collect();
+    let parts: Vec<SpecPart> = edited_parts(release, &restored.name).into_iter().collect();
     let mut spec = restored.clone();
     // Some labels are valid only together.
     for group in std::iter::once(&parts[..]).chain(parts.chunks(1)) {

@@ -1,8 +1,9 @@
-//! The difference that an update makes, and its transfer to other specs of the service.
+//! The edits of a service during a release. The release stores which parts they have changed, and the service has the values.
 
 use std::collections::BTreeSet;
 
-use model::{Service, ServiceSpec, SpecPart, TuningChange};
+use model::{Release, RevisionAction, Service, ServiceSpec, SpecPart, TuningChange};
+use orchestrator::revision;
 use store::View;
 
 /// An update of the requested spec of a service.
@@ -35,21 +36,77 @@ impl SpecEdit<'_> {
             && (after.replicas().is_some() || after.mode == before.mode)
     }
 
-    /// Returns the spec of a step with a mergeable edit, unless the edit makes it invalid.
-    pub fn merged_into(self, view: &View, spec: &ServiceSpec) -> Option<ServiceSpec> {
+    /// Returns `true` for scaling. A write that changes nothing is `service scale` to the present count.
+    pub fn sets_replicas(self) -> bool {
         let before = self.service.requested_spec();
-        let tuning = TuningChange::between(before, self.after);
-        let mut merged = tuning.apply(spec);
-        for part in SpecPart::between(&tuning.apply(before), self.after) {
-            part.copy(self.after, &mut merged);
-        }
-        // A write that changes nothing is `service scale` to the present count, as for a pending update.
         let is_forced = before.task.force_update != self.after.task.force_update;
-        if !is_forced && self.parts().is_empty() && spec.replicas().and(self.after.replicas()).is_some() {
-            merged.mode = self.after.mode.clone();
-        }
-        (is_valid(view, self.service, &merged) || !is_valid(view, self.service, spec)).then_some(merged)
+        self.after.replicas().is_some()
+            && (before.mode != self.after.mode || !is_forced && self.parts().is_empty())
     }
+
+    /// Returns what a step would write after a mergeable edit, unless the edit makes that invalid.
+    pub fn preview(self, view: &View, release: &Release, spec: &ServiceSpec) -> Option<ServiceSpec> {
+        let mut parts = edited_parts(release, &spec.name);
+        parts.extend(self.parts());
+        let next = with_parts(spec, &parts, self.after, submitted_over(view, release, self.service));
+        (is_valid(view, self.service, &next) || !is_valid(view, self.service, spec)).then_some(next)
+    }
+}
+
+/// Returns the spec of a step with the parts that later writes have changed. Their values are read from the service.
+pub(crate) fn with_later_edits(
+    view: &View,
+    release: &Release,
+    service: &Service,
+    spec: &ServiceSpec,
+) -> ServiceSpec {
+    let parts = edited_parts(release, &spec.name);
+    if parts.is_empty() {
+        return spec.clone();
+    }
+    with_parts(spec, &parts, &last_request(view, service), submitted_over(view, release, service))
+}
+
+pub(crate) fn edited_parts(release: &Release, service: &str) -> BTreeSet<SpecPart> {
+    release.edits.iter().filter(|(name, _)| name == service).map(|(_, part)| part.clone()).collect()
+}
+
+/// Returns the spec that was last asked for. An automatic rollback since then may have kept only its tuning.
+fn last_request(view: &View, service: &Service) -> ServiceSpec {
+    let requested = service.requested_spec();
+    let mut revisions = view.revisions_of_service(service.id);
+    let last = revisions
+        .rfind(|it| !matches!(it.action, RevisionAction::Rollback | RevisionAction::AutomaticRollback));
+    match last.filter(|it| it.id != revision::requested(view, service)) {
+        Some(undone) => TuningChange::between(&undone.spec, requested).apply(&undone.spec),
+        None => requested.clone(),
+    }
+}
+
+/// Returns the spec of the revision that a service had when a release was submitted.
+fn submitted_over<'v>(view: &'v View, release: &Release, service: &Service) -> Option<&'v ServiceSpec> {
+    view.revisions_of_service(service.id).rfind(|it| it.at < release.meta.created_at).map(|it| &it.spec)
+}
+
+/// Returns a spec with parts of the `source`. A restriction applies to the routes that the spec has. A list of them only
+/// gets the items that were added since the `base`, so that the spec keeps its own.
+fn with_parts(
+    spec: &ServiceSpec,
+    parts: &BTreeSet<SpecPart>,
+    source: &ServiceSpec,
+    base: Option<&ServiceSpec>,
+) -> ServiceSpec {
+    let mut before = source.clone();
+    parts.iter().for_each(|part| part.copy(spec, &mut before));
+    if let Some(base) = base {
+        SpecPart::between(base, source).intersection(parts).for_each(|part| part.copy(base, &mut before));
+    }
+    let tuning = TuningChange::between(&before, source);
+    let mut next = tuning.apply(spec);
+    for part in SpecPart::between(&tuning.apply(&before), source) {
+        part.copy(source, &mut next);
+    }
+    next
 }
 
 /// Checks a spec of a service without the objects to which it refers, which other steps may yet change.

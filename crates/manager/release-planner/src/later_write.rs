@@ -1,13 +1,13 @@
 //! The effect of a write of a service on the earlier releases of its stack, whoever makes it.
 //!
-//! [`decide`] either merges the write into a release, or takes the service over. Both are stored in the release, where
+//! [`decide`] either lets a release keep the write, or takes the service over. Both are stored in the release, where
 //! its outcome, its cancellation and its automatic rollback read them.
 
 use std::collections::BTreeSet;
 
 use model::{
-    Release, ReleaseId, ReleaseOperation, ReleaseState, ReleaseStep, Revision, RevisionId, RevisionState,
-    Service, ServiceSpec, SpecPart, StepAction, StepResult, Takeover,
+    FormatVersion, Release, ReleaseId, ReleaseOperation, ReleaseState, ReleaseStep, Revision, RevisionId,
+    RevisionState, Service, ServiceSpec, SpecPart, StepAction, StepResult, Takeover,
 };
 use orchestrator::revision::{self, Author};
 use store::{Change, Key, Object, View};
@@ -40,7 +40,13 @@ enum WriteKind<'a> {
 
 enum Effect {
     None,
-    MergeIntoStep(Box<ServiceSpec>, BTreeSet<SpecPart>),
+    /// The step reads these parts from the service when it is executed.
+    KeepEdit {
+        parts: BTreeSet<SpecPart>,
+        keeps_replicas: bool,
+        /// The new spec of the step at format 6, whose leader may not read the parts.
+        inlined: Option<Box<ServiceSpec>>,
+    },
     /// The outcome of this revision stands for the executed step.
     MergeIntoResult(RevisionId, BTreeSet<SpecPart>),
     TakeOver(Takeover),
@@ -155,10 +161,15 @@ fn decide_for_step(view: &View, release: &Release, step: &ReleaseStep, write: &L
     let loss = match write.kind {
         WriteKind::Edit(edit) if edit.is_mergeable() => {
             let Some(spec) = step.spec() else { return Effect::None };
-            match edit.merged_into(view, spec) {
-                Some(merged) => return Effect::MergeIntoStep(Box::new(merged), edit.parts()),
-                None => Takeover::Changed,
+            if let Some(next) = edit.preview(view, release, spec) {
+                let inlined = (view.format() < FormatVersion::V7).then(|| Box::new(next));
+                return Effect::KeepEdit {
+                    parts: edit.parts(),
+                    keeps_replicas: edit.sets_replicas(),
+                    inlined,
+                };
             }
+            Takeover::Changed
         }
         WriteKind::Edit(_) | WriteKind::Deployment(_) | WriteKind::PlannedStep | WriteKind::Replacement => {
             Takeover::Changed
@@ -224,9 +235,12 @@ impl LaterWrite<'_> {
 fn apply(release: &mut Release, name: &str, effect: Effect) {
     match effect {
         Effect::None => {}
-        Effect::MergeIntoStep(spec, parts) => {
+        Effect::KeepEdit { parts, keeps_replicas, inlined } => {
             if let Some(step) = release.steps.iter_mut().find(|it| it.name == name) {
-                step.operation = ReleaseOperation::Put(spec);
+                step.keeps_replicas |= keeps_replicas;
+                if let Some(spec) = inlined {
+                    step.operation = ReleaseOperation::Put(spec);
+                }
             }
             release.edits.extend(parts.into_iter().map(|part| (name.to_owned(), part)));
         }

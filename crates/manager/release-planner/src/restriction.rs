@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use model::{Release, ReleaseKind, ReleaseStep, Service, ServiceSpec, Timestamp, TuningChange};
+use model::{Release, ReleaseKind, Service, ServiceSpec, Timestamp, TuningChange};
 use orchestrator::revision::{Author, Event, TunedSpecs, transition};
 use route::{AuthServer, Route};
 use store::{Change, Conflict, View};
 
+use crate::edit::with_later_edits;
 use crate::{Transaction, Validator, adjusted_releases, step};
 
 impl<V: Validator> Transaction<V> {
@@ -46,8 +47,10 @@ pub(crate) fn with_later_restrictions(view: &View, release: &Release, mut spec: 
     let service = view.service_by_name(&spec.name).map(Arc::as_ref);
     let later = view.releases_of_stack(&release.stack).filter(|it| it.sequence > release.sequence);
     for other in later.filter(|it| it.kind == ReleaseKind::Deploy) {
-        let step = other.steps.iter().find(|it| it.name == spec.name);
-        let Some(wanted) = step.and_then(ReleaseStep::spec) else { continue };
+        let Some(step) = other.steps.iter().find(|it| it.name == spec.name) else { continue };
+        let Some(submitted) = step.spec() else { continue };
+        let edited = service.map(|service| with_later_edits(view, other, service, submitted));
+        let wanted = edited.as_ref().unwrap_or(submitted);
         spec.endpoint.route_format = route_resolution::label_format(view, &spec, service);
         spec = AddedRestrictions { view, release: other, wanted }.restricted(&spec).unwrap_or(spec);
     }

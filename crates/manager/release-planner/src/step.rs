@@ -9,6 +9,7 @@ use model::{
 use orchestrator::revision::{self, Author};
 use store::{Change, Conflict, View};
 
+use crate::edit::with_later_edits;
 use crate::restriction::with_later_restrictions;
 use crate::{Error, StepWrite, Transaction, Validator, adjusted_releases, apply_dry_run, replacement};
 
@@ -35,7 +36,7 @@ pub(crate) fn current<'a>(view: &'a View, stack: &str, step: &ReleaseStep) -> Op
 pub(crate) fn is_change(view: &View, release: &Release, step: &ReleaseStep) -> bool {
     match (step.spec(), current(view, &release.stack, step)) {
         (Some(spec), Some(service)) => {
-            let mut spec = with_present_values(step, spec, service);
+            let mut spec = with_present_values(view, release, step, spec, service);
             if is_scale_down_pending(view, service, &spec) {
                 spec.mode = service.requested_spec().mode.clone();
             }
@@ -55,9 +56,15 @@ fn is_scale_down_pending(view: &View, service: &Service, spec: &ServiceSpec) -> 
     spec.replicas() == Some(deferred.replicas) && release.is_some_and(|release| !release.state.has_ended())
 }
 
-/// Returns a spec with the values that files do not have, and that may have changed while its release was queued.
-pub(crate) fn with_present_values(step: &ReleaseStep, spec: &ServiceSpec, service: &Service) -> ServiceSpec {
-    let (mut spec, present) = (spec.clone(), service.requested_spec());
+/// Returns the spec of a step with the values that belong to its service: later edits, and those that files do not have.
+pub(crate) fn with_present_values(
+    view: &View,
+    release: &Release,
+    step: &ReleaseStep,
+    spec: &ServiceSpec,
+    service: &Service,
+) -> ServiceSpec {
+    let (mut spec, present) = (with_later_edits(view, release, service, spec), service.requested_spec());
     spec.task.force_update = spec.task.force_update.max(present.task.force_update);
     let bounds = spec.autoscale_bounds();
     if let Some(replicas) = spec.replicas().and(present.replicas())
@@ -149,7 +156,8 @@ impl<V: Validator> Transaction<V> {
         let service = current(view, &release.stack, step);
         let operation = is_change(view, release, step).then(|| {
             let Some(spec) = step.spec() else { return step.operation.clone() };
-            let spec = service.map_or_else(|| spec.clone(), |it| with_present_values(step, spec, it));
+            let spec =
+                service.map_or_else(|| spec.clone(), |it| with_present_values(view, release, step, spec, it));
             ReleaseOperation::Put(Box::new(with_later_restrictions(view, release, spec)))
         });
         StepWrite {

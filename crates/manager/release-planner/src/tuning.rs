@@ -12,7 +12,7 @@ impl<V: Validator> Transaction<V> {
     /// Applies a release that only tunes the one before it, as `service update` would. Its steps then keep the services.
     pub(crate) fn tune_at_once(&mut self, release: &Release) -> Result<(), Error<V::Error>> {
         let tunings: Option<Vec<_>> =
-            release.steps.iter().map(|it| tuning_of(&self.view, &release.stack, it)).collect();
+            release.steps.iter().map(|it| tuning_of(&self.view, release, it)).collect();
         let deployment = format!("tuning of {}", release.id);
         let author = Author { user: release.user.clone(), deployment, ..Author::default() };
         for (id, tuning) in tunings.into_iter().flatten() {
@@ -59,15 +59,18 @@ impl<V: Validator> Transaction<V> {
 }
 
 /// Returns the difference between a step and the last spec that was submitted for its service, if all of it is tuning.
-fn tuning_of(view: &View, stack: &str, step: &ReleaseStep) -> Option<(ServiceId, TuningChange)> {
-    let service = step::current(view, stack, step)?;
-    let spec_of = |it: &ReleaseStep| it.spec().map(|spec| step::with_present_values(it, spec, service));
-    let before = match view.releases_of_stack(stack).flat_map(|it| &it.steps).rfind(|it| it.name == step.name)
-    {
-        Some(earlier) => spec_of(earlier)?,
+fn tuning_of(view: &View, release: &Release, step: &ReleaseStep) -> Option<(ServiceId, TuningChange)> {
+    let service = step::current(view, &release.stack, step)?;
+    let spec_in = |release: &Release| {
+        let own = release.steps.iter().find(|it| it.name == step.name)?;
+        Some(step::with_present_values(view, release, own, own.spec()?, service))
+    };
+    let mut releases = view.releases_of_stack(&release.stack);
+    let before = match releases.rfind(|it| it.steps.iter().any(|other| other.name == step.name)) {
+        Some(earlier) => spec_in(earlier)?,
         None => service.requested_spec().clone(),
     };
-    let after = spec_of(step)?;
+    let after = spec_in(release)?;
     TuningChange::is_whole_change(&before, &after)
         .then(|| (service.id, TuningChange::between(&before, &after)))
 }

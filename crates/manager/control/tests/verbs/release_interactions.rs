@@ -260,6 +260,46 @@ async fn edit_is_merged_into_a_queued_step_unless_that_becomes_invalid() {
 }
 
 #[tokio::test]
+async fn queued_step_reads_an_edit_from_its_service_and_keeps_its_own_spec() {
+    let api = |words: &str| format!("api drover.route=http://a.test {words}");
+    let mut cluster = deployed(&format!("{} | migrate job image=v1", api("image=v1"))).await;
+    release(&cluster, "migrate job image=v2").await;
+    let id =
+        release(&cluster, &format!("{} | migrate job image=v3", api("image=v3 drover.drain.timeout=7s")))
+            .await;
+    let specs = |cluster: &PlannedCluster| Vec::from_iter(cluster.manager.view().queued_specs().cloned());
+    let submitted = specs(&cluster);
+
+    cluster.update(&api("image=v1 x2 drover.route.allow=::1")).await;
+
+    assert_eq!(specs(&cluster), submitted);
+    cluster.run(50).await;
+    assert_eq!((states(&cluster, [id]), &*cluster.running("api")), ([Succeeded], "v3 v3"));
+    let service = cluster.manager.service("api");
+    for name in [label::ROUTE_ALLOW.name, label::DRAIN_TIMEOUT.name] {
+        assert!(service.spec.labels.contains_key(name), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn queued_release_keeps_a_label_that_the_rollback_of_its_service_has_undone() {
+    let file =
+        |api: &str, image: &str| format!("api image={api} on-failure=rollback | migrate job image={image}");
+    let mut cluster = deployed(&file("v1", "v1")).await;
+    release(&cluster, &file("bad", "v2")).await;
+    let id = release(&cluster, &file("v3", "v3")).await;
+    let api = cluster.manager.service("api");
+    let mut labelled = api.spec.clone();
+    labelled.labels.insert("example.note".into(), "x".into());
+
+    cluster.manager.control.update_service(api.id, api.meta.version, labelled).await.unwrap();
+    cluster.run(90).await;
+
+    assert_eq!((states(&cluster, [id]), &*cluster.running("api")), ([Succeeded], "v3"));
+    assert!(cluster.manager.service("api").spec.labels.contains_key("example.note"));
+}
+
+#[tokio::test]
 async fn report_of_risks_leaves_a_queued_release_unchanged() {
     let cluster = deployed(&shop("v1", "v1")).await;
     release(&cluster, &shop("v2", "v2")).await;
