@@ -40,7 +40,7 @@ use progress::UpdateProgress;
 pub(crate) use progress::monitor_end;
 pub use progress::running_since;
 pub(crate) use stuck_drain::is_left_to_update;
-pub use verdict::{enforces_verdict, http_frontends, may_get_verdict, needs_verdict};
+pub use verdict::{enforces_verdict, http_frontends, may_call, may_get_verdict, needs_verdict};
 pub(crate) use verdict::{frontends, has_request_check, is_check_enabled};
 pub(crate) use version::has_taken_over_data;
 pub use version::{has_other_project_files, has_unfinished_update};

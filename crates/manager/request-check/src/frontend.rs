@@ -86,7 +86,7 @@ fn last_start(view: &View, service: &Service, frontends: &[&Arc<Service>]) -> Op
     for other in view.services_of_stack(service.spec.stack()?) {
         let is_used = frontends
             .iter()
-            .any(|frontend| frontend.id == other.id || frontend.spec.depends_on(&other.spec.name));
+            .any(|frontend| frontend.id == other.id || orchestrator::may_call(view, frontend, other));
         if is_used && other.is_blocked() {
             return None;
         }
@@ -103,8 +103,10 @@ fn last_start(view: &View, service: &Service, frontends: &[&Arc<Service>]) -> Op
 /// have failed because of that update.
 pub(crate) fn earlier_baseline(view: &View, frontend: &Service, since: Timestamp) -> Option<RequestCounts> {
     let dependencies = frontend.spec.labels.extensions().dependencies.iter();
-    let services = dependencies.filter_map(|dependency| view.service_by_name(&dependency.service));
-    let verdicts = services
+    let declared = dependencies.filter_map(|dependency| view.service_by_name(&dependency.service));
+    let stack = frontend.spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
+    let verdicts = declared
+        .chain(stack.filter(|other| orchestrator::may_call(view, frontend, other)))
         .filter(|service| !service.spec.has_proxied_requests())
         .filter_map(|service| service.current_verdict());
     let first =

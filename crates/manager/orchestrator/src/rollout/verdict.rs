@@ -7,6 +7,7 @@ use model::{FailureAction, Service, Task, Timestamp, UpdateOrder, UpdatePolicy, 
 use store::View;
 
 use super::progress::{UpdateProgress, has_overlap, running_since};
+use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::Slot;
 
@@ -44,10 +45,21 @@ pub(crate) fn has_request_check(view: &View, service: &Service) -> bool {
 }
 
 /// Returns the services of the same stack through which visitors reach a service: those with a route or a published port
-/// that depend on it.
+/// that [may call it](may_call).
 pub(crate) fn frontends<'a>(view: &'a View, service: &Service) -> Vec<&'a Arc<Service>> {
     let others = service.spec.stack().into_iter().flat_map(|stack| view.services_of_stack(stack));
-    others.filter(|other| other.spec.depends_on(&service.spec.name) && other.spec.is_proxied()).collect()
+    others.filter(|other| other.spec.is_proxied() && may_call(view, other, service)).collect()
+}
+
+/// Returns `true` if a client depends on a service, or shares a network with one that listens on TCP and is not published.
+/// Files often do not declare such a dependency.
+pub fn may_call(view: &View, client: &Service, service: &Service) -> bool {
+    let is_shared = |target: &String| client.spec.task.networks.iter().any(|own| own.target == *target);
+    let mut listeners = view.tasks_of_service(service.id).filter_map(|task| task.status.listeners.as_ref());
+    client.spec.depends_on(&service.spec.name)
+        || !service.spec.is_proxied()
+            && service.spec.task.networks.iter().any(|network| is_shared(&network.target))
+            && listeners.any(|listeners| !readiness::without_ephemeral(&listeners.open).is_empty())
 }
 
 /// Returns the frontends whose HTTP responses, if they have any, judge a service that has no proxied requests of its own.

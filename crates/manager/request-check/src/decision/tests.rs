@@ -128,6 +128,29 @@ fn frontend_with_a_plain_port_judges_its_dependency_only_if_it_carries_http() {
 }
 
 #[test]
+fn frontend_judges_a_server_on_its_network_without_a_declared_dependency() {
+    for (network, ports, expected) in [
+        ("back", &[8000][..], (Some(Worse), Paused)),
+        ("back", &[], (None, Completed)),
+        ("other", &[8000], (None, Completed)),
+    ] {
+        let cluster = &mut TestCluster::parse(&format!(
+            "cluster history=5 | node a | net back | net other | nginx stack=s publish=8080:80 on=back : 1→a running \
+             | web stack=s on={network} v2 previous=v1 status=updating/60s \
+             : 1→a shutdown to-shutdown v1, 1→a running 31s made=31s"
+        ));
+        let listeners = model::Listeners { open: ports.iter().copied().collect(), ..Default::default() };
+        cluster.change_tasks(
+            |task| !task.is_live(),
+            |task| task.status.listeners = Some(listeners.clone().into()),
+        );
+        let reports = responses_of(cluster, "nginx", &[(1, 60..90, false), (1, 0..60, true)]);
+
+        assert_eq!(settle(cluster, &reports), expected, "{network} {ports:?}");
+    }
+}
+
+#[test]
 fn few_requests_with_errors_are_observed_for_a_minute() {
     for (uptime, requests, errors, expected) in [
         (9, 1, 1, (Some(Due), Updating)),
