@@ -2,6 +2,91 @@
 //!
 //! Encoding is infallible; decoding refuses values that this version does not know. Each conversion names every field
 //! on both sides, so that a new field does not compile until it is handled.
+//!
+//! | The type and its message | Conversion |
+//! |---|---|
+//! | have fields of the same names and types | `same!`, whose decoding cannot fail |
+//! | have fields that correspond one to one | `messages!` |
+//! | differ otherwise, as with a `oneof` or an older format | written by hand, and listed in `nested!` if `messages!` needs it |
+
+/// Implements `From<&X> for pb::X` and `TryFrom<pb::X> for X` from one list of the fields of `X`.
+///
+/// The types of a field on both sides select its conversion: see [`Field`](crate::field::Field).
+///
+/// ```text
+/// messages! {
+///     Port {
+///         name,                      // the same name in the message
+///         mode as traffic,           // another name in the message
+///         number with port_or_zero;  // converted by `encode` and `decode` of this module
+///         timeouts: Timeouts { connect, idle as idle_timeout }  // a struct whose fields are directly in the message
+///     }
+/// }
+/// ```
+macro_rules! messages {
+    ($($name:ident {
+        $($field:ident $(as $renamed:ident)? $(with $codec:ident)?),* $(,)?
+        $(; $group:ident: $group_type:ident { $($inner:ident $(as $inner_renamed:ident)?),* $(,)? })?
+    })*) => {$(
+        impl From<&$name> for crate::pb::$name {
+            fn from(value: &$name) -> Self {
+                let $name { $($field,)* $($group: $group_type { $($inner),* })? } = value;
+                $(let $field = messages!(@encode $field $($codec)?);)*
+                $($(let $inner = messages!(@encode $inner);)*)?
+                Self { $($($renamed:)? $field,)* $($($($inner_renamed:)? $inner,)*)? }
+            }
+        }
+
+        impl TryFrom<crate::pb::$name> for $name {
+            type Error = crate::Error;
+
+            fn try_from(message: crate::pb::$name) -> Result<Self, crate::Error> {
+                let crate::pb::$name { $($($renamed:)? $field,)* $($($($inner_renamed:)? $inner,)*)? } = message;
+                Ok(Self {
+                    $($field: messages!(@decode $field, messages!(@name $($renamed)? $field) $(, $codec)?)?,)*
+                    $($group: $group_type {
+                        $($inner: messages!(@decode $inner, messages!(@name $($inner_renamed)? $inner))?,)*
+                    })?
+                })
+            }
+        }
+
+        nested!($name as crate::pb::$name);
+    )*};
+
+    (@encode $value:ident) => { crate::field::Field::encode($value) };
+    (@encode $value:ident $codec:ident) => { $codec::encode($value) };
+    (@decode $value:ident, $name:expr) => { crate::field::decode($value, $name) };
+    (@decode $value:ident, $name:expr, $codec:ident) => { $codec::decode($value).map_err(|error| error.within($name)) };
+    // Errors use the name in the message.
+    (@name $in_message:ident $($in_model:ident)?) => { stringify!($in_message) };
+}
+
+/// Lets `messages!` convert fields of a type that has conversions to and from a message.
+macro_rules! nested {
+    ($($model:ty as $message:ty),* $(,)?) => {$(
+        impl crate::field::Field<$message> for $model {
+            fn encode(&self) -> $message {
+                self.into()
+            }
+
+            fn decode(message: $message) -> Result<Self, crate::Error> {
+                crate::field::convert(message)
+            }
+        }
+
+        /// A required field: Protocol Buffers can omit any message.
+        impl crate::field::Field<Option<$message>> for $model {
+            fn encode(&self) -> Option<$message> {
+                Some(self.into())
+            }
+
+            fn decode(message: Option<$message>) -> Result<Self, crate::Error> {
+                crate::field::convert(crate::field::required(message, "")?)
+            }
+        }
+    )*};
+}
 
 /// Converts between a type and a message with the same fields, in both directions.
 macro_rules! same {
@@ -19,6 +104,8 @@ macro_rules! same {
                 Self { $($field),* }
             }
         }
+
+        nested!(model::$name as crate::pb::$name);
     };
 }
 

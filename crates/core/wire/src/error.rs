@@ -47,10 +47,18 @@ impl Error {
         Self::Field { field: field.into(), problem: problem.into() }
     }
 
+    /// Creates an error for a value, whose field the caller adds with [`Self::within`].
+    pub(crate) fn value(problem: String) -> Self {
+        Self::field("", problem)
+    }
+
     /// Prepends `outer` to the path of the field.
     pub(crate) fn within(self, outer: &str) -> Self {
         match self {
             Self::Field { field, problem } if field.is_empty() => Self::field(outer, problem),
+            Self::Field { field, problem } if field.starts_with('[') => {
+                Self::field(format!("{outer}{field}"), problem)
+            }
             Self::Field { field, problem } => Self::field(format!("{outer}.{field}"), problem),
             Self::Decode { .. }
             | Self::Format(_)

@@ -1,6 +1,35 @@
-//! Decoding of single message fields, with the field's name in errors.
+//! Conversion of single message fields, with the field's name in errors.
+
+mod collection;
+mod scalar;
 
 use crate::Error;
+
+/// A value of `model` that is encoded as a message field of the type `P`.
+///
+/// `scalar.rs` and `collection.rs` have the general implementations. Those for messages and enums come from `nested!`
+/// and `enums!`.
+pub(crate) trait Field<P>: Sized {
+    /// Returns the value of the field.
+    fn encode(&self) -> P;
+
+    /// Converts the value of the field. The path in an error is relative to the field, and empty for the field itself.
+    fn decode(value: P) -> Result<Self, Error>;
+}
+
+/// Converts the value of the field with this name.
+pub(crate) fn decode<P, M: Field<P>>(value: P, field: &'static str) -> Result<M, Error> {
+    M::decode(value).map_err(|error| error.within(field))
+}
+
+/// Converts a message, without adding to the path in an error.
+pub(crate) fn convert<P, M>(value: P) -> Result<M, Error>
+where
+    P: TryInto<M>,
+    Error: From<P::Error>,
+{
+    Ok(value.try_into()?)
+}
 
 /// Returns the value of a required field.
 pub(crate) fn required<T>(value: Option<T>, field: &'static str) -> Result<T, Error> {
@@ -31,7 +60,7 @@ where
     P: TryInto<M>,
     Error: From<P::Error>,
 {
-    value.try_into().map_err(|error| Error::from(error).within(field))
+    convert(value).map_err(|error| error.within(field))
 }
 
 /// Converts a list of messages.
@@ -44,17 +73,6 @@ where
         value.try_into().map_err(|error| Error::from(error).within(&format!("{field}[{at}]")))
     };
     values.into_iter().enumerate().map(convert).collect()
-}
-
-/// Parses IP addresses.
-pub(crate) fn convert_addresses(
-    texts: &[String],
-    field: &'static str,
-) -> Result<Vec<std::net::IpAddr>, Error> {
-    texts
-        .iter()
-        .map(|text| text.parse().map_err(|_| Error::field(field, format!("{text:?} is not an address"))))
-        .collect()
 }
 
 /// Converts a number to a smaller type.

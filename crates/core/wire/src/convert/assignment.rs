@@ -1,9 +1,9 @@
 //! Conversion of assignments.
 
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{ForwardingMode, PortTimeouts, ProxyProtocolVersion, Timestamp};
+use model::{ForwardingMode, PortTimeouts, ProxyProtocolVersion};
 use route::{ProxyHeader, TrustedProxies};
 
 use crate::assignment::{
@@ -11,34 +11,36 @@ use crate::assignment::{
     AssignmentItem, ItemKey,
 };
 use crate::field::{
-    Choice, convert_addresses, convert_enum, convert_list, convert_message, convert_number, convert_optional,
-    convert_required, required, to_messages,
+    Field, convert_enum, convert_message, convert_number, convert_optional, convert_required, required,
 };
 use crate::{Error, pb};
 
-impl From<&Assignment> for pb::Assignment {
-    fn from(assignment: &Assignment) -> Self {
-        let Assignment { sequence, log_index, put, removed } = assignment;
-        Self {
-            sequence: *sequence,
-            log_index: *log_index,
-            put: put.iter().map(pb::Item::from).collect(),
-            removed: removed.iter().map(|key| pb::ItemKey::from(*key)).collect(),
+messages! {
+    Assignment { sequence, log_index, put, removed }
+    AssignedNetwork {
+        id, vni, data_path_port with port_or_default, subnet, additional_subnets, internal, ingress, name,
+        mtu, attachments, attachable, created_at, labels, options,
+    }
+    AssignedEndpoint {
+        network, task, service, address, node, serving, name, hostname, is_node_down, accepts_client_address,
+        spec_version, is_waiting, is_fallback,
+    }
+    AssignedPort {
+        published, protocol, target, service, service_name, forwarding_mode as traffic,
+        preserves_client_address, host_ips;
+        timeouts: PortTimeouts {
+            connect as connect_timeout, header as header_timeout, idle as idle_timeout,
+            stream_idle as stream_idle_timeout,
         }
     }
+    AssignedService { network, service, name, aliases, stack, virtual_ip, ports }
 }
 
-impl TryFrom<pb::Assignment> for Assignment {
-    type Error = Error;
+nested!(AssignmentItem as pb::Item, ItemKey as pb::ItemKey);
 
-    fn try_from(assignment: pb::Assignment) -> Result<Self, Error> {
-        let pb::Assignment { sequence, log_index, put, removed } = assignment;
-        Ok(Self {
-            sequence,
-            log_index,
-            put: convert_list(put, "put")?,
-            removed: convert_list(removed, "removed")?,
-        })
+impl From<&ItemKey> for pb::ItemKey {
+    fn from(key: &ItemKey) -> Self {
+        (*key).into()
     }
 }
 
@@ -147,157 +149,6 @@ impl TryFrom<pb::Item> for AssignmentItem {
     }
 }
 
-impl From<&AssignedNetwork> for pb::AssignedNetwork {
-    fn from(network: &AssignedNetwork) -> Self {
-        let AssignedNetwork {
-            id,
-            vni,
-            data_path_port,
-            subnet,
-            additional_subnets,
-            internal,
-            ingress,
-            name,
-            mtu,
-            attachments,
-            attachable,
-            created_at,
-            labels,
-            options,
-        } = network;
-        Self {
-            id: Some((*id).into()),
-            vni: *vni,
-            data_path_port: Some((*data_path_port).into()),
-            subnet: Some(subnet.into()),
-            additional_subnets: to_messages(additional_subnets),
-            internal: *internal,
-            ingress: *ingress,
-            name: name.clone(),
-            mtu: *mtu,
-            attachments: to_messages(attachments),
-            attachable: *attachable,
-            created_at: created_at.0,
-            labels: labels.clone(),
-            options: options.clone(),
-        }
-    }
-}
-
-impl TryFrom<pb::AssignedNetwork> for AssignedNetwork {
-    type Error = Error;
-
-    fn try_from(network: pb::AssignedNetwork) -> Result<Self, Error> {
-        let pb::AssignedNetwork {
-            id,
-            vni,
-            data_path_port,
-            subnet,
-            additional_subnets,
-            internal,
-            ingress,
-            name,
-            mtu,
-            attachments,
-            attachable,
-            created_at,
-            labels,
-            options,
-        } = network;
-        Ok(Self {
-            id: convert_required(id, "id")?,
-            vni,
-            data_path_port: match data_path_port {
-                Some(port) => convert_number(port, "data_path_port")?,
-                None => model::Cluster::DATA_PATH_PORT_DEFAULT,
-            },
-            subnet: convert_required(subnet, "subnet")?,
-            additional_subnets: convert_list(additional_subnets, "additional_subnets")?,
-            internal,
-            ingress,
-            name,
-            mtu,
-            attachments: convert_list(attachments, "attachments")?,
-            attachable,
-            created_at: Timestamp(created_at),
-            labels,
-            options,
-        })
-    }
-}
-
-impl From<&AssignedEndpoint> for pb::AssignedEndpoint {
-    fn from(endpoint: &AssignedEndpoint) -> Self {
-        let AssignedEndpoint {
-            network,
-            task,
-            service,
-            address,
-            node,
-            serving,
-            name,
-            hostname,
-            is_node_down,
-            accepts_client_address,
-            spec_version,
-            is_waiting,
-            is_fallback,
-        } = endpoint;
-        Self {
-            network: Some((*network).into()),
-            task: Some((*task).into()),
-            service: Some((*service).into()),
-            address: address.to_bits(),
-            node: Some((*node).into()),
-            serving: *serving,
-            name: name.clone(),
-            hostname: hostname.clone(),
-            is_node_down: *is_node_down,
-            accepts_client_address: *accepts_client_address,
-            spec_version: spec_version.0,
-            is_waiting: *is_waiting,
-            is_fallback: *is_fallback,
-        }
-    }
-}
-
-impl TryFrom<pb::AssignedEndpoint> for AssignedEndpoint {
-    type Error = Error;
-
-    fn try_from(endpoint: pb::AssignedEndpoint) -> Result<Self, Error> {
-        let pb::AssignedEndpoint {
-            network,
-            task,
-            service,
-            address,
-            node,
-            serving,
-            name,
-            hostname,
-            is_node_down,
-            accepts_client_address,
-            spec_version,
-            is_waiting,
-            is_fallback,
-        } = endpoint;
-        Ok(Self {
-            network: convert_required(network, "network")?,
-            task: convert_required(task, "task")?,
-            service: convert_required(service, "service")?,
-            address: Ipv4Addr::from_bits(address),
-            node: convert_required(node, "node")?,
-            serving,
-            name,
-            hostname,
-            is_node_down,
-            accepts_client_address,
-            spec_version: model::SpecVersion(spec_version),
-            is_waiting,
-            is_fallback,
-        })
-    }
-}
-
 impl From<&AssignedNode> for pb::AssignedNode {
     fn from(node: &AssignedNode) -> Self {
         let AssignedNode {
@@ -385,119 +236,38 @@ impl TryFrom<pb::AssignedNode> for AssignedNode {
     }
 }
 
-impl From<&AssignedPort> for pb::AssignedPort {
-    fn from(port: &AssignedPort) -> Self {
-        let AssignedPort {
-            published,
-            protocol,
-            target,
-            service,
-            service_name,
-            forwarding_mode,
-            timeouts,
-            preserves_client_address,
-            host_ips,
-        } = port;
-        let PortTimeouts { connect, header, idle, stream_idle } = timeouts;
-        Self {
-            published: (*published).into(),
-            protocol: pb::Protocol::from(*protocol).into(),
-            target: (*target).into(),
-            service: Some((*service).into()),
-            service_name: service_name.clone(),
-            preserves_client_address: *preserves_client_address,
-            host_ips: host_ips.iter().map(ToString::to_string).collect(),
-            connect_timeout: connect.as_ref().map(Into::into),
-            header_timeout: header.as_ref().map(Into::into),
-            idle_timeout: idle.as_ref().map(Into::into),
-            stream_idle_timeout: stream_idle.as_ref().map(Into::into),
-            traffic: match forwarding_mode {
-                ForwardingMode::Bytes => pb::PortTraffic::Bytes,
-                ForwardingMode::Http => pb::PortTraffic::Http,
-                ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V1) => pb::PortTraffic::ProxyV1,
-                ForwardingMode::ProxyProtocol(ProxyProtocolVersion::V2) => pb::PortTraffic::ProxyV2,
-            }
-            .into(),
+impl Field<i32> for ForwardingMode {
+    fn encode(&self) -> i32 {
+        let traffic = match self {
+            Self::Bytes => pb::PortTraffic::Bytes,
+            Self::Http => pb::PortTraffic::Http,
+            Self::ProxyProtocol(ProxyProtocolVersion::V1) => pb::PortTraffic::ProxyV1,
+            Self::ProxyProtocol(ProxyProtocolVersion::V2) => pb::PortTraffic::ProxyV2,
+        };
+        traffic.into()
+    }
+
+    fn decode(number: i32) -> Result<Self, Error> {
+        match pb::PortTraffic::try_from(number) {
+            Ok(pb::PortTraffic::Bytes) => Ok(Self::Bytes),
+            Ok(pb::PortTraffic::Http) => Ok(Self::Http),
+            Ok(pb::PortTraffic::ProxyV1) => Ok(Self::ProxyProtocol(ProxyProtocolVersion::V1)),
+            Ok(pb::PortTraffic::ProxyV2) => Ok(Self::ProxyProtocol(ProxyProtocolVersion::V2)),
+            Err(_) => Err(Error::value(format!("the value {number} is unknown"))),
         }
     }
 }
 
-impl TryFrom<pb::AssignedPort> for AssignedPort {
-    type Error = Error;
+/// The port of the data path, which older messages lack.
+mod port_or_default {
+    use crate::Error;
+    use crate::field::Field;
 
-    fn try_from(port: pb::AssignedPort) -> Result<Self, Error> {
-        let pb::AssignedPort {
-            published,
-            protocol,
-            target,
-            service,
-            service_name,
-            traffic: forwarding_mode,
-            connect_timeout,
-            header_timeout,
-            idle_timeout,
-            stream_idle_timeout,
-            preserves_client_address,
-            host_ips,
-        } = port;
-        Ok(Self {
-            published: convert_number(published, "published")?,
-            protocol: convert_enum(protocol, "protocol")?,
-            target: convert_number(target, "target")?,
-            service: convert_required(service, "service")?,
-            service_name,
-            forwarding_mode: convert_enum(forwarding_mode, "traffic")?,
-            host_ips: convert_addresses(&host_ips, "host_ips")?,
-            preserves_client_address,
-            timeouts: PortTimeouts {
-                connect: convert_optional(connect_timeout, "connect_timeout")?,
-                header: convert_optional(header_timeout, "header_timeout")?,
-                idle: convert_optional(idle_timeout, "idle_timeout")?,
-                stream_idle: convert_optional(stream_idle_timeout, "stream_idle_timeout")?,
-            },
-        })
+    pub(super) fn encode(port: &u16) -> Option<u32> {
+        Some((*port).into())
     }
-}
 
-impl Choice for ForwardingMode {
-    fn from_number(number: i32) -> Option<Self> {
-        Some(match pb::PortTraffic::try_from(number).ok()? {
-            pb::PortTraffic::Bytes => Self::Bytes,
-            pb::PortTraffic::Http => Self::Http,
-            pb::PortTraffic::ProxyV1 => Self::ProxyProtocol(ProxyProtocolVersion::V1),
-            pb::PortTraffic::ProxyV2 => Self::ProxyProtocol(ProxyProtocolVersion::V2),
-        })
-    }
-}
-
-impl From<&AssignedService> for pb::AssignedService {
-    fn from(service: &AssignedService) -> Self {
-        let AssignedService { network, service, name, aliases, stack, virtual_ip, ports } = service;
-        Self {
-            network: Some((*network).into()),
-            service: Some((*service).into()),
-            name: name.clone(),
-            aliases: aliases.clone(),
-            stack: stack.clone(),
-            virtual_ip: virtual_ip.map(Ipv4Addr::to_bits),
-            ports: to_messages(ports),
-        }
-    }
-}
-
-impl TryFrom<pb::AssignedService> for AssignedService {
-    type Error = Error;
-
-    fn try_from(service: pb::AssignedService) -> Result<Self, Error> {
-        let pb::AssignedService { network, service, name, aliases, stack, virtual_ip, ports } = service;
-        Ok(Self {
-            network: convert_required(network, "network")?,
-            service: convert_required(service, "service")?,
-            name,
-            aliases,
-            stack,
-            virtual_ip: virtual_ip.map(Ipv4Addr::from_bits),
-            ports: convert_list(ports, "ports")?,
-        })
+    pub(super) fn decode(port: Option<u32>) -> Result<u16, Error> {
+        port.map_or(Ok(model::Cluster::DATA_PATH_PORT_DEFAULT), u16::decode)
     }
 }

@@ -3,12 +3,19 @@
 use std::str::FromStr;
 
 use model::{
-    BackupOptions, BackupRecord, BackupSecret, BackupSubject, BackupTarget, Invalid, S3Credentials,
-    S3Location, SavedBackup, TargetAccess, TargetLocation, Timestamp,
+    BackupOptions, BackupRecord, BackupSchedule, BackupSecret, BackupSubject, BackupTarget, Invalid,
+    Retention, S3Credentials, S3Location, SavedBackup, TargetAccess, TargetLocation, Timestamp,
 };
 
-use crate::field::{convert_optional, convert_required, required, to_optional_message};
+use crate::field::{Field, convert_optional, convert_required, required, to_optional_message};
 use crate::{Error, pb};
+
+messages! {
+    SavedBackup { id, instant, size_bytes }
+    BackupOptions { is_enabled, schedule, keep, max_pause, is_live }
+}
+
+nested!(BackupTarget as pb::BackupTarget);
 
 impl From<&BackupTarget> for pb::BackupTarget {
     fn from(target: &BackupTarget) -> Self {
@@ -112,11 +119,7 @@ impl From<&BackupRecord> for pb::BackupRecord {
             attempted_at: attempted_at.map(|time| time.0),
             failures: *failures,
             error: error.clone(),
-            newest: newest.clone().map(|SavedBackup { id, instant, size_bytes }| pb::SavedBackup {
-                id,
-                instant: instant.0,
-                size_bytes,
-            }),
+            newest: to_optional_message(newest),
             damaged: damaged.iter().cloned().collect(),
             options: Some(options.into()),
         }
@@ -158,44 +161,33 @@ impl TryFrom<pb::BackupRecord> for BackupRecord {
             attempted_at: attempted_at.map(Timestamp),
             failures,
             error,
-            newest: newest.map(|pb::SavedBackup { id, instant, size_bytes }| SavedBackup {
-                id,
-                instant: Timestamp(instant),
-                size_bytes,
-            }),
+            newest: convert_optional(newest, "newest")?,
             damaged: damaged.into_iter().collect(),
             options: convert_required(options, "options")?,
         })
     }
 }
 
-impl From<&BackupOptions> for pb::BackupOptions {
-    fn from(BackupOptions { is_enabled, schedule, keep, max_pause, is_live }: &BackupOptions) -> Self {
-        Self {
-            is_enabled: *is_enabled,
-            schedule: schedule.as_ref().map(ToString::to_string),
-            keep: keep.as_ref().map(ToString::to_string),
-            max_pause: to_optional_message(max_pause),
-            is_live: *is_live,
-        }
-    }
-}
-
-impl TryFrom<pb::BackupOptions> for BackupOptions {
-    type Error = Error;
-
-    fn try_from(options: pb::BackupOptions) -> Result<Self, Error> {
-        let pb::BackupOptions { is_enabled, schedule, keep, max_pause, is_live } = options;
-        Ok(Self {
-            is_enabled,
-            schedule: schedule.map(|text| parse(&text, "schedule")).transpose()?,
-            keep: keep.map(|text| parse(&text, "keep")).transpose()?,
-            max_pause: convert_optional(max_pause, "max_pause")?,
-            is_live,
-        })
-    }
-}
-
 fn parse<T: FromStr<Err = Invalid>>(text: &str, field: &'static str) -> Result<T, Error> {
     T::from_str(text).map_err(|error| Error::field(field, error.0))
+}
+
+impl Field<String> for BackupSchedule {
+    fn encode(&self) -> String {
+        self.to_string()
+    }
+
+    fn decode(text: String) -> Result<Self, Error> {
+        parse(&text, "")
+    }
+}
+
+impl Field<String> for Retention {
+    fn encode(&self) -> String {
+        self.to_string()
+    }
+
+    fn decode(text: String) -> Result<Self, Error> {
+        parse(&text, "")
+    }
 }

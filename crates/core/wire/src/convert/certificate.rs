@@ -5,72 +5,24 @@ use model::{
     RevocationReason, SecretData, Timestamp,
 };
 
-use crate::field::{convert_required, to_optional_message};
-use crate::{Error, pb};
+use crate::field::to_optional_message;
+use crate::pb;
 
-impl From<&Certificate> for pb::Certificate {
-    fn from(certificate: &Certificate) -> Self {
-        let Certificate {
-            id,
-            meta,
-            host,
-            issued,
-            key_authorization,
-            failure,
-            dns_record,
-            finalized,
-            is_renewal_requested,
-            revocations,
-            replaced,
-        } = certificate;
-        Self {
-            id: Some((*id).into()),
-            meta: Some(meta.into()),
-            host: host.clone(),
-            issued: to_optional_message(issued),
-            key_authorization: key_authorization.clone(),
-            failure: to_optional_message(failure),
-            dns_record: dns_record.clone().map(|DnsRecord { name, value }| pb::DnsRecord { name, value }),
-            finalized: to_optional_message(finalized),
-            is_renewal_requested: *is_renewal_requested,
-            revocations: revocations.iter().map(Into::into).collect(),
-            replaced: replaced.iter().map(Into::into).collect(),
-        }
+messages! {
+    Certificate {
+        id, meta, host, issued, key_authorization, failure, dns_record, finalized, is_renewal_requested,
+        revocations, replaced,
     }
+    DnsRecord { name, value }
 }
 
-impl TryFrom<pb::Certificate> for Certificate {
-    type Error = Error;
-
-    fn try_from(certificate: pb::Certificate) -> Result<Self, Error> {
-        let pb::Certificate {
-            id,
-            meta,
-            host,
-            issued,
-            key_authorization,
-            failure,
-            dns_record,
-            finalized,
-            is_renewal_requested,
-            revocations,
-            replaced,
-        } = certificate;
-        Ok(Self {
-            id: convert_required(id, "id")?,
-            meta: convert_required(meta, "meta")?,
-            host,
-            issued: issued.map(Into::into),
-            key_authorization,
-            failure: failure.map(Into::into),
-            dns_record: dns_record.map(|pb::DnsRecord { name, value }| DnsRecord { name, value }),
-            finalized: finalized.map(Into::into),
-            is_renewal_requested,
-            revocations: revocations.into_iter().map(Into::into).collect(),
-            replaced: replaced.into_iter().map(Into::into).collect(),
-        })
-    }
-}
+nested!(
+    IssuedCertificate as pb::IssuedCertificate,
+    FinalizedOrder as pb::FinalizedOrder,
+    Revocation as pb::Revocation,
+    OrderFailure as pb::OrderFailure,
+    AcmeAccount as pb::AcmeAccount
+);
 
 impl From<&IssuedCertificate> for pb::IssuedCertificate {
     fn from(

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use model::{AddressRecord, DnsName, DnsStatus, Timestamp};
 
-use crate::field::convert_addresses;
+use crate::field::decode;
 use crate::{Error, pb};
 
 impl From<(&String, &DnsName)> for pb::DnsName {
@@ -26,18 +26,22 @@ impl From<(&String, &DnsName)> for pb::DnsName {
     }
 }
 
-pub(super) fn entry(message: pb::DnsName) -> Result<(String, DnsName), Error> {
-    let pb::DnsName { name, secret, is_current, is_suspended, failing_since, failure, records, foreign } =
-        message;
-    let status = match failing_since {
-        Some(since) => DnsStatus::Failing { since: Timestamp(since), message: failure },
-        None if is_current => DnsStatus::Current,
-        None if is_suspended => DnsStatus::Suspended,
-        None => DnsStatus::Pending,
-    };
-    let records = records.into_iter().map(record).collect::<Result<_, _>>()?;
-    let foreign = convert_addresses(&foreign, "dns_names.foreign")?.into_iter().collect();
-    Ok((name, DnsName { secret, status, records, foreign }))
+impl TryFrom<pb::DnsName> for (String, DnsName) {
+    type Error = Error;
+
+    fn try_from(message: pb::DnsName) -> Result<Self, Error> {
+        let pb::DnsName { name, secret, is_current, is_suspended, failing_since, failure, records, foreign } =
+            message;
+        let status = match failing_since {
+            Some(since) => DnsStatus::Failing { since: Timestamp(since), message: failure },
+            None if is_current => DnsStatus::Current,
+            None if is_suspended => DnsStatus::Suspended,
+            None => DnsStatus::Pending,
+        };
+        let records = decode(records, "records")?;
+        let foreign = decode(foreign, "foreign")?;
+        Ok((name, DnsName { secret, status, records, foreign }))
+    }
 }
 
 impl From<(&IpAddr, &AddressRecord)> for pb::AddressRecord {
@@ -53,12 +57,15 @@ impl From<(&IpAddr, &AddressRecord)> for pb::AddressRecord {
     }
 }
 
-fn record(message: pb::AddressRecord) -> Result<(IpAddr, AddressRecord), Error> {
-    let pb::AddressRecord { address, ttl_seconds, cached_until, serving_since, failures } = message;
-    let invalid = |_| Error::field("dns_names.records", format!("{address:?} is not an address"));
-    let (cached_until, serving_since) = (Timestamp(cached_until), serving_since.map(Timestamp));
-    Ok((
-        address.parse().map_err(invalid)?,
-        AddressRecord { ttl_seconds, cached_until, serving_since, failures },
-    ))
+impl TryFrom<pb::AddressRecord> for (IpAddr, AddressRecord) {
+    type Error = Error;
+
+    fn try_from(message: pb::AddressRecord) -> Result<Self, Error> {
+        let pb::AddressRecord { address, ttl_seconds, cached_until, serving_since, failures } = message;
+        let (cached_until, serving_since) = (Timestamp(cached_until), serving_since.map(Timestamp));
+        Ok((
+            decode(address, "address")?,
+            AddressRecord { ttl_seconds, cached_until, serving_since, failures },
+        ))
+    }
 }

@@ -1,7 +1,7 @@
 //! Conversion of enums.
 
-use crate::field::Choice;
-use crate::pb;
+use crate::field::{Choice, Field, convert_enum};
+use crate::{Error, pb};
 
 /// Converts between enums that have the same name and variants in `model` and in the protocol.
 macro_rules! enums {
@@ -11,6 +11,16 @@ macro_rules! enums {
                 match value {
                     $(model::$name::$variant => Self::$variant),*
                 }
+            }
+        }
+
+        impl Field<i32> for model::$name {
+            fn encode(&self) -> i32 {
+                pb::$name::from(*self).into()
+            }
+
+            fn decode(number: i32) -> Result<Self, Error> {
+                convert_enum(number, "")
             }
         }
 

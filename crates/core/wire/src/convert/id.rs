@@ -2,13 +2,17 @@
 
 use model::{
     AttachmentId, BackupRecordId, CertificateId, ClusterId, ImageTagId, KeptImageId, ManifestReferenceId,
-    NetworkId, NodeId, ReleaseId, SecretId, ServiceId, SpecVersion, StackRecordId, TaskId, TaskTemplateId,
+    NetworkId, NodeId, ReleaseId, SecretId, ServiceId, StackRecordId, TaskId, TaskTemplateId,
     VolumeBindingId, VolumeId, VolumeOperationId,
 };
 use store::Key;
 
-use crate::field::{convert_message, convert_required, required};
+use crate::field::{convert_message, required};
 use crate::{Error, pb};
+
+messages! {
+    TaskTemplateId { service, version }
+}
 
 macro_rules! id {
     ($($name:ident),*) => {$(
@@ -19,12 +23,20 @@ macro_rules! id {
             }
         }
 
+        impl From<&$name> for pb::Id {
+            fn from(id: &$name) -> Self {
+                (*id).into()
+            }
+        }
+
         impl From<pb::Id> for $name {
             fn from(id: pb::Id) -> Self {
                 let pb::Id { high, low } = id;
                 Self::from_bits(u128::from(high) << 64 | u128::from(low))
             }
         }
+
+        nested!($name as pb::Id);
     )*};
 }
 
@@ -50,17 +62,7 @@ id!(
 
 impl From<TaskTemplateId> for pb::TaskTemplateId {
     fn from(id: TaskTemplateId) -> Self {
-        let TaskTemplateId { service, version } = id;
-        Self { service: Some(service.into()), version: version.0 }
-    }
-}
-
-impl TryFrom<pb::TaskTemplateId> for TaskTemplateId {
-    type Error = Error;
-
-    fn try_from(id: pb::TaskTemplateId) -> Result<Self, Error> {
-        let pb::TaskTemplateId { service, version } = id;
-        Ok(Self { service: convert_required(service, "service")?, version: SpecVersion(version) })
+        (&id).into()
     }
 }
 

@@ -1,71 +1,16 @@
 //! Conversion of the tags of the cluster, their changes and their lookups.
 
-use model::{ImageTag, TagChange, TagLookup, TagTarget, Timestamp, Version};
+use model::{ImageTag, TagChange, TagLookup, TagTarget};
 
-use super::manifest_reference::convert_digest;
-use crate::field::{convert_list, convert_optional, convert_required, to_messages};
+use crate::field::convert_optional;
 use crate::{Error, pb};
 
-impl From<&ImageTag> for pb::ImageTag {
-    fn from(tag: &ImageTag) -> Self {
-        let ImageTag { id, meta, name, targets } = tag;
-        Self {
-            id: Some((*id).into()),
-            meta: Some(meta.into()),
-            name: name.clone(),
-            targets: to_messages(targets),
-        }
+messages! {
+    ImageTag { id, meta, name, targets }
+    TagTarget {
+        architecture, image, nodes, tagged_at, is_from_registry, superseded with digest_or_empty, has_run,
     }
-}
-
-impl TryFrom<pb::ImageTag> for ImageTag {
-    type Error = Error;
-
-    fn try_from(tag: pb::ImageTag) -> Result<Self, Error> {
-        let pb::ImageTag { id, meta, name, targets } = tag;
-        Ok(Self {
-            id: convert_required(id, "id")?,
-            meta: convert_required(meta, "meta")?,
-            name,
-            targets: convert_list(targets, "targets")?,
-        })
-    }
-}
-
-impl From<&TagTarget> for pb::TagTarget {
-    fn from(target: &TagTarget) -> Self {
-        let TagTarget { architecture, image, nodes, tagged_at, is_from_registry, superseded, has_run } =
-            target;
-        Self {
-            architecture: architecture.clone(),
-            image: image.as_bytes().to_vec().into(),
-            nodes: nodes.iter().copied().map(Into::into).collect(),
-            tagged_at: tagged_at.0,
-            is_from_registry: *is_from_registry,
-            superseded: superseded.map(|image| image.as_bytes().to_vec()).unwrap_or_default().into(),
-            has_run: *has_run,
-        }
-    }
-}
-
-impl TryFrom<pb::TagTarget> for TagTarget {
-    type Error = Error;
-
-    fn try_from(target: pb::TagTarget) -> Result<Self, Error> {
-        let pb::TagTarget { architecture, image, nodes, tagged_at, is_from_registry, superseded, has_run } =
-            target;
-        Ok(Self {
-            architecture,
-            image: convert_digest(&image, "image")?,
-            nodes: nodes.into_iter().map(Into::into).collect(),
-            tagged_at: Timestamp(tagged_at),
-            is_from_registry,
-            superseded: (!superseded.is_empty())
-                .then(|| convert_digest(&superseded, "superseded"))
-                .transpose()?,
-            has_run,
-        })
-    }
+    TagLookup { targets, resolved, is_kept, holders, version }
 }
 
 impl From<(&String, &TagChange)> for pb::TagChange {
@@ -95,30 +40,19 @@ impl TryFrom<pb::TagChange> for (String, TagChange) {
     }
 }
 
-impl From<&TagLookup> for pb::TagLookup {
-    fn from(lookup: &TagLookup) -> Self {
-        let TagLookup { targets, resolved, is_kept, holders, version } = lookup;
-        Self {
-            targets: to_messages(targets),
-            resolved: resolved.map(|digest| digest.as_bytes().to_vec().into()),
-            is_kept: *is_kept,
-            holders: holders.clone(),
-            version: version.0,
-        }
+/// An optional digest, whose absence is encoded as no bytes.
+mod digest_or_empty {
+    use bytes::Bytes;
+    use image_reference::Digest;
+
+    use crate::Error;
+    use crate::field::Field;
+
+    pub(super) fn encode(digest: &Option<Digest>) -> Bytes {
+        digest.as_ref().map(Digest::encode).unwrap_or_default()
     }
-}
 
-impl TryFrom<pb::TagLookup> for TagLookup {
-    type Error = Error;
-
-    fn try_from(lookup: pb::TagLookup) -> Result<Self, Error> {
-        let pb::TagLookup { targets, resolved, is_kept, holders, version } = lookup;
-        Ok(Self {
-            targets: convert_list(targets, "targets")?,
-            resolved: resolved.map(|bytes| convert_digest(&bytes, "resolved")).transpose()?,
-            is_kept,
-            holders,
-            version: Version(version),
-        })
+    pub(super) fn decode(bytes: Bytes) -> Result<Option<Digest>, Error> {
+        (!bytes.is_empty()).then(|| Digest::decode(bytes)).transpose()
     }
 }

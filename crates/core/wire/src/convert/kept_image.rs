@@ -1,102 +1,49 @@
 //! Conversion of kept images, their assignments and the reports of keepers.
 
-use image_reference::Digest;
 use model::{EndCause, KeeperState, KeptImage, NodeId, ResolvedImage, Version};
 
 use crate::assignment::{AssignedImage, KeeperReport};
-use crate::field::{Choice, convert_list, convert_required, to_messages};
+use crate::field::{Choice, convert_required, decode};
 use crate::{Error, pb};
 
-impl From<&KeptImage> for pb::KeptImage {
-    fn from(image: &KeptImage) -> Self {
-        let KeptImage {
-            id,
-            meta,
-            name,
-            service,
-            resolved,
-            requested_at,
-            keepers,
-            last_holders,
-            is_in_registry,
-            foreign_holders,
-            expanded_from,
-        } = image;
-        let resolved =
-            resolved.iter().map(|(architecture, ResolvedImage { image, based_on })| pb::ResolvedImage {
-                architecture: architecture.clone(),
-                image: image.to_string(),
-                based_on: based_on.0,
-            });
-        let keepers = keepers
-            .iter()
-            .map(|(node, state)| pb::Keeper { node: Some((*node).into()), state: Some(state.into()) });
-        Self {
-            id: Some((*id).into()),
-            meta: Some(meta.into()),
-            name: name.clone(),
-            service: Some((*service).into()),
-            resolved: resolved.collect(),
-            requested_at: requested_at.0,
-            keepers: keepers.collect(),
-            last_holders: last_holders.clone(),
-            foreign_holders: foreign_holders.iter().map(|node| (*node).into()).collect(),
-            expanded_from: expanded_from.iter().map(|template| (*template).into()).collect(),
-            is_in_registry: *is_in_registry,
-        }
+messages! {
+    KeptImage {
+        id, meta, name, service, resolved, requested_at, keepers, last_holders, is_in_registry,
+        foreign_holders, expanded_from,
+    }
+    AssignedImage { id, name, resolved, requested_at, state, credentials }
+    KeeperReport { image, requested_at, state, is_in_registry, is_foreign }
+}
+
+nested!(KeeperState as pb::KeeperState);
+
+impl From<(&String, &ResolvedImage)> for pb::ResolvedImage {
+    fn from((architecture, ResolvedImage { image, based_on }): (&String, &ResolvedImage)) -> Self {
+        Self { architecture: architecture.clone(), image: image.to_string(), based_on: based_on.0 }
     }
 }
 
-impl TryFrom<pb::KeptImage> for KeptImage {
+impl TryFrom<pb::ResolvedImage> for (String, ResolvedImage) {
     type Error = Error;
 
-    fn try_from(image: pb::KeptImage) -> Result<Self, Error> {
-        let pb::KeptImage {
-            id,
-            meta,
-            name,
-            service,
-            resolved,
-            requested_at,
-            keepers,
-            last_holders,
-            is_in_registry,
-            foreign_holders,
-            expanded_from,
-        } = image;
-        Ok(Self {
-            id: convert_required(id, "id")?,
-            meta: convert_required(meta, "meta")?,
-            name,
-            service: convert_required(service, "service")?,
-            resolved: resolved.into_iter().map(convert_resolved).collect::<Result<_, _>>()?,
-            requested_at: Version(requested_at),
-            keepers: keepers.into_iter().map(convert_keeper).collect::<Result<_, _>>()?,
-            foreign_holders: foreign_holders
-                .into_iter()
-                .map(|node| convert_required(Some(node), "foreign_holders"))
-                .collect::<Result<_, _>>()?,
-            expanded_from: expanded_from
-                .into_iter()
-                .map(model::TaskTemplateId::try_from)
-                .collect::<Result<_, _>>()?,
-            last_holders,
-            is_in_registry,
-        })
+    fn try_from(resolved: pb::ResolvedImage) -> Result<Self, Error> {
+        let pb::ResolvedImage { architecture, image, based_on } = resolved;
+        Ok((architecture, ResolvedImage { image: decode(image, "image")?, based_on: Version(based_on) }))
     }
 }
 
-fn convert_resolved(resolved: pb::ResolvedImage) -> Result<(String, ResolvedImage), Error> {
-    let pb::ResolvedImage { architecture, image, based_on } = resolved;
-    Ok((architecture, ResolvedImage { image: convert_digest(&image)?, based_on: Version(based_on) }))
+impl From<(&NodeId, &KeeperState)> for pb::Keeper {
+    fn from((node, state): (&NodeId, &KeeperState)) -> Self {
+        Self { node: Some(node.into()), state: Some(state.into()) }
+    }
 }
 
-fn convert_keeper(pb::Keeper { node, state }: pb::Keeper) -> Result<(NodeId, KeeperState), Error> {
-    Ok((convert_required(node, "keepers.node")?, convert_required(state, "keepers.state")?))
-}
+impl TryFrom<pb::Keeper> for (NodeId, KeeperState) {
+    type Error = Error;
 
-fn convert_digest(text: &str) -> Result<Digest, Error> {
-    text.parse().map_err(|_| Error::field("resolved", format!("{text:?} is no digest")))
+    fn try_from(pb::Keeper { node, state }: pb::Keeper) -> Result<Self, Error> {
+        Ok((convert_required(node, "node")?, convert_required(state, "state")?))
+    }
 }
 
 impl From<&KeeperState> for pb::KeeperState {
@@ -124,66 +71,10 @@ impl From<pb::KeeperState> for KeeperState {
     }
 }
 
-impl From<&AssignedImage> for pb::AssignedImage {
-    fn from(image: &AssignedImage) -> Self {
-        let AssignedImage { id, name, resolved, requested_at, state, credentials } = image;
-        Self {
-            id: Some((*id).into()),
-            name: name.clone(),
-            resolved: resolved.map(|digest| digest.to_string()),
-            requested_at: requested_at.0,
-            state: Some(state.into()),
-            credentials: to_messages(credentials),
-        }
-    }
-}
-
-impl TryFrom<pb::AssignedImage> for AssignedImage {
-    type Error = Error;
-
-    fn try_from(image: pb::AssignedImage) -> Result<Self, Error> {
-        let pb::AssignedImage { id, name, resolved, requested_at, state, credentials } = image;
-        Ok(Self {
-            id: convert_required(id, "id")?,
-            name,
-            resolved: resolved.as_deref().map(convert_digest).transpose()?,
-            requested_at: Version(requested_at),
-            state: convert_required(state, "state")?,
-            credentials: convert_list(credentials, "credentials")?,
-        })
-    }
-}
-
-impl From<&KeeperReport> for pb::KeeperReport {
-    fn from(report: &KeeperReport) -> Self {
-        let KeeperReport { image, requested_at, state, is_in_registry, is_foreign } = report;
-        Self {
-            image: Some((*image).into()),
-            requested_at: requested_at.0,
-            state: Some(state.into()),
-            is_in_registry: *is_in_registry,
-            is_foreign: *is_foreign,
-        }
-    }
-}
-
-impl TryFrom<pb::KeeperReport> for KeeperReport {
-    type Error = Error;
-
-    fn try_from(report: pb::KeeperReport) -> Result<Self, Error> {
-        let pb::KeeperReport { image, requested_at, state, is_in_registry, is_foreign } = report;
-        Ok(Self {
-            image: convert_required(image, "image")?,
-            requested_at: Version(requested_at),
-            state: convert_required(state, "state")?,
-            is_in_registry,
-            is_foreign,
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use image_reference::Digest;
+
     use super::*;
 
     #[test]

@@ -2,10 +2,11 @@
 
 use std::str::FromStr;
 
+use bytes::Bytes;
 use image_reference::{Digest, InvalidName};
 use model::{ManifestHints, ManifestReference, ManifestReferenceKind};
 
-use crate::field::convert_required;
+use crate::field::{Field, convert_required};
 use crate::{Error, pb};
 
 impl From<&ManifestReference> for pb::ManifestReference {
@@ -74,7 +75,27 @@ fn convert_name<N: FromStr<Err = InvalidName>>(text: &str, field: &'static str) 
     text.parse().map_err(|error: InvalidName| Error::field(field, error.to_string()))
 }
 
-pub(super) fn convert_digest(bytes: &[u8], field: &'static str) -> Result<Digest, Error> {
+fn convert_digest(bytes: &[u8], field: &'static str) -> Result<Digest, Error> {
     Digest::from_bytes(bytes)
         .ok_or_else(|| Error::field(field, format!("{} bytes are no digest", bytes.len())))
+}
+
+impl Field<Bytes> for Digest {
+    fn encode(&self) -> Bytes {
+        self.as_bytes().to_vec().into()
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, Error> {
+        convert_digest(&bytes, "")
+    }
+}
+
+impl Field<String> for Digest {
+    fn encode(&self) -> String {
+        self.to_string()
+    }
+
+    fn decode(text: String) -> Result<Self, Error> {
+        text.parse().map_err(|_| Error::value(format!("{text:?} is no digest")))
+    }
 }

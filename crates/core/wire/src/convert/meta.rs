@@ -8,6 +8,8 @@ use model::{Meta, Subnet, Timestamp, Version};
 use crate::field::convert_number;
 use crate::{Error, pb};
 
+nested!(Meta as pb::Meta, Duration as pb::Duration, Subnet as pb::Subnet);
+
 impl From<&Meta> for pb::Meta {
     fn from(meta: &Meta) -> Self {
         let Meta { version, created_at, updated_at } = meta;

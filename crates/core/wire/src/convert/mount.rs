@@ -2,43 +2,10 @@
 
 use model::{Mount, MountKind, TmpfsOptions, VolumeOptions};
 
-use crate::field::required;
-use crate::{Error, pb};
+use crate::pb::{self, mount::Kind};
 
-impl From<&Mount> for pb::Mount {
-    fn from(mount: &Mount) -> Self {
-        use pb::mount::Kind;
-        let Mount { kind, source, target, read_only, consistency } = mount;
-        let kind = match kind {
-            MountKind::Bind(options) => Kind::Bind(options.into()),
-            MountKind::Volume(options) => Kind::Volume(options.into()),
-            MountKind::Tmpfs(options) => Kind::Tmpfs(options.into()),
-            MountKind::Image { subpath } => Kind::Image(pb::ImageOptions { subpath: subpath.clone() }),
-        };
-        Self {
-            kind: Some(kind),
-            source: source.clone(),
-            target: target.clone(),
-            read_only: *read_only,
-            consistency: consistency.clone(),
-        }
-    }
-}
-
-impl TryFrom<pb::Mount> for Mount {
-    type Error = Error;
-
-    fn try_from(mount: pb::Mount) -> Result<Self, Error> {
-        use pb::mount::Kind;
-        let pb::Mount { kind, source, target, read_only, consistency } = mount;
-        let kind = match required(kind, "kind")? {
-            Kind::Bind(options) => MountKind::Bind(options.into()),
-            Kind::Volume(options) => MountKind::Volume(options.into()),
-            Kind::Tmpfs(options) => MountKind::Tmpfs(options.into()),
-            Kind::Image(pb::ImageOptions { subpath }) => MountKind::Image { subpath },
-        };
-        Ok(Self { kind, source, target, read_only, consistency })
-    }
+messages! {
+    Mount { kind, source, target, read_only, consistency }
 }
 
 same!(BindOptions {
@@ -48,6 +15,30 @@ same!(BindOptions {
     read_only_non_recursive,
     read_only_force_recursive,
 });
+
+nested!(MountKind as Kind);
+
+impl From<&MountKind> for Kind {
+    fn from(kind: &MountKind) -> Self {
+        match kind {
+            MountKind::Bind(options) => Self::Bind(options.into()),
+            MountKind::Volume(options) => Self::Volume(options.into()),
+            MountKind::Tmpfs(options) => Self::Tmpfs(options.into()),
+            MountKind::Image { subpath } => Self::Image(pb::ImageOptions { subpath: subpath.clone() }),
+        }
+    }
+}
+
+impl From<Kind> for MountKind {
+    fn from(kind: Kind) -> Self {
+        match kind {
+            Kind::Bind(options) => Self::Bind(options.into()),
+            Kind::Volume(options) => Self::Volume(options.into()),
+            Kind::Tmpfs(options) => Self::Tmpfs(options.into()),
+            Kind::Image(pb::ImageOptions { subpath }) => Self::Image { subpath },
+        }
+    }
+}
 
 impl From<&VolumeOptions> for pb::VolumeOptions {
     fn from(options: &VolumeOptions) -> Self {

@@ -1,120 +1,23 @@
 //! Conversion of nodes.
 
-use std::net::IpAddr;
-
-use bytes::Bytes;
 use model::{
-    DrainMode, EngineDescription, Node, NodeDescription, NodeSpec, NodeStatus, PortFailure, Timestamp,
-    TlsInfo, Version,
+    DrainMode, EngineDescription, Node, NodeDescription, NodeSpec, NodeStatus, PortFailure, TlsInfo,
 };
 
-use crate::field::{
-    convert_enum, convert_list, convert_number, convert_optional, convert_required, to_messages,
-};
+use crate::field::{Field, convert_list, convert_optional, convert_required, to_messages};
 use crate::{Error, pb};
 
-impl From<&Node> for pb::Node {
-    fn from(node: &Node) -> Self {
-        let Node { id, meta, spec, spec_based_on, drain_mode, role, description, status, number } = node;
-        Self {
-            id: Some((*id).into()),
-            meta: Some(meta.into()),
-            spec: Some(spec.into()),
-            spec_based_on: spec_based_on.0,
-            is_drain_graceful: *drain_mode == DrainMode::Graceful,
-            role: pb::Role::from(*role).into(),
-            description: description.as_deref().map(Into::into),
-            status: Some(status.into()),
-            number: *number,
-        }
-    }
+messages! {
+    Node { id, meta, spec, spec_based_on, drain_mode as is_drain_graceful, role, description, status, number }
+    NodeSpec { name, labels, role, availability }
+    NodeStatus { state, message, address with octets, restart_deadline }
+    PortFailure { port, protocol, error, since }
 }
 
-impl TryFrom<pb::Node> for Node {
-    type Error = Error;
+same!(Platform { architecture, os });
+same!(Plugin { kind, name });
 
-    fn try_from(node: pb::Node) -> Result<Self, Error> {
-        let pb::Node { id, meta, spec, spec_based_on, is_drain_graceful, role, description, status, number } =
-            node;
-        Ok(Self {
-            id: convert_required(id, "id")?,
-            meta: convert_required(meta, "meta")?,
-            spec: convert_required(spec, "spec")?,
-            spec_based_on: Version(spec_based_on),
-            drain_mode: if is_drain_graceful { DrainMode::Graceful } else { DrainMode::Immediate },
-            role: convert_enum(role, "role")?,
-            description: convert_optional(description, "description")?.map(Box::new),
-            status: convert_required(status, "status")?,
-            number,
-        })
-    }
-}
-
-impl From<&NodeSpec> for pb::NodeSpec {
-    fn from(spec: &NodeSpec) -> Self {
-        let NodeSpec { name, labels, role, availability } = spec;
-        Self {
-            name: name.clone(),
-            labels: labels.clone(),
-            role: pb::Role::from(*role).into(),
-            availability: pb::Availability::from(*availability).into(),
-        }
-    }
-}
-
-impl TryFrom<pb::NodeSpec> for NodeSpec {
-    type Error = Error;
-
-    fn try_from(spec: pb::NodeSpec) -> Result<Self, Error> {
-        let pb::NodeSpec { name, labels, role, availability } = spec;
-        Ok(Self {
-            name,
-            labels,
-            role: convert_enum(role, "role")?,
-            availability: convert_enum(availability, "availability")?,
-        })
-    }
-}
-
-impl From<&NodeStatus> for pb::NodeStatus {
-    fn from(status: &NodeStatus) -> Self {
-        let NodeStatus { state, message, address, restart_deadline } = status;
-        let address = match address {
-            None => Bytes::new(),
-            Some(IpAddr::V4(address)) => Bytes::copy_from_slice(&address.octets()),
-            Some(IpAddr::V6(address)) => Bytes::copy_from_slice(&address.octets()),
-        };
-        Self {
-            state: pb::NodeState::from(*state).into(),
-            message: message.clone(),
-            address,
-            restart_deadline: restart_deadline.map(|time| time.0),
-        }
-    }
-}
-
-impl TryFrom<pb::NodeStatus> for NodeStatus {
-    type Error = Error;
-
-    fn try_from(status: pb::NodeStatus) -> Result<Self, Error> {
-        let pb::NodeStatus { state, message, address, restart_deadline } = status;
-        let address = if address.is_empty() {
-            None
-        } else if let Ok(octets) = <[u8; 4]>::try_from(address.as_ref()) {
-            Some(IpAddr::from(octets))
-        } else if let Ok(octets) = <[u8; 16]>::try_from(address.as_ref()) {
-            Some(IpAddr::from(octets))
-        } else {
-            return Err(Error::field("address", format!("{} bytes are not an address", address.len())));
-        };
-        Ok(Self {
-            state: convert_enum(state, "state")?,
-            message,
-            address,
-            restart_deadline: restart_deadline.map(Timestamp),
-        })
-    }
-}
+nested!(NodeDescription as pb::NodeDescription, TlsInfo as pb::TlsInfo);
 
 impl From<&NodeDescription> for pb::NodeDescription {
     fn from(description: &NodeDescription) -> Self {
@@ -194,32 +97,6 @@ impl TryFrom<pb::NodeDescription> for NodeDescription {
     }
 }
 
-impl From<&PortFailure> for pb::PortFailure {
-    fn from(failure: &PortFailure) -> Self {
-        let PortFailure { port, protocol, error, since } = failure;
-        Self {
-            port: (*port).into(),
-            protocol: pb::Protocol::from(*protocol).into(),
-            error: error.clone(),
-            since: since.0,
-        }
-    }
-}
-
-impl TryFrom<pb::PortFailure> for PortFailure {
-    type Error = Error;
-
-    fn try_from(failure: pb::PortFailure) -> Result<Self, Error> {
-        let pb::PortFailure { port, protocol, error, since } = failure;
-        Ok(Self {
-            port: convert_number(port, "port")?,
-            protocol: convert_enum(protocol, "protocol")?,
-            error,
-            since: Timestamp(since),
-        })
-    }
-}
-
 impl From<&EngineDescription> for pb::EngineDescription {
     fn from(engine: &EngineDescription) -> Self {
         let EngineDescription { version, labels, plugins } = engine;
@@ -256,5 +133,41 @@ impl From<pb::TlsInfo> for TlsInfo {
     }
 }
 
-same!(Platform { architecture, os });
-same!(Plugin { kind, name });
+impl Field<bool> for DrainMode {
+    fn encode(&self) -> bool {
+        *self == Self::Graceful
+    }
+
+    fn decode(is_graceful: bool) -> Result<Self, Error> {
+        Ok(if is_graceful { Self::Graceful } else { Self::Immediate })
+    }
+}
+
+/// An optional address as 0, 4 or 16 bytes.
+mod octets {
+    use std::net::IpAddr;
+
+    use bytes::Bytes;
+
+    use crate::Error;
+
+    pub(super) fn encode(address: &Option<IpAddr>) -> Bytes {
+        match address {
+            None => Bytes::new(),
+            Some(IpAddr::V4(address)) => Bytes::copy_from_slice(&address.octets()),
+            Some(IpAddr::V6(address)) => Bytes::copy_from_slice(&address.octets()),
+        }
+    }
+
+    pub(super) fn decode(bytes: Bytes) -> Result<Option<IpAddr>, Error> {
+        if bytes.is_empty() {
+            Ok(None)
+        } else if let Ok(octets) = <[u8; 4]>::try_from(bytes.as_ref()) {
+            Ok(Some(IpAddr::from(octets)))
+        } else if let Ok(octets) = <[u8; 16]>::try_from(bytes.as_ref()) {
+            Ok(Some(IpAddr::from(octets)))
+        } else {
+            Err(Error::value(format!("{} bytes are not an address", bytes.len())))
+        }
+    }
+}

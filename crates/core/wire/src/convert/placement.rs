@@ -5,6 +5,8 @@ use model::Placement;
 use crate::field::to_messages;
 use crate::pb;
 
+nested!(Placement as pb::Placement);
+
 impl From<&Placement> for pb::Placement {
     fn from(placement: &Placement) -> Self {
         let Placement { constraints, spread, max_replicas, platforms } = placement;

@@ -10,6 +10,11 @@ use crate::field::{
 };
 use crate::{Error, pb};
 
+messages! {
+    StepResult { name, action, revision }
+    ReleaseFailure { service, reason, task }
+}
+
 impl From<&Release> for pb::Release {
     fn from(release: &Release) -> Self {
         let Release {
@@ -54,11 +59,7 @@ impl From<&Release> for pb::Release {
             skips_request_check: *skips_request_check,
             accepted_risks: accepted_risks.iter().map(|risk| risk.as_str().to_owned()).collect(),
             state: pb::ReleaseState::from(*state).into(),
-            failure: failure.clone().map(|ReleaseFailure { service, reason, task }| pb::ReleaseFailure {
-                service,
-                reason,
-                task: task.map(Into::into),
-            }),
+            failure: to_optional_message(failure),
             number: *number,
             rollback: rollback.map(Into::into),
             steps: to_messages(steps),
@@ -126,11 +127,7 @@ impl TryFrom<pb::Release> for Release {
             // This version finds no risk that it does not know.
             accepted_risks: accepted_risks.iter().filter_map(|name| name.parse().ok()).collect(),
             state: convert_enum(state, "state")?,
-            failure: failure.map(|pb::ReleaseFailure { service, reason, task }| ReleaseFailure {
-                service,
-                reason,
-                task: task.map(Into::into),
-            }),
+            failure: convert_optional(failure, "failure")?,
             number,
             rollback: rollback.map(Into::into),
             steps: convert_list(steps, "steps")?,
@@ -187,28 +184,6 @@ impl TryFrom<pb::ReleaseStep> for ReleaseStep {
         let registry_auth = convert_optional(registry_auth, "registry_auth")?;
         let risks = risks.into_iter().filter_map(known_risk).collect();
         Ok(Self { name, operation, registry_auth, keeps_replicas, awaits_migrations, risks })
-    }
-}
-
-impl From<&StepResult> for pb::StepResult {
-    fn from(StepResult { name, action, revision }: &StepResult) -> Self {
-        Self {
-            name: name.clone(),
-            action: pb::StepAction::from(*action).into(),
-            revision: Some((*revision).into()),
-        }
-    }
-}
-
-impl TryFrom<pb::StepResult> for StepResult {
-    type Error = Error;
-
-    fn try_from(pb::StepResult { name, action, revision }: pb::StepResult) -> Result<Self, Error> {
-        Ok(Self {
-            name,
-            action: convert_enum(action, "action")?,
-            revision: convert_required(revision, "revision")?,
-        })
     }
 }
 

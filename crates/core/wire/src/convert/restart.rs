@@ -7,6 +7,8 @@ use model::RestartPolicy;
 use crate::field::{convert_enum, convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
 
+nested!(RestartPolicy as pb::RestartPolicy);
+
 impl From<&RestartPolicy> for pb::RestartPolicy {
     fn from(policy: &RestartPolicy) -> Self {
         let RestartPolicy { condition, delay, max_attempts, window } = policy;

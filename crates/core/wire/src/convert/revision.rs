@@ -6,17 +6,13 @@ use super::task::{port_numbers, port_set};
 use crate::field::{convert_enum, convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
 
-impl From<RevisionId> for pb::RevisionId {
-    fn from(RevisionId { service, number }: RevisionId) -> Self {
-        Self { service: Some(service.into()), number }
-    }
+messages! {
+    RevisionId { service, number }
 }
 
-impl TryFrom<pb::RevisionId> for RevisionId {
-    type Error = Error;
-
-    fn try_from(pb::RevisionId { service, number }: pb::RevisionId) -> Result<Self, Error> {
-        Ok(Self { service: convert_required(service, "service")?, number })
+impl From<RevisionId> for pb::RevisionId {
+    fn from(id: RevisionId) -> Self {
+        (&id).into()
     }
 }
 

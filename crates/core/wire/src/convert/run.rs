@@ -1,114 +1,16 @@
 //! Conversion of the runs of scheduled jobs.
 
-use model::{Run, RunState, RunTotals, ScheduleStatus, SkipReason, StopReason, Timestamp};
+use model::{Run, RunState, RunTotals, ScheduleStatus, SkipReason, StopReason};
 
-use crate::field::{Choice, convert_enum, convert_list, convert_number, to_messages};
+use crate::field::{Choice, Field, convert_enum};
 use crate::{Error, pb};
 
-impl From<&ScheduleStatus> for pb::ScheduleStatus {
-    fn from(status: &ScheduleStatus) -> Self {
-        let ScheduleStatus { schedule, recorded_until, runs, last_number, totals, last_success_at } = status;
-        let RunTotals { completed, failed, timed_out, replaced, skipped } = *totals;
-        Self {
-            schedule: schedule.clone(),
-            recorded_until: recorded_until.0,
-            runs: to_messages(runs),
-            last_number: *last_number,
-            last_success_at: last_success_at.map(|time| time.0),
-            completed,
-            failed,
-            timed_out,
-            replaced,
-            skipped,
-        }
+messages! {
+    ScheduleStatus {
+        schedule, recorded_until, runs, last_number, last_success_at;
+        totals: RunTotals { completed, failed, timed_out, replaced, skipped }
     }
-}
-
-impl TryFrom<pb::ScheduleStatus> for ScheduleStatus {
-    type Error = Error;
-
-    fn try_from(status: pb::ScheduleStatus) -> Result<Self, Error> {
-        let pb::ScheduleStatus {
-            schedule,
-            recorded_until,
-            runs,
-            last_number,
-            last_success_at,
-            completed,
-            failed,
-            timed_out,
-            replaced,
-            skipped,
-        } = status;
-        Ok(Self {
-            schedule,
-            recorded_until: Timestamp(recorded_until),
-            runs: convert_list(runs, "runs")?,
-            last_number,
-            totals: RunTotals { completed, failed, timed_out, replaced, skipped },
-            last_success_at: last_success_at.map(Timestamp),
-        })
-    }
-}
-
-impl From<&Run> for pb::Run {
-    fn from(run: &Run) -> Self {
-        let Run {
-            number,
-            due_at,
-            last_due_at,
-            count,
-            is_manual,
-            state,
-            started_at,
-            finished_at,
-            exit_code,
-            error,
-        } = run;
-        Self {
-            number: number.get(),
-            due_at: due_at.0,
-            last_due_at: last_due_at.0,
-            count: *count,
-            is_manual: *is_manual,
-            state: pb::RunState::from(*state).into(),
-            started_at: started_at.map(|time| time.0),
-            finished_at: finished_at.map(|time| time.0),
-            exit_code: *exit_code,
-            error: error.clone(),
-        }
-    }
-}
-
-impl TryFrom<pb::Run> for Run {
-    type Error = Error;
-
-    fn try_from(run: pb::Run) -> Result<Self, Error> {
-        let pb::Run {
-            number,
-            due_at,
-            last_due_at,
-            count,
-            is_manual,
-            state,
-            started_at,
-            finished_at,
-            exit_code,
-            error,
-        } = run;
-        Ok(Self {
-            number: convert_number(number, "number")?,
-            due_at: Timestamp(due_at),
-            last_due_at: Timestamp(last_due_at),
-            count,
-            is_manual,
-            state: convert_enum(state, "state")?,
-            started_at: started_at.map(Timestamp),
-            finished_at: finished_at.map(Timestamp),
-            exit_code,
-            error,
-        })
-    }
+    Run { number, due_at, last_due_at, count, is_manual, state, started_at, finished_at, exit_code, error }
 }
 
 impl From<RunState> for pb::RunState {
@@ -150,5 +52,15 @@ impl Choice for RunState {
             pb::RunState::SkippedSuperseded => Self::Skipped(SkipReason::Superseded),
             pb::RunState::SkippedPaused => Self::Skipped(SkipReason::Paused),
         })
+    }
+}
+
+impl Field<i32> for RunState {
+    fn encode(&self) -> i32 {
+        pb::RunState::from(*self).into()
+    }
+
+    fn decode(number: i32) -> Result<Self, Error> {
+        convert_enum(number, "")
     }
 }

@@ -11,6 +11,14 @@ use crate::field::{
 };
 use crate::{Error, pb};
 
+messages! {
+    TaskSpec { container, resources, restart, placement, networks, log_driver, force_update }
+}
+
+same!(NetworkAttachment { target, aliases, driver_opts });
+
+nested!(ServiceSpec as pb::ServiceSpec);
+
 impl From<&Service> for pb::Service {
     fn from(service: &Service) -> Self {
         let Service {
@@ -257,38 +265,3 @@ impl TryFrom<pb::Mode> for Mode {
         })
     }
 }
-
-impl From<&TaskSpec> for pb::TaskSpec {
-    fn from(spec: &TaskSpec) -> Self {
-        let TaskSpec { container, resources, restart, placement, networks, log_driver, force_update } = spec;
-        Self {
-            container: Some(container.into()),
-            resources: to_optional_message(resources),
-            restart: to_optional_message(restart),
-            placement: to_optional_message(placement),
-            networks: to_messages(networks),
-            log_driver: to_optional_message(log_driver),
-            force_update: *force_update,
-        }
-    }
-}
-
-impl TryFrom<pb::TaskSpec> for TaskSpec {
-    type Error = Error;
-
-    fn try_from(spec: pb::TaskSpec) -> Result<Self, Error> {
-        let pb::TaskSpec { container, resources, restart, placement, networks, log_driver, force_update } =
-            spec;
-        Ok(Self {
-            container: convert_required(container, "container")?,
-            resources: convert_optional(resources, "resources")?,
-            restart: convert_optional(restart, "restart")?,
-            placement: convert_optional(placement, "placement")?,
-            networks: convert_list(networks, "networks")?,
-            log_driver: convert_optional(log_driver, "log_driver")?,
-            force_update,
-        })
-    }
-}
-
-same!(NetworkAttachment { target, aliases, driver_opts });

@@ -1,6 +1,5 @@
 //! Conversion of tasks.
 
-use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use model::{
@@ -11,6 +10,24 @@ use model::{
 use super::error_detail;
 use crate::field::{Choice, convert_enum, convert_list, convert_optional, convert_required, to_messages};
 use crate::{Error, pb};
+
+messages! {
+    Inheritance { hostname_id, anonymous_node }
+    NodeFailures { node, count, last_at }
+    TaskAddress { network, address }
+}
+
+same!(MountReport {
+    exclusive,
+    anonymous,
+    written,
+    local_databases,
+    empty,
+    populated,
+    sqlite,
+    has_unchanged_databases
+});
+same!(ContainerStatus { pid, exit_code });
 
 impl From<&Task> for pb::Task {
     fn from(task: &Task) -> Self {
@@ -115,57 +132,6 @@ impl TryFrom<pb::Task> for Task {
     }
 }
 
-impl From<&Inheritance> for pb::Inheritance {
-    fn from(inheritance: &Inheritance) -> Self {
-        let Inheritance { hostname_id, anonymous_node } = inheritance;
-        Self { hostname_id: hostname_id.map(Into::into), anonymous_node: anonymous_node.map(Into::into) }
-    }
-}
-
-impl TryFrom<pb::Inheritance> for Inheritance {
-    type Error = Error;
-
-    fn try_from(inheritance: pb::Inheritance) -> Result<Self, Error> {
-        let pb::Inheritance { hostname_id, anonymous_node } = inheritance;
-        Ok(Self {
-            hostname_id: convert_optional(hostname_id, "hostname_id")?,
-            anonymous_node: convert_optional(anonymous_node, "anonymous_node")?,
-        })
-    }
-}
-
-impl From<&NodeFailures> for pb::NodeFailures {
-    fn from(failures: &NodeFailures) -> Self {
-        let NodeFailures { node, count, last_at } = failures;
-        Self { node: Some((*node).into()), count: *count, last_at: last_at.0 }
-    }
-}
-
-impl TryFrom<pb::NodeFailures> for NodeFailures {
-    type Error = Error;
-
-    fn try_from(failures: pb::NodeFailures) -> Result<Self, Error> {
-        let pb::NodeFailures { node, count, last_at } = failures;
-        Ok(Self { node: convert_required(node, "node")?, count, last_at: Timestamp(last_at) })
-    }
-}
-
-impl From<&TaskAddress> for pb::TaskAddress {
-    fn from(address: &TaskAddress) -> Self {
-        let TaskAddress { network, address } = address;
-        Self { network: Some((*network).into()), address: address.to_bits() }
-    }
-}
-
-impl TryFrom<pb::TaskAddress> for TaskAddress {
-    type Error = Error;
-
-    fn try_from(address: pb::TaskAddress) -> Result<Self, Error> {
-        let pb::TaskAddress { network, address } = address;
-        Ok(Self { network: convert_required(network, "network")?, address: Ipv4Addr::from_bits(address) })
-    }
-}
-
 impl From<&TaskStatus> for pb::TaskStatus {
     fn from(status: &TaskStatus) -> Self {
         let TaskStatus { state, at, message, err, cause, check_failure, container, ports, listeners, mounts } =
@@ -217,18 +183,6 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
         })
     }
 }
-
-same!(MountReport {
-    exclusive,
-    anonymous,
-    written,
-    local_databases,
-    empty,
-    populated,
-    sqlite,
-    has_unchanged_databases
-});
-same!(ContainerStatus { pid, exit_code });
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {
     fn from(ports: &ExpectedPorts) -> Self {

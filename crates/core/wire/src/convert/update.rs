@@ -1,9 +1,14 @@
 //! Conversion of update configurations and their progress.
 
-use model::{Timestamp, UpdateConfig, UpdateDefaults, UpdateStatus};
+use model::{UpdateConfig, UpdateDefaults, UpdateStatus};
 
 use crate::field::{convert_enum, convert_optional, convert_required, to_optional_message};
 use crate::{Error, pb};
+
+messages! {
+    UpdateDefaults { failure_action, order }
+    UpdateStatus { state, started_at, completed_at, message, image_error with text_or_empty, defaults }
+}
 
 impl From<&UpdateConfig> for pb::UpdateConfig {
     fn from(config: &UpdateConfig) -> Self {
@@ -48,54 +53,15 @@ impl TryFrom<pb::UpdateConfig> for UpdateConfig {
     }
 }
 
-impl From<&UpdateDefaults> for pb::UpdateDefaults {
-    fn from(defaults: &UpdateDefaults) -> Self {
-        let UpdateDefaults { failure_action, order } = *defaults;
-        Self {
-            failure_action: pb::FailureAction::from(failure_action).into(),
-            order: pb::UpdateOrder::from(order).into(),
-        }
+/// An optional text, whose absence is encoded as the empty text.
+mod text_or_empty {
+    use crate::Error;
+
+    pub(super) fn encode(text: &Option<String>) -> String {
+        text.clone().unwrap_or_default()
     }
-}
 
-impl TryFrom<pb::UpdateDefaults> for UpdateDefaults {
-    type Error = Error;
-
-    fn try_from(defaults: pb::UpdateDefaults) -> Result<Self, Error> {
-        let pb::UpdateDefaults { failure_action, order } = defaults;
-        Ok(Self {
-            failure_action: convert_enum(failure_action, "failure_action")?,
-            order: convert_enum(order, "order")?,
-        })
-    }
-}
-
-impl From<&UpdateStatus> for pb::UpdateStatus {
-    fn from(status: &UpdateStatus) -> Self {
-        let UpdateStatus { state, started_at, completed_at, message, image_error, defaults } = status;
-        Self {
-            state: pb::UpdateState::from(*state).into(),
-            started_at: started_at.map(|time| time.0),
-            completed_at: completed_at.map(|time| time.0),
-            message: message.clone(),
-            image_error: image_error.clone().unwrap_or_default(),
-            defaults: to_optional_message(defaults),
-        }
-    }
-}
-
-impl TryFrom<pb::UpdateStatus> for UpdateStatus {
-    type Error = Error;
-
-    fn try_from(status: pb::UpdateStatus) -> Result<Self, Error> {
-        let pb::UpdateStatus { state, started_at, completed_at, message, image_error, defaults } = status;
-        Ok(Self {
-            state: convert_enum(state, "state")?,
-            started_at: started_at.map(Timestamp),
-            completed_at: completed_at.map(Timestamp),
-            message,
-            image_error: Some(image_error).filter(|error| !error.is_empty()),
-            defaults: convert_optional(defaults, "defaults")?,
-        })
+    pub(super) fn decode(text: String) -> Result<Option<String>, Error> {
+        Ok(Some(text).filter(|text| !text.is_empty()))
     }
 }

@@ -5,8 +5,12 @@ use model::{
     TaskVolume, Timestamp, VolumeBinding, VolumeContent, VolumeId,
 };
 
-use crate::field::convert_required;
+use crate::field::{convert_list, convert_required, to_messages};
 use crate::{Error, pb};
+
+messages! {
+    BoundDatabase { slot, location, target, hostname_id }
+}
 
 impl From<&NodeVolume> for pb::NodeVolume {
     fn from(volume: &NodeVolume) -> Self {
@@ -65,7 +69,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             name: name.clone(),
             copies: copies.iter().map(copy_to_message).collect(),
             last_task: last_task.map(Into::into),
-            databases: databases.iter().cloned().map(database_to_message).collect(),
+            databases: to_messages(databases),
             obsolete: obsolete.collect(),
             displaced: replicas_to_messages(displaced),
             cutover: cutover.map(cutover_to_message),
@@ -85,22 +89,12 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             name,
             copies: copies.into_iter().map(convert_copy).collect::<Result<_, _>>()?,
             last_task: last_task.map(Into::into),
-            databases: databases.into_iter().map(convert_database).collect::<Result<_, _>>()?,
+            databases: convert_list(databases, "databases")?,
             obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
             displaced: convert_replicas(displaced),
             cutover: cutover.map(convert_cutover).transpose()?,
         })
     }
-}
-
-fn database_to_message(database: BoundDatabase) -> pb::BoundDatabase {
-    let BoundDatabase { slot, location, target, hostname_id } = database;
-    pb::BoundDatabase { slot, location, target, hostname_id: Some(hostname_id.into()) }
-}
-
-fn convert_database(database: pb::BoundDatabase) -> Result<BoundDatabase, Error> {
-    let pb::BoundDatabase { slot, location, target, hostname_id } = database;
-    Ok(BoundDatabase { slot, location, target, hostname_id: convert_required(hostname_id, "hostname_id")? })
 }
 
 fn cutover_to_message(cutover: Cutover) -> pb::Cutover {

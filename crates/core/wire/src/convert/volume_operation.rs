@@ -6,9 +6,13 @@ use model::{
 };
 
 use super::volume::{convert_replicas, replicas_to_messages};
-use crate::field::convert_required;
+use crate::field::{convert_list, convert_required, to_messages};
 use crate::pb::volume_operation::Action;
 use crate::{Error, pb};
+
+messages! {
+    ReplacedCopy { name, node, id, generation, was_bound }
+}
 
 impl From<&VolumeOperation> for pb::VolumeOperation {
     fn from(operation: &VolumeOperation) -> Self {
@@ -133,19 +137,12 @@ impl From<CutoverAttempt> for pb::CutoverAttempt {
             AttemptPhase::Loading => pb::AttemptPhase::Loading,
             AttemptPhase::Committed => pb::AttemptPhase::Committed,
         };
-        let convert = |ReplacedCopy { name, node, id, generation, was_bound }| pb::ReplacedCopy {
-            name,
-            node: Some(node.into()),
-            id: Some(id.into()),
-            generation,
-            was_bound,
-        };
         Self {
             id: Some(id.into()),
             phase: phase.into(),
             destination: Some(destination.into()),
             new_ids: new_ids.into_iter().map(|(name, id)| (name, id.into())).collect(),
-            replaced: replaced.into_iter().map(convert).collect(),
+            replaced: to_messages(&replaced),
         }
     }
 }
@@ -161,16 +158,12 @@ impl TryFrom<pb::CutoverAttempt> for CutoverAttempt {
             pb::AttemptPhase::Committed => AttemptPhase::Committed,
         };
         let pb::CutoverAttempt { id, phase: _, destination, new_ids, replaced } = attempt;
-        let convert = |pb::ReplacedCopy { name, node, id, generation, was_bound }| {
-            let (node, id) = (convert_required(node, "replaced.node")?, convert_required(id, "replaced.id")?);
-            Ok(ReplacedCopy { name, node, id, generation, was_bound })
-        };
         Ok(Self {
             id: convert_required(id, "attempt.id")?,
             phase,
             destination: convert_required(destination, "attempt.destination")?,
             new_ids: new_ids.into_iter().map(|(name, id)| (name, id.into())).collect(),
-            replaced: replaced.into_iter().map(convert).collect::<Result<_, Error>>()?,
+            replaced: convert_list(replaced, "replaced")?,
         })
     }
 }
