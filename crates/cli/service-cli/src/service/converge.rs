@@ -10,7 +10,7 @@ use std::io;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use client::{Context, Error, ExitError, Route, percent_encode_path};
+use client::{Context, ExitError, Route, percent_encode_path};
 use engine_json::{ProgressPhase, ServiceProgress, Time};
 use format::escape;
 
@@ -46,8 +46,8 @@ impl<'a> Wait<'a> {
         if !options.is_detached() {
             wait.since = match context.engine.get::<ServiceProgress>(wait.route()).await {
                 Ok(progress) => Some(progress.baseline),
-                // The write or the wait explains it.
-                Err(error) if poll::is_refused(&error) => None,
+                // Otherwise the write explains it.
+                Err(error) if poll::is_refused(&error) => check_daemon(context).await.map(|()| None)?,
                 Err(error) => return Err(error.into()),
             };
         }
@@ -78,7 +78,7 @@ impl<'a> Wait<'a> {
         let remedy =
             format!("`drover service why {name}` has the reasons, and a corrected update takes over");
         loop {
-            let progress = self.fetch(context).await?;
+            let progress: ServiceProgress = poll::retry(|| context.engine.get(self.route())).await?;
             if progress.phase == ProgressPhase::Failed {
                 bail!(self.report_failure(context, &progress).await);
             }
@@ -100,20 +100,6 @@ impl<'a> Wait<'a> {
             Some(since) => route.with("since", since.to_string()),
             None => route,
         }
-    }
-
-    async fn fetch(&self, context: &Context) -> Result<ServiceProgress> {
-        let name = self.name;
-        let result: Result<ServiceProgress, Error> = poll::retry(|| context.engine.get(self.route())).await;
-        if result.as_ref().is_err_and(poll::is_refused) {
-            // Unless the service was removed, the daemon lacks the route.
-            poll::service(context, name).await?;
-            bail!(
-                "the change is applied, but its outcome is unknown: this daemon is older than the client, and does \
-                 not report it. See `drover service ps {name}`; until the daemon is upgraded, use its own client or --detach"
-            );
-        }
-        Ok(result?)
     }
 
     async fn report_success(
@@ -145,6 +131,15 @@ impl<'a> Wait<'a> {
         let lines = std::iter::once(&first).chain(&progress.notes).map(|line| escape::line(line));
         lines.collect::<Vec<_>>().join("\n")
     }
+}
+
+/// Fails if the daemon could not report the outcome of a write.
+pub(super) async fn check_daemon(context: &Context) -> Result<()> {
+    let Some(error) = poll::missing_progress(context).await else { return Ok(()) };
+    bail!(
+        "nothing was changed, since the daemon does not report the outcome of this command ({error}). If it is older \
+         than this client, use its own client, or pass --detach"
+    )
 }
 
 /// Prints the warnings about a service that has not failed.

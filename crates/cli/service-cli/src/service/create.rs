@@ -26,6 +26,9 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let mut spec = arguments.creation.spec(&environment_variable)?;
+    if !arguments.waiting.is_detached() {
+        converge::check_daemon(context).await?;
+    }
     for network in &mut spec.task_template.networks {
         network.target = network_id(context, &network.target).await?;
     }

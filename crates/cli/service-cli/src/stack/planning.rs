@@ -13,6 +13,7 @@ use image_reference::Digest;
 use super::options::DeployOptions;
 use super::sources::Archives;
 use super::{build_sources, git};
+use crate::service::converge::poll;
 use crate::service::image::{UnresolvedImage, query_registry};
 
 /// The request for one stack, with the answers so far.
@@ -44,6 +45,16 @@ impl Planning {
     ) -> Result<()> {
         if self.stack.builds.is_empty() {
             return Ok(());
+        }
+        // The planner of format 6 never prefers the image of a registry to its build.
+        if let Some(image) = self.request.images.pullable.first()
+            && !self.request.images.forces_builds
+            && poll::missing_progress(context).await.is_some()
+        {
+            bail!(
+                "the daemon is older than this client, and cannot choose between building and pulling {image}: pass \
+                 --build or --no-build"
+            );
         }
         let (placement, sources) = tokio::join!(
             Placement::resolve(context, Some(&self.stack.name), node),

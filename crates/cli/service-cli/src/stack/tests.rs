@@ -104,6 +104,16 @@ async fn refused_plan_writes_nothing() {
 }
 
 #[tokio::test]
+async fn older_daemon_does_not_build_over_an_image_unasked() {
+    let file = "services: {web: {image: 'shop:1', build: {dockerfile_inline: FROM scratch}}}";
+
+    let outcome = run(DETACHED, file, manager()).await;
+
+    assert_eq!((outcome.code, write_requests(&outcome).len()), (1, 0));
+    assert!(outcome.err.contains("pass --build or --no-build"), "{}", outcome.err);
+}
+
+#[tokio::test]
 async fn outdated_plan_is_made_again() {
     let mut fake_responses = manager();
     fake_responses.insert(format!("{CREATE} #2"), fake_responses[CREATE].clone());

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use client::{Context, Error, Route, percent_encode_path};
-use engine_json::{Explanation, Filters, Service, Task};
+use engine_json::{Explanation, Filters, Service, ServiceProgress, Task};
 use http::StatusCode;
 
 use crate::service::fetch;
@@ -36,6 +36,12 @@ fn is_transient(error: &Error) -> bool {
 /// Returns `true` if the daemon lacks the object or the route. Only administrators get 404 for a missing route.
 pub(crate) fn is_refused(error: &Error) -> bool {
     matches!(error, Error::ErrorResponse { status: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN, .. })
+}
+
+/// Returns the error of a daemon that has no routes for progress, as one of format 6. Others answer for any stack.
+pub(crate) async fn missing_progress(context: &Context) -> Option<Error> {
+    let route = Route::new("/drover/stacks/-/progress");
+    context.engine.get::<Vec<ServiceProgress>>(route).await.err().filter(is_refused)
 }
 
 pub(crate) async fn service(context: &Context, name: &str) -> Result<Service, Error> {

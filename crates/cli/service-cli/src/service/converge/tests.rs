@@ -4,6 +4,7 @@ use super::until_interrupted;
 use crate::fake;
 
 const PROGRESS: &str = "GET /drover/services/web/progress";
+const PROBE: &str = "GET /drover/stacks/-/progress";
 const CREATE: &str = "service create --no-resolve-image nginx";
 
 fn report(phase: &str, message: &str) -> Value {
@@ -17,6 +18,7 @@ fn cluster(reports: &[Value]) -> fake::Responses {
         "TaskTemplate": {"ContainerSpec": {"Image": "nginx"}}});
     let mut all = fake::responses([
         ("GET /services/web", json!({"ID": "abc", "Spec": spec})),
+        (PROBE, json!([])),
         ("POST /services/abc/update", json!({})),
         ("POST /services/create", json!({"ID": "web"})),
     ]);
@@ -89,21 +91,24 @@ async fn failure_is_an_error_with_its_task_and_its_consequences() {
 }
 
 #[tokio::test]
-async fn daemon_without_reports_applies_the_change_and_ends_the_wait() {
-    for (flag, code) in [("", 1), ("--detach", 0)] {
-        let outcome = fake::run(&format!("service scale {flag} web=3"), cluster(&[])).await;
+async fn daemon_without_reports_gets_only_a_detached_write() {
+    for command in ["create --no-resolve-image FLAG nginx", "scale FLAG web=3", "update --force FLAG web"] {
+        for (flag, is_written) in [("", false), ("--detach", true)] {
+            let mut all = cluster(&[]);
+            all.remove(PROBE);
 
-        assert_eq!((outcome.code, outcome.out.as_str()), (code, "web scaled to 3\n"));
-        assert_eq!(outcome.err.contains("its outcome is unknown"), code == 1, "{}", outcome.err);
+            let outcome = fake::run(&format!("service {}", command.replace("FLAG", flag)), all).await;
+
+            let has_posted = outcome.requests.iter().any(|(route, _)| route.starts_with("POST"));
+            assert_eq!((outcome.code == 0, has_posted), (is_written, is_written), "{command} {flag}");
+            assert_eq!(outcome.err.contains("pass --detach"), !is_written, "{}", outcome.err);
+        }
     }
 }
 
 #[tokio::test]
 async fn service_removal_ends_the_wait() {
-    let mut all = cluster(&[]);
-    all.remove("GET /services/web");
-
-    let outcome = fake::run(CREATE, all).await;
+    let outcome = fake::run(CREATE, cluster(&[])).await;
 
     assert_eq!((outcome.code, outcome.err.as_str()), (1, "Error response from daemon: page not found\n"));
 }
