@@ -61,9 +61,9 @@ pub use crate::global::eligible_nodes;
 pub use crate::graceful_drain::users_of;
 pub use crate::job::{is_stopped_by_user, may_have_finished};
 pub use crate::rollout::{
-    AwaitedImage, Copies, FetchFailure, awaited_image, enforces_verdict, has_other_project_files,
-    has_unfinished_update, http_frontends, may_call, may_get_verdict, needs_verdict, running_since,
-    update_defaults,
+    AwaitedImage, Copies, FetchFailure, awaited_image, can_run_twice, enforces_verdict,
+    has_other_project_files, has_unfinished_update, http_frontends, may_call, may_get_verdict, needs_verdict,
+    running_since, update_defaults,
 };
 use crate::scope::Scope;
 pub use crate::slots::age_order;

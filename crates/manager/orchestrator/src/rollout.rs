@@ -29,7 +29,7 @@ use crate::revision::{Event, transition};
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey};
 use crate::{graceful_drain, overload};
-pub use defaults::update_defaults;
+pub use defaults::{can_run_twice, update_defaults};
 pub(crate) use failure_check::check_failures;
 pub use image::{AwaitedImage, Copies, FetchFailure, awaited_image};
 pub(crate) use image::{lacks_image_for, must_wait};

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use model::{
-    PredefinedNetwork, PublishMode, Release, ReleaseStep, Service, ServiceSpec, Timestamp, UpdateOrder,
-};
+use model::{Release, ReleaseStep, Service, ServiceSpec, Timestamp};
 use store::{Change, View};
 
 use crate::step;
@@ -21,29 +19,14 @@ pub(crate) fn is_removed_last(view: &View, release: &Release, removal: &ReleaseS
     // The client asks for early removals by not letting them wait for migrations.
     removal.awaits_migrations
         && release.steps.iter().filter_map(ReleaseStep::spec).any(moves_clients)
-        && may_run_beside_successor(view, old)
+        && is_serving(view, old)
+        && orchestrator::can_run_twice(view, old)
 }
 
-/// Returns `false` if a service may need its data or a port of its host for itself, or serves nobody.
-fn may_run_beside_successor(view: &View, service: &Service) -> bool {
-    let spec = &service.spec;
-    let tasks = || view.tasks_of_service(service.id);
-    let uses_host_ports = spec.endpoint.ports.iter().any(|port| port.mode == PublishMode::Host)
-        || spec
-            .task
-            .networks
-            .iter()
-            .any(|network| PredefinedNetwork::find(&network.target) == Some(PredefinedNetwork::Host));
-    let is_stateless = view.template(service.template_id()).is_some_and(|template| template.is_stateless());
-    let starts_first =
-        spec.update.as_ref().is_some_and(|config| config.order == Some(UpdateOrder::StartFirst));
-    let shares_data = spec.replicas() > Some(1) && spec.mounts().all(|mount| !mount.source.contains("{{"));
-    (is_stateless || starts_first || shares_data)
-        && !uses_host_ports
-        && !spec.mode.is_job()
+fn is_serving(view: &View, service: &Service) -> bool {
+    !service.spec.mode.is_job()
         && !service.is_version_rejected(service.spec_version)
-        && tasks().any(|task| task.is_ready())
-        && !tasks().any(|task| task.has_exclusive_mount())
+        && view.tasks_of_service(service.id).any(|task| task.is_ready())
 }
 
 /// Returns the state against which the next step is checked. Final removals have freed their routes and ports in it.

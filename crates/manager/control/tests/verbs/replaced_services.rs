@@ -47,6 +47,7 @@ async fn only_a_service_with_visitors_that_may_run_twice_is_removed_last() {
         ("web | nginx publish=8080:80 after=web:service_started", true),
         ("web x2 publish=8080:80 volume=uploads", true),
         ("web publish=8080:80 volume=data", false),
+        ("web publish=8080:80 volume=data order=start-first", true),
         ("web publish=8080:80 host=90:90", false),
         ("web", false),
     ] {

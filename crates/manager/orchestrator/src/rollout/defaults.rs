@@ -19,8 +19,10 @@ pub fn update_defaults(view: &View, service: &Service) -> Option<UpdateDefaults>
     }
     let pauses =
         service.is_updating() && (is_in_pausing_release(view, service) || has_never_served(view, service));
-    let starts_first =
-        service.spec.replicas().is_some() && serves_visitors(view, service) && can_run_twice(view, service);
+    let starts_first = service.spec.replicas().is_some()
+        && serves_visitors(view, service)
+        && can_run_twice(view, service)
+        && !has_anonymous_data(view, service);
     Some(UpdateDefaults {
         failure_action: if pauses { FailureAction::Pause } else { FailureAction::Rollback },
         order: if starts_first { UpdateOrder::StartFirst } else { UpdateOrder::StopFirst },
@@ -65,21 +67,33 @@ fn listens(view: &View, service: &Service) -> bool {
     listeners.any(|listeners| !readiness::without_ephemeral(&listeners.open).is_empty())
 }
 
-/// Returns `true` if a new task can run beside its predecessor, and no data gets a second writer for the first time.
-fn can_run_twice(view: &View, service: &Service) -> bool {
+/// Returns `true` if a successor can run beside the replicas of a service, in an update or under a new name. No data then
+/// gets a second writer for the first time, unless the spec asks for `start-first`.
+pub fn can_run_twice(view: &View, service: &Service) -> bool {
     let spec = &service.spec;
     let mut networks = spec.task.networks.iter().map(|network| PredefinedNetwork::find(&network.target));
     let uses_host_ports =
         spec.endpoint.host_ports().next().is_some() || networks.any(|it| it == Some(PredefinedNetwork::Host));
-    // Only nodes know the volumes of the image, and what directories contain.
-    let has_own_data = running_tasks(view, service).any(|task| {
-        task.has_exclusive_mount() || task.has_anonymous_volume() && spec.may_lose_anonymous_data()
-    });
-    let mut writable = view.mounts_of(spec).filter(|mount| is_writable_directory(mount));
-    !uses_host_ports
-        && !has_own_data
-        && spec.labels.extensions().task.fencing_timeout.is_none()
+    // Only nodes know what directories contain.
+    let mut tasks = view.tasks_of_service(service.id).filter(|task| task.may_be_running());
+    if uses_host_ports || tasks.any(|task| task.has_exclusive_mount()) {
+        return false;
+    }
+    if spec.update.as_ref().is_some_and(|config| config.order == Some(UpdateOrder::StartFirst)) {
+        return true;
+    }
+    let mut writable =
+        view.mounts_of(spec).filter(|mount| is_writable_directory(mount) && !mount.source.is_empty());
+    spec.labels.extensions().task.fencing_timeout.is_none()
         && writable.all(|mount| is_shared(view, service, mount))
+}
+
+/// Returns `true` if the next task of a slot may need a volume of its predecessor. Only nodes know those of the image.
+fn has_anonymous_data(view: &View, service: &Service) -> bool {
+    let spec = &service.spec;
+    view.mounts_of(spec).any(|mount| is_writable_directory(mount) && mount.source.is_empty())
+        || spec.may_lose_anonymous_data()
+            && running_tasks(view, service).any(|task| task.has_anonymous_volume())
 }
 
 fn is_writable_directory(mount: &Mount) -> bool {
@@ -88,7 +102,7 @@ fn is_writable_directory(mount: &Mount) -> bool {
 
 /// Returns `true` if several replicas write to one copy of a directory.
 fn is_shared(view: &View, service: &Service, mount: &Mount) -> bool {
-    let is_per_task = mount.source.is_empty() || mount.source.contains("{{");
+    let is_per_task = mount.source.contains("{{");
     if is_per_task || service.spec.task.container.access_of(mount) == VolumeAccess::Exclusive {
         return false;
     }
