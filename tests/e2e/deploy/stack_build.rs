@@ -221,7 +221,7 @@ fn second_checkout_of_a_commit_restarts_nothing_and_removes_what_its_files_have_
     sh(&format!("cd ci; {as_ci} drover stack deploy -c compose.yaml")).success();
     let first = spec();
 
-    sh("cd laptop; drover stack deploy").prints(&["Keeping the images of this commit"]);
+    sh("cd laptop; drover stack deploy").prints(&["Keeping the images of these sources"]);
     assert_eq!(spec(), first);
 
     write("laptop/compose.yaml", web);

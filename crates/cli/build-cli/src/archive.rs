@@ -41,12 +41,18 @@ impl ContextDirectory {
     }
 
     fn pack<W: Write>(&self, builder: &mut tar::Builder<W>) -> io::Result<()> {
-        self.append_directory(builder, Path::new(""))?;
+        self.visit(Path::new(""), &mut |name, metadata| {
+            append(builder, &self.path.join(name), metadata, name)
+        })?;
         self.added.iter().try_for_each(|(name, bytes)| append_text(builder, name, bytes))
     }
 
-    /// Appends the files below a directory that are not ignored.
-    fn append_directory<W: Write>(&self, builder: &mut tar::Builder<W>, directory: &Path) -> io::Result<()> {
+    /// Passes on the relative paths below a directory that are not ignored, sorted.
+    pub(crate) fn visit(
+        &self,
+        directory: &Path,
+        visitor: &mut impl FnMut(&Path, &Metadata) -> io::Result<()>,
+    ) -> io::Result<()> {
         let full = self.path.join(directory);
         let entries = fs::read_dir(&full).and_then(|entries| entries.collect::<io::Result<Vec<_>>>());
         let mut names: Vec<_> = entries.map_err(failed(&full))?.iter().map(fs::DirEntry::file_name).collect();
@@ -62,10 +68,10 @@ impl ContextDirectory {
             let text = path.to_string_lossy();
             let is_needed = self.always_sent.iter().any(|sent| Path::new(sent).starts_with(&path));
             if !self.ignored.is_ignored(&text) || is_needed {
-                append(builder, &file, &metadata, &path).map_err(failed(&file))?;
+                visitor(&path, &metadata).map_err(failed(&file))?;
             }
             if metadata.is_dir() && (!self.ignored.is_pruned(&text) || is_needed) {
-                self.append_directory(builder, &path)?;
+                self.visit(&path, visitor)?;
             }
         }
         Ok(())

@@ -175,6 +175,11 @@ impl BuildContext {
         if let Files::Directory(directory, _) = &self.files { Some(&directory.path) } else { None }
     }
 
+    /// Returns the text of the `.dockerignore` that applies to a directory.
+    pub(crate) fn ignored_patterns(&self) -> Option<&str> {
+        if let Files::Directory(_, patterns) = &self.files { Some(patterns) } else { None }
+    }
+
     pub(crate) fn url(&self) -> Option<&str> {
         if let Files::Url(url) = &self.files { Some(url) } else { None }
     }

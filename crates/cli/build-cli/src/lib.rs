@@ -18,9 +18,11 @@ mod output;
 mod placement;
 mod request;
 mod session;
+mod sources;
 mod stack;
 mod values;
 
 pub use command::{Arguments, run};
 pub use placement::Placement;
+pub use sources::digest_of_sources;
 pub use stack::{BuildLog, BuiltImage, build_stack, inspect_images};

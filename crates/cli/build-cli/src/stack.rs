@@ -133,7 +133,7 @@ async fn build_image(
     id.context("the daemon has reported no image")
 }
 
-fn read_context(build: &Build) -> Result<BuildContext> {
+pub(crate) fn read_context(build: &Build) -> Result<BuildContext> {
     let text = build.dockerfile_inline.clone().map(String::into_bytes);
     let dockerfile = Some(if text.is_some() { "-".to_owned() } else { build.dockerfile.clone() });
     let files = match source(&build.context) {

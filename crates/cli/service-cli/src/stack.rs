@@ -1,6 +1,5 @@
 //! `stack`: stacks, which are deployed from compose files.
 
-mod build_sources;
 mod cancel;
 mod config;
 mod deploy;

@@ -42,13 +42,6 @@ pub(super) async fn remote(dir: &Path) -> Option<String> {
     git(dir, &["config", "--local", "--get", "remote.origin.url"]).await
 }
 
-/// Returns the id of the content of a directory, if all its files are committed or ignored.
-pub(super) async fn committed_tree(dir: &Path) -> Option<String> {
-    let tree = git(dir, &["rev-parse", "--verify", "HEAD:./"]).await?;
-    let changes = git(dir, &["status", "--porcelain", "--untracked-files=normal", "."]).await?;
-    changes.is_empty().then_some(tree)
-}
-
 /// The statuses of the files in a directory.
 pub(super) struct FileStatuses {
     /// The files that are not ignored, and nested repositories. Absent without a repository.

@@ -10,9 +10,9 @@ use compose::{Build, Stack};
 use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
 use image_reference::Digest;
 
+use super::git;
 use super::options::DeployOptions;
 use super::sources::Archives;
-use super::{build_sources, git};
 use crate::service::converge::poll;
 use crate::service::image::{UnresolvedImage, query_registry};
 
@@ -56,10 +56,8 @@ impl Planning {
                  --build or --no-build"
             );
         }
-        let (placement, sources) = tokio::join!(
-            Placement::resolve(context, Some(&self.stack.name), node),
-            build_sources::digest(&self.stack.builds)
-        );
+        let placement = Placement::resolve(context, Some(&self.stack.name), node).await;
+        let sources = build_cli::digest_of_sources(&self.stack.builds);
         // Administrators and the users of the stack have separate build caches.
         let is_restricted = placement.as_ref().is_ok_and(Placement::is_restricted);
         let checkout = format!("{is_restricted} {}", self.stack.project_mounts.dir.display());
@@ -76,7 +74,7 @@ impl Planning {
         let references = build_cli::build_stack(context, &placement?, &builds, log).await?;
         // Files may have been edited during the builds.
         self.request.project.sources.clear();
-        if sources.is_some() && build_sources::digest(&self.stack.builds).await != sources {
+        if sources.is_some() && build_cli::digest_of_sources(&self.stack.builds) != sources {
             self.request.images.sources.clear();
         }
         for (name, BuiltImage { reference, platform }) in
@@ -102,7 +100,7 @@ impl Planning {
         if plan.reused_images.is_empty() {
             return others;
         }
-        context.console.write_error_line("Keeping the images of this commit; --build builds them again");
+        context.console.write_error_line("Keeping the images of these sources; --build builds them again");
         self.request.images.built.extend(plan.reused_images.into_iter().map(|(name, it)| (name, Some(it))));
         Vec::new()
     }
