@@ -1,12 +1,11 @@
 //! The `build` sections of services, and their treatment while files are loaded.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use engine_json::{Labels, Ulimit};
 
 use crate::base_directory::BaseDirectory;
-use crate::host::{HostEnvironment, is_missing};
 use crate::location::Diagnostics;
 use crate::profiles::Profiles;
 use crate::secret_content::SecretContent;
@@ -76,12 +75,7 @@ pub(crate) fn sections(file: &mut Node) -> impl Iterator<Item = &mut Node> {
 }
 
 /// Removes the sections of the services that have to get their `image` from a registry, and says so.
-pub(crate) fn remove_unneeded(
-    file: &mut Node,
-    profiles: &Profiles,
-    host: &dyn HostEnvironment,
-    diagnostics: &mut Diagnostics,
-) {
+pub(crate) fn remove_unneeded(file: &mut Node, profiles: &Profiles, diagnostics: &mut Diagnostics) {
     for service in values(file, "services").filter(|service| profiles.is_enabled(service)) {
         let (image, policy) = (service.text_of("image"), service.text_of("pull_policy"));
         let Some(build) = service.get("build").filter(|_| !image.is_empty()) else { continue };
@@ -89,8 +83,6 @@ pub(crate) fn remove_unneeded(
             "it has a digest"
         } else if ["always", "daily", "weekly", "every_"].iter().any(|word| policy.starts_with(word)) {
             "`pull_policy` asks for that of the registry"
-        } else if lacks_sources(build, host) {
-            "its context or its Dockerfile is missing"
         } else {
             continue;
         };
@@ -98,16 +90,6 @@ pub(crate) fn remove_unneeded(
         service.take("build");
         service.take("pull_policy");
     }
-}
-
-fn lacks_sources(build: &Node, host: &dyn HostEnvironment) -> bool {
-    let (context, dockerfile) = (build.text_of("context"), build.text_of("dockerfile"));
-    let context = Path::new(&context);
-    let names =
-        if dockerfile.is_empty() { vec!["Dockerfile", "dockerfile"] } else { vec![dockerfile.as_str()] };
-    let lacks_dockerfile = build.get("dockerfile_inline").is_none()
-        && names.iter().all(|name| is_missing(host, &context.join(name)));
-    context.is_absolute() && (lacks_dockerfile || host.resolve(context).is_err())
 }
 
 /// Makes the paths of a normalized section absolute.

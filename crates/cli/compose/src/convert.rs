@@ -101,7 +101,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         services,
         inactive_services: project.inactive_services.iter().map(|key| namespace.scoped(key)).collect(),
         plain_services: plain_services(service_nodes, &namespace),
-        pullable_images: build::pullable_images(service_nodes, &builds),
+        pullable_images: build::pullable_images(service_nodes, &builds, host),
         builds,
         buildable_images: with_build.map(|node| node.text_of("image")).collect(),
         default_images: default_images(service_nodes, &namespace),

@@ -74,7 +74,7 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     let (mut node, scope) = loaded.expect("what is missing has been noted as an error");
     apply_resets(&mut node);
     if request.builds == BuildMode::AsNeeded {
-        build::remove_unneeded(&mut node, &loader.profiles, host, &mut loader.diagnostics);
+        build::remove_unneeded(&mut node, &loader.profiles, &mut loader.diagnostics);
     }
     Project::new(node, scope, request, loader.boundary, loader.sources, &loader.profiles, loader.diagnostics)
 }

@@ -163,14 +163,23 @@ impl BuildConverter<'_> {
     }
 }
 
-/// Returns the names of builds that have a tag other than `latest`, unless a `pull_policy` or another build needs the build.
-pub(super) fn pullable_images(services: &Map, builds: &[Build]) -> BTreeSet<String> {
+/// Returns the names of builds that have no context or a tag other than `latest`, unless a `pull_policy` or another build
+/// needs the build.
+pub(super) fn pullable_images(
+    services: &Map,
+    builds: &[Build],
+    host: &dyn HostEnvironment,
+) -> BTreeSet<String> {
+    let lacks_context = |name: &String| {
+        let build = builds.iter().find(|build| build.names.contains(name));
+        build.is_some_and(|it| it.context.starts_with('/') && host.resolve(Path::new(&it.context)).is_err())
+    };
     let mut needed: BTreeSet<String> =
         builds.iter().flat_map(|it| it.built_contexts.values()).cloned().collect();
     let mut named = BTreeSet::new();
     for service in services.values().map(|entry| &entry.node).filter(|node| node.get("build").is_some()) {
         let Ok(image) = service.text_of("image").parse::<Reference>() else { continue };
-        if image.tag() == Some("latest")
+        if (image.tag() == Some("latest") && !lacks_context(&image.familiar()))
             || matches!(service.text_of("pull_policy").as_str(), "build" | "never")
         {
             needed.insert(image.familiar());
@@ -257,7 +266,9 @@ mod tests {
             ("build: ., image: 'a:1'", "pullable"),
             ("build: ., image: 'a:1', pull_policy: build", "built"),
             ("build: ., image: a, pull_policy: always", "pulled"),
-            ("build: {context: absent, cache_to: [a]}, image: a", "pulled"),
+            ("build: {cache_to: [a]}, image: a, pull_policy: daily", "pulled"),
+            ("build: absent, image: a", "pullable"),
+            ("build: {dockerfile: absent}, image: a", "built"),
         ] {
             let text = format!("services: {{web: {{{fields}}}}}");
             let host = InMemoryHost::with(&[("compose.yaml", &text), ("Dockerfile", "")]);
