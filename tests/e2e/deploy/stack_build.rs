@@ -232,6 +232,11 @@ fn second_checkout_of_a_commit_restarts_nothing_and_removes_what_its_files_have_
     write("compose.yaml", "services: {web: {image: busybox}}");
     lab.workstation("m1", dir.path(), "drover stack plan").fails_with(&["the stack needs a name"]);
     sh("COMPOSE_PROJECT_NAME=blog drover stack plan").prints(&["create service blog_web"]);
+
+    // No registry listens on this port.
+    write("compose.yaml", "services: {web: {build: origin, image: 'localhost:1/web:1'}}");
+    lab.workstation("m1", dir.path(), "drover stack deploy blog")
+        .fails_with(&["cannot tell whether the registry"]);
 }
 
 #[test]

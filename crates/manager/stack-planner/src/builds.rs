@@ -48,7 +48,7 @@ impl Planner<'_> {
     /// Returns `true` if a registry has a tag that this stack has never built.
     fn is_pulled(&mut self, name: &str) -> bool {
         let images = &self.request.images;
-        if !images.pullable.contains(name) || self.last_build(name).is_some() {
+        if !images.pullable.contains(name) || self.last_build(name).is_some() || self.has_run_build(name) {
             return false;
         }
         let Some(answer) = images.resolved.get(name) else {
@@ -56,6 +56,16 @@ impl Planner<'_> {
             return false;
         };
         answer.as_ref().is_some_and(|pinned| self.unpushed_build(&pinned.image).is_none())
+    }
+
+    /// Finds the builds that format 6 has not recorded. Even after a push, a build is pinned to its id, and not to a manifest.
+    fn has_run_build(&self, name: &str) -> bool {
+        let tag = name.parse::<Reference>().ok().and_then(|name| self.view.image_tag(&name.to_string()));
+        let Some(tag) = tag else { return false };
+        let builds = Vec::from_iter(tag.targets.iter().map(|target| format!("{name}@{}", target.image)));
+        let services = self.view.services_of_stack(self.stack);
+        let mut revisions = services.flat_map(|service| self.view.revisions_of_service(service.id));
+        revisions.any(|revision| builds.contains(&revision.spec.task.container.image))
     }
 
     fn last_build(&self, name: &str) -> Option<&StackBuild> {

@@ -8,12 +8,25 @@ use image_reference::Reference;
 pub(crate) struct UnresolvedImage {
     image: String,
     cause: String,
+    /// Set if the registry has answered that it lacks the image.
+    is_missing: bool,
 }
 
 impl UnresolvedImage {
     /// Returns `true` if a spec has this tag with a digest.
     pub(crate) fn is_pinned_in(&self, spec: &ServiceSpec) -> bool {
         spec.image().starts_with(&format!("{}@", self.image))
+    }
+
+    /// Fails if a build could take the place of an image that the registry has.
+    pub(crate) fn check_build(&self) -> anyhow::Result<()> {
+        let Self { image, cause, is_missing } = self;
+        // Users cannot push a name without a namespace, so that such a build also works without a network.
+        anyhow::ensure!(
+            *is_missing || !image.contains('/'),
+            "cannot tell whether the registry has {image}: add --build to build it, or --no-build to pull it: {cause}"
+        );
+        Ok(())
     }
 
     /// Warns that a service keeps its digest if it has one for this tag, and otherwise that it gets none.
@@ -30,14 +43,14 @@ impl UnresolvedImage {
     }
 
     pub(crate) fn warn_of_kept_image(&self, context: &mut Context, kept: &str) {
-        let Self { image, cause } = self;
+        let Self { image, cause, is_missing: _ } = self;
         context.console.write_error_line(&format!(
             "image {image} could not be accessed on a registry: the service keeps {kept}\nCause: {cause}\n"
         ));
     }
 
     pub(crate) fn warn(&self, context: &mut Context) {
-        let Self { image, cause } = self;
+        let Self { image, cause, is_missing: _ } = self;
         context.console.write_error_line(&format!(
             "image {image} could not be accessed on a registry to record\n\
              its digest. Each node will access {image} independently,\n\
@@ -71,7 +84,13 @@ pub(crate) async fn query_registry(
 ) -> Result<Result<PinnedImage, UnresolvedImage>, Error> {
     let reference = match image.parse::<Reference>() {
         Ok(reference) => reference,
-        Err(error) => return Ok(Err(UnresolvedImage { image: image.to_owned(), cause: error.to_string() })),
+        Err(error) => {
+            return Ok(Err(UnresolvedImage {
+                image: image.to_owned(),
+                cause: error.to_string(),
+                is_missing: false,
+            }));
+        }
     };
     let image = reference.familiar();
     let route = Route::new(format!("/distribution/{}/json", percent_encode_path(&image)))
@@ -79,7 +98,13 @@ pub(crate) async fn query_registry(
     let distribution = match context.engine.get::<Distribution>(route).await {
         Ok(distribution) => distribution,
         Err(error @ Error::Unreachable { .. }) => return Err(error),
-        Err(error) => return Ok(Err(UnresolvedImage { image, cause: error.to_string() })),
+        Err(error) => {
+            return Ok(Err(UnresolvedImage {
+                image,
+                cause: error.to_string(),
+                is_missing: error.is_not_found(),
+            }));
+        }
     };
     if let Some(warning) = &distribution.warning {
         context.console.write_error_line(&format!("WARNING: {warning}"));

@@ -71,6 +71,9 @@ impl Planning {
         if builds.is_empty() {
             return Ok(());
         }
+        for unresolved in builds.iter().filter_map(|build| self.unresolved.get(&build.names[0])) {
+            unresolved.check_build()?;
+        }
         let references = build_cli::build_stack(context, &placement?, &builds, log).await?;
         // Files may have been edited during the builds.
         self.request.project.sources.clear();

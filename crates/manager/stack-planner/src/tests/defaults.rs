@@ -1,8 +1,9 @@
 //! What a deployment does if its command and its files omit a setting.
 
 use engine_json::{PinnedImage, PlanAction, ProjectOrigin, StackRequest};
-use model::{FormatVersion, RestartCondition, Timestamp};
+use model::{FormatVersion, ImageTag, RestartCondition, TagTarget, Timestamp};
 use serde_json::json;
+use store::Change;
 use test_manager::TestManager;
 
 use super::services::deploy_successfully;
@@ -119,6 +120,30 @@ async fn registry_provides_a_tag_unless_the_stack_has_built_it() {
 
         assert_eq!(pulled.contains("app:1"), is_pulled, "{is_in_registry} {was_built} {is_forced}");
     }
+}
+
+#[tokio::test]
+async fn pushed_build_without_a_record_is_built_again() {
+    let manager = TestManager::with_format(FormatVersion::PREVIOUS, || Timestamp(1_000)).await;
+    deploy(&manager, &with_build(from_files("- - web"), Some(pinned()))).await;
+    let pushed = TagTarget {
+        architecture: "amd64".to_owned(),
+        image: format!("sha256:{}", "a".repeat(64)).parse().unwrap(),
+        nodes: vec![manager.node],
+        tagged_at: Timestamp(0),
+        is_from_registry: true,
+        superseded: None,
+        has_run: false,
+    };
+    let tag = ImageTag { targets: vec![pushed], ..ImageTag::new("docker.io/library/app:1") };
+    manager.put(vec![Change::Put(tag.into())]).await;
+    let mut request = with_build(from_files("- - web"), None);
+    request.images.pullable.insert("app:1".to_owned());
+    request.images.resolved.insert("app:1".to_owned(), Some(pinned()));
+
+    let pulled = plan(&manager, &request).await.unwrap().output.pulled_images;
+
+    assert!(pulled.is_empty(), "{pulled:?}");
 }
 
 #[tokio::test]
