@@ -157,6 +157,8 @@ fn service_without_an_image_name_keeps_its_build_unless_a_later_one_exists() {
     };
     deploy("one", "stack deploy shop").success();
     let image = inspect("Image").success();
+    deploy("one", "stack plan shop").prints(&["keep   service shop_web"]);
+    deploy("branch", "stack plan shop").prints(&["update service shop_web"]);
 
     deploy("two", "stack deploy --no-build shop")
         .prints(&["is not built by this command", "Updating service shop_web"]);

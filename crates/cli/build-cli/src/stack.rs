@@ -38,6 +38,14 @@ pub enum BuildLog {
     Plain,
 }
 
+/// The effect of the builds of a stack on the tags of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tagging {
+    Assign,
+    /// The tags keep their images, which other commands may deploy.
+    Keep,
+}
+
 /// Executes builds one after the other, with output on standard error. Returns the
 /// [references](BuiltImage::reference) of the images by all their names.
 pub async fn build_stack(
@@ -45,6 +53,7 @@ pub async fn build_stack(
     placement: &Placement,
     builds: &[Build],
     log: BuildLog,
+    tagging: Tagging,
 ) -> Result<BTreeMap<String, String>> {
     let style = match log {
         BuildLog::Quiet => Style::FailedStep,
@@ -60,7 +69,7 @@ pub async fn build_stack(
     let mut images = BTreeMap::new();
     for build in builds {
         let name = &build.names[0];
-        let id = build_image(context, placement, build, &images, style).await;
+        let id = build_image(context, placement, build, &images, style, tagging).await;
         // The exit status is that of the deployment, not that of a step.
         let id = id.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
         for tag in &build.names {
@@ -70,7 +79,7 @@ pub async fn build_stack(
             images.insert(tag.clone(), format!("{name}@{id}"));
         }
     }
-    if placement.is_restricted() {
+    if placement.is_restricted() && tagging == Tagging::Assign {
         tag_images(context, placement, &images).await?;
     }
     Ok(images)
@@ -119,10 +128,11 @@ async fn build_image(
     build: &Build,
     images: &BTreeMap<String, String>,
     style: Style,
+    tagging: Tagging,
 ) -> Result<String> {
     let mut request = request(build.clone(), images)?;
     request.placement = placement.clone();
-    if placement.is_restricted() {
+    if placement.is_restricted() || tagging == Tagging::Keep {
         request.outputs.names.clear();
         let needs_tag = |used: &UsedImage| used.context.is_none() && images.contains_key(&used.image);
         if let Some(UsedImage { image, context: _ }) = used_images(build)?.into_iter().find(needs_tag) {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use build_cli::Tagging;
 use clap::Args;
 use client::{Context, Error, Route, credentials};
 use engine_json::{
@@ -89,7 +90,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let mut planning = Planning::load(context, options).await?;
     let commit = git::commit(planning.directory()).await;
     arguments.complete(&mut planning.request, commit.unwrap_or_default());
-    planning.build(context, options.build_node.as_deref(), options.build_log(arguments.quiet)).await?;
+    planning
+        .build(context, options.build_node.as_deref(), options.build_log(arguments.quiet), Tagging::Assign)
+        .await?;
     let mut retries = 0;
     let deployment = loop {
         match Box::pin(submit(context, &arguments, &mut planning)).await {

@@ -1,6 +1,7 @@
 //! `stack plan`
 
 use anyhow::Result;
+use build_cli::Tagging;
 use clap::Args;
 use client::{Context, Route};
 use engine_json::{Difference, Mount, ObjectKind, PlanStep, PlannedMount};
@@ -30,7 +31,9 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let is_for_scripts = arguments.json || arguments.format.is_some();
     let options = &arguments.options;
     let mut planning = Planning::load(context, options).await?;
-    planning.build(context, options.build_node.as_deref(), options.build_log(is_for_scripts)).await?;
+    planning
+        .build(context, options.build_node.as_deref(), options.build_log(is_for_scripts), Tagging::Keep)
+        .await?;
     let mut plan =
         planning.fetch(context, Route::new(planning.path("plan")).with_flag("forecast", true)).await?;
     planning.report(context, &plan)?;
