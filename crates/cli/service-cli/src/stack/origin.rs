@@ -64,6 +64,11 @@ pub(super) async fn default_files(
 }
 
 fn choose(stack: &str, record: &StackProject, request: &LoadRequest, root: &Path) -> Result<Vec<PathBuf>> {
+    if !record.other_files.is_empty() {
+        let sets = record.other_files.iter().chain([&record.files]);
+        let flags = Vec::from_iter(sets.map(|files| format!("`-c {}`", files.join(" -c "))));
+        bail!("stack {stack} has services of separate files: add {}", escape::line(&flags.join(" or ")));
+    }
     if let Some(files) = find(&record.files, root, &request.dir) {
         return Ok(files);
     }
@@ -112,6 +117,16 @@ mod tests {
         ] {
             assert_eq!(repository(url), "example.com/team/shop");
         }
+    }
+
+    #[test]
+    fn stack_with_services_of_separate_files_needs_their_names() {
+        let (files, other_files) = (vec!["jobs".to_owned()], [vec!["a".to_owned(), "b".to_owned()]].into());
+        let record = StackProject { files, other_files, ..StackProject::default() };
+
+        let error = choose("shop", &record, &LoadRequest::default(), Path::new("/")).unwrap_err();
+
+        assert!(error.to_string().ends_with("add `-c a -c b` or `-c jobs`"), "{error}");
     }
 
     #[test]

@@ -147,12 +147,19 @@ pub fn stack_project(view: &View, stack: &str, salt: String) -> StackProject {
     let sources =
         sources.into_iter().map(|(volume, source)| (volume.to_owned(), source.to_owned())).collect();
     let failed = view.services_of_stack(stack).flat_map(|service| view.failed_project_sources(service));
+    let origins = &record.deployments.origins;
+    let files = origins.last().map(|origin| origin.files.clone()).unwrap_or_default();
+    let others = origins.iter().filter(|origin| {
+        origin.files != files && origin.services.iter().any(|name| view.service_by_name(name).is_some())
+    });
+    let other_files = others.map(|origin| origin.files.clone()).collect();
     StackProject {
         salt,
         paths: record.paths.into_iter().map(Into::into).collect(),
         sources: Some(sources),
         failed_sources: failed.map(str::to_owned).collect(),
-        files: record.deployments.origins.last().map(|origin| origin.files.clone()).unwrap_or_default(),
+        files,
+        other_files,
         has_services: view.services_of_stack(stack).next().is_some(),
     }
 }

@@ -66,6 +66,19 @@ async fn service_that_one_deployment_keeps_is_removed_by_the_next() {
 }
 
 #[tokio::test]
+async fn earlier_files_are_named_while_they_own_a_service() {
+    for (last, expected) in [("p b jobs", vec!["a"]), ("p b web jobs", Vec::new())] {
+        let manager = TestManager::new().await;
+        deploy(&manager, &from_files("p a web")).await;
+
+        deploy(&manager, &from_files(last)).await;
+
+        let project = crate::stack_project(&manager.view(), "shop", String::new());
+        assert_eq!(Vec::from_iter(project.other_files.into_iter().flatten()), expected, "{last}");
+    }
+}
+
+#[tokio::test]
 async fn previous_format_records_and_removes_nothing() {
     let manager = TestManager::with_format(FormatVersion::PREVIOUS, || Timestamp(1_000)).await;
 
