@@ -235,6 +235,12 @@ fn second_checkout_of_a_commit_restarts_nothing_and_removes_what_its_files_have_
     lab.workstation("m1", dir.path(), "drover stack plan").fails_with(&["the stack needs a name"]);
     sh("COMPOSE_PROJECT_NAME=blog drover stack plan").prints(&["create service blog_web"]);
 
+    drover.run("tag busybox localhost:5000/web").success();
+    write("compose.yaml", "services: {web: {build: absent, image: 'localhost:5000/web'}}");
+    lab.workstation("m1", dir.path(), "drover stack plan blog").fails_with(&["read the Dockerfile"]);
+    drover.run("push localhost:5000/web").success();
+    sh("drover stack plan blog").prints(&["Using localhost:5000/web:latest from its registry"]);
+
     // No registry listens on this port.
     write("compose.yaml", "services: {web: {build: origin, image: 'localhost:1/web:1'}}");
     lab.workstation("m1", dir.path(), "drover stack deploy blog")

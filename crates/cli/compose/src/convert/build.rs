@@ -267,7 +267,6 @@ mod tests {
             ("build: ., image: 'a:1', pull_policy: build", "built"),
             ("build: ., image: a, pull_policy: always", "pulled"),
             ("build: {cache_to: [a]}, image: a, pull_policy: daily", "pulled"),
-            ("build: absent, image: a", "pullable"),
             ("build: {dockerfile: absent}, image: a", "built"),
         ] {
             let text = format!("services: {{web: {{{fields}}}}}");
