@@ -12,8 +12,8 @@ use route_resolution::{
 };
 use store::{Draft, Key, View};
 
-pub use kept_image::kept_image_note;
 pub(crate) use kept_image::still_kept_image_note;
+pub use kept_image::{kept_image_note, spec_with_kept_image};
 
 /// The limit of the openings that a message names.
 const NAMED_MAX: usize = 10;

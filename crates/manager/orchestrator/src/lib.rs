@@ -51,7 +51,7 @@ use std::collections::BTreeSet;
 use model::{Mode, ServiceId, StopCause, TaskId, TaskState};
 use store::{Draft, Env, Touched, View};
 
-pub use crate::automatic_rollback::{AutomaticRollback, kept_image_note};
+pub use crate::automatic_rollback::{AutomaticRollback, kept_image_note, spec_with_kept_image};
 pub use crate::delayed_start::{DelayedStart, delayed_starts};
 pub use crate::dependencies::{
     client_blockers, dependencies_in_stack, has_migration_with_image, interrupted_dependency,

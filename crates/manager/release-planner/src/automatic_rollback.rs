@@ -7,8 +7,8 @@ use model::{
     FailureAction, Release, ReleaseFailureAction, ReleaseState, Revision, RevisionState, Service,
     ServiceSpec, SpecPart, StepAction,
 };
-use orchestrator::revision::{self, Action, Rollback, Step};
-use orchestrator::{AutomaticRollback, kept_image_note};
+use orchestrator::revision::{Action, Rollback, Step};
+use orchestrator::{AutomaticRollback, kept_image_note, spec_with_kept_image};
 use store::View;
 
 use crate::edit::{edited_parts, is_valid};
@@ -56,7 +56,7 @@ pub(crate) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
                     && let Some(note) = kept_image_note(view, current, &spec, Some(failed))
                 {
                     kept_images.push_str(&note);
-                    spec = revision::with_images(&spec, &current.spec);
+                    spec = spec_with_kept_image(view, current, &spec);
                     if has_outcome_with(view, current, &spec) {
                         return false;
                     }

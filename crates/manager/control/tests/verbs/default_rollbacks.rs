@@ -123,13 +123,14 @@ async fn stack_that_has_never_succeeded_is_not_rolled_back() {
 async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
     for (web, expected) in [("v3", "v2"), ("v2", "v1")] {
         let mut cluster = deployed("wiki image=v1 | web after=wiki image=v1").await;
-        let request = plain_request(&format!("wiki image=v2 | web after=wiki image={web}"));
+        let request = plain_request(&format!("wiki image=v2 cpu=1 | web after=wiki image={web}"));
         let id = cluster.manager.control.create_release(request).await.unwrap().id;
         while cluster.running("web") != web {
             assert_eq!(states(&cluster, [id]), [Running]);
             cluster.run(1).await;
         }
 
+        let new_resources = cluster.manager.service("wiki").spec.task.resources.clone();
         cluster.crash("web").await;
         cluster.run(60).await;
 
@@ -140,6 +141,7 @@ async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
         roll_back(&mut cluster, stack()).await;
 
         assert_eq!([cluster.running("wiki"), cluster.running("web")], [expected, "v1"]);
+        assert_eq!(cluster.manager.service("wiki").spec.task.resources == new_resources, expected == "v2");
     }
 }
 

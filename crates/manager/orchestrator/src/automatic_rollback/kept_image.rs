@@ -9,7 +9,7 @@ use model::{
 };
 use store::View;
 
-use crate::revision::replaced_mounts;
+use crate::revision::{replaced_mounts, with_images};
 
 /// Returns the end of the message about a failure, if a service must not get the image of an earlier spec back.
 /// `failed` is the release whose rollback that would be.
@@ -62,6 +62,18 @@ pub(crate) fn still_kept_image_note(view: &View, service: &Service, earlier: &Se
         return None;
     }
     kept_image_note(view, service, earlier, release.filter(|it| it.state == ReleaseState::Failed))
+}
+
+/// Returns the spec of a service that keeps its image. Only one that fails gets its earlier settings back, since the
+/// image may not start with them.
+pub fn spec_with_kept_image(view: &View, service: &Service, earlier: &ServiceSpec) -> ServiceSpec {
+    let has_failed = view.latest_revision(service.id).is_some_and(|it| it.state.cause().is_some());
+    let mut tasks =
+        view.tasks_of_service(service.id).filter(|task| task.spec_version == service.spec_version);
+    if !has_failed && tasks.any(|task| task.is_live() && task.is_ready()) {
+        return service.spec.clone();
+    }
+    with_images(earlier, &service.spec)
 }
 
 fn image_of(spec: &ServiceSpec) -> &str {

@@ -9,7 +9,7 @@ use model::{
 };
 use store::View;
 
-use crate::automatic_rollback::still_kept_image_note;
+use crate::automatic_rollback::{spec_with_kept_image, still_kept_image_note};
 use crate::revision::history::{self, is_same_revision, with_unrecorded_values};
 use crate::revision::{restored_spec, retention};
 
@@ -40,8 +40,7 @@ impl Step {
     fn keep_image(&mut self, view: &View) {
         let Action::Update { current, target } = &self.action else { return };
         let Some(note) = still_kept_image_note(view, current, &target.spec) else { return };
-        self.action =
-            restore(view, current, target, &restored_spec::with_images(&target.spec, &current.spec));
+        self.action = restore(view, current, target, &spec_with_kept_image(view, current, &target.spec));
         self.kept_image = Some(note.trim_start_matches("; ").to_owned());
     }
 }
