@@ -63,6 +63,8 @@ impl Rollback<'_> {
         let route =
             self.subject.route("rollback").with("to", self.to.map(|to| to.to_string()).unwrap_or_default());
         let route = route.with_flag("imagesOnly", self.is_images_only);
+        let route =
+            route.with_flag("allImages", self.to.is_some() && matches!(self.subject, Subject::Stack(_)));
         if accepted.is_empty() { route } else { route.with("acceptRisks", Risk::join(accepted)) }
     }
 

@@ -49,6 +49,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded, with the images that a default rollback keeps.'}
+        - {name: allImages, in: query, schema: {type: boolean}, description: 'If `to` is the default target, also restore the images that a default rollback keeps.'}
         - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
       responses:
@@ -61,6 +62,7 @@ paths:
       x-drover-extension: true
       parameters:
         - {name: to, in: query, schema: {type: integer}, description: 'The number of the revision; by default, the last earlier release that has succeeded, with the images that a default rollback keeps.'}
+        - {name: allImages, in: query, schema: {type: boolean}, description: 'If `to` is the default target, also restore the images that a default rollback keeps.'}
         - {name: imagesOnly, in: query, schema: {type: boolean}, description: Restore only the images of the present services.}
         - {name: acceptRisks, in: query, schema: {type: string}, description: Comma-separated names of risks to accept.}
         - {name: latest, in: query, schema: {type: integer}, description: Refuse the rollback unless this is the latest revision.}

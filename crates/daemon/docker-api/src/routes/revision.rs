@@ -89,8 +89,19 @@ fn service_target(name: String, query: &Query) -> Result<RollbackTarget, ApiErro
     })
 }
 
-fn stack_target(name: String, query: &Query) -> Result<RollbackTarget, ApiError> {
-    let number = query.number("to")?;
+async fn stack_target(app: &App, name: String, query: &Query) -> Result<RollbackTarget, ApiError> {
+    let mut number: Option<u32> = query.number("to")?;
+    // Clients of 0.1.0 send the number of the default plan, which must not restore the images that it keeps.
+    if number.is_some() && !query.strict_flag("allImages")? {
+        let control = app.control()?;
+        let view = control.linearizable_view().await?;
+        let default = Rollback::of_stack(&view, &name, None, control.proposer().now());
+        if default
+            .is_ok_and(|it| Some(it.to) == number && it.steps.iter().any(|step| step.kept_image.is_some()))
+        {
+            number = None;
+        }
+    }
     Ok(match query.strict_flag("imagesOnly")? {
         true => RollbackTarget::StackImages { name, number },
         false => RollbackTarget::Stack { name, number },
@@ -103,7 +114,7 @@ async fn plan_for_service(app: App, Name(name): Name, query: Query) -> RouteResu
 }
 
 async fn plan_for_stack(app: App, Name(name): Name, query: Query) -> RouteResult {
-    let target = stack_target(name, &query)?;
+    let target = stack_target(&app, name, &query).await?;
     Ok(respond::ok(&plan(&app, &target, &query).await?))
 }
 
@@ -118,7 +129,8 @@ async fn roll_back_service(
 
 async fn roll_back_stack(app: App, control: RecordingControl, Name(name): Name, query: Query) -> RouteResult {
     let returns_release = query.strict_flag("release")?;
-    let started = roll_back(&app, control.0, stack_target(name, &query)?, &query).await?;
+    let target = stack_target(&app, name, &query).await?;
+    let started = roll_back(&app, control.0, target, &query).await?;
     Ok(if returns_release { respond::json(StatusCode::CREATED, &started) } else { respond::empty() })
 }
 

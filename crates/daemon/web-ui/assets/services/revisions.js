@@ -103,7 +103,7 @@ export function openRestoreDialog(app, kind, name, number) {
   /** @type {{ To: number, Latest: number, Steps: Step[] }} */
   let plan;
   const options = { imagesOnly: false };
-  const choices = (/** @type {string[]} */ accepted) => `${number ? `to=${number}&` : ""}imagesOnly=${options.imagesOnly}&acceptRisks=${accepted}`;
+  const choices = (/** @type {string[]} */ accepted) => `${number ? `to=${number}&allImages=true&` : ""}imagesOnly=${options.imagesOnly}&acceptRisks=${accepted}`;
   openChangeDialog(app, {
     title: `Roll back ${name}`,
     confirm: "Roll back",
