@@ -31,6 +31,13 @@ impl UpdateConfig {
         self.order.get_or_insert(UpdatePolicy::SWARM.order);
     }
 
+    /// Omits the values that [`Self::make_explicit`] sets.
+    pub fn omit_swarm_defaults(&mut self) {
+        self.parallelism.take_if(|it| *it == UpdatePolicy::SWARM.parallelism);
+        self.failure_action.take_if(|it| *it == UpdatePolicy::SWARM.failure_action);
+        self.order.take_if(|it| *it == UpdatePolicy::SWARM.order);
+    }
+
     /// Takes an omitted parallelism, failure action and order from `base`.
     fn policy(&self, base: UpdatePolicy) -> UpdatePolicy {
         UpdatePolicy {

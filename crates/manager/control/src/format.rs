@@ -26,10 +26,11 @@ pub(crate) fn check_service(
     check_labels(view.format(), Object::Container, &spec.task.container.labels, current)
 }
 
-/// Gives a spec the defaults of format 6 while that is active, since it cannot store omitted settings of updates.
+/// Gives a spec the settings with which it is read again while format 6 is active, which stores an omission like its default.
 pub(crate) fn fill_update_configs(view: &View, spec: &mut ServiceSpec) {
     if view.format() < FormatVersion::V7 {
-        spec.update.iter_mut().chain(&mut spec.rollback).for_each(UpdateConfig::make_explicit);
+        spec.update.iter_mut().for_each(UpdateConfig::omit_swarm_defaults);
+        spec.rollback.iter_mut().for_each(UpdateConfig::make_explicit);
     }
 }
 

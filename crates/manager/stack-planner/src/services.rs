@@ -59,7 +59,8 @@ impl<'a> Planner<'a> {
         for request in &self.request.release.services {
             let (mut spec, current) = (request.spec.clone(), current.get(&request.spec.name).copied());
             if self.view.format() < model::FormatVersion::V7 {
-                make_explicit(&mut spec);
+                edit_config(&mut spec.update_config, model::UpdateConfig::omit_swarm_defaults);
+                edit_config(&mut spec.rollback_config, model::UpdateConfig::make_explicit);
             }
             if self.request.plain_services.contains(&spec.name) {
                 spec.task_template.restart_policy = plain_restart_policy(current);
@@ -144,14 +145,7 @@ pub(crate) fn finish(change: &mut ServiceChange<'_>, written: &ServiceSpec) {
     if let Some(current) = change.current {
         keep_equivalent(&mut change.spec, written, &current.spec);
     }
-    // Format 6 and Swarm have stored omitted settings of updates as values. Those alone are no reason for a revision.
-    let omitting = change.spec.clone();
-    make_explicit(&mut change.spec);
     change.compare();
-    if change.is_written() && change.spec != omitting {
-        change.spec = omitting;
-        change.compare();
-    }
 }
 
 /// Returns the indexes of the services in the order of their writes. A release also lets each follow its dependencies.
@@ -168,13 +162,11 @@ pub(crate) fn write_order(changes: &[ServiceChange<'_>]) -> Vec<usize> {
     order
 }
 
-/// Gives the configurations of updates and rollbacks the values that format 6 stores for omitted settings.
-fn make_explicit(spec: &mut ServiceSpec) {
-    for config in spec.update_config.iter_mut().chain(&mut spec.rollback_config) {
-        if let Ok(mut stored) = model::UpdateConfig::try_from(config.clone()) {
-            stored.make_explicit();
-            *config = UpdateConfig::from(&stored);
-        }
+/// Edits a valid configuration as managers do, so that the next plan finds no difference.
+fn edit_config(config: &mut Option<UpdateConfig>, edit: fn(&mut model::UpdateConfig)) {
+    if let Some(Ok(mut stored)) = config.clone().map(model::UpdateConfig::try_from) {
+        edit(&mut stored);
+        *config = Some(UpdateConfig::from(&stored));
     }
 }
 

@@ -5,7 +5,7 @@ use clap::Args;
 use client::{Context, Route};
 use compose::export::{Dialect, Objects, export};
 use engine_json::equivalence::is_pinned;
-use engine_json::{ClusterInfo, ClusterLabels, StackObjects, UpdateConfig};
+use engine_json::{ClusterInfo, ClusterLabels, StackObjects};
 use serde_json::json;
 
 use super::only_copies::export_warnings;
@@ -36,8 +36,6 @@ pub(super) async fn run(context: &mut Context, Arguments { stack, output }: Argu
         // The cluster has usually chosen them, and an existing network keeps them.
         state.networks.iter_mut().for_each(|network| network.ipam.config.clear());
     }
-    let index = state.fingerprint();
-    state.services.iter_mut().flat_map(|it| &mut it.spec.update_config).for_each(omit_former_defaults);
     let action = failure_action(context, &stack).await?;
     let StackObjects { networks, secrets, configs, services } = &state;
     let failure_action = action.as_deref();
@@ -54,26 +52,15 @@ pub(super) async fn run(context: &mut Context, Arguments { stack, output }: Argu
             export.warnings.extend(export_warnings(&state));
             export.file
         }
-        Output::Editor => json!({"File": export.file, "Index": index, "IsPinned": is_pinned}).to_string(),
+        Output::Editor => {
+            json!({"File": export.file, "Index": state.fingerprint(), "IsPinned": is_pinned}).to_string()
+        }
     };
     context.console.write(&text)?;
     for warning in &export.warnings {
         context.console.write_error_line(&format!("warning: {warning}"));
     }
     Ok(())
-}
-
-/// Format 6 and Swarm store omitted settings as values, which the file would turn into choices.
-/// `stop-first` stays with its pace, since a service may depend on both.
-fn omit_former_defaults(config: &mut UpdateConfig) {
-    let names_all_settings = config.default_parallelism.is_none() && !config.order.is_empty();
-    if !names_all_settings || config.failure_action != "pause" {
-        return;
-    }
-    config.failure_action.clear();
-    if config.parallelism == 1 && config.order == "start-first" {
-        config.default_parallelism = Some(true);
-    }
 }
 
 /// Returns the failure action of the latest deployment, unless an omission means the same. Rollbacks have their own.
@@ -87,33 +74,4 @@ async fn failure_action(context: &Context, stack: &str) -> Result<Option<String>
     let is_implied =
         latest.is_default_action || default.is_some_and(|it| it.as_str() == latest.failure_action);
     Ok((!is_implied).then_some(latest.failure_action))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn config(parallelism: Option<u64>, failure_action: &str, order: &str) -> UpdateConfig {
-        UpdateConfig {
-            parallelism: parallelism.unwrap_or(1),
-            default_parallelism: parallelism.is_none().then_some(true),
-            failure_action: failure_action.to_owned(),
-            order: order.to_owned(),
-            ..UpdateConfig::default()
-        }
-    }
-
-    #[test]
-    fn pause_is_a_choice_only_beside_an_omitted_setting() {
-        for (mut stored, exported) in [
-            (config(Some(1), "pause", "start-first"), config(None, "", "start-first")),
-            (config(Some(1), "pause", "stop-first"), config(Some(1), "", "stop-first")),
-            (config(Some(1), "continue", "start-first"), config(Some(1), "continue", "start-first")),
-            (config(None, "pause", ""), config(None, "pause", "")),
-        ] {
-            omit_former_defaults(&mut stored);
-
-            assert_eq!(stored, exported);
-        }
-    }
 }

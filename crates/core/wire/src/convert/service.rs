@@ -205,7 +205,7 @@ impl From<&ServiceSpec> for pb::ServiceSpec {
             labels: labels.to_map(),
             mode: Some(mode.into()),
             task: Some(task.into()),
-            update: to_optional_message(update),
+            update: update.as_ref().map(super::update::encode_for_updates),
             rollback: to_optional_message(rollback),
             reference: None,
             endpoint: Some(endpoint.into()),
@@ -226,7 +226,7 @@ impl TryFrom<pb::ServiceSpec> for ServiceSpec {
             labels: labels.into(),
             mode: convert_required(mode, "mode")?,
             task: convert_required(task, "task")?,
-            update: convert_optional(update, "update")?,
+            update: update.map(super::update::decode_for_updates).transpose()?,
             rollback: convert_optional(rollback, "rollback")?,
             endpoint: convert_required(endpoint, "endpoint")?,
         })

@@ -16,6 +16,7 @@ impl From<&UpdateConfig> for pb::UpdateConfig {
         Self {
             parallelism: parallelism.unwrap_or_default(),
             omits_parallelism: parallelism.is_none(),
+            names_swarm_default: false,
             delay: Some(delay.into()),
             failure_action: failure_action
                 .map_or(pb::FailureAction::Unspecified, pb::FailureAction::from)
@@ -34,6 +35,7 @@ impl TryFrom<pb::UpdateConfig> for UpdateConfig {
         let pb::UpdateConfig {
             parallelism,
             omits_parallelism,
+            names_swarm_default: _,
             delay,
             failure_action,
             monitor,
@@ -53,6 +55,29 @@ impl TryFrom<pb::UpdateConfig> for UpdateConfig {
     }
 }
 
+/// Encodes the configuration of updates. Format 6 can read one that names none of Swarm's defaults.
+///
+/// That of rollbacks needs no such rule: a `stop-first` in it was chosen against the order of updates.
+pub(super) fn encode_for_updates(config: &UpdateConfig) -> pb::UpdateConfig {
+    let mut stored = config.clone();
+    stored.omit_swarm_defaults();
+    let settings = |it: &UpdateConfig| (it.parallelism, it.failure_action, it.order);
+    if settings(&stored) != settings(config) {
+        return pb::UpdateConfig { names_swarm_default: true, ..config.into() };
+    }
+    stored.make_explicit();
+    (&stored).into()
+}
+
+pub(super) fn decode_for_updates(stored: pb::UpdateConfig) -> Result<UpdateConfig, Error> {
+    let names_swarm_default = stored.names_swarm_default;
+    let mut config: UpdateConfig = convert_required(Some(stored), "update")?;
+    if !names_swarm_default {
+        config.omit_swarm_defaults();
+    }
+    Ok(config)
+}
+
 /// An optional text, whose absence is encoded as the empty text.
 mod text_or_empty {
     use crate::Error;
@@ -63,5 +88,21 @@ mod text_or_empty {
 
     pub(super) fn decode(text: String) -> Result<Option<String>, Error> {
         Ok(Some(text).filter(|text| !text.is_empty()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn defaults_of_format_6_are_omissions_and_named_ones_are_not() {
+        let (omitted, mut named) = (UpdateConfig::default(), UpdateConfig::default());
+        named.make_explicit();
+        let of_format_6 = pb::UpdateConfig::from(&named);
+
+        assert_eq!(encode_for_updates(&omitted), of_format_6);
+        assert_eq!(decode_for_updates(of_format_6).unwrap(), omitted);
+        assert_eq!(decode_for_updates(encode_for_updates(&named)).unwrap(), named);
     }
 }

@@ -37,14 +37,14 @@ async fn update_of_a_release_with_the_action_pause_stays_paused() {
 }
 
 #[tokio::test]
-async fn format_6_stores_no_omitted_setting() {
+async fn format_6_stores_the_defaults_of_swarm_as_omitted_settings() {
     let mut cluster = PlannedCluster::with_format(FormatVersion::V6, &["web defaults image=v1"]).await;
 
-    cluster.update("web defaults monitor=2s image=v2").await;
+    cluster.update("web monitor=2s image=v2").await;
     cluster.run(1).await;
 
     let service = cluster.manager.service("web");
-    assert_eq!(service.spec.update, spec_in_stack("web monitor=2s").update);
+    assert_eq!(service.spec.update, spec_in_stack("web defaults monitor=2s").update);
     assert_eq!(service.update_status.unwrap().defaults, None);
 }
 

@@ -159,16 +159,14 @@ async fn stack_is_deployed_while_the_previous_format_is_held() {
 }
 
 #[tokio::test]
-async fn former_defaults_of_updates_stay_until_the_service_changes() {
+async fn deleted_setting_of_updates_is_a_change() {
     let manager = TestManager::new().await;
-    let former = json!({"Parallelism": 1, "FailureAction": "pause", "Order": "stop-first"});
+    let named = json!({"Parallelism": 1, "FailureAction": "pause", "Order": "stop-first"});
     let omitted = json!({"Parallelism": 1, "DefaultParallelism": true});
-    deploy(&manager, &request(&[("web", json!({"UpdateConfig": former}))])).await;
+    deploy(&manager, &request(&[("web", json!({"UpdateConfig": named}))])).await;
 
-    let unchanged = deploy(&manager, &request(&[("web", json!({"UpdateConfig": omitted}))])).await;
-    deploy(&manager, &request(&[("web", json!({"UpdateConfig": omitted, "Labels": {"a": "b"}}))])).await;
+    deploy(&manager, &request(&[("web", json!({"UpdateConfig": omitted}))])).await;
 
-    assert_eq!(steps(&unchanged), ["keep service shop_web"]);
     assert_eq!(manager.service("shop_web").requested_spec().update, Some(model::UpdateConfig::default()));
 }
 
