@@ -44,7 +44,7 @@ pub(crate) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
             last_writers.remove(step.name.as_str());
         }
     }
-    let (mut specs, mut kept_images) = (BTreeMap::new(), String::new());
+    let (mut specs, mut kept, mut kept_images) = (BTreeMap::new(), Vec::new(), String::new());
     rollback.steps.retain_mut(|step| {
         let Some(release) = last_writers.get(step.name.as_str()) else { return false };
         restore_capacity(view, step);
@@ -55,6 +55,7 @@ pub(crate) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
                 if failed.is_default_action
                     && let Some(note) = kept_image_note(view, current, &spec, Some(failed))
                 {
+                    kept.push(step.name.clone());
                     kept_images.push_str(&note);
                     spec = spec_with_kept_image(view, current, &spec);
                     if has_outcome_with(view, current, &spec) {
@@ -69,6 +70,8 @@ pub(crate) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
         specs.insert(step.name.clone(), spec.map(|it| route_resolution::with_format(view, &it).into_owned()));
         true
     });
+    rollback.keep_dependencies(view, &kept);
+    specs.retain(|name, _| rollback.steps.iter().any(|step| step.name == *name));
     let mut decision = AutomaticRollback::decide(view, &specs);
     for step in &mut rollback.steps {
         if let (Action::Update { target, .. }, Some(Some(spec))) =

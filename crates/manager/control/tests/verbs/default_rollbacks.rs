@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use control::{ReleaseRequest, RollbackTarget};
 use model::ReleaseState::{Failed, Running, Succeeded};
-use model::{MountReport, ReleaseId, ReleaseOperation, Task};
+use model::{MountReport, ReleaseId, ReleaseOperation, Service, Task, Verdict, VerdictState};
 use store::Change;
 
 use crate::planned_cluster::PlannedCluster;
@@ -143,6 +143,46 @@ async fn healthy_foreign_image_stays_unless_a_failed_service_has_it_too() {
         assert_eq!([cluster.running("wiki"), cluster.running("web")], [expected, "v1"]);
         assert_eq!(cluster.manager.service("wiki").spec.task.resources == new_resources, expected == "v2");
     }
+}
+
+#[tokio::test]
+async fn service_that_keeps_its_image_keeps_its_new_dependency() {
+    let mut cluster = deployed("wiki image=v1 | web after=wiki image=v1").await;
+
+    let services = "cache image=v1 | extra image=v1 | wiki after=cache image=v2 | web after=wiki image=bad";
+    let id = plain_release(&mut cluster, services).await;
+    cluster.run(60).await;
+    roll_back(&mut cluster, stack()).await;
+
+    assert_eq!(states(&cluster, [id]), [Failed]);
+    assert_eq!(["cache", "wiki", "web"].map(|name| cluster.running(name)), ["v1", "v2", "v1"]);
+    assert!(cluster.manager.view().service_by_name("extra").is_none());
+}
+
+#[tokio::test]
+async fn image_behind_a_service_that_answers_worse_is_not_healthy() {
+    let mut cluster = deployed("app image=v1 | web after=app image=v1").await;
+    let request = plain_request("app image=v2 | web after=app image=v3");
+    let id = cluster.manager.control.create_release(request).await.unwrap().id;
+    while cluster.running("web") != "v3" {
+        assert_eq!(states(&cluster, [id]), [Running]);
+        cluster.run(1).await;
+    }
+
+    let mut web = Service::clone(&cluster.manager.service("web"));
+    web.request_check.record(Verdict {
+        started_at: web.update_status.as_ref().and_then(|it| it.started_at).unwrap(),
+        revision: web.revisions.active.unwrap(),
+        version: web.spec_version,
+        state: VerdictState::Worse,
+        fails_update: true,
+        ..Verdict::default()
+    });
+    cluster.manager.put(vec![Change::Put(web.into())]).await;
+    cluster.run(60).await;
+
+    assert_eq!(states(&cluster, [id]), [Failed]);
+    assert_eq!(["app", "web"].map(|name| cluster.running(name)), ["v1"; 2]);
 }
 
 #[tokio::test]

@@ -5,10 +5,11 @@
 use image_reference::Reference;
 use model::{
     EndCause, FormatVersion, Mount, Release, ReleaseFailureAction, ReleaseState, Revision, RevisionAction,
-    RevisionState, STACK_IMAGE_PREFIX, Service, ServiceSpec, Task, TaskState, VolumeAccess,
+    RevisionState, STACK_IMAGE_PREFIX, Service, ServiceSpec, Task, TaskState, VerdictState, VolumeAccess,
 };
 use store::View;
 
+use crate::may_call;
 use crate::revision::{replaced_mounts, with_images};
 
 /// Returns the end of the message about a failure, if a service must not get the image of an earlier spec back.
@@ -144,11 +145,26 @@ fn is_healthy_everywhere(view: &View, release: &Release, image: &str) -> bool {
         |user: &Revision| view.tasks_of_service(user.id.service).filter(move |it| has_image(view, it, image));
     let runs = |user: &Revision| tasks(user).any(|task| task.is_live() && task.is_ready());
     let is_healthy = |user: &Revision| {
-        let is_culprit = release.failure.as_ref().is_some_and(|failure| failure.service == user.spec.name);
         // The failure of another service cancels an update that is still being watched.
         let is_interrupted =
             user.state == RevisionState::Cancelled && runs(user) && !tasks(user).any(|it| it.has_failed());
-        !is_culprit && (user.state == RevisionState::Succeeded || is_interrupted)
+        !is_blamed(view, release, &user.spec.name)
+            && (user.state == RevisionState::Succeeded || is_interrupted)
     };
     users.iter().any(|user| runs(user)) && users.iter().all(|user| is_healthy(user))
+}
+
+/// Returns `true` for the service that has failed a release. If its responses did, it may only have passed on the errors
+/// of a service that it calls.
+fn is_blamed(view: &View, release: &Release, name: &str) -> bool {
+    let Some(failure) = &release.failure else { return false };
+    let is_called_by_rejected = || {
+        let revision = release.services.iter().find(|it| it.name == failure.service)?.revision;
+        let culprit = view.service(revision.service)?;
+        let mut verdicts = culprit.request_check.verdicts.iter();
+        let is_rejected =
+            verdicts.any(|it| it.revision == revision.number && it.state == VerdictState::Worse);
+        Some(is_rejected && may_call(view, culprit, view.service_by_name(name)?))
+    };
+    failure.service == name || is_called_by_rejected() == Some(true)
 }

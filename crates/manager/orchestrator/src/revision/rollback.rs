@@ -92,6 +92,16 @@ enum Scope {
 }
 
 impl Rollback {
+    /// Drops the removal of each added service that has not failed, and that one of the `kept` services may call.
+    pub fn keep_dependencies(&mut self, view: &View, kept: &[String]) {
+        self.steps.retain(|step| {
+            let Action::Remove { current } = &step.action else { return true };
+            let has_failed = view.latest_revision(current.id).is_some_and(|it| it.state.cause().is_some());
+            let mut clients = kept.iter().filter_map(|name| view.service_by_name(name));
+            has_failed || !clients.any(|client| crate::may_call(view, client, current))
+        });
+    }
+
     /// Plans the return of a service to one of its revisions.
     pub fn of_service(
         view: &View,
@@ -286,11 +296,14 @@ impl<'a> Stack<'a> {
             None => self.default_target(&kept).ok_or(RollbackError::NoSuccess(name))?,
         };
         let latest = *retention::recent_stack_numbers(self.view, self.name).end();
-        let mut steps = self.steps(to);
+        let mut rollback = Rollback { to, latest, steps: self.steps(to) };
         if !is_named {
-            steps.iter_mut().for_each(|step| step.keep_image(self.view));
+            rollback.steps.iter_mut().for_each(|step| step.keep_image(self.view));
+            let with_new_image = rollback.steps.iter().filter(|step| step.kept_image.is_some());
+            let names = Vec::from_iter(with_new_image.map(|step| step.name.clone()));
+            rollback.keep_dependencies(self.view, &names);
         }
-        Ok(Rollback { to, latest, steps })
+        Ok(rollback)
     }
 
     /// Returns the revision that one tunes, or else that one itself.
