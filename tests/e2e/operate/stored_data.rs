@@ -90,7 +90,6 @@ fn compare(path: &str, reported: &Value, current: &Value, differences: &mut Vec<
         _ if reported == current => {}
         // These formats have stored an omitted setting as its default.
         _ if path.ends_with(".UpdateConfig.FailureAction") && reported == "pause" && current.is_null() => {}
-        _ if path.ends_with(".UpdateConfig.Order") && reported == "stop-first" && current == "" => {}
         _ => differences.push(format!("{path}: {reported}, now {current}")),
     }
 }

@@ -185,9 +185,8 @@ fn list_objects(client: Client) -> Vec<String> {
     // The tag `drover/whoami` names another image in each binary.
     let plan = run_with_compose_file(client, "plan --resolve-image changed", 2);
     let lines = outputs.iter().chain([&plan]).flat_map(|output| output.lines());
-    // An export no longer has the defaults that format 6 has filled in.
-    let is_filled_in = |line: &str| ["failure_action: pause", "order: stop-first"].contains(&line.trim());
-    lines.filter(|line| !is_filled_in(line)).map(str::to_owned).collect()
+    // An export no longer has the failure action that format 6 has filled in.
+    lines.filter(|line| line.trim() != "failure_action: pause").map(str::to_owned).collect()
 }
 
 /// Runs commands that the golden output does not cover.

@@ -31,11 +31,20 @@ impl UpdateConfig {
         self.order.get_or_insert(UpdatePolicy::SWARM.order);
     }
 
-    /// Omits the values that [`Self::make_explicit`] sets.
+    /// Omits the parallelism and failure action that [`Self::make_explicit`] sets. Its order stays, since a program may rely
+    /// on never running twice.
     pub fn omit_swarm_defaults(&mut self) {
         self.parallelism.take_if(|it| *it == UpdatePolicy::SWARM.parallelism);
         self.failure_action.take_if(|it| *it == UpdatePolicy::SWARM.failure_action);
-        self.order.take_if(|it| *it == UpdatePolicy::SWARM.order);
+    }
+
+    /// Turns a configuration of updates into one that can be stored while format 6 is active. A named `pause` stays.
+    pub fn fit_format_6(&mut self) {
+        let names_pause = self.failure_action == Some(FailureAction::Pause);
+        self.make_explicit();
+        if !names_pause {
+            self.omit_swarm_defaults();
+        }
     }
 
     /// Takes an omitted parallelism, failure action and order from `base`.

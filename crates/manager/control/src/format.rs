@@ -29,7 +29,7 @@ pub(crate) fn check_service(
 /// Gives a spec the settings with which it is read again while format 6 is active, which stores an omission like its default.
 pub(crate) fn fill_update_configs(view: &View, spec: &mut ServiceSpec) {
     if view.format() < FormatVersion::V7 {
-        spec.update.iter_mut().for_each(UpdateConfig::omit_swarm_defaults);
+        spec.update.iter_mut().for_each(UpdateConfig::fit_format_6);
         spec.rollback.iter_mut().for_each(UpdateConfig::make_explicit);
     }
 }

@@ -59,7 +59,7 @@ impl<'a> Planner<'a> {
         for request in &self.request.release.services {
             let (mut spec, current) = (request.spec.clone(), current.get(&request.spec.name).copied());
             if self.view.format() < model::FormatVersion::V7 {
-                edit_config(&mut spec.update_config, model::UpdateConfig::omit_swarm_defaults);
+                edit_config(&mut spec.update_config, model::UpdateConfig::fit_format_6);
                 edit_config(&mut spec.rollback_config, model::UpdateConfig::make_explicit);
             }
             if self.request.plain_services.contains(&spec.name) {

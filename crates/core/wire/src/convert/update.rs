@@ -55,18 +55,16 @@ impl TryFrom<pb::UpdateConfig> for UpdateConfig {
     }
 }
 
-/// Encodes the configuration of updates. Format 6 can read one that names none of Swarm's defaults.
-///
-/// That of rollbacks needs no such rule: a `stop-first` in it was chosen against the order of updates.
+/// Encodes the configuration of updates. Format 6 can read it after [`UpdateConfig::fit_format_6`].
 pub(super) fn encode_for_updates(config: &UpdateConfig) -> pb::UpdateConfig {
     let mut stored = config.clone();
     stored.omit_swarm_defaults();
-    let settings = |it: &UpdateConfig| (it.parallelism, it.failure_action, it.order);
+    let settings = |it: &UpdateConfig| (it.parallelism, it.failure_action);
     if settings(&stored) != settings(config) {
         return pb::UpdateConfig { names_swarm_default: true, ..config.into() };
     }
     stored.make_explicit();
-    (&stored).into()
+    (&UpdateConfig { order: config.order, ..stored }).into()
 }
 
 pub(super) fn decode_for_updates(stored: pb::UpdateConfig) -> Result<UpdateConfig, Error> {
@@ -97,8 +95,9 @@ mod tests {
 
     #[test]
     fn defaults_of_format_6_are_omissions_and_named_ones_are_not() {
-        let (omitted, mut named) = (UpdateConfig::default(), UpdateConfig::default());
+        let mut named = UpdateConfig::default();
         named.make_explicit();
+        let omitted = UpdateConfig { order: named.order, ..UpdateConfig::default() };
         let of_format_6 = pb::UpdateConfig::from(&named);
 
         assert_eq!(encode_for_updates(&omitted), of_format_6);

@@ -37,15 +37,17 @@ async fn update_of_a_release_with_the_action_pause_stays_paused() {
 }
 
 #[tokio::test]
-async fn format_6_stores_the_defaults_of_swarm_as_omitted_settings() {
-    let mut cluster = PlannedCluster::with_format(FormatVersion::V6, &["web defaults image=v1"]).await;
+async fn format_6_stores_an_order_and_only_a_named_pause() {
+    for (words, stored) in [("defaults", "defaults order=stop-first"), ("defaults on-failure=pause", "")] {
+        let mut cluster = PlannedCluster::with_format(FormatVersion::V6, &["web defaults image=v1"]).await;
 
-    cluster.update("web monitor=2s image=v2").await;
-    cluster.run(1).await;
+        cluster.update(&format!("web monitor=2s image=v2 {words}")).await;
+        cluster.run(1).await;
 
-    let service = cluster.manager.service("web");
-    assert_eq!(service.spec.update, spec_in_stack("web defaults monitor=2s").update);
-    assert_eq!(service.update_status.unwrap().defaults, None);
+        let service = cluster.manager.service("web");
+        assert_eq!(service.spec.update, spec_in_stack(format!("web monitor=2s {stored}").trim()).update);
+        assert_eq!(service.update_status.unwrap().defaults, None);
+    }
 }
 
 #[tokio::test]
