@@ -21,6 +21,12 @@ fn renewed_login_reaches_the_next_pull_of_granted_services() {
     };
     sh(&lab, &format!("cp -r client outdated && drover logout {REGISTRY}")).success();
 
+    let file = format!("services: {{web: {{build: ., image: {REGISTRY}/web:1}}}}");
+    sh(
+        &lab,
+        &format!("mkdir project && cd project && echo '{file}' >compose.yaml && drover stack plan shop"),
+    )
+    .fails_with(&["cannot tell whether the registry has", "denied"]);
     log_in(&lab, 0, "--stack shop").fails_with(&["unauthorized"]);
     let refusal = log_in(&lab, 1, "").fails_with(&["--stack or --all-services"]);
     assert!(!refusal.contains("rpc error"), "{refusal}");

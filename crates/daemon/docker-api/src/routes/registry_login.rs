@@ -82,7 +82,7 @@ pub(super) async fn distribution(
             break;
         }
         result = match (result, app.backend.distribution(image, auth).await) {
-            // A refusal and a missing tag have the same status, and the user has to see both.
+            // One login may be refused while another finds no such tag, and the user has to see both.
             (Err(earlier), Err(error)) if !earlier.message.contains(&error.message) => {
                 Err(ApiError::new(earlier.status, format!("{earlier}; with other credentials: {error}")))
             }

@@ -1,7 +1,7 @@
 //! Images as JSON of the Engine API.
 
 use ::image::{Image, ImageStore, ImageUse, Platform, Usage};
-use docker_api::ApiError;
+use docker_api::{ApiError, Status};
 use engine::{descriptor_json, manifest_descriptor, platform_json};
 use engine_json as json;
 use engine_json::container::Summary;
@@ -183,9 +183,19 @@ pub async fn distribution(
             [image.platform],
         ));
     }
-    let manifest = images.inspect_distribution(&parse(reference)?, credentials(&auth).as_ref()).await;
-    let manifest = manifest.map_err(|error| image_error(&error))?;
+    let name = parse(reference)?;
+    let manifest = images.inspect_distribution(&name, credentials(&auth).as_ref()).await;
+    let manifest = manifest.map_err(|error| distribution_error(name.registry(), &error))?;
     Ok(distribution_response(&manifest.media_type, manifest.digest, manifest.size_bytes, manifest.platforms))
+}
+
+/// Reports a refusal apart from a missing tag, except on Docker Hub, which also refuses repositories that do not exist.
+fn distribution_error(registry: &str, error: &::image::Error) -> ApiError {
+    let cause = if let ::image::Error::UnresolvedTag { source, .. } = error { &**source } else { error };
+    if cause.is_refusal() && registry != "docker.io" {
+        return ApiError::new(Status::Unauthorized, error.error_chain());
+    }
+    image_error(error)
 }
 
 fn distribution_response(
