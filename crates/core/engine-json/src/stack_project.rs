@@ -18,8 +18,8 @@ pub struct StackProject {
     pub failed_sources: BTreeSet<String>,
     /// The compose files of the last deployment that has named any, by their paths in the project.
     pub files: Vec<String>,
-    /// The files of earlier deployments that were the last to define a present service.
-    pub other_files: BTreeSet<Vec<String>>,
+    /// The services that come from files unrelated to `files`, each with its files if they are known.
+    pub other_services: BTreeMap<String, Vec<String>>,
     pub has_services: bool,
 }
 

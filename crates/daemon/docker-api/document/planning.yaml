@@ -303,7 +303,7 @@ components:
         Sources: {type: object, additionalProperties: {type: string}, description: 'The archives that the project volumes are to have.'}
         FailedSources: {type: array, items: {type: string}, description: 'The archives that were taken back, since an update with them has failed.'}
         Files: {type: array, items: {type: string}, description: 'The compose files of the last deployment that has named any, by their paths in the project.'}
-        OtherFiles: {type: array, items: {type: array, items: {type: string}}, description: 'The files of earlier deployments that were the last to define a present service.'}
+        OtherServices: {type: object, additionalProperties: {type: array, items: {type: string}}, description: 'The services that come from files unrelated to `Files`, each with its files if they are known.'}
         HasServices: {type: boolean}
 
     WrittenPath:

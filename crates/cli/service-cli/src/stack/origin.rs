@@ -64,12 +64,9 @@ pub(super) async fn default_files(
 }
 
 fn choose(stack: &str, record: &StackProject, request: &LoadRequest, root: &Path) -> Result<Vec<PathBuf>> {
-    if !record.other_files.is_empty() {
-        let sets = record.other_files.iter().chain([&record.files]);
-        let flags = Vec::from_iter(sets.map(|files| format!("`-c {}`", files.join(" -c "))));
-        bail!("stack {stack} has services of separate files: add {}", escape::line(&flags.join(" or ")));
-    }
-    if let Some(files) = find(&record.files, root, &request.dir) {
+    let recorded = find(&record.files, root, &request.dir);
+    check_other_services(stack, record, recorded.as_deref(), &request.files)?;
+    if let Some(files) = recorded {
         return Ok(files);
     }
     if !record.has_services {
@@ -85,6 +82,32 @@ fn choose(stack: &str, record: &StackProject, request: &LoadRequest, root: &Path
         bail!("stack {stack} may have been deployed without {}: name its files with -c", file.display());
     }
     Ok(request.files.clone())
+}
+
+/// Fails if the last deployment may have been that of a side file, which must not replace the main one.
+fn check_other_services(
+    stack: &str,
+    record: &StackProject,
+    recorded: Option<&[PathBuf]>,
+    of_compose: &[PathBuf],
+) -> Result<()> {
+    let flags = |files: &[String]| format!("-c {}", files.join(" -c "));
+    let mut others = Vec::new();
+    for (name, files) in &record.other_services {
+        if !files.is_empty() {
+            others.push(format!("{name} (`{}`)", flags(files)));
+        } else if recorded != Some(of_compose) {
+            others.push(name.clone());
+        }
+    }
+    ensure!(
+        others.is_empty(),
+        "stack {stack} was last deployed with `{}`, and has services of other files: {}: name the files with -c, or \
+         remove these services with `drover service rm`",
+        escape::line(&flags(&record.files)),
+        escape::line(&others.join(", "))
+    );
+    Ok(())
 }
 
 /// Finds recorded files in a project. Another user has stored their paths, so they must not lead out of it.
@@ -121,12 +144,23 @@ mod tests {
 
     #[test]
     fn stack_with_services_of_separate_files_needs_their_names() {
-        let (files, other_files) = (vec!["jobs".to_owned()], [vec!["a".to_owned(), "b".to_owned()]].into());
-        let record = StackProject { files, other_files, ..StackProject::default() };
+        let recorded = [PathBuf::from("jobs")];
+        for (files, of_compose, expected) in [
+            ("a b", "jobs", Some("`-c jobs`, and has services of other files: web (`-c a -c b`):")),
+            ("", "compose.yaml", Some("other files: web:")),
+            ("", "jobs", None),
+        ] {
+            let files = Vec::from_iter(files.split_whitespace().map(str::to_owned));
+            let other_services = [("web".to_owned(), files)].into();
+            let record =
+                StackProject { files: vec!["jobs".to_owned()], other_services, ..StackProject::default() };
 
-        let error = choose("shop", &record, &LoadRequest::default(), Path::new("/")).unwrap_err();
+            let error = check_other_services("shop", &record, Some(&recorded), &[of_compose.into()]).err();
 
-        assert!(error.to_string().ends_with("add `-c a -c b` or `-c jobs`"), "{error}");
+            let text = error.map(|error| error.to_string());
+            assert_eq!(text.is_some(), expected.is_some(), "{text:?}");
+            assert!(text.unwrap_or_default().contains(expected.unwrap_or_default()), "{expected:?}");
+        }
     }
 
     #[test]

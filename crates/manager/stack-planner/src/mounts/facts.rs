@@ -149,17 +149,24 @@ pub fn stack_project(view: &View, stack: &str, salt: String) -> StackProject {
     let failed = view.services_of_stack(stack).flat_map(|service| view.failed_project_sources(service));
     let origins = &record.deployments.origins;
     let files = origins.last().map(|origin| origin.files.clone()).unwrap_or_default();
-    let others = origins.iter().filter(|origin| {
-        origin.files != files && origin.services.iter().any(|name| view.service_by_name(name).is_some())
-    });
-    let other_files = others.map(|origin| origin.files.clone()).collect();
+    let mut other_services = BTreeMap::new();
+    for name in view.services_of_stack(stack).map(|service| &service.spec.name) {
+        let origin = origins.iter().find(|origin| origin.services.contains(name));
+        let own = origin.map(|origin| origin.files.clone()).unwrap_or_default();
+        // A further file, such as one for debugging, extends the same deployment.
+        let is_related =
+            files.is_empty() || (origin.is_some() && (own.starts_with(&files) || files.starts_with(&own)));
+        if !is_related {
+            other_services.insert(name.clone(), own);
+        }
+    }
     StackProject {
         salt,
         paths: record.paths.into_iter().map(Into::into).collect(),
         sources: Some(sources),
         failed_sources: failed.map(str::to_owned).collect(),
         files,
-        other_files,
+        other_services,
         has_services: view.services_of_stack(stack).next().is_some(),
     }
 }

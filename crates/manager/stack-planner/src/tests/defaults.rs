@@ -66,15 +66,21 @@ async fn service_that_one_deployment_keeps_is_removed_by_the_next() {
 }
 
 #[tokio::test]
-async fn earlier_files_are_named_while_they_own_a_service() {
-    for (last, expected) in [("p b jobs", vec!["a"]), ("p b web jobs", Vec::new())] {
+async fn services_of_unrelated_or_unknown_files_are_named() {
+    for (earlier, last, expected) in [
+        ("p a web", "p b jobs", json!({"shop_web": ["a"]})),
+        ("- - web", "p b jobs", json!({"shop_web": []})),
+        ("p a web", "p b web jobs", json!({})),
+        ("p a,b web debugger", "p a web", json!({})),
+        ("- - web", "- - jobs", json!({})),
+    ] {
         let manager = TestManager::new().await;
-        deploy(&manager, &from_files("p a web")).await;
+        deploy(&manager, &from_files(earlier)).await;
 
         deploy(&manager, &from_files(last)).await;
 
         let project = crate::stack_project(&manager.view(), "shop", String::new());
-        assert_eq!(Vec::from_iter(project.other_files.into_iter().flatten()), expected, "{last}");
+        assert_eq!(json!(project.other_services), expected, "{earlier}; {last}");
     }
 }
 
