@@ -30,6 +30,8 @@ pub(crate) struct Evidence {
     pub old: RequestCounts,
     /// Set if the old replicas may run the new code too, since project files are delivered in place.
     pub shares_files: bool,
+    /// Set if a node has sent requests to the new version, none of which is answered or overdue.
+    pub has_open_requests: bool,
 }
 
 impl Evidence {
@@ -46,6 +48,7 @@ impl Evidence {
                 add_counts(&mut evidence.old, (old.requests, old.errors), &old.probes);
             }
             if let Some(new) = find(report, service, verdict.version) {
+                evidence.has_open_requests |= new.requests > 0 && new.samples.is_empty();
                 evidence.requests.new.extend(convert(&new.samples, *at));
                 evidence.probes.new.extend(convert(&new.probes, *at));
                 add_counts(&mut evidence.new, (new.requests, new.errors), &new.probes);

@@ -12,7 +12,7 @@ use crate::comparison::{Sample, Samples, error_count, last};
 /// The time for new replicas to warm up, and for frontends to connect again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for further requests.
-const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of responses before the update with which it is compared. Earlier ones may be those of another update.
 const BASELINE_COUNT: usize = 16;
 /// The number of successes before the update, and of errors without any success after it, that show an outage.

@@ -232,9 +232,17 @@ impl PoolMember {
         self.responses.record_probe(source, class);
     }
 
-    /// Records the status of a response in a TCP connection for the version of this backend.
-    pub fn record_relayed_status(&self, source: u32, status: u16) {
-        self.responses.record(source, ResponseClass::of(status, None));
+    /// Records a request in a TCP connection for the version of this backend.
+    pub fn record_relayed_request(&self, source: u32) {
+        self.responses.record_request(source);
+    }
+
+    /// Records the first bytes that follow such a request, with their status if they begin a final response.
+    pub fn record_relayed_answer(&self, source: u32, status: Option<u16>, duration: Duration) {
+        self.responses.record_answer();
+        if let Some(status) = status {
+            self.responses.record(source, ResponseClass::of(status, None), duration);
+        }
     }
 
     /// Starts draining: no new connections, requests or flows.

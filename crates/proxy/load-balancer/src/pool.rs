@@ -140,7 +140,16 @@ impl Pool {
             let is_excluded = tried.contains(member.id)
                 || member.is_full(limit)
                 || excludes_ejected && matches!(state, Candidate::Ejected(_));
-            if is_excluded { Candidate::Excluded } else { state }
+            match state {
+                _ if is_excluded => Candidate::Excluded,
+                // One hanging request would otherwise keep all others away from a new version until its verdict.
+                Candidate::Available(_)
+                    if member.responses.needs_requests() && self.versions.are_several() =>
+                {
+                    Candidate::Available(0)
+                }
+                Candidate::Available(_) | Candidate::Ejected(_) | Candidate::Excluded => state,
+            }
         };
         choose(self.members.len(), state, |below| rand::random_range(0..below))
             .map(|index| &self.members[index])

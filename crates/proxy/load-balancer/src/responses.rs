@@ -1,10 +1,13 @@
 //! Counts and samples the responses of each version of a service, in bounded memory.
+//!
+//! A program may accept connections and answer none. So until a version has answered, its first requests count too, and
+//! are errors once they are overdue, whether or not their clients still wait.
 
 use std::collections::VecDeque;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +20,10 @@ const LATEST_SAMPLES: usize = 128;
 /// The limit of samples per interval, so that they cover some seconds under any load.
 const SAMPLES_PER_INTERVAL: usize = 5;
 const INTERVAL_MS: u64 = 100;
+/// The first requests of a version that are remembered. That many errors show a worse version.
+const FIRST_REQUESTS: usize = 10;
+/// The time for the first response of a version. It is twice that of the slowest sample if that is longer, as with long polls.
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The responses of one version of a service on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +63,9 @@ pub(crate) struct Recorder {
     next_sample_at_ms: AtomicU64,
     samples: Mutex<Samples>,
     probes: Mutex<Samples>,
+    has_answered: AtomicBool,
+    /// The start in milliseconds after `created_at`, and the source.
+    first_requests: Mutex<Vec<(u64, u32)>>,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +76,7 @@ struct Entry {
     at_ms: u64,
     source: u32,
     class: ResponseClass,
+    duration: Duration,
 }
 
 impl Recorders {
@@ -91,10 +102,12 @@ impl Recorders {
         lock(&self.0).iter().map(take).sum()
     }
 
-    /// Returns those of these versions that have any response.
+    /// Returns those of these versions that have any request.
     pub(crate) fn read(&self, versions: &[u32]) -> Vec<Responses> {
         let all = lock(&self.0);
-        let responses = all.iter().filter(|it| versions.contains(&it.version)).map(|it| it.read());
+        let timeout =
+            all.iter().map(|it| it.longest_duration() * 2).fold(FIRST_RESPONSE_TIMEOUT, Duration::max);
+        let responses = all.iter().filter(|it| versions.contains(&it.version)).map(|it| it.read(timeout));
         responses.filter(|it| it.requests > 0 || !it.probes.is_empty()).collect()
     }
 }
@@ -110,11 +123,34 @@ impl Recorder {
             next_sample_at_ms: AtomicU64::new(0),
             samples: Mutex::default(),
             probes: Mutex::default(),
+            has_answered: AtomicBool::new(false),
+            first_requests: Mutex::default(),
         }
     }
 
-    pub(crate) fn record(&self, source: u32, class: ResponseClass) {
-        self.record_entry(Entry { at_ms: self.now_ms(), source, class });
+    pub(crate) fn record_request(&self, source: u32) {
+        if !self.has_answered.load(Relaxed) {
+            let mut requests = lock(&self.first_requests);
+            if requests.len() < FIRST_REQUESTS {
+                requests.push((self.now_ms(), source));
+            }
+        }
+    }
+
+    /// Records that a replica has sent anything in response to a request.
+    pub(crate) fn record_answer(&self) {
+        if !self.has_answered.load(Relaxed) {
+            self.has_answered.store(true, Relaxed);
+        }
+    }
+
+    /// Returns `true` if it has got requests and answered none, but these are too few to judge it.
+    pub(crate) fn needs_requests(&self) -> bool {
+        !self.has_answered.load(Relaxed) && (1..FIRST_REQUESTS).contains(&lock(&self.first_requests).len())
+    }
+
+    pub(crate) fn record(&self, source: u32, class: ResponseClass, duration: Duration) {
+        self.record_entry(Entry { at_ms: self.now_ms(), source, class, duration });
     }
 
     fn record_entry(&self, entry: Entry) {
@@ -134,7 +170,7 @@ impl Recorder {
     }
 
     pub(crate) fn record_probe(&self, source: u32, class: ResponseClass) {
-        lock(&self.probes).push(Entry { at_ms: self.now_ms(), source, class });
+        lock(&self.probes).push(Entry { at_ms: self.now_ms(), source, class, duration: Duration::ZERO });
     }
 
     /// Returns `true` while an ejection in favour of another version could leave too few samples to compare the two.
@@ -142,16 +178,34 @@ impl Recorder {
         lock(&self.samples).0.len() < FIRST_SAMPLES
     }
 
-    fn read(&self) -> Responses {
-        let [samples, probes] = [&self.samples, &self.probes].map(|it| lock(it).read(self.now_ms()));
+    fn longest_duration(&self) -> Duration {
+        let samples = lock(&self.samples);
+        let successes = samples.0.iter().filter(|entry| entry.class == ResponseClass::Success);
+        successes.map(|entry| entry.duration).max().unwrap_or_default()
+    }
+
+    fn read(&self, timeout: Duration) -> Responses {
+        let now_ms = self.now_ms();
+        let [samples, probes] = [&self.samples, &self.probes].map(|it| lock(it).read(now_ms));
         let errors = self.errors.load(Relaxed);
-        Responses {
-            version: self.version,
-            requests: self.successes.load(Relaxed) + errors,
-            errors,
-            samples,
-            probes,
+        let requests = self.successes.load(Relaxed) + errors;
+        let mut responses = Responses { version: self.version, requests, errors, samples, probes };
+        if self.has_answered.load(Relaxed) {
+            return responses;
         }
+        // Those that have failed, as by a refused connection, are counted already.
+        for &(at_ms, source) in lock(&self.first_requests).iter().skip(errors as usize) {
+            responses.requests += 1;
+            if let Some(age_ms) = now_ms.checked_sub(at_ms + timeout.as_millis() as u64) {
+                responses.errors += 1;
+                responses.samples.push(Sample {
+                    age_ms: age_ms.try_into().unwrap_or(u32::MAX),
+                    source,
+                    is_error: true,
+                });
+            }
+        }
+        responses
     }
 
     fn now_ms(&self) -> u64 {
@@ -186,12 +240,45 @@ mod tests {
         let recorder = Recorder::new(1);
 
         for source in 0..10_000_u32 {
-            recorder.record_entry(Entry { at_ms: source.into(), source, class: ResponseClass::Error });
+            recorder.record_entry(Entry {
+                at_ms: source.into(),
+                source,
+                class: ResponseClass::Error,
+                duration: Duration::ZERO,
+            });
         }
 
-        let Responses { requests, errors, samples, .. } = recorder.read();
+        let Responses { requests, errors, samples, .. } = recorder.read(FIRST_RESPONSE_TIMEOUT);
         assert_eq!((requests, errors, samples.len()), (10_000, 10_000, 192));
         assert_eq!([0, 4, 5, 63, 64, 191].map(|at| samples[at].source), [0, 4, 100, 1203, 7402, 9904]);
+    }
+
+    #[test]
+    fn first_requests_are_errors_once_they_are_overdue_unless_the_version_answers() {
+        for (case, age, old_duration, has_answered, expected) in [
+            ("starting", 1, 0, false, Some((10, 0, 0))),
+            ("hanging", 30, 0, false, Some((10, 10, 10))),
+            ("long polls", 30, 60, false, Some((10, 0, 0))),
+            ("answered", 30, 0, true, None),
+        ] {
+            let recorders = Recorders::default();
+            recorders.get(1).record(0, ResponseClass::Success, Duration::from_secs(old_duration));
+            let mut new = Recorder::new(2);
+            (0..99).for_each(|source| new.record_request(source));
+            new.created_at -= Duration::from_secs(age);
+            if has_answered {
+                new.record_answer();
+            }
+            lock(&recorders.0).push(Arc::new(new));
+
+            let responses = recorders.read(&[2]);
+
+            assert_eq!(
+                responses.first().map(|it| (it.requests, it.errors, it.samples.len())),
+                expected,
+                "{case}"
+            );
+        }
     }
 
     #[test]
@@ -199,7 +286,9 @@ mod tests {
         let (recorders, versions) = (Recorders::default(), Vec::from_iter(1..10));
         let _backend = recorders.get(1);
 
-        versions.iter().for_each(|version| recorders.get(*version).record(0, ResponseClass::Success));
+        versions
+            .iter()
+            .for_each(|version| recorders.get(*version).record(0, ResponseClass::Success, Duration::ZERO));
 
         assert_eq!(Vec::from_iter(recorders.read(&versions).iter().map(|it| it.version)), [1, 6, 7, 8, 9]);
     }

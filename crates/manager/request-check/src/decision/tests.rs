@@ -171,6 +171,20 @@ fn few_requests_with_errors_are_observed_for_a_minute() {
 }
 
 #[test]
+fn open_requests_delay_the_verdict_for_a_minute() {
+    for (uptime, expected) in [(9, (Some(Due), Updating)), (61, (Some(TooLittleEvidence), Completed))] {
+        let tasks = format!(
+            "status=updating/80s : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s"
+        );
+        let cluster = &mut cluster(CHECKED, &tasks);
+        let mut reports = responses_of(cluster, "web", &[(1, 80..90, false)]);
+        reports.received[0].1.services.values_mut().next().unwrap()[1].requests = 10;
+
+        assert_eq!(settle(cluster, &reports), expected, "{uptime}");
+    }
+}
+
+#[test]
 fn service_and_deployment_can_skip_the_check() {
     for (words, skipped, update) in
         [("", 1, Paused), ("", 2, Completed), ("drover.update.check_requests=false", 1, Completed)]

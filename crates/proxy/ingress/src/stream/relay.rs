@@ -106,8 +106,10 @@ impl Transferred<'_> {
     /// Records bytes of the client.
     fn record_in(&self, counted: &BackendGuard, statuses: &mut StatusReader) {
         counted.count_in(self.count());
-        if let Transferred::Bytes(bytes) = self {
-            statuses.read_request(bytes);
+        if let Transferred::Bytes(bytes) = self
+            && let Some(source) = statuses.read_request(bytes)
+        {
+            counted.member().record_relayed_request(source);
         }
     }
 
@@ -115,9 +117,9 @@ impl Transferred<'_> {
     fn record_out(&self, counted: &BackendGuard, statuses: &mut StatusReader) {
         counted.count_out(self.count());
         if let Transferred::Bytes(bytes) = self
-            && let Some((source, status)) = statuses.read_response(bytes)
+            && let Some(answer) = statuses.read_response(bytes)
         {
-            counted.member().record_relayed_status(source, status);
+            counted.member().record_relayed_answer(answer.source, answer.status, answer.duration);
         }
     }
 }

@@ -1,9 +1,10 @@
-//! Reads the statuses of HTTP/1 in a stream that is relayed unchanged. Pure.
+//! Reads the statuses of HTTP/1 in a stream that is relayed unchanged.
 //!
 //! It follows no framing. A request begins with the first bytes of the client after a response, and a response with the first
 //! bytes of the server after a request. Anything else ends the reading, so that other protocols cost one comparison.
 
 use std::net::IpAddr;
+use std::time::{Duration, Instant};
 
 use crate::http::source;
 
@@ -11,32 +12,39 @@ use crate::http::source;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StatusReader {
     AwaitsRequest { client: IpAddr },
-    AwaitsResponse { client: IpAddr, source: u32 },
+    AwaitsResponse { client: IpAddr, source: u32, since: Instant },
     Off,
 }
 
+/// The first bytes of the server after a request.
+pub(super) struct Answer {
+    pub source: u32,
+    /// Absent for an interim response, and for another protocol.
+    pub status: Option<u16>,
+    pub duration: Duration,
+}
+
 impl StatusReader {
-    /// Takes the bytes of one read from the client.
-    pub(super) fn read_request(&mut self, bytes: &[u8]) {
-        let Self::AwaitsRequest { client } = *self else { return };
-        *self = match http1::peek_request(bytes) {
-            Some((method, path)) => Self::AwaitsResponse { client, source: source(client, method, path) },
-            None => Self::Off,
-        };
+    /// Takes the bytes of one read from the client. Returns the source of a request that begins there.
+    pub(super) fn read_request(&mut self, bytes: &[u8]) -> Option<u32> {
+        let Self::AwaitsRequest { client } = *self else { return None };
+        *self = Self::Off;
+        let (method, path) = http1::peek_request(bytes)?;
+        let source = source(client, method, path);
+        *self = Self::AwaitsResponse { client, source, since: Instant::now() };
+        Some(source)
     }
 
-    /// Takes the bytes of one read from the server. Returns the source and the status of a final response that begins there.
-    pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<(u32, u16)> {
-        let Self::AwaitsResponse { client, source } = *self else { return None };
-        match http1::peek_status(bytes) {
-            Some(status @ 200..) => {
-                *self = Self::AwaitsRequest { client };
-                return Some((source, status));
-            }
+    /// Takes the bytes of one read from the server.
+    pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<Answer> {
+        let Self::AwaitsResponse { client, source, since } = *self else { return None };
+        let status = http1::peek_status(bytes);
+        match status {
+            Some(200..) => *self = Self::AwaitsRequest { client },
             Some(101) | None => *self = Self::Off,
             Some(_) => {}
         }
-        None
+        Some(Answer { source, status: status.filter(|status| *status >= 200), duration: since.elapsed() })
     }
 }
 
@@ -61,8 +69,9 @@ mod tests {
 
             for read in reads.split('|') {
                 match read.strip_prefix('>') {
-                    Some(request) => reader.read_request(request.as_bytes()),
-                    None => statuses.extend(reader.read_response(read.as_bytes()).map(|(_, status)| status)),
+                    Some(request) => _ = reader.read_request(request.as_bytes()),
+                    None => statuses
+                        .extend(reader.read_response(read.as_bytes()).and_then(|answer| answer.status)),
                 }
             }
 

@@ -107,6 +107,25 @@ fn statuses_on_a_plain_port_count_for_their_version() {
 }
 
 #[test]
+fn unanswered_request_counts_for_its_version_after_its_client_has_left() {
+    for protocol in [Http, Bytes] {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let service = Service::start(protocol, Policy::default(), &[]);
+        let mut table = table(service.port, protocol, Policy::default(), &[]);
+        table.ports.get_mut(&service.port).unwrap().tcp.as_mut().unwrap().backends =
+            backends(&[(2, silent.local_addr().unwrap())]);
+        assert!(service.ingress.apply(table).is_empty());
+        let mut client = Client::new(service.port);
+
+        client.send(GET);
+        eventually("the request has arrived", || !responses(&service.ingress, &[]).is_empty());
+        drop(client);
+
+        assert_eq!(responses(&service.ingress, &[])[0].requests, 1);
+    }
+}
+
+#[test]
 fn refused_request_counts_once_for_its_version() {
     let service = Service::start(Http, Policy::default(), &[]);
     update(&service, Policy::default(), &[(2, refusing())]);
