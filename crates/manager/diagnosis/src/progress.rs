@@ -61,7 +61,7 @@ pub fn service_progress(
             report.message = failure_subject(service, failure);
             report.reason.clone_from(&failure.message);
             report.failed_task = failure.task.map(|id| id.to_string()).unwrap_or_default();
-            report.notes = consequences(view, service, failure, since);
+            report.notes = consequences(view, service, failure);
         }
     }
     report
@@ -148,15 +148,16 @@ fn failure_subject(service: &Service, failure: &Failure) -> String {
         }
         FailureCause::Paused => "service update paused".into(),
         FailureCause::RolledBack => "service rolled back".into(),
-        FailureCause::Image => format!("service {name} is not updated"),
-        FailureCause::Dependency | FailureCause::Unknown => format!("service {name} has failed"),
+        FailureCause::Image | FailureCause::Dependency | FailureCause::Unknown => {
+            format!("service {name} is not updated")
+        }
         FailureCause::Tasks if !service.spec.mode.is_job() => format!("service {name} does not stay up"),
         FailureCause::Tasks | FailureCause::JobStopped => format!("job {name} has failed"),
     }
 }
 
 /// Returns what runs after a failure, and what the user can do.
-fn consequences(view: &View, service: &Service, failure: &Failure, since: Timestamp) -> Vec<String> {
+fn consequences(view: &View, service: &Service, failure: &Failure) -> Vec<String> {
     let name = &service.spec.name;
     if service.has_pending_update() {
         return vec![format!("{name} keeps its previous version")];
@@ -165,12 +166,7 @@ fn consequences(view: &View, service: &Service, failure: &Failure, since: Timest
         return vec![restored_revision(view, service)];
     }
     let replicas = Replicas::of(view, service);
-    let Some(paused) = update::paused(&replicas, &Reports::new()) else { return Vec::new() };
-    if service.update_status.as_ref().is_some_and(|status| status.started_at < Some(since)) {
-        let advice = "deploy a version that works, or resume with `service update`";
-        return vec![format!("The change is applied, but scaling resumes nothing: {advice}")];
-    }
-    vec![update::help(&paused)]
+    update::paused(&replicas, &Reports::new()).iter().map(update::help).collect()
 }
 
 /// Names the revision of `service history` to which an automatic rollback has returned.

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use model::{FailureCause, Timestamp};
-use orchestrator::revision::Operation::{Rollback, Scale, Update};
-use orchestrator::revision::{Operation, Phase, baseline, progress};
+use model::{FailureCause, Revision, RevisionId, RevisionState, Timestamp};
+use orchestrator::revision::Operation::{Retry, Rollback, Scale, Update};
+use orchestrator::revision::{Operation, Phase, baseline, latest, progress};
+use store::Change;
 use testkit::notation::{NOW, parse};
 
 /// The commands began a minute ago.
@@ -58,11 +59,31 @@ fn rollback_fails_only_the_update_that_it_follows() {
         (Update, "paused/30s", Some(FailureCause::Paused)),
         (Rollback, "rollback_paused/30s", Some(FailureCause::Paused)),
         (Scale, "paused/30s", None),
+        (Update, "paused/90s", None),
+        (Retry, "paused/90s", Some(FailureCause::Paused)),
     ] {
         let service = format!("web status={status} : 1→a running");
 
         assert_eq!(cause(operation, &service), expected, "{operation:?} {status}");
     }
+}
+
+#[test]
+fn update_fails_if_another_one_has_superseded_it() {
+    let mut view = parse("node a | web : 1→a running made=20s");
+    let web = view.service_by_name("web").unwrap().clone();
+    let first = Revision::clone(&latest(&view, &web, NOW));
+    for (number, state) in [(1, RevisionState::Superseded), (2, RevisionState::Succeeded)] {
+        let revision =
+            Revision { id: RevisionId { service: web.id, number }, at: SINCE, state, ..first.clone() };
+        view.apply_unchecked(&Change::Put(revision.into()));
+    }
+
+    let Phase::Failed(failure) = progress(&view, &web, Update, SINCE, NOW).phase else {
+        panic!("no failure")
+    };
+
+    assert_eq!(failure.message, "another command has changed the service");
 }
 
 #[test]

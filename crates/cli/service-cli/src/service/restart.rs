@@ -17,13 +17,16 @@ pub struct Arguments {
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let name = &arguments.service;
-    let wait = converge::Wait::before(context, "update", name, &arguments.waiting).await?;
-    retry_on_conflict(async || force_update(context, name).await).await?;
+    let wait = retry_on_conflict(async || force_update(context, name, &arguments.waiting).await).await?;
     context.console.write_line(name)?;
     wait.run(context).await
 }
 
-async fn force_update(context: &mut Context, name: &str) -> Result<()> {
+async fn force_update<'a>(
+    context: &mut Context,
+    name: &'a str,
+    options: &'a ConvergeOptions,
+) -> Result<converge::Wait<'a>> {
     let service = fetch_existing(context, name).await?;
     let mut spec = service.spec.clone();
     let command = if service.schedule_status.is_some() { "run" } else { "update --force" };
@@ -32,7 +35,9 @@ async fn force_update(context: &mut Context, name: &str) -> Result<()> {
         "{name} is a job: `drover service {command} {name}` runs it again"
     );
     spec.task_template.force_update += 1;
-    submit_update(context, &service, &spec, UpdateKind::Change).await
+    let wait = converge::Wait::before(context, "update", name, options).await?;
+    submit_update(context, &service, &spec, UpdateKind::Change).await?;
+    Ok(wait)
 }
 
 #[cfg(test)]

@@ -51,19 +51,20 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     if arguments.change.runs_job_implicitly(&service.spec) {
         announce_run(context, &service.spec.name).await;
     }
-    let mut wait = converge::Wait::before(context, "update", name, &arguments.waiting).await?;
     let mut known = Some(service);
-    let is_changed = retry_on_conflict(async || {
+    let wait = retry_on_conflict(async || {
         let service = match known.take() {
             Some(service) => service,
             None => fetch_existing(context, name).await?,
         };
-        update(context, &service, &arguments).await
+        // A revision of another command after this baseline makes the write conflict.
+        let mut wait = converge::Wait::before(context, "update", name, &arguments.waiting).await?;
+        if !update(context, &service, &arguments).await? {
+            wait.mark_as_retry();
+        }
+        anyhow::Ok(wait)
     })
     .await?;
-    if !is_changed {
-        wait.mark_as_retry();
-    }
     context.console.write_line(name)?;
     wait.run(context).await
 }

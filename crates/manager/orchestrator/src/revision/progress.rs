@@ -85,8 +85,7 @@ pub fn progress(
     let ignores_update = !service.spec.mode.is_job()
         && match operation {
             Operation::Scale => service.has_pending_update() || service.is_rolling_out(),
-            // A change that leaves a pending update as it is has tuned the running version.
-            Operation::Update => service.pending_update().is_some_and(|pending| pending.since < since),
+            Operation::Update => has_only_tuned(view, service, since),
             Operation::Retry | Operation::Rollback => false,
         };
     let status = service.update_status.as_ref().filter(|_| !ignores_update);
@@ -101,6 +100,16 @@ pub fn progress(
         unready: replicas.tasks().filter(|task| judge.is_unready(task)).cloned().collect(),
         ignores_update,
     }
+}
+
+/// Returns `true` if a change has left an unfinished update as it is, as scaling does.
+fn has_only_tuned(view: &View, service: &Service, since: Timestamp) -> bool {
+    if let Some(pending) = service.pending_update() {
+        return pending.since < since;
+    }
+    service.is_rolling_out()
+        && service.update_status.as_ref().is_some_and(|status| status.started_at < Some(since))
+        && view.latest_revision(service.id).is_none_or(|revision| revision.at < since)
 }
 
 /// The slots that have a task with the awaited spec.
@@ -257,18 +266,13 @@ impl Judge<'_> {
             return Some(Failure { cause: FailureCause::RolledBack, message, task });
         }
         let failure = failure::of_update(self.view, self.service).or_else(|| {
-            match attempt::state(self.view, own().next_back()?.id, self.now)? {
-                RevisionState::Failed(failure) => Some(failure),
-                RevisionState::Cancelled => Some(Failure {
-                    cause: FailureCause::Unknown,
-                    message: "its update was cancelled".into(),
-                    task: None,
-                }),
-                RevisionState::Waiting
-                | RevisionState::RollingOut
-                | RevisionState::Succeeded
-                | RevisionState::Superseded => None,
-            }
+            let message = match attempt::state(self.view, own().next()?.id, self.now)? {
+                RevisionState::Failed(failure) => return Some(failure),
+                RevisionState::Cancelled => "its update was cancelled",
+                RevisionState::Superseded => "another command has changed the service",
+                RevisionState::Waiting | RevisionState::RollingOut | RevisionState::Succeeded => return None,
+            };
+            Some(Failure { cause: FailureCause::Unknown, message: message.into(), task: None })
         })?;
         let named = failure.task.filter(|id| self.view.task(*id).is_some());
         Some(Failure { task: named.or_else(last_failed), ..failure })
