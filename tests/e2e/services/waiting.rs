@@ -126,6 +126,13 @@ fn deployment_may_scale_during_a_rollback() {
     stack
         .run("service update --update-monitor 1m --update-failure-action rollback --args 'ls /missing' s_web")
         .fails_with(&["No such file", "rolled back", "of s_web serves"]);
+    stack
+        .lab
+        .docker(
+            "m1",
+            "service update --update-monitor 1m --update-failure-action rollback --args false s_web",
+        )
+        .fails_with(&["previous version is restored"]);
 }
 
 #[test]

@@ -1,16 +1,18 @@
-//! The outcome of `docker service scale` and `docker stack deploy`.
+//! The outcome of `docker service scale`, `docker service update` and `docker stack deploy`.
 //!
 //! After its write, the docker client inspects the service until `UpdateStatus` is `completed` or `paused`, or until all
-//! replicas are up to date. It would thus report the outcome of an earlier update for a scaling, and wait forever for a
-//! job that has failed. The command that has written therefore gets the status of its own write; all other readers get the
-//! stored one. A command uses one connection, and begins with a ping.
+//! replicas are up to date. It would thus report the outcome of an earlier update for a scaling, wait forever for a job
+//! that has failed, and take an automatic rollback for a success. The command that has written therefore gets the status
+//! of its own write; all other readers get the stored one.
+//!
+//! A command uses one connection, and begins with a ping.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine_json as json;
 use http::{Request, header};
-use model::{Service, ServiceId, Timestamp, Version};
+use model::{Service, ServiceId, Timestamp, UpdateState, Version};
 use orchestrator::revision::{self, Operation, Phase};
 use store::View;
 
@@ -24,13 +26,13 @@ struct State {
     writes: BTreeMap<ServiceId, Write>,
 }
 
-/// The kind of the last write of a service.
+/// The kind of the last write of a service, with the baseline before it.
 #[derive(Clone)]
 pub(crate) enum Write {
-    /// With the baseline before it.
     Scaling(Timestamp),
-    Deployment,
-    Update,
+    Deployment(Timestamp),
+    Update(Timestamp),
+    Rollback,
 }
 
 impl DockerCommand {
@@ -76,8 +78,12 @@ impl DockerCommand {
                     }
                 }
             }
-            Write::Deployment => ("paused", revision::job_failure(view, service)?),
-            Write::Scaling(_) | Write::Update => return None,
+            // Only a paused state makes the client fail.
+            Write::Deployment(since) => {
+                ("paused", later_rollback(service, *since).or_else(|| revision::job_failure(view, service))?)
+            }
+            Write::Update(since) => ("paused", later_rollback(service, *since)?),
+            Write::Scaling(_) | Write::Rollback => return None,
         };
         Some(json::UpdateStatus { state: state.to_owned(), started_at: None, completed_at: None, message })
     }
@@ -85,6 +91,14 @@ impl DockerCommand {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the message of a rollback that has begun after a write, unless it is paused.
+fn later_rollback(service: &Service, since: Timestamp) -> Option<String> {
+    let status = service.update_status.as_ref()?;
+    let is_rollback = matches!(status.state, UpdateState::RollbackStarted | UpdateState::RollbackCompleted);
+    (is_rollback && status.started_at >= Some(since))
+        .then(|| format!("the previous version is restored instead: {}", status.message))
 }
 
 /// Returns the status of an update or rollback that waits, runs or is paused.
@@ -95,6 +109,27 @@ pub(crate) fn unfinished_update(service: &Service) -> Option<model::UpdateStatus
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn rollback_after_an_update_fails_the_command_that_has_written_it() {
+        use testkit::notation::{NOW, parse};
+        let since = Timestamp(NOW.0 - 60_000_000_000);
+        for (write, status, is_failure) in [
+            (Write::Update(since), "rollback_started/30s", true),
+            (Write::Deployment(since), "rollback_completed/30s", true),
+            (Write::Update(since), "rollback_completed/90s", false),
+            (Write::Update(since), "updating/30s", false),
+            (Write::Rollback, "rollback_completed/30s", false),
+        ] {
+            let (view, command) = (parse(&format!("web status={status}")), DockerCommand::default());
+            let service = view.services().next().unwrap();
+            command.record_write(service.id, write);
+
+            let state = command.status(&view, service, NOW).map(|status| status.state);
+
+            assert_eq!(state.as_deref(), is_failure.then_some("paused"), "{status}");
+        }
+    }
 
     #[test]
     fn scaling_concerns_neither_other_clients_nor_the_next_command_of_a_connection() {

@@ -149,7 +149,7 @@ async fn create(
     let control = app.stack_deploy.control_for(control.with_risk_facts(facts), &spec);
     let id = control.create_service(spec).await?;
     if app.stack_deploy.is_active() {
-        app.docker_command.record_write(id, Write::Deployment);
+        app.docker_command.record_write(id, Write::Deployment(model::Timestamp(0)));
     }
     warnings.extend(diagnosis_warnings(&control, id).await);
     warnings.extend(diagnosis::ambiguous_name_warnings(&control.view(), id));
@@ -214,7 +214,7 @@ async fn update(
         }
         "previous" => {
             control.rollback_service(id, based_on).await?;
-            app.docker_command.record_write(id, Write::Update);
+            app.docker_command.record_write(id, Write::Rollback);
             service
                 .previous_spec()
                 .iter()
@@ -282,6 +282,7 @@ async fn write_spec(
     spec: model::ServiceSpec,
 ) -> Result<Option<String>, ApiError> {
     let (id, based_on, command) = (service.id, query.version("service")?, &app.docker_command);
+    let since = orchestrator::revision::baseline(&control.view(), service);
     // `docker service update` without a change resumes an update. Unlike `scale`, it names its credentials.
     let names_credentials =
         !query.text("registryAuthFrom").is_empty() || headers.contains_key("X-Registry-Auth");
@@ -289,14 +290,16 @@ async fn write_spec(
         && let Some(replicas) = control::scaled_replicas(read.requested_spec(), &spec)
         && (!names_credentials || spec.mode != read.requested_spec().mode)
     {
-        let since = orchestrator::revision::baseline(&control.view(), service);
         control.scale_service(id, replicas).await?;
         command.record_write(id, Write::Scaling(since));
         let status = docker_command::unfinished_update(service);
         return Ok(status.map(|status| format!("service {}: {}", spec.name, status.message)));
     }
     control.update_service(id, based_on, spec).await?;
-    command.record_write(id, if app.stack_deploy.is_active() { Write::Deployment } else { Write::Update });
+    command.record_write(
+        id,
+        if app.stack_deploy.is_active() { Write::Deployment(since) } else { Write::Update(since) },
+    );
     Ok(None)
 }
 
