@@ -236,6 +236,42 @@ async fn kept_image_returns_only_with_a_named_revision() {
 }
 
 #[tokio::test]
+async fn kept_image_stays_after_a_rollback_has_returned_to_it() {
+    let database = MountReport { exclusive: vec!["/data".into()], ..MountReport::default() };
+    let mut cluster = PlannedCluster::with(&[]).await;
+    plain_release(&mut cluster, "db image=v1 volume=data | web after=db image=v1").await;
+    report(&cluster, database.clone()).await;
+    plain_release(&mut cluster, "db image=v2 volume=data | web after=db image=bad").await;
+    cluster.run(60).await;
+    let unchanged = MountReport { has_unchanged_databases: true, ..database.clone() };
+    fail_with_mounts(&mut cluster, true, "db image=v3 volume=data", unchanged).await;
+    report(&cluster, database).await;
+
+    roll_back(&mut cluster, stack()).await;
+
+    assert_eq!(image(&cluster, "db"), "v2");
+}
+
+#[tokio::test]
+async fn rollbacks_name_the_good_deployment_and_then_go_further_back() {
+    let mut cluster = deployed("web image=v1").await;
+    plain_release(&mut cluster, "web image=v2").await;
+    for words in ["web image=bad1", "web image=bad2"] {
+        let id = plain_release(&mut cluster, words).await;
+
+        let view = cluster.manager.view();
+        let rollback = view.release(view.release(id).unwrap().rollback.unwrap()).unwrap();
+        assert_eq!(rollback.kind.restored_number(), Some(2));
+    }
+
+    for expected in ["v2", "v1"] {
+        roll_back(&mut cluster, stack()).await;
+
+        assert_eq!(cluster.running("web"), expected);
+    }
+}
+
+#[tokio::test]
 async fn rollback_after_an_automatic_one_does_not_go_back_twice() {
     for target in [stack(), web()] {
         let mut cluster = deployed("web image=v1").await;

@@ -43,11 +43,23 @@ pub fn kept_image_note(
 /// unsuccessful change without a failure action, so that it does not undo the decision of the default rollback.
 pub(crate) fn still_kept_image_note(view: &View, service: &Service, earlier: &ServiceSpec) -> Option<String> {
     let has_present_image = |revision: &Revision| image_of(&revision.spec) == image_of(&service.spec);
-    // An update that waits may have another image.
-    let revisions = view.revisions_of_service(service.id).rev().skip_while(|it| !has_present_image(it));
-    let first = revisions.take_while(|it| has_present_image(it)).last()?;
-    let release = view.release_of(first).map(|it| &**it);
-    let is_unsuccessful_default = match release {
+    let revisions = Vec::from_iter(view.revisions_of_service(service.id));
+    // A later rollback may have returned to the image, so that each of its introductions counts.
+    let introductions =
+        revisions.windows(2).filter(|it| !has_present_image(it[0]) && has_present_image(it[1]));
+    let mut unsuccessful = introductions.map(|pair| pair[1]).filter(|it| is_unsuccessful_default(view, it));
+    unsuccessful.find_map(|revision| {
+        let release = view.release_of(revision).filter(|it| it.state == ReleaseState::Failed);
+        kept_image_note(view, service, earlier, release.map(|it| &**it))
+    })
+}
+
+/// Returns `true` for an update without a failure action that has not succeeded, or whose release has not.
+fn is_unsuccessful_default(view: &View, revision: &Revision) -> bool {
+    if revision.action != RevisionAction::Update {
+        return false;
+    }
+    match view.release_of(revision) {
         Some(release) => {
             release.is_default_action
                 && release.failure_action == ReleaseFailureAction::Rollback
@@ -55,14 +67,10 @@ pub(crate) fn still_kept_image_note(view: &View, service: &Service, earlier: &Se
         }
         None => {
             view.format() >= FormatVersion::V7
-                && first.spec.update.as_ref().is_none_or(|config| config.failure_action.is_none())
-                && first.state != RevisionState::Succeeded
+                && revision.spec.update.as_ref().is_none_or(|config| config.failure_action.is_none())
+                && revision.state != RevisionState::Succeeded
         }
-    };
-    if first.action != RevisionAction::Update || !is_unsuccessful_default {
-        return None;
     }
-    kept_image_note(view, service, earlier, release.filter(|it| it.state == ReleaseState::Failed))
 }
 
 /// Returns the spec of a service that keeps its image. Only one that fails gets its earlier settings back, since the

@@ -174,7 +174,12 @@ impl Rollback {
         if !stack.has_only_good_services(to) && !earlier.iter().any(|number| stack.has_succeeded(*number)) {
             return None;
         }
-        stack.plan(Some(to)).ok()
+        let rollback = stack.plan(Some(to)).ok()?;
+        // Users know a version by its deployment, and not by the rollbacks that have returned to it.
+        let is_automatic =
+            |number: u32| stack.introduced_by(number).any(|it| retention::is_automatic_rollback(view, it));
+        let deployment = earlier.into_iter().rfind(|it| !is_automatic(*it) && stack.has_succeeded(*it));
+        Some(Self { to: deployment.filter(|_| is_automatic(to)).unwrap_or(to), ..rollback })
     }
 }
 
@@ -336,6 +341,14 @@ impl<'a> Stack<'a> {
             .then_some(to)
     }
 
+    /// Returns the target of a user's rollback that had nothing to change, and that no revision has followed.
+    fn restored_without_change(&self) -> Option<u32> {
+        let last = self.view.releases_of_stack(self.name).next_back()?;
+        let ReleaseKind::Rollback { to } = last.kind else { return None };
+        let is_latest = self.revisions.iter().all(|it| it.at <= last.meta.created_at);
+        (last.state == ReleaseState::Succeeded && last.number.is_none() && is_latest).then_some(to)
+    }
+
     fn default_target(&self, kept: &[u32]) -> Option<u32> {
         // A script that rolls back after a failed deployment must not go back a second time.
         if let Some(to) = self.automatically_restored() {
@@ -348,7 +361,8 @@ impl<'a> Stack<'a> {
         }
         // A further rollback goes further back, not to the revision that the first one has rejected.
         let restored = |number: &u32| self.restored_by(*number).map(|to| self.release_of(to));
-        let origin = std::iter::successors(Some(latest), restored).last()?;
+        let confirmed = self.restored_without_change().map(|to| self.release_of(to));
+        let origin = std::iter::successors(confirmed.or(Some(latest)), restored).last()?;
         kept.iter().copied().rfind(|number| *number < origin && self.has_succeeded(*number))
     }
 
