@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use control::RouteStatus;
 use engine_json::RouteSummary;
-use problem::{Kind, ObjectKind};
+use problem::{Kind, ObjectKind, Problem};
+use store::View;
 
 use super::route_table::Routes;
 use crate::permission::{Content, Permission};
@@ -31,8 +32,9 @@ async fn list(app: App) -> RouteResult {
     let statuses = control::route_statuses(&view, control.proposer().now());
     let list = app.backend.problems().list();
     let mut causes_by_service: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for problem in list.all().filter(|problem| problem.blocks_requests() || problem.is(Kind::RequestsFailing))
-    {
+    let problems =
+        list.all().filter(|problem| problem.blocks_requests() || problem.is(Kind::RequestsFailing));
+    for problem in problems.filter(|problem| !concerns_earlier_revision(&view, problem)) {
         for service in problem.objects().filter(|object| object.kind == ObjectKind::Service) {
             causes_by_service.entry(&service.id).or_default().push(problem.cause.clone());
         }
@@ -44,6 +46,13 @@ async fn list(app: App) -> RouteResult {
             .extend(causes_by_service.get(route.service_id.as_str()).into_iter().flatten().cloned());
     }
     Ok(respond::ok(&routes))
+}
+
+/// A problem outlasts its cause by seconds, and a later revision may have another port. The status of each route says
+/// whether the present one is closed.
+fn concerns_earlier_revision(view: &View, problem: &Problem) -> bool {
+    let revision = problem.object.id.parse().ok().and_then(|id| view.latest_revision(id));
+    problem.is(Kind::NotListening) && revision.is_some_and(|it| problem.since < it.at.0 / 1_000_000)
 }
 
 fn summary(
