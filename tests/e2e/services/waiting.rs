@@ -125,7 +125,7 @@ fn deployment_may_scale_during_a_rollback() {
 
     stack
         .run("service update --update-monitor 1m --update-failure-action rollback --args 'ls /missing' s_web")
-        .fails_with(&["No such file", "rolled back", "of s_web serves"]);
+        .fails_with(&["No such file", "rolled back due to failure", "of s_web serves"]);
     stack
         .lab
         .docker(

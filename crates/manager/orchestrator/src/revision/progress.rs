@@ -258,11 +258,14 @@ impl Judge<'_> {
             && status.started_at >= Some(self.since)
             && self.operation != Operation::Rollback
         {
-            let named = own().find_map(|revision| {
+            // A forced update has no revision that keeps the reason.
+            let stored = own().find_map(|revision| {
                 let RevisionState::Failed(failure) = &revision.state else { return None };
-                failure.task.filter(|id| self.view.task(*id).is_some())
+                Some(failure)
             });
-            let (message, task) = (status.message.clone(), named.or_else(last_failed));
+            let message = stored.map_or(&status.message, |failure| &failure.message).clone();
+            let named = stored.and_then(|failure| failure.task).filter(|id| self.view.task(*id).is_some());
+            let task = named.or_else(last_failed);
             return Some(Failure { cause: FailureCause::RolledBack, message, task });
         }
         let failure = failure::of_update(self.view, self.service).or_else(|| {

@@ -73,7 +73,7 @@ impl ProgressDisplay {
         let earlier = [ProgressPhase::Waiting, ProgressPhase::Starting, ProgressPhase::RollingBack];
         if services.iter().any(|service| earlier.contains(&service.phase)) {
             if was_stabilizing {
-                self.set_footer(console, "verify: Detected task failure")?;
+                self.set_footer(console, "verify: A replica has stopped or was replaced")?;
             }
         } else if let Some(rest) =
             in_phase(ProgressPhase::Verifying).map(|it| it.remaining_milliseconds).max()
