@@ -88,7 +88,11 @@ fn stack_is_built_and_runs_on_all_nodes() {
 
     stack("config").prints(&["service:alias"]);
     stack("deploy --no-build shop").fails_with(&["shop-web:latest must be built first: add --build"]);
-    deploy("one").success();
+    let created = deploy("one");
+    assert!(
+        created.is_success() && created.stderr.contains("published ports: 8080 (shop_web)"),
+        "{created:?}"
+    );
     serves("hello 5 one");
     let first = state();
     assert!(first[0].contains("shop-web:latest@sha256:"), "{first:?}");

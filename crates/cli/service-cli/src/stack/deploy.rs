@@ -81,6 +81,8 @@ impl Arguments {
 struct Deployment {
     plan: StackPlan,
     result: StackDeployment,
+    /// The TCP ports in the files, each with its service.
+    ports: Vec<String>,
     /// Set if it has succeeded without a change, and its services are known to have converged.
     is_settled: bool,
 }
@@ -142,7 +144,18 @@ async fn submit(context: &mut Context, arguments: &Arguments, planning: &mut Pla
     let is_settled = has_converged
         && result.release.state == ReleaseState::Succeeded
         && result.release.services.iter().all(|service| service.action == ReleaseAction::Keep);
-    Ok(Deployment { plan, result, is_settled })
+    Ok(Deployment { plan, result, ports: published_ports(&planning.request), is_settled })
+}
+
+/// Such a port has no URL: neither its protocol nor the address by which clients reach the nodes is known.
+fn published_ports(request: &StackRequest) -> Vec<String> {
+    let mut names = Vec::new();
+    for spec in request.release.services.iter().map(|service| &service.spec) {
+        let ports = spec.endpoint_spec.iter().flat_map(|endpoint| &endpoint.ports);
+        let tcp = ports.filter(|port| port.published_port != 0 && matches!(&*port.protocol, "" | "tcp"));
+        names.extend(tcp.map(|port| format!("{} ({})", port.published_port, spec.name)));
+    }
+    names
 }
 
 /// Prints the mounts of the project's files, unless all of them stay as they are.
@@ -190,7 +203,7 @@ async fn follow(
             false => wait.run(context, release.clone()).await?,
         };
         if !arguments.quiet {
-            print_result(context, &ended, began).await;
+            print_result(context, &ended, &deployment.ports, began).await;
         }
     } else if release.state == ReleaseState::Failed {
         let warning =
@@ -219,7 +232,7 @@ fn print_objects(context: &mut Context, steps: &[PlanStep]) -> Result<()> {
 }
 
 /// The release has succeeded, so that a failure to read the routes is no error.
-async fn print_result(context: &mut Context, release: &Release, began: Instant) {
+async fn print_result(context: &mut Context, release: &Release, ports: &[String], began: Instant) {
     let routes: Vec<RouteSummary> =
         context.engine.get(Route::new("/drover/routes")).await.unwrap_or_default();
     let (stack, seconds) = (&release.stack, began.elapsed().as_secs());
@@ -241,6 +254,9 @@ async fn print_result(context: &mut Context, release: &Release, began: Instant) 
             "ready".to_owned()
         };
         lines.push(format!("  {}: {state}", route.url));
+    }
+    if release.revision.is_some() && !ports.is_empty() {
+        lines.push(format!("  published ports: {}", format::abridged(ports.to_vec()).join(", ")));
     }
     if !unchanged_urls.is_empty() {
         outcome = format!("{outcome} at {}", unchanged_urls.join(" "));
