@@ -210,13 +210,11 @@ pub fn run(command: Command) -> anyhow::Result<()> {
             let directory = which.directory();
             let spec = LabSpec { name: which.name, managers, workers, directory, relay, private_dirs };
             if no_daemons {
-                return Ok(Lab::create(&spec, &mut |progress| println!("{progress}")).map(drop)?);
+                return Ok(Lab::create(&spec, &mut report).map(drop)?);
             }
             up(&spec, if no_init { Daemons::Separate } else { Daemons::Cluster }, &binary, &flags)
         }
-        Command::Down { which } => {
-            Ok(lab::down(&which.name, &which.directory(), &mut |progress| println!("{progress}"))?)
-        }
+        Command::Down { which } => Ok(lab::down(&which.name, &which.directory(), &mut report)?),
         Command::Ps { which, format } => ps(&which.open()?, format.as_deref()),
         Command::Exec { which, host, command } => exec(&which.open()?, &host, &command),
         Command::Kill { which, daemon, hosts } => {
@@ -284,7 +282,7 @@ fn up(spec: &LabSpec, daemons: Daemons, binary: &Path, flags: &[String]) -> anyh
     if !help.contains("--data-root") {
         bail!("{} is not a binary of Drover", binary.display());
     }
-    let lab = Lab::create(spec, &mut |progress| println!("{progress}"))?;
+    let lab = Lab::create(spec, &mut report)?;
     for host in lab.hosts() {
         // The daemons of a lab must not read the configuration of this machine.
         std::fs::write(host.config_file(), "{}\n")
@@ -318,12 +316,12 @@ fn up(spec: &LabSpec, daemons: Daemons, binary: &Path, flags: &[String]) -> anyh
     if daemons == Daemons::Cluster {
         init_cluster(&lab)?;
     }
-    println!(
+    report(format!(
         "lab {} is up after {:.1} s: {} hosts",
         lab.name(),
         start.elapsed().as_secs_f64(),
         lab.hosts().len()
-    );
+    ));
     Ok(())
 }
 
@@ -338,7 +336,7 @@ fn init_cluster(lab: &Lab) -> anyhow::Result<()> {
     let Some((first, others)) = lab.hosts().split_first() else { return Ok(()) };
     let address = first.address.to_string();
     run_client(first, &["swarm", "init", "--advertise-addr", &address])?;
-    println!("{} initialized the cluster", first.name);
+    report(format!("{} initialized the cluster", first.name));
     let token = |role: &str| {
         run_client(first, &["swarm", "join-token", "-q", role]).map(|token| token.trim().to_owned())
     };
@@ -353,7 +351,7 @@ fn init_cluster(lab: &Lab) -> anyhow::Result<()> {
             host,
             &["swarm", "join", "--advertise-addr", &host.address.to_string(), "--token", token, &remote],
         )?;
-        println!("{} joined as {role}", host.name);
+        report(format!("{} joined as {role}", host.name));
     }
     wait_until_registered(first)
 }
@@ -461,4 +459,9 @@ fn exec(lab: &Lab, host: &str, command: &[OsString]) -> anyhow::Result<()> {
     let path = format!("{dir}:{}", std::env::var("PATH").unwrap_or_default());
     let status = lab.exec(host, command, &[("PATH".into(), path.into())])?;
     std::process::exit(status.code().unwrap_or(1));
+}
+
+/// Prints a line of progress. A reader that has left, such as `head`, must not leave half a lab behind.
+fn report(line: impl std::fmt::Display) {
+    let _closed = writeln!(std::io::stdout(), "{line}");
 }
