@@ -179,11 +179,12 @@ components:
     VersionResponses:
       type: object
       description: The responses of one version of a service, with the first and the latest samples.
-      required: [Version, Requests, Errors, Samples, Probes]
+      required: [Version, Requests, Errors, OpenRequests, Samples, Probes]
       properties:
         Version: {type: integer}
         Requests: {type: integer, description: 'The attempts that have reached a replica, without probes.'}
         Errors: {type: integer, description: 'Those with an error response, a timeout or a broken connection.'}
+        OpenRequests: {type: integer, description: 'The first requests since the last answer, unless they are overdue and count as errors.'}
         Samples: {type: array, items: {$ref: '#/components/schemas/ResponseSample'}}
         Probes: {type: array, items: {$ref: '#/components/schemas/ResponseSample'}}
 

@@ -30,7 +30,7 @@ pub(crate) struct Evidence {
     pub old: RequestCounts,
     /// Set if the old replicas may run the new code too, since project files are delivered in place.
     pub shares_files: bool,
-    /// Set if a node has sent requests to the new version, none of which is answered or overdue.
+    /// Set if the last requests to the new version are neither answered nor overdue.
     pub has_open_requests: bool,
 }
 
@@ -48,7 +48,7 @@ impl Evidence {
                 add_counts(&mut evidence.old, (old.requests, old.errors), &old.probes);
             }
             if let Some(new) = find(report, service, verdict.version) {
-                evidence.has_open_requests |= new.requests > 0 && new.samples.is_empty();
+                evidence.has_open_requests |= new.open_requests > 0;
                 evidence.requests.new.extend(convert(&new.samples, *at));
                 evidence.probes.new.extend(convert(&new.probes, *at));
                 add_counts(&mut evidence.new, (new.requests, new.errors), &new.probes);
@@ -97,6 +97,13 @@ impl Reports {
     /// Returns `true` if a proxy has seen a response of this version of a service.
     pub fn has_responses(&self, service: &Service, version: SpecVersion) -> bool {
         self.received.iter().any(|(_, report)| find(report, service, version).is_some())
+    }
+
+    /// Returns `true` if the last requests to the current version of a service are neither answered nor overdue.
+    pub fn has_open_requests(&self, service: &Service) -> bool {
+        let mut of_nodes =
+            self.received.iter().filter_map(|(_, report)| find(report, service, service.spec_version));
+        of_nodes.any(|responses| responses.open_requests > 0)
     }
 
     /// Returns the samples of the current version of a service, in no order.

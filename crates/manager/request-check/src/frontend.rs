@@ -58,6 +58,11 @@ pub(crate) fn decide(
     let gap_end = gap::of_backends(view, service, now).max(gap::of_kept_connections(view, service, now));
     let start = start.max(gap_end.unwrap_or_default());
     let (old, mut new): (_, Vec<Sample>) = samples.into_iter().partition(|sample| sample.at < start);
+    let awaits_response =
+        new.is_empty() && !old.is_empty() && frontends.iter().any(|it| reports.has_open_requests(it));
+    if awaits_response && now < start.plus(outage::EVIDENCE_TIMEOUT) {
+        return None;
+    }
     // Old replicas may have sent all successes. Few visitors could not prove that only a part of the requests fails.
     let has_old_replica = view
         .tasks_of_service(service.id)

@@ -90,7 +90,6 @@ impl Attempts {
         if let Some(source) = self.source {
             backend.member().record_outcome(source, self.path_hash, status, class);
         }
-        backend.member().responses.record_answer();
         self.count_for_version(backend.member(), class);
         backend.record_response(class);
     }

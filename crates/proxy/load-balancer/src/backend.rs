@@ -239,9 +239,9 @@ impl PoolMember {
 
     /// Records the first bytes that follow such a request, with their status if they begin a final response.
     pub fn record_relayed_answer(&self, source: u32, status: Option<u16>, duration: Duration) {
-        self.responses.record_answer();
-        if let Some(status) = status {
-            self.responses.record(source, ResponseClass::of(status, None), duration);
+        match status {
+            Some(status) => self.responses.record(source, ResponseClass::of(status, None), duration),
+            None => self.responses.record_answer(),
         }
     }
 

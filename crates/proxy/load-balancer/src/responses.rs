@@ -1,11 +1,11 @@
 //! Counts and samples the responses of each version of a service, in bounded memory.
 //!
-//! A program may accept connections and answer none. So until a version has answered, its first requests count too, and
+//! A program may accept connections and answer none. So the requests since the last answer of a version count too, and
 //! are errors once they are overdue, whether or not their clients still wait.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -20,10 +20,13 @@ const LATEST_SAMPLES: usize = 128;
 /// The limit of samples per interval, so that they cover some seconds under any load.
 const SAMPLES_PER_INTERVAL: usize = 5;
 const INTERVAL_MS: u64 = 100;
-/// The first requests of a version that are remembered. That many errors show a worse version.
-const FIRST_REQUESTS: usize = 10;
-/// The time for the first response of a version. It is twice that of the slowest sample if that is longer, as with long polls.
-const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The requests since the last answer that are remembered. That many errors show a worse version.
+const UNANSWERED_MAX: usize = 10;
+/// Fewer ones are no errors, since their clients may have left at once.
+const UNANSWERED_MIN: usize = 3;
+/// The time for an answer, which lets a program warm up.
+/// It is twice that of the slowest sample if that is longer, as with long polls.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The responses of one version of a service on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +35,9 @@ pub struct Responses {
     /// The attempts that have reached a replica, without probes.
     pub requests: u64,
     pub errors: u64,
+    /// The first requests since the last answer, unless they are overdue.
+    #[serde(default)]
+    pub open_requests: u32,
     /// The first and the latest samples, oldest first. They are chosen regardless of their result.
     pub samples: Vec<Sample>,
     pub probes: Vec<Sample>,
@@ -64,8 +70,9 @@ pub(crate) struct Recorder {
     samples: Mutex<Samples>,
     probes: Mutex<Samples>,
     has_answered: AtomicBool,
-    /// The start in milliseconds after `created_at`, and the source.
-    first_requests: Mutex<Vec<(u64, u32)>>,
+    unanswered_count: AtomicUsize,
+    /// The start in seconds after `created_at` in the upper half, and the source in the lower one. Requests take no lock.
+    unanswered: [AtomicU64; UNANSWERED_MAX],
 }
 
 #[derive(Debug, Default)]
@@ -105,10 +112,9 @@ impl Recorders {
     /// Returns those of these versions that have any request.
     pub(crate) fn read(&self, versions: &[u32]) -> Vec<Responses> {
         let all = lock(&self.0);
-        let timeout =
-            all.iter().map(|it| it.longest_duration() * 2).fold(FIRST_RESPONSE_TIMEOUT, Duration::max);
+        let timeout = all.iter().map(|it| it.longest_duration() * 2).fold(ANSWER_TIMEOUT, Duration::max);
         let responses = all.iter().filter(|it| versions.contains(&it.version)).map(|it| it.read(timeout));
-        responses.filter(|it| it.requests > 0 || !it.probes.is_empty()).collect()
+        responses.filter(|it| it.requests > 0 || it.open_requests > 0 || !it.probes.is_empty()).collect()
     }
 }
 
@@ -124,21 +130,20 @@ impl Recorder {
             samples: Mutex::default(),
             probes: Mutex::default(),
             has_answered: AtomicBool::new(false),
-            first_requests: Mutex::default(),
+            unanswered_count: AtomicUsize::new(0),
+            unanswered: Default::default(),
         }
     }
 
     pub(crate) fn record_request(&self, source: u32) {
-        if !self.has_answered.load(Relaxed) {
-            let mut requests = lock(&self.first_requests);
-            if requests.len() < FIRST_REQUESTS {
-                requests.push((self.now_ms(), source));
-            }
+        if let Some(slot) = self.unanswered.get(self.unanswered_count.fetch_add(1, Relaxed)) {
+            slot.store((self.created_at.elapsed().as_secs() << 32) | u64::from(source), Relaxed);
         }
     }
 
-    /// Records that a replica has sent anything in response to a request.
+    /// Records that a request has had a result, or that a replica has sent anything in response to it.
     pub(crate) fn record_answer(&self) {
+        self.unanswered_count.store(0, Relaxed);
         if !self.has_answered.load(Relaxed) {
             self.has_answered.store(true, Relaxed);
         }
@@ -146,10 +151,11 @@ impl Recorder {
 
     /// Returns `true` if it has got requests and answered none, but these are too few to judge it.
     pub(crate) fn needs_requests(&self) -> bool {
-        !self.has_answered.load(Relaxed) && (1..FIRST_REQUESTS).contains(&lock(&self.first_requests).len())
+        !self.has_answered.load(Relaxed) && (1..UNANSWERED_MAX).contains(&self.unanswered_count.load(Relaxed))
     }
 
     pub(crate) fn record(&self, source: u32, class: ResponseClass, duration: Duration) {
+        self.record_answer();
         self.record_entry(Entry { at_ms: self.now_ms(), source, class, duration });
     }
 
@@ -189,20 +195,20 @@ impl Recorder {
         let [samples, probes] = [&self.samples, &self.probes].map(|it| lock(it).read(now_ms));
         let errors = self.errors.load(Relaxed);
         let requests = self.successes.load(Relaxed) + errors;
-        let mut responses = Responses { version: self.version, requests, errors, samples, probes };
-        if self.has_answered.load(Relaxed) {
-            return responses;
-        }
-        // Those that have failed, as by a refused connection, are counted already.
-        for &(at_ms, source) in lock(&self.first_requests).iter().skip(errors as usize) {
-            responses.requests += 1;
-            if let Some(age_ms) = now_ms.checked_sub(at_ms + timeout.as_millis() as u64) {
+        let mut responses =
+            Responses { version: self.version, requests, errors, open_requests: 0, samples, probes };
+        let count = self.unanswered_count.load(Relaxed);
+        for request in self.unanswered.iter().take(count).map(|slot| slot.load(Relaxed)) {
+            if Duration::from_secs(request >> 32) + timeout > Duration::from_millis(now_ms) {
+                responses.open_requests += 1;
+            } else if count >= UNANSWERED_MIN {
+                responses.requests += 1;
                 responses.errors += 1;
-                responses.samples.push(Sample {
-                    age_ms: age_ms.try_into().unwrap_or(u32::MAX),
-                    source,
-                    is_error: true,
-                });
+                // Managers read no more than that.
+                if responses.samples.len() == FIRST_SAMPLES + LATEST_SAMPLES {
+                    responses.samples.remove(FIRST_SAMPLES);
+                }
+                responses.samples.push(Sample { age_ms: 0, source: request as u32, is_error: true });
             }
         }
         responses
@@ -248,37 +254,54 @@ mod tests {
             });
         }
 
-        let Responses { requests, errors, samples, .. } = recorder.read(FIRST_RESPONSE_TIMEOUT);
+        let Responses { requests, errors, samples, .. } = recorder.read(ANSWER_TIMEOUT);
         assert_eq!((requests, errors, samples.len()), (10_000, 10_000, 192));
         assert_eq!([0, 4, 5, 63, 64, 191].map(|at| samples[at].source), [0, 4, 100, 1203, 7402, 9904]);
     }
 
     #[test]
-    fn first_requests_are_errors_once_they_are_overdue_unless_the_version_answers() {
-        for (case, age, old_duration, has_answered, expected) in [
-            ("starting", 1, 0, false, Some((10, 0, 0))),
-            ("hanging", 30, 0, false, Some((10, 10, 10))),
-            ("long polls", 30, 60, false, Some((10, 0, 0))),
-            ("answered", 30, 0, true, None),
+    fn requests_since_the_last_answer_are_errors_once_they_are_overdue() {
+        for (case, count, age, old_duration, is_answered, expected) in [
+            ("starting", 99, 1, 0, false, Some((10, 0, 0))),
+            ("hanging", 99, 40, 0, false, Some((0, 10, 10))),
+            ("a client has left", 1, 40, 0, false, None),
+            ("long polls", 99, 40, 60, false, Some((10, 0, 0))),
+            ("answered", 99, 40, 0, true, None),
         ] {
             let recorders = Recorders::default();
             recorders.get(1).record(0, ResponseClass::Success, Duration::from_secs(old_duration));
             let mut new = Recorder::new(2);
-            (0..99).for_each(|source| new.record_request(source));
+            new.record_answer();
+            (0..count).for_each(|source| new.record_request(source));
             new.created_at -= Duration::from_secs(age);
-            if has_answered {
+            if is_answered {
                 new.record_answer();
             }
             lock(&recorders.0).push(Arc::new(new));
 
             let responses = recorders.read(&[2]);
 
-            assert_eq!(
-                responses.first().map(|it| (it.requests, it.errors, it.samples.len())),
-                expected,
-                "{case}"
-            );
+            let counts = responses.first().map(|it| (it.open_requests, it.errors, it.samples.len()));
+            assert_eq!(counts, expected, "{case}");
         }
+    }
+
+    #[test]
+    fn overdue_requests_displace_other_samples() {
+        let recorder = Recorder::new(1);
+        for at_ms in 0..10_000 {
+            recorder.record_entry(Entry {
+                at_ms,
+                source: 0,
+                class: ResponseClass::Success,
+                duration: Duration::ZERO,
+            });
+        }
+        (0..10).for_each(|source| recorder.record_request(source));
+
+        let samples = recorder.read(Duration::ZERO).samples;
+
+        assert_eq!((samples.len(), samples.iter().filter(|it| it.is_error).count()), (192, 10));
     }
 
     #[test]

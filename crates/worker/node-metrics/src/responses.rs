@@ -19,8 +19,10 @@ pub(crate) async fn report(dataplane: Dataplane, query: ResponseQuery) -> io::Re
     Ok(ResponseReport { services: services.collect() })
 }
 
-fn version(Responses { version, requests, errors, samples, probes }: Responses) -> VersionResponses {
+fn version(
+    Responses { version, requests, errors, open_requests, samples, probes }: Responses,
+) -> VersionResponses {
     let convert = |Sample { age_ms, source, is_error }| ResponseSample { age_ms, source, is_error };
     let [samples, probes] = [samples, probes].map(|all| all.into_iter().map(convert).collect());
-    VersionResponses { version, requests, errors, samples, probes }
+    VersionResponses { version, requests, errors, open_requests, samples, probes }
 }

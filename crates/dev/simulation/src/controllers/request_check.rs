@@ -81,6 +81,7 @@ pub async fn report_responses(Json(query): Json<ResponseQuery>) -> Result<Json<R
         let is_error = version == BROKEN_VERSION;
         let samples = vec![ResponseSample { age_ms: 0, source: 0, is_error }; 10];
         VersionResponses {
+            open_requests: 0,
             version,
             requests: 10,
             errors: 10 * u64::from(is_error),

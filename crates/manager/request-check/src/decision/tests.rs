@@ -38,7 +38,7 @@ fn reports(cluster: &TestCluster, requests: u32, errors: u32) -> Reports {
             requests: requests.into(),
             errors: errors.into(),
             samples,
-            probes: Vec::new(),
+            ..Default::default()
         }
     });
     let services = [(web(cluster).id.to_string(), versions.to_vec())].into();
@@ -118,7 +118,7 @@ fn frontend_with_a_plain_port_judges_its_dependency_only_if_it_carries_http() {
         );
         let sample = |age_ms| ResponseSample { age_ms, source: age_ms, is_error: age_ms < 60_000 };
         let samples = (0..90_000).step_by(500).map(sample).collect();
-        let responses = VersionResponses { version: 1, requests: 0, errors: 0, samples, probes: Vec::new() };
+        let responses = VersionResponses { version: 1, samples, ..Default::default() };
         let nginx = cluster.view.service_by_name("nginx").unwrap().id.to_string();
         let services = is_http.then_some((nginx, vec![responses])).into_iter().collect();
         let reports = Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
@@ -172,15 +172,19 @@ fn few_requests_with_errors_are_observed_for_a_minute() {
 
 #[test]
 fn open_requests_delay_the_verdict_for_a_minute() {
-    for (uptime, expected) in [(9, (Some(Due), Updating)), (61, (Some(TooLittleEvidence), Completed))] {
-        let tasks = format!(
-            "status=updating/80s : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s"
-        );
-        let cluster = &mut cluster(CHECKED, &tasks);
-        let mut reports = responses_of(cluster, "web", &[(1, 80..90, false)]);
-        reports.received[0].1.services.values_mut().next().unwrap()[1].requests = 10;
+    let nginx =
+        "| nginx stack=s drover.balance_requests=80 drover.depends_on=web:service_started : 1→a running";
+    for (words, others, answering) in [("drover.balance_requests=80", "", "web"), ("", nginx, "nginx")] {
+        for (uptime, expected) in [(9, (Some(Due), Updating)), (61, (Some(TooLittleEvidence), Completed))] {
+            let cluster = &mut TestCluster::parse(&format!(
+                "cluster history=5 | node a | web stack=s v2 previous=v1 {words} status=updating/80s \
+                 : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s {others}"
+            ));
+            let mut reports = responses_of(cluster, answering, &[(1, 80..90, false)]);
+            reports.received[0].1.services.values_mut().flatten().for_each(|it| it.open_requests = 10);
 
-        assert_eq!(settle(cluster, &reports), expected, "{uptime}");
+            assert_eq!(settle(cluster, &reports), expected, "{answering} {uptime}");
+        }
     }
 }
 
@@ -253,7 +257,7 @@ fn responses_of(cluster: &TestCluster, service: &str, periods: &[(u32, Range<u32
             let ages_ms = (ages.start * 1000 + 1..ages.end * 1000).step_by(500);
             ages_ms.map(|age_ms| ResponseSample { age_ms, source: age_ms, is_error: *is_error })
         });
-        VersionResponses { version, requests: 0, errors: 0, samples: samples.collect(), probes: Vec::new() }
+        VersionResponses { version, samples: samples.collect(), ..Default::default() }
     });
     let id = cluster.view.service_by_name(service).unwrap().id.to_string();
     let services = [(id, versions.to_vec())].into();
@@ -431,7 +435,7 @@ fn service_behind_a_frontend_fails_by_errors_that_begin_with_its_update_and_last
             |age_ms| ResponseSample { age_ms, source: age_ms, is_error: errors.contains(&(age_ms / 1000)) };
         let interval_ms = if case.starts_with("few visitors") { 9_000 } else { 500 };
         let samples = (0..90_000).step_by(interval_ms).map(sample).collect();
-        let responses = VersionResponses { version: 1, requests: 0, errors: 0, samples, probes: Vec::new() };
+        let responses = VersionResponses { version: 1, samples, ..Default::default() };
         let services =
             [(cluster.view.service_by_name("nginx").unwrap().id.to_string(), vec![responses])].into();
         let reports = Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
@@ -454,13 +458,8 @@ fn old_replica_behind_a_frontend_hides_no_errors_of_the_new_one() {
         source: 0,
         is_error: index < 12 && index % 2 == 1,
     };
-    let responses = VersionResponses {
-        version: 1,
-        requests: 0,
-        errors: 0,
-        samples: (0..22).map(sample).collect(),
-        probes: Vec::new(),
-    };
+    let responses =
+        VersionResponses { version: 1, samples: (0..22).map(sample).collect(), ..Default::default() };
     let services = [(cluster.view.service_by_name("nginx").unwrap().id.to_string(), vec![responses])].into();
     let reports = Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
 

@@ -121,7 +121,7 @@ fn unanswered_request_counts_for_its_version_after_its_client_has_left() {
         eventually("the request has arrived", || !responses(&service.ingress, &[]).is_empty());
         drop(client);
 
-        assert_eq!(responses(&service.ingress, &[])[0].requests, 1);
+        assert_eq!(responses(&service.ingress, &[])[0].open_requests, 1);
     }
 }
 
