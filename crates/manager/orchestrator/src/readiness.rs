@@ -65,6 +65,13 @@ pub(crate) fn awaits_port_on_loopback(task: &Task) -> bool {
     task.status.listeners.as_ref().is_some_and(|it| it.loopback.intersects(&task.awaited_ports()))
 }
 
+/// Returns the target ports on which a task listens only at a loopback address, if it accepts clients on none of them.
+pub(crate) fn loopback_only_targets(task: &Task) -> Option<PortSet> {
+    let (listeners, targets) = (task.status.listeners.as_ref()?, &task.expected_ports.as_ref()?.targets);
+    let ports = listeners.loopback.intersection(targets);
+    (!ports.is_empty() && !listeners.open.intersects(targets)).then_some(ports)
+}
+
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before
 /// it did not listen on them either, as with a standby replica.
 pub(crate) fn has_started(slot: &Slot, task: &Task) -> bool {

@@ -250,7 +250,7 @@ fn lacks_room(view: &View, task: &Task) -> bool {
     task.is_live() && (image == "fits-never" || image.ends_with("fits-once") && has_earlier())
 }
 
-/// Images listen on their target ports, except for `deaf`, and `deaf-healthy`, which passes a health check.
+/// Images listen on their target ports, except for `loopback`, `deaf`, and `deaf-healthy`, which passes a health check.
 fn listeners(task: &Task, image: &str) -> Option<Arc<Listeners>> {
     if image == "undeclared-port" {
         return Some(Arc::new(Listeners { open: [8000].into_iter().collect(), ..Listeners::default() }));
@@ -259,6 +259,7 @@ fn listeners(task: &Task, image: &str) -> Option<Arc<Listeners>> {
     Some(Arc::new(match image {
         "deaf" => Listeners { closed: targets, ..Listeners::default() },
         "deaf-healthy" => Listeners::default(),
+        "loopback" => Listeners { closed: targets.clone(), loopback: targets, ..Listeners::default() },
         _ => Listeners { open: targets, ..Listeners::default() },
     }))
 }

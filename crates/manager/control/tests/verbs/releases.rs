@@ -3,6 +3,7 @@
 use control::{ErrorKind, ReleaseRequest, RollbackTarget};
 use model::ReleaseState::{self, Cancelled, Failed, Queued, Running, Succeeded, Superseded};
 use model::{FormatVersion, NetworkSpec, ReleaseFailureAction, ReleaseId, ReleaseStep};
+use orchestrator::revision;
 
 use crate::planned_cluster::PlannedCluster;
 use crate::support::{Cluster, spec, spec_in_stack};
@@ -206,6 +207,26 @@ async fn scaling_to_the_present_count_keeps_it_and_resumes_nothing() {
         assert_eq!(cluster.status("web"), status);
         cluster.run(40).await;
         assert_eq!(cluster.manager.service("web").spec.replicas(), Some(3), "{image}");
+    }
+}
+
+#[tokio::test]
+async fn first_deployment_that_listens_only_on_loopback_fails() {
+    for entry_point in ["publish=8080:80", "drover.route=http://a.test"] {
+        let mut cluster = PlannedCluster::with(&[]).await;
+
+        let id = release(&cluster, &format!("web image=loopback {entry_point}")).await;
+
+        cluster.run(50).await;
+        assert_eq!(states(&cluster, [id]), [Running], "{entry_point}");
+        let (view, web) = (cluster.manager.view(), cluster.manager.service("web"));
+        let (since, now) = (model::Timestamp(0), cluster.manager.control.proposer().now());
+        let phase = revision::progress(&view, &web, revision::Operation::Update, since, now).phase;
+        assert!(matches!(phase, revision::Phase::Verifying(_)), "{phase:?}");
+        cluster.run(20).await;
+        assert_eq!(states(&cluster, [id]), [Failed], "{entry_point}");
+        let reason = cluster.manager.view().release(id).unwrap().failure.clone().unwrap().reason;
+        assert!(reason.ends_with("port 80, except on a loopback address"), "{reason}");
     }
 }
 
@@ -612,7 +633,7 @@ async fn rollback_of_only_a_migration_abandons_it() {
     release(&cluster, &shop("bad restart=none", "v1")).await;
     cluster.run(20).await;
     let is_abandoned =
-        || orchestrator::revision::is_abandoned(&cluster.manager.view(), &cluster.manager.service("migrate"));
+        || revision::is_abandoned(&cluster.manager.view(), &cluster.manager.service("migrate"));
     assert!(!is_abandoned());
 
     let target = RollbackTarget::Stack { name: "shop".into(), number: None };

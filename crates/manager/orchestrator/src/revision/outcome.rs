@@ -3,15 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Mode, Revision, RevisionEvent, RevisionState, Service, Task, TaskState, Timestamp, UpdateState};
+use model::{
+    Failure, FailureCause, Mode, Revision, RevisionEvent, RevisionState, Service, Task, TaskState, Timestamp,
+    UpdateState,
+};
 use store::{Env, View};
 
 use crate::revision::{failure, history};
-use crate::rollout;
 use crate::scope::Scope;
+use crate::{readiness, rollout};
 
 /// The number of ready tasks that are examined, so that the start of a large service takes linear time.
 const EXAMINED_TASKS_MAX: usize = 16;
+/// The time for which first replicas may listen only at a loopback address, as a database does while it initializes its data.
+const LOOPBACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the state that the requested revision of a service has reached. Failed tasks are looked for in `scope`.
 pub(super) fn next_state(
@@ -31,10 +36,26 @@ pub(super) fn next_state(
         Some(RevisionEvent::Succeeded)
     } else if let Some(failure) = failure::of_tasks(view, service, scope, revision.at) {
         Some(RevisionEvent::Failed(failure))
+    } else if let Some((_, failure)) = loopback_failure(view, service).filter(|(time, _)| *time <= now) {
+        Some(RevisionEvent::Failed(failure))
     } else {
         (!service.is_blocked()).then_some(RevisionEvent::Started)
     };
     event.into_iter().fold(state, RevisionState::after)
+}
+
+/// Returns the failure of a replica that no client can reach, with the time from which it counts. An update judges its own.
+pub(super) fn loopback_failure(view: &View, service: &Service) -> Option<(Timestamp, Failure)> {
+    if service.has_pending_update() || service.is_rolling_out() || service.spec.mode.is_job() {
+        return None;
+    }
+    let running = tasks(view, service).filter(|task| task.is_live() && task.is_in_service());
+    running.take(EXAMINED_TASKS_MAX).find_map(|task| {
+        let ports = readiness::loopback_only_targets(task)?;
+        let message = format!("task {} does not listen on {ports}, except on a loopback address", task.id);
+        let failure = Failure { cause: FailureCause::Tasks, message, task: Some(task.id) };
+        Some((rollout::running_since(task).plus(LOOPBACK_TIMEOUT), failure))
+    })
 }
 
 /// Returns the time from which the spec counts as a success, unless a task changes before.
@@ -94,6 +115,9 @@ fn monitor_ends<'a>(
 }
 
 pub(super) fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
+    if readiness::loopback_only_targets(task).is_some() {
+        return None;
+    }
     rollout::monitor_end(task, service, monitor(service))
 }
 

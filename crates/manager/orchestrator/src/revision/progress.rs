@@ -185,6 +185,16 @@ impl Judge<'_> {
         // A write that starts no task gets the same time to take effect.
         let has_new_task = replicas.tasks().any(|task| self.is_new(task));
         let earliest = if has_new_task { Timestamp(0) } else { self.service.meta.updated_at.plus(monitor) };
+        if has_new_task
+            && self.operation != Operation::Scale
+            && let Some((time, failure)) = outcome::loopback_failure(self.view, self.service)
+        {
+            return if time <= self.now {
+                Phase::Failed(failure)
+            } else {
+                Phase::Verifying(time.duration_since(self.now))
+            };
+        }
         match self.watch(&awaited, replicas, monitor, earliest) {
             Phase::Succeeded | Phase::AwaitingPorts if is_updating => Phase::Verifying(Duration::ZERO),
             phase => phase,
