@@ -79,6 +79,7 @@ mod spec_change;
 mod stack_record;
 mod stack_restore;
 mod stack_writes;
+mod target_ports;
 mod traefik;
 mod unsupported;
 mod upgrade_lock;

@@ -164,6 +164,7 @@ impl Control {
         spec: ServiceSpec,
     ) -> Result<Vec<Change>, Error> {
         let mut spec = self.check_update(view, service, read_version, spec)?;
+        crate::target_ports::check(view, service, &spec)?;
         let accepts_once = !model::Risk::accepted_once_in(&spec.labels).is_empty();
         let service = Service { recorded_risks: self.check_risks(view, &mut spec)?, ..service.clone() };
         if accepts_once && *service.requested_spec() == spec {

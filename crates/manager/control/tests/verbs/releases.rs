@@ -231,6 +231,21 @@ async fn first_deployment_that_listens_only_on_loopback_fails() {
 }
 
 #[tokio::test]
+async fn port_on_which_the_unchanged_program_does_not_listen_is_refused() {
+    for entry_point in ["publish=8080:", "drover.route=http://a.test drover.route.port="] {
+        let cluster = deployed(&format!("web image=v1 {entry_point}8000")).await;
+        let control = &cluster.manager.control;
+
+        let mistyped = control.create_release(request(&format!("web image=v1 {entry_point}800"))).await;
+        let moved = control.create_release(request(&format!("web image=v2 {entry_point}9000"))).await;
+
+        let refusal = mistyped.unwrap_err().message;
+        assert!(refusal.contains("listen on port 8000, and not on port 800:"), "{refusal}");
+        assert!(moved.is_ok(), "{moved:?}");
+    }
+}
+
+#[tokio::test]
 async fn task_in_its_start_period_is_progress() {
     let mut cluster = deployed("web image=v1").await;
 
