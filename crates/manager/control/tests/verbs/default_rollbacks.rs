@@ -160,29 +160,31 @@ async fn service_that_keeps_its_image_keeps_its_new_dependency() {
 }
 
 #[tokio::test]
-async fn image_behind_a_service_that_answers_worse_is_not_healthy() {
-    let mut cluster = deployed("app image=v1 | web after=app image=v1").await;
-    let request = plain_request("app image=v2 | web after=app image=v3");
-    let id = cluster.manager.control.create_release(request).await.unwrap().id;
-    while cluster.running("web") != "v3" {
-        assert_eq!(states(&cluster, [id]), [Running]);
-        cluster.run(1).await;
+async fn image_behind_a_rejected_service_returns_unless_that_has_new_code() {
+    for (new_image, expected) in [("v3".to_owned(), "v1"), (format!("{BUILT}web:3"), "v2")] {
+        let mut cluster = deployed("app image=v1 | web after=app image=v1").await;
+        let request = plain_request(&format!("app image=v2 | web after=app image={new_image}"));
+        let id = cluster.manager.control.create_release(request).await.unwrap().id;
+        while cluster.running("web") != new_image {
+            assert_eq!(states(&cluster, [id]), [Running]);
+            cluster.run(1).await;
+        }
+
+        let mut web = Service::clone(&cluster.manager.service("web"));
+        web.request_check.record(Verdict {
+            started_at: web.update_status.as_ref().and_then(|it| it.started_at).unwrap(),
+            revision: web.revisions.active.unwrap(),
+            version: web.spec_version,
+            state: VerdictState::Worse,
+            fails_update: true,
+            ..Verdict::default()
+        });
+        cluster.manager.put(vec![Change::Put(web.into())]).await;
+        cluster.run(60).await;
+
+        assert_eq!(states(&cluster, [id]), [Failed]);
+        assert_eq!(["app", "web"].map(|name| cluster.running(name)), [expected, "v1"]);
     }
-
-    let mut web = Service::clone(&cluster.manager.service("web"));
-    web.request_check.record(Verdict {
-        started_at: web.update_status.as_ref().and_then(|it| it.started_at).unwrap(),
-        revision: web.revisions.active.unwrap(),
-        version: web.spec_version,
-        state: VerdictState::Worse,
-        fails_update: true,
-        ..Verdict::default()
-    });
-    cluster.manager.put(vec![Change::Put(web.into())]).await;
-    cluster.run(60).await;
-
-    assert_eq!(states(&cluster, [id]), [Failed]);
-    assert_eq!(["app", "web"].map(|name| cluster.running(name)), ["v1"; 2]);
 }
 
 #[tokio::test]

@@ -163,7 +163,7 @@ fn is_healthy_everywhere(view: &View, release: &Release, image: &str) -> bool {
 }
 
 /// Returns `true` for the service that has failed a release. If its responses did, it may only have passed on the errors
-/// of a service that it calls.
+/// of a service that it calls, unless its own new code explains them, or the visitors of that service judge it.
 fn is_blamed(view: &View, release: &Release, name: &str) -> bool {
     let Some(failure) = &release.failure else { return false };
     let is_called_by_rejected = || {
@@ -172,7 +172,12 @@ fn is_blamed(view: &View, release: &Release, name: &str) -> bool {
         let mut verdicts = culprit.request_check.verdicts.iter();
         let is_rejected =
             verdicts.any(|it| it.revision == revision.number && it.state == VerdictState::Worse);
-        Some(is_rejected && may_call(view, culprit, view.service_by_name(name)?))
+        let rejected = &view.revision(revision)?.spec;
+        let before = view.revisions_of_service(revision.service).rfind(|it| it.id.number < revision.number);
+        let has_new_code = is_built_in_cluster(view, rejected)
+            && before.is_none_or(|it| image_of(&it.spec) != image_of(rejected));
+        let called = view.service_by_name(name)?;
+        Some(is_rejected && !has_new_code && !called.spec.is_proxied() && may_call(view, culprit, called))
     };
     failure.service == name || is_called_by_rejected() == Some(true)
 }
