@@ -27,8 +27,8 @@ pub(crate) fn check(view: &View, service: &Service, spec: &ServiceSpec) -> Resul
         let (served, wanted) = (targets(former).intersection(&open), targets(spec));
         if !served.is_empty() && !wanted.is_empty() && !wanted.intersects(&open) {
             let text = format!(
-                "its replicas listen on {served}, and not on {wanted}: correct the target port, or change it together \
-                 with the program or with `drover service update --force`"
+                "its replicas listen on {served}, and not on {wanted}: correct the target port, change it together \
+                 with the program, or first apply it with `drover service update --force`"
             );
             return Err(Error::new(ErrorKind::FailedPrecondition, text));
         }

@@ -66,10 +66,11 @@ pub(crate) fn awaits_port_on_loopback(task: &Task) -> bool {
 }
 
 /// Returns the target ports on which a task listens only at a loopback address, if it accepts clients on none of them.
+/// A database does so for as long as it initializes its data, which must not be interrupted.
 pub(crate) fn loopback_only_targets(task: &Task) -> Option<PortSet> {
     let (listeners, targets) = (task.status.listeners.as_ref()?, &task.expected_ports.as_ref()?.targets);
     let ports = listeners.loopback.intersection(targets);
-    (!ports.is_empty() && !listeners.open.intersects(targets)).then_some(ports)
+    (!ports.is_empty() && !listeners.open.intersects(targets) && !task.has_exclusive_mount()).then_some(ports)
 }
 
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before

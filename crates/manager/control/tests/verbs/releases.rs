@@ -231,6 +231,16 @@ async fn first_deployment_that_listens_only_on_loopback_fails() {
 }
 
 #[tokio::test]
+async fn port_on_loopback_that_was_never_served_fails_no_update() {
+    let mut cluster = deployed("worker image=deaf publish=9229:9229").await;
+
+    let id = release(&cluster, "worker image=loopback publish=9229:9229").await;
+    cluster.run(90).await;
+
+    assert_eq!(states(&cluster, [id]), [Succeeded]);
+}
+
+#[tokio::test]
 async fn port_on_which_the_unchanged_program_does_not_listen_is_refused() {
     for entry_point in ["publish=8080:", "drover.route=http://a.test drover.route.port="] {
         let cluster = deployed(&format!("web image=v1 {entry_point}8000")).await;

@@ -15,7 +15,7 @@ use crate::{readiness, rollout};
 
 /// The number of ready tasks that are examined, so that the start of a large service takes linear time.
 const EXAMINED_TASKS_MAX: usize = 16;
-/// The time for which first replicas may listen only at a loopback address, as a database does while it initializes its data.
+/// The time for which first replicas may listen only at a loopback address, as a program may while it initializes.
 const LOOPBACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the state that the requested revision of a service has reached. Failed tasks are looked for in `scope`.
@@ -44,9 +44,14 @@ pub(super) fn next_state(
     event.into_iter().fold(state, RevisionState::after)
 }
 
-/// Returns the failure of a replica that no client can reach, with the time from which it counts. An update judges its own.
+/// Returns the failure of a new service with a replica that no client can reach, and the time from which it counts.
+/// An update judges only the ports that its predecessor has served.
 pub(super) fn loopback_failure(view: &View, service: &Service) -> Option<(Timestamp, Failure)> {
-    if service.has_pending_update() || service.is_rolling_out() || service.spec.mode.is_job() {
+    if service.has_pending_update()
+        || service.is_rolling_out()
+        || service.spec.mode.is_job()
+        || has_ever_succeeded(view, service)
+    {
         return None;
     }
     let running = tasks(view, service).filter(|task| task.is_live() && task.is_in_service());
@@ -56,6 +61,10 @@ pub(super) fn loopback_failure(view: &View, service: &Service) -> Option<(Timest
         let failure = Failure { cause: FailureCause::Tasks, message, task: Some(task.id) };
         Some((rollout::running_since(task).plus(LOOPBACK_TIMEOUT), failure))
     })
+}
+
+fn has_ever_succeeded(view: &View, service: &Service) -> bool {
+    view.revisions_of_service(service.id).any(|revision| revision.state == RevisionState::Succeeded)
 }
 
 /// Returns the time from which the spec counts as a success, unless a task changes before.
@@ -111,13 +120,16 @@ fn monitor_ends<'a>(
     view: &'a View,
     service: &'a Service,
 ) -> impl Iterator<Item = (&'a Arc<Task>, Timestamp)> {
-    tasks(view, service).filter_map(|task| Some((task, monitor_end(service, task)?))).take(EXAMINED_TASKS_MAX)
+    let counts = move |task: &&Arc<Task>| {
+        readiness::loopback_only_targets(task).is_none() || has_ever_succeeded(view, service)
+    };
+    tasks(view, service)
+        .filter(counts)
+        .filter_map(|task| Some((task, monitor_end(service, task)?)))
+        .take(EXAMINED_TASKS_MAX)
 }
 
 pub(super) fn monitor_end(service: &Service, task: &Task) -> Option<Timestamp> {
-    if readiness::loopback_only_targets(task).is_some() {
-        return None;
-    }
     rollout::monitor_end(task, service, monitor(service))
 }
 
