@@ -136,9 +136,10 @@ impl Recorder {
     }
 
     pub(crate) fn record_request(&self, source: u32) {
-        if let Some(slot) = self.unanswered.get(self.unanswered_count.fetch_add(1, Relaxed)) {
-            slot.store((self.created_at.elapsed().as_secs() << 32) | u64::from(source), Relaxed);
-        }
+        // The last slot has the latest request.
+        let index = self.unanswered_count.fetch_add(1, Relaxed).min(UNANSWERED_MAX - 1);
+        self.unanswered[index]
+            .store((self.created_at.elapsed().as_secs() << 32) | u64::from(source), Relaxed);
     }
 
     /// Records that a request has had a result, or that a replica has sent anything in response to it.
@@ -198,7 +199,11 @@ impl Recorder {
         let mut responses =
             Responses { version: self.version, requests, errors, open_requests: 0, samples, probes };
         let count = self.unanswered_count.load(Relaxed);
-        for request in self.unanswered.iter().take(count).map(|slot| slot.load(Relaxed)) {
+        let unanswered = self.unanswered.iter().take(count).map(|slot| slot.load(Relaxed));
+        // Their errors have the time of the latest one, so that they do not count against a later update.
+        let latest_ms = (unanswered.clone().max().unwrap_or_default() >> 32) * 1000;
+        let age_ms = now_ms.saturating_sub(latest_ms).try_into().unwrap_or(u32::MAX);
+        for request in unanswered {
             if Duration::from_secs(request >> 32) + timeout > Duration::from_millis(now_ms) {
                 responses.open_requests += 1;
             } else if count >= UNANSWERED_MIN {
@@ -208,7 +213,7 @@ impl Recorder {
                 if responses.samples.len() == FIRST_SAMPLES + LATEST_SAMPLES {
                     responses.samples.remove(FIRST_SAMPLES);
                 }
-                responses.samples.push(Sample { age_ms: 0, source: request as u32, is_error: true });
+                responses.samples.push(Sample { age_ms, source: request as u32, is_error: true });
             }
         }
         responses
@@ -284,6 +289,22 @@ mod tests {
             let counts = responses.first().map(|it| (it.open_requests, it.errors, it.samples.len()));
             assert_eq!(counts, expected, "{case}");
         }
+    }
+
+    #[test]
+    fn overdue_requests_are_as_old_as_the_latest_unanswered_one() {
+        let mut recorder = Recorder::new(1);
+        (0..10).for_each(|source| recorder.record_request(source));
+        recorder.created_at -= Duration::from_secs(3600);
+        let old_count = |recorder: &Recorder| {
+            let samples = recorder.read(ANSWER_TIMEOUT).samples;
+            (samples.len(), samples.iter().filter(|it| it.age_ms >= 3_600_000).count())
+        };
+        assert_eq!(old_count(&recorder), (10, 10));
+
+        recorder.record_request(0);
+
+        assert_eq!(old_count(&recorder), (9, 0));
     }
 
     #[test]

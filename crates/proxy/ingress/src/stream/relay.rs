@@ -173,6 +173,10 @@ pub(crate) async fn relay(
         if to_client.is_eof {
             // A regular end is an answer too, and it was already forwarded to the client.
             opening = None;
+            // The end that follows that of the client says nothing: the request may have hung.
+            if !to_backend.is_eof {
+                Transferred::Bytes(&[]).record_out(counted, statuses);
+            }
         }
         if !has_reported && next_turn.as_mut().poll(context).is_ready() {
             acknowledge(server);

@@ -1,5 +1,6 @@
 //! Two versions of a service: their responses, probes and assets.
 
+use std::io::{Read, Write};
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
@@ -12,7 +13,7 @@ use crate::http2;
 use crate::overload::limited;
 use crate::routes::EdgeProxy;
 use crate::service::{ID, Service, table};
-use crate::support::{eventually, refusing, wait};
+use crate::support::{connect, eventually, refusing, wait};
 
 const NOT_FOUND: &str = "HTTP/1.1 404 Not Found\r\nContent-Length: 4\r\n\r\nnone";
 const ERROR: &str = "HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n";
@@ -123,6 +124,21 @@ fn unanswered_request_counts_for_its_version_after_its_client_has_left() {
 
         assert_eq!(responses(&service.ingress, &[])[0].open_requests, 1);
     }
+}
+
+#[test]
+fn request_that_its_server_closes_on_a_plain_port_is_not_open() {
+    let service = Service::start(Bytes, Policy::default(), &[]);
+    let mut table = table(service.port, Bytes, Policy::default(), &[]);
+    table.ports.get_mut(&service.port).unwrap().tcp.as_mut().unwrap().backends =
+        backends(&[(2, web(|_| None))]);
+    assert!(service.ingress.apply(table).is_empty());
+    let mut client = connect(service.port);
+
+    client.write_all(GET.as_bytes()).unwrap();
+
+    assert_eq!(client.read(&mut [0]).unwrap(), 0);
+    assert_eq!(responses(&service.ingress, &[]), []);
 }
 
 #[test]
