@@ -102,8 +102,8 @@ fn check_other_services(
     }
     ensure!(
         others.is_empty(),
-        "stack {stack} was last deployed with `{}`, and has services of other files: {}: name the files with -c, or \
-         remove these services with `drover service rm`",
+        "stack {stack} was last deployed with `{}`, and has services of other files: {}: name the files that you \
+         mean with -c; only if these services are obsolete, remove them with `drover service rm`",
         escape::line(&flags(&record.files)),
         escape::line(&others.join(", "))
     );
