@@ -82,14 +82,20 @@ pub(super) async fn distribution(
             break;
         }
         result = match (result, app.backend.distribution(image, auth).await) {
-            // One login may be refused while another finds no such tag, and the user has to see both.
-            (Err(earlier), Err(error)) if !earlier.message.contains(&error.message) => {
-                Err(ApiError::new(earlier.status, format!("{earlier}; with other credentials: {error}")))
-            }
+            (Err(earlier), Err(error)) => Err(combine_errors(earlier, &error)),
             (earlier, next) => next.or(earlier),
         };
     }
     result
+}
+
+/// One login may be refused while another finds no such tag. The user sees both, and the status is that of the answer.
+fn combine_errors(earlier: ApiError, later: &ApiError) -> ApiError {
+    if earlier.message.contains(&later.message) {
+        return earlier;
+    }
+    let status = if later.status == Status::NotFound { later.status } else { earlier.status };
+    ApiError::new(status, format!("{earlier}; with other credentials: {later}"))
 }
 
 /// Clients ask for a digest before they name a service, so the logins of all stacks that the user may deploy count.
@@ -102,4 +108,20 @@ pub(super) fn credentials(app: &App, image: &str, own: &RegistryAuth) -> Result<
     let own = (!own.is_anonymous()).then(|| model::RegistryAuth(own.to_header()));
     let chosen = model::choose_credentials(image, granted, own.as_ref());
     Ok(chosen.into_iter().filter_map(|auth| RegistryAuth::from_header(&auth.0).ok()).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_tag_is_reported_although_another_login_is_refused() {
+        let refused = || ApiError::new(Status::Unauthorized, "expired");
+        let missing = || ApiError::new(Status::NotFound, "no such tag");
+
+        for error in [combine_errors(refused(), &missing()), combine_errors(missing(), &refused())] {
+            assert_eq!(error.status, Status::NotFound);
+            assert!(error.message.contains("expired") && error.message.contains("no such tag"), "{error}");
+        }
+    }
 }
