@@ -184,7 +184,7 @@ components:
         Version: {type: integer}
         Requests: {type: integer, description: 'The attempts that have reached a replica, without probes.'}
         Errors: {type: integer, description: 'Those with an error response, a timeout or a broken connection.'}
-        OpenRequests: {type: integer, description: 'The first requests since the last answer, unless they are overdue and count as errors.'}
+        OpenRequests: {type: integer, description: 'The requests since the last success that have no result.'}
         Samples: {type: array, items: {$ref: '#/components/schemas/ResponseSample'}}
         Probes: {type: array, items: {$ref: '#/components/schemas/ResponseSample'}}
 

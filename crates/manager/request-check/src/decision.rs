@@ -169,11 +169,26 @@ fn has_outage(
         .chain(gap::end(view, service, now))
         .chain(gap::of_kept_connections(view, service, now))
         .fold(verdict.started_at, Timestamp::max);
-    let awaits_first_response =
-        evidence.has_open_requests && requests.new.is_empty() && !requests.old.is_empty();
-    if awaits_first_response && now < start.plus(outage::EVIDENCE_TIMEOUT) {
-        return None;
+    if has_lasting_errors(view, service, evidence, start, now)? {
+        return Some(true);
     }
+    outage::is_silent(
+        outage::baseline(&requests.old),
+        &requests.new,
+        evidence.open_requests,
+        now.duration_since(start),
+    )
+}
+
+/// Like [`has_outage`], from the responses alone. `start` is the time from which the new version has to succeed.
+fn has_lasting_errors(
+    view: &View,
+    service: &Service,
+    evidence: &Evidence,
+    start: Timestamp,
+    now: Timestamp,
+) -> Option<bool> {
+    let requests = &evidence.requests;
     // On a plain TCP port, clients that keep their connections reach the new version only once the old one has stopped.
     // The orchestrator then asks for another verdict.
     let old_responses = requests.old.iter().filter(|sample| sample.at >= start).count();

@@ -30,8 +30,8 @@ pub(crate) struct Evidence {
     pub old: RequestCounts,
     /// Set if the old replicas may run the new code too, since project files are delivered in place.
     pub shares_files: bool,
-    /// Set if the last requests to the new version are neither answered nor overdue.
-    pub has_open_requests: bool,
+    /// The requests to the new version that have no result.
+    pub open_requests: u64,
 }
 
 impl Evidence {
@@ -48,7 +48,11 @@ impl Evidence {
                 add_counts(&mut evidence.old, (old.requests, old.errors), &old.probes);
             }
             if let Some(new) = find(report, service, verdict.version) {
-                evidence.has_open_requests |= new.open_requests > 0;
+                let open = u64::from(new.open_requests);
+                evidence.open_requests += open;
+                if new.samples.is_empty() {
+                    add_counts(&mut evidence.new, (open, open), &[]);
+                }
                 evidence.requests.new.extend(convert(&new.samples, *at));
                 evidence.probes.new.extend(convert(&new.probes, *at));
                 add_counts(&mut evidence.new, (new.requests, new.errors), &new.probes);
@@ -99,11 +103,11 @@ impl Reports {
         self.received.iter().any(|(_, report)| find(report, service, version).is_some())
     }
 
-    /// Returns `true` if the last requests to the current version of a service are neither answered nor overdue.
-    pub fn has_open_requests(&self, service: &Service) -> bool {
-        let mut of_nodes =
+    /// Returns the number of requests to the current version of a service that have no result.
+    pub fn open_requests(&self, service: &Service) -> u64 {
+        let of_nodes =
             self.received.iter().filter_map(|(_, report)| find(report, service, service.spec_version));
-        of_nodes.any(|responses| responses.open_requests > 0)
+        of_nodes.map(|responses| u64::from(responses.open_requests)).sum()
     }
 
     /// Returns the samples of the current version of a service, in no order.

@@ -58,11 +58,8 @@ pub(crate) fn decide(
     let gap_end = gap::of_backends(view, service, now).max(gap::of_kept_connections(view, service, now));
     let start = start.max(gap_end.unwrap_or_default());
     let (old, mut new): (_, Vec<Sample>) = samples.into_iter().partition(|sample| sample.at < start);
-    let awaits_response =
-        new.is_empty() && !old.is_empty() && frontends.iter().any(|it| reports.has_open_requests(it));
-    if awaits_response && now < start.plus(outage::EVIDENCE_TIMEOUT) {
-        return None;
-    }
+    let open_requests = frontends.iter().map(|frontend| reports.open_requests(frontend)).sum();
+    let is_silent = outage::is_silent(verdict.old, &new, open_requests, now.duration_since(start));
     // Old replicas may have sent all successes. Few visitors could not prove that only a part of the requests fails.
     let has_old_replica = view
         .tasks_of_service(service.id)
@@ -75,6 +72,10 @@ pub(crate) fn decide(
     }
     let samples = Samples { old, new, ..Samples::default() };
     let state = outage::judge(verdict.old, &samples, start, now)?;
+    if state != VerdictState::Worse && is_silent? {
+        let new = RequestCounts { requests: open_requests, errors: open_requests };
+        return Some(Verdict { state: VerdictState::Worse, fails_update: true, new, ..verdict });
+    }
     Some(Verdict {
         state,
         fails_update: state == VerdictState::Worse,

@@ -12,7 +12,9 @@ use crate::comparison::{Sample, Samples, error_count, last};
 /// The time for new replicas to warm up, and for frontends to connect again.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest wait for further requests.
-pub(crate) const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
+const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest wait for the first success while requests are open. It leaves time for a slow start, and for long polls.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(90);
 /// The number of responses before the update with which it is compared. Earlier ones may be those of another update.
 const BASELINE_COUNT: usize = 16;
 /// The number of successes before the update, and of errors without any success after it, that show an outage.
@@ -54,6 +56,19 @@ pub(crate) fn judge(
         && new.len() >= RESPONSES_MIN
         && error_count(&new) == new.len();
     Some(if has_never_worked { VerdictState::Worse } else { VerdictState::TooLittleEvidence })
+}
+
+/// Returns whether several requests have stayed open without any success among `new`, or `None` while that needs more time.
+pub(crate) fn is_silent(
+    before: RequestCounts,
+    new: &[Sample],
+    open_requests: u64,
+    uptime: Duration,
+) -> Option<bool> {
+    if open_requests == 0 || !is_healthy(before) || error_count(new) < new.len() {
+        return Some(false);
+    }
+    (uptime >= SILENCE_TIMEOUT).then_some(open_requests >= RESPONSES_MIN as u64)
 }
 
 /// Returns the time after the start by which the next visitor is expected: one and a half of the usual intervals, unless visits

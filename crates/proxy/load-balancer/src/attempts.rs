@@ -33,8 +33,6 @@ pub struct Attempts {
     /// The end of its time in the queue, from the first wait on.
     pub(crate) deadline: Option<Instant>,
     pub(crate) had_backend: bool,
-    /// The time at which a request with a source got its first backend.
-    began_at: Option<Instant>,
     pub(crate) refusals: u32,
     reserved: Option<BackendGuard>,
     has_arrived: bool,
@@ -53,7 +51,6 @@ impl Attempts {
             not_found_on: None,
             deadline: None,
             had_backend: false,
-            began_at: None,
             refusals: 0,
             reserved: None,
             has_arrived: false,
@@ -99,7 +96,7 @@ impl Attempts {
         if let Some(source) = self.source
             && !member.backend.is_fallback
         {
-            member.responses.record(source, class, self.began_at.map(|at| at.elapsed()).unwrap_or_default());
+            member.responses.record(source, class);
         }
     }
 
@@ -164,12 +161,8 @@ impl Attempts {
 
     pub(crate) fn record(&mut self, guard: &BackendGuard) {
         self.tried.add(guard.member().id);
-        if let Some(source) = self.source
-            && !self.had_backend
-            && !guard.backend().is_fallback
-        {
-            self.began_at = Some(Instant::now());
-            guard.member().responses.record_request(source);
+        if self.source.is_some() && !self.had_backend && !guard.backend().is_fallback {
+            guard.member().responses.record_request();
         }
         self.had_backend = true;
     }

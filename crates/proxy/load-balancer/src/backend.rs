@@ -233,14 +233,14 @@ impl PoolMember {
     }
 
     /// Records a request in a TCP connection for the version of this backend.
-    pub fn record_relayed_request(&self, source: u32) {
-        self.responses.record_request(source);
+    pub fn record_relayed_request(&self) {
+        self.responses.record_request();
     }
 
     /// Records the first bytes that follow such a request, with their status if they begin a final response.
-    pub fn record_relayed_answer(&self, source: u32, status: Option<u16>, duration: Duration) {
+    pub fn record_relayed_answer(&self, source: u32, status: Option<u16>) {
         match status {
-            Some(status) => self.responses.record(source, ResponseClass::of(status, None), duration),
+            Some(status) => self.responses.record(source, ResponseClass::of(status, None)),
             None => self.responses.record_answer(),
         }
     }

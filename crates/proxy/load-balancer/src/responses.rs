@@ -1,13 +1,10 @@
 //! Counts and samples the responses of each version of a service, in bounded memory.
-//!
-//! A program may accept connections and answer none. So the requests since the last answer of a version count too, and
-//! are errors once they are overdue, whether or not their clients still wait.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
@@ -20,13 +17,11 @@ const LATEST_SAMPLES: usize = 128;
 /// The limit of samples per interval, so that they cover some seconds under any load.
 const SAMPLES_PER_INTERVAL: usize = 5;
 const INTERVAL_MS: u64 = 100;
-/// The requests since the last answer that are remembered. That many errors show a worse version.
-const UNANSWERED_MAX: usize = 10;
-/// Fewer ones are no errors, since their clients may have left at once.
-const UNANSWERED_MIN: usize = 3;
-/// The time for an answer, which lets a program warm up.
-/// It is twice that of the slowest sample if that is longer, as with long polls.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The requests that a version gets before its first answer, whatever its load.
+const FIRST_REQUESTS: u32 = 5;
+/// The time after the latest request for which a version that has answered before has open requests. It exceeds the timeout
+/// of nginx, and is below the silence that managers tolerate, so that no request before an update can fail it.
+const OPEN_REQUESTS_LIFETIME_MS: u64 = 75_000;
 
 /// The responses of one version of a service on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +30,7 @@ pub struct Responses {
     /// The attempts that have reached a replica, without probes.
     pub requests: u64,
     pub errors: u64,
-    /// The first requests since the last answer, unless they are overdue.
+    /// The requests since the last success that have no result, whether or not their clients still wait.
     #[serde(default)]
     pub open_requests: u32,
     /// The first and the latest samples, oldest first. They are chosen regardless of their result.
@@ -70,9 +65,8 @@ pub(crate) struct Recorder {
     samples: Mutex<Samples>,
     probes: Mutex<Samples>,
     has_answered: AtomicBool,
-    unanswered_count: AtomicUsize,
-    /// The start in seconds after `created_at` in the upper half, and the source in the lower one. Requests take no lock.
-    unanswered: [AtomicU64; UNANSWERED_MAX],
+    open_requests: AtomicU32,
+    last_request_at_ms: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -83,7 +77,6 @@ struct Entry {
     at_ms: u64,
     source: u32,
     class: ResponseClass,
-    duration: Duration,
 }
 
 impl Recorders {
@@ -112,8 +105,7 @@ impl Recorders {
     /// Returns those of these versions that have any request.
     pub(crate) fn read(&self, versions: &[u32]) -> Vec<Responses> {
         let all = lock(&self.0);
-        let timeout = all.iter().map(|it| it.longest_duration() * 2).fold(ANSWER_TIMEOUT, Duration::max);
-        let responses = all.iter().filter(|it| versions.contains(&it.version)).map(|it| it.read(timeout));
+        let responses = all.iter().filter(|it| versions.contains(&it.version)).map(|it| it.read());
         responses.filter(|it| it.requests > 0 || it.open_requests > 0 || !it.probes.is_empty()).collect()
     }
 }
@@ -130,34 +122,36 @@ impl Recorder {
             samples: Mutex::default(),
             probes: Mutex::default(),
             has_answered: AtomicBool::new(false),
-            unanswered_count: AtomicUsize::new(0),
-            unanswered: Default::default(),
+            open_requests: AtomicU32::new(0),
+            last_request_at_ms: AtomicU64::new(0),
         }
     }
 
-    pub(crate) fn record_request(&self, source: u32) {
-        // The last slot has the latest request.
-        let index = self.unanswered_count.fetch_add(1, Relaxed).min(UNANSWERED_MAX - 1);
-        self.unanswered[index]
-            .store((self.created_at.elapsed().as_secs() << 32) | u64::from(source), Relaxed);
+    pub(crate) fn record_request(&self) {
+        self.open_requests.fetch_add(1, Relaxed);
+        self.last_request_at_ms.store(self.now_ms(), Relaxed);
     }
 
-    /// Records that a request has had a result, or that a replica has sent anything in response to it.
+    /// Records a reaction to a request that is no error.
     pub(crate) fn record_answer(&self) {
-        self.unanswered_count.store(0, Relaxed);
-        if !self.has_answered.load(Relaxed) {
-            self.has_answered.store(true, Relaxed);
-        }
+        self.open_requests.store(0, Relaxed);
+        self.has_answered.store(true, Relaxed);
     }
 
     /// Returns `true` if it has got requests and answered none, but these are too few to judge it.
     pub(crate) fn needs_requests(&self) -> bool {
-        !self.has_answered.load(Relaxed) && (1..UNANSWERED_MAX).contains(&self.unanswered_count.load(Relaxed))
+        !self.has_answered.load(Relaxed) && (1..FIRST_REQUESTS).contains(&self.open_requests.load(Relaxed))
     }
 
-    pub(crate) fn record(&self, source: u32, class: ResponseClass, duration: Duration) {
-        self.record_answer();
-        self.record_entry(Entry { at_ms: self.now_ms(), source, class, duration });
+    pub(crate) fn record(&self, source: u32, class: ResponseClass) {
+        match class {
+            ResponseClass::Success => self.record_answer(),
+            // The others stay open, as when a server kills one hanging worker at a time.
+            ResponseClass::Error => {
+                _ = self.open_requests.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1))
+            }
+        }
+        self.record_entry(Entry { at_ms: self.now_ms(), source, class });
     }
 
     fn record_entry(&self, entry: Entry) {
@@ -177,7 +171,7 @@ impl Recorder {
     }
 
     pub(crate) fn record_probe(&self, source: u32, class: ResponseClass) {
-        lock(&self.probes).push(Entry { at_ms: self.now_ms(), source, class, duration: Duration::ZERO });
+        lock(&self.probes).push(Entry { at_ms: self.now_ms(), source, class });
     }
 
     /// Returns `true` while an ejection in favour of another version could leave too few samples to compare the two.
@@ -185,38 +179,19 @@ impl Recorder {
         lock(&self.samples).0.len() < FIRST_SAMPLES
     }
 
-    fn longest_duration(&self) -> Duration {
-        let samples = lock(&self.samples);
-        let successes = samples.0.iter().filter(|entry| entry.class == ResponseClass::Success);
-        successes.map(|entry| entry.duration).max().unwrap_or_default()
-    }
-
-    fn read(&self, timeout: Duration) -> Responses {
-        let now_ms = self.now_ms();
-        let [samples, probes] = [&self.samples, &self.probes].map(|it| lock(it).read(now_ms));
+    fn read(&self) -> Responses {
+        let [samples, probes] = [&self.samples, &self.probes].map(|it| lock(it).read(self.now_ms()));
         let errors = self.errors.load(Relaxed);
-        let requests = self.successes.load(Relaxed) + errors;
-        let mut responses =
-            Responses { version: self.version, requests, errors, open_requests: 0, samples, probes };
-        let count = self.unanswered_count.load(Relaxed);
-        let unanswered = self.unanswered.iter().take(count).map(|slot| slot.load(Relaxed));
-        // Their errors have the time of the latest one, so that they do not count against a later update.
-        let latest_ms = (unanswered.clone().max().unwrap_or_default() >> 32) * 1000;
-        let age_ms = now_ms.saturating_sub(latest_ms).try_into().unwrap_or(u32::MAX);
-        for request in unanswered {
-            if Duration::from_secs(request >> 32) + timeout > Duration::from_millis(now_ms) {
-                responses.open_requests += 1;
-            } else if count >= UNANSWERED_MIN {
-                responses.requests += 1;
-                responses.errors += 1;
-                // Managers read no more than that.
-                if responses.samples.len() == FIRST_SAMPLES + LATEST_SAMPLES {
-                    responses.samples.remove(FIRST_SAMPLES);
-                }
-                responses.samples.push(Sample { age_ms, source: request as u32, is_error: true });
-            }
+        let idle_ms = self.now_ms().saturating_sub(self.last_request_at_ms.load(Relaxed));
+        let has_expired = self.has_answered.load(Relaxed) && idle_ms > OPEN_REQUESTS_LIFETIME_MS;
+        Responses {
+            version: self.version,
+            requests: self.successes.load(Relaxed) + errors,
+            errors,
+            open_requests: if has_expired { 0 } else { self.open_requests.load(Relaxed) },
+            samples,
+            probes,
         }
-        responses
     }
 
     fn now_ms(&self) -> u64 {
@@ -251,78 +226,38 @@ mod tests {
         let recorder = Recorder::new(1);
 
         for source in 0..10_000_u32 {
-            recorder.record_entry(Entry {
-                at_ms: source.into(),
-                source,
-                class: ResponseClass::Error,
-                duration: Duration::ZERO,
-            });
+            recorder.record_entry(Entry { at_ms: source.into(), source, class: ResponseClass::Error });
         }
 
-        let Responses { requests, errors, samples, .. } = recorder.read(ANSWER_TIMEOUT);
+        let Responses { requests, errors, samples, .. } = recorder.read();
         assert_eq!((requests, errors, samples.len()), (10_000, 10_000, 192));
         assert_eq!([0, 4, 5, 63, 64, 191].map(|at| samples[at].source), [0, 4, 100, 1203, 7402, 9904]);
     }
 
+    /// `>` is a request, `+` a success, and `-` an error.
     #[test]
-    fn requests_since_the_last_answer_are_errors_once_they_are_overdue() {
-        for (case, count, age, old_duration, is_answered, expected) in [
-            ("starting", 99, 1, 0, false, Some((10, 0, 0))),
-            ("hanging", 99, 40, 0, false, Some((0, 10, 10))),
-            ("a client has left", 1, 40, 0, false, None),
-            ("long polls", 99, 40, 60, false, Some((10, 0, 0))),
-            ("answered", 99, 40, 0, true, None),
+    fn requests_since_the_last_success_are_open_until_they_fail_or_expire() {
+        for (events, idle_seconds, expected) in [
+            (">>>", 0, 3),
+            (">>>", 999, 3),
+            (">>>-", 0, 2),
+            (">--", 0, 0),
+            (">>>+", 0, 0),
+            (">+>>", 0, 2),
+            (">+>>", 999, 0),
         ] {
-            let recorders = Recorders::default();
-            recorders.get(1).record(0, ResponseClass::Success, Duration::from_secs(old_duration));
-            let mut new = Recorder::new(2);
-            new.record_answer();
-            (0..count).for_each(|source| new.record_request(source));
-            new.created_at -= Duration::from_secs(age);
-            if is_answered {
-                new.record_answer();
+            let mut recorder = Recorder::new(1);
+            for event in events.chars() {
+                match event {
+                    '>' => recorder.record_request(),
+                    '+' => recorder.record(0, ResponseClass::Success),
+                    _ => recorder.record(0, ResponseClass::Error),
+                }
             }
-            lock(&recorders.0).push(Arc::new(new));
+            recorder.created_at -= std::time::Duration::from_secs(idle_seconds);
 
-            let responses = recorders.read(&[2]);
-
-            let counts = responses.first().map(|it| (it.open_requests, it.errors, it.samples.len()));
-            assert_eq!(counts, expected, "{case}");
+            assert_eq!(recorder.read().open_requests, expected, "{events} {idle_seconds}");
         }
-    }
-
-    #[test]
-    fn overdue_requests_are_as_old_as_the_latest_unanswered_one() {
-        let mut recorder = Recorder::new(1);
-        (0..10).for_each(|source| recorder.record_request(source));
-        recorder.created_at -= Duration::from_secs(3600);
-        let old_count = |recorder: &Recorder| {
-            let samples = recorder.read(ANSWER_TIMEOUT).samples;
-            (samples.len(), samples.iter().filter(|it| it.age_ms >= 3_600_000).count())
-        };
-        assert_eq!(old_count(&recorder), (10, 10));
-
-        recorder.record_request(0);
-
-        assert_eq!(old_count(&recorder), (9, 0));
-    }
-
-    #[test]
-    fn overdue_requests_displace_other_samples() {
-        let recorder = Recorder::new(1);
-        for at_ms in 0..10_000 {
-            recorder.record_entry(Entry {
-                at_ms,
-                source: 0,
-                class: ResponseClass::Success,
-                duration: Duration::ZERO,
-            });
-        }
-        (0..10).for_each(|source| recorder.record_request(source));
-
-        let samples = recorder.read(Duration::ZERO).samples;
-
-        assert_eq!((samples.len(), samples.iter().filter(|it| it.is_error).count()), (192, 10));
     }
 
     #[test]
@@ -330,9 +265,7 @@ mod tests {
         let (recorders, versions) = (Recorders::default(), Vec::from_iter(1..10));
         let _backend = recorders.get(1);
 
-        versions
-            .iter()
-            .for_each(|version| recorders.get(*version).record(0, ResponseClass::Success, Duration::ZERO));
+        versions.iter().for_each(|version| recorders.get(*version).record(0, ResponseClass::Success));
 
         assert_eq!(Vec::from_iter(recorders.read(&versions).iter().map(|it| it.version)), [1, 6, 7, 8, 9]);
     }

@@ -39,7 +39,7 @@ pub struct VersionResponses {
     pub requests: u64,
     /// Of these, the ones with an error response, a timeout or a broken connection.
     pub errors: u64,
-    /// The first requests since the last answer, unless they are overdue and count as errors.
+    /// The requests since the last success that have no result.
     pub open_requests: u32,
     /// The first and the latest samples of these attempts, oldest first.
     pub samples: Vec<ResponseSample>,

@@ -171,17 +171,22 @@ fn few_requests_with_errors_are_observed_for_a_minute() {
 }
 
 #[test]
-fn open_requests_delay_the_verdict_for_a_minute() {
+fn open_requests_without_any_success_fail_an_update_after_90_s() {
     let nginx =
         "| nginx stack=s drover.balance_requests=80 drover.depends_on=web:service_started : 1→a running";
     for (words, others, answering) in [("drover.balance_requests=80", "", "web"), ("", nginx, "nginx")] {
-        for (uptime, expected) in [(9, (Some(Due), Updating)), (61, (Some(TooLittleEvidence), Completed))] {
+        for (uptime, open, expected) in [
+            (9, 5, (Some(Due), Updating)),
+            (80, 5, (Some(Due), Updating)),
+            (91, 5, (Some(Worse), Paused)),
+            (91, 2, (Some(TooLittleEvidence), Completed)),
+        ] {
             let cluster = &mut TestCluster::parse(&format!(
-                "cluster history=5 | node a | web stack=s v2 previous=v1 {words} status=updating/80s \
+                "cluster history=5 | node a | web stack=s v2 previous=v1 {words} status=updating/100s \
                  : 1→a shutdown to-shutdown v1, 1→a running {uptime}s made={uptime}s {others}"
             ));
-            let mut reports = responses_of(cluster, answering, &[(1, 80..90, false)]);
-            reports.received[0].1.services.values_mut().flatten().for_each(|it| it.open_requests = 10);
+            let mut reports = responses_of(cluster, answering, &[(1, 100..110, false)]);
+            reports.received[0].1.services.values_mut().flatten().for_each(|it| it.open_requests = open);
 
             assert_eq!(settle(cluster, &reports), expected, "{answering} {uptime}");
         }

@@ -107,9 +107,9 @@ impl Transferred<'_> {
     fn record_in(&self, counted: &BackendGuard, statuses: &mut StatusReader) {
         counted.count_in(self.count());
         if let Transferred::Bytes(bytes) = self
-            && let Some(source) = statuses.read_request(bytes)
+            && statuses.read_request(bytes).is_some()
         {
-            counted.member().record_relayed_request(source);
+            counted.member().record_relayed_request();
         }
     }
 
@@ -119,7 +119,7 @@ impl Transferred<'_> {
         if let Transferred::Bytes(bytes) = self
             && let Some(answer) = statuses.read_response(bytes)
         {
-            counted.member().record_relayed_answer(answer.source, answer.status, answer.duration);
+            counted.member().record_relayed_answer(answer.source, answer.status);
         }
     }
 }

@@ -1,10 +1,9 @@
-//! Reads the statuses of HTTP/1 in a stream that is relayed unchanged.
+//! Reads the statuses of HTTP/1 in a stream that is relayed unchanged. Pure.
 //!
 //! It follows no framing. A request begins with the first bytes of the client after a response, and a response with the first
 //! bytes of the server after a request. Anything else ends the reading, so that other protocols cost one comparison.
 
 use std::net::IpAddr;
-use std::time::{Duration, Instant};
 
 use crate::http::source;
 
@@ -12,7 +11,7 @@ use crate::http::source;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum StatusReader {
     AwaitsRequest { client: IpAddr },
-    AwaitsResponse { client: IpAddr, source: u32, since: Instant },
+    AwaitsResponse { client: IpAddr, source: u32 },
     Off,
 }
 
@@ -21,7 +20,6 @@ pub(super) struct Answer {
     pub source: u32,
     /// Absent for an interim response, and for another protocol.
     pub status: Option<u16>,
-    pub duration: Duration,
 }
 
 impl StatusReader {
@@ -31,20 +29,20 @@ impl StatusReader {
         *self = Self::Off;
         let (method, path) = http1::peek_request(bytes)?;
         let source = source(client, method, path);
-        *self = Self::AwaitsResponse { client, source, since: Instant::now() };
+        *self = Self::AwaitsResponse { client, source };
         Some(source)
     }
 
     /// Takes the bytes of one read from the server.
     pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<Answer> {
-        let Self::AwaitsResponse { client, source, since } = *self else { return None };
+        let Self::AwaitsResponse { client, source } = *self else { return None };
         let status = http1::peek_status(bytes);
         match status {
             Some(200..) => *self = Self::AwaitsRequest { client },
             Some(101) | None => *self = Self::Off,
             Some(_) => {}
         }
-        Some(Answer { source, status: status.filter(|status| *status >= 200), duration: since.elapsed() })
+        Some(Answer { source, status: status.filter(|status| *status >= 200) })
     }
 }
 
