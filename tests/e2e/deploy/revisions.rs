@@ -181,6 +181,35 @@ fn rollback_of_a_service_checks_its_image_and_keeps_the_scaling() {
 }
 
 #[test]
+fn number_of_the_default_target_restores_a_kept_image_only_with_all_images() {
+    let project = Project::start("revisions-kept");
+    let deploy = |image: &str, command: &str| {
+        let db = SLEEPER.replace("busybox", image);
+        let file = format!(
+            "services:
+  db: {{{db}, command: sleep 999, volumes: ['data:/var/lib/postgresql/data']}}
+  web: {{image: busybox, stop_signal: SIGKILL, command: '{command}', depends_on: [db]}}
+volumes: {{data: {{}}}}"
+        );
+        project.deploy("drover", "", &file)
+    };
+    let image = || project.sh("drover service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} s_db");
+    project.sh("drover tag busybox db:1 && drover tag busybox db:2").success();
+    deploy("db:1", "sleep 999").success();
+    deploy("db:2", "false").fails_with(&["s_db keeps its new image"]);
+
+    // The client of 0.1.0 sends this for a `stack rollback` without `--to`.
+    let curl = format!("curl -fsS --unix-socket {}", project.lab.socket("m1").display());
+    let url = "'http://localhost/drover/stacks/s/rollback?to=1'";
+    project.sh(&format!("{curl} {url}")).prints(&["s_db keeps its new image"]);
+    project.sh(&format!("{curl} -X POST {url}")).success();
+    image().prints(&["db:2"]);
+
+    project.sh("drover stack rollback --to 1 s").success();
+    image().prints(&["db:1"]);
+}
+
+#[test]
 fn revisions_of_the_docker_client_have_their_user_and_respect_roles() {
     let project = Project::start("revisions-roles");
     let users = [("ci", "deploy --stack s"), ("other", "deploy --stack t"), ("viewer", "view")];
