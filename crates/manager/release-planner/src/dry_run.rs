@@ -36,6 +36,7 @@ pub fn order_by_dry_run<T, E>(
 ) -> Order<T, E> {
     let mut awaited: BTreeSet<String> =
         remaining.iter().filter_map(|write| Some(spec_of(write)?.name.clone())).collect();
+    // After a pass without progress, the next one accepts one write regardless of its dependencies.
     let (mut accepted, mut breaks_cycle) = (Vec::new(), false);
     while !remaining.is_empty() {
         let (count, mut errors) = (accepted.len(), Vec::new());

@@ -12,7 +12,7 @@ use crate::outcome;
 pub enum Error<E> {
     #[error("service {service}: {error}")]
     Step { service: String, error: E },
-    /// It concerns no single step.
+    /// A refusal that concerns no single step, as for the size of the log entry.
     #[error("{0}")]
     Entry(E),
     #[error("{0}")]

@@ -49,7 +49,7 @@ pub struct StepWrite<'a> {
     pub release: &'a Release,
     pub step: &'a ReleaseStep,
     pub service: Option<&'a Arc<Service>>,
-    /// It has the spec to write, and is absent if the step changes nothing.
+    /// The operation, with the spec to write; absent if the step changes nothing.
     pub operation: Option<ReleaseOperation>,
     /// The id of a new service.
     pub id: ServiceId,

@@ -50,6 +50,7 @@ impl Evidence {
             if let Some(new) = find(report, service, verdict.version) {
                 let open = u64::from(new.open_requests);
                 evidence.open_requests += open;
+                // A version that has never answered has no other counts, so its open requests count as errors.
                 if new.samples.is_empty() {
                     add_counts(&mut evidence.new, (open, open), &[]);
                 }

@@ -58,7 +58,8 @@ pub(crate) fn judge(
     Some(if has_never_worked { VerdictState::Worse } else { VerdictState::TooLittleEvidence })
 }
 
-/// Returns whether several requests have stayed open without any success among `new`, or `None` while that needs more time.
+/// Returns whether the new version hangs: several requests have stayed open, and none of the samples in `new` is a success.
+/// Returns `None` while it may still answer.
 pub(crate) fn is_silent(
     before: RequestCounts,
     new: &[Sample],

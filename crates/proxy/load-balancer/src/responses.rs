@@ -19,8 +19,9 @@ const SAMPLES_PER_INTERVAL: usize = 5;
 const INTERVAL_MS: u64 = 100;
 /// The requests that a version gets before its first answer, whatever its load.
 const FIRST_REQUESTS: u32 = 5;
-/// The time after the latest request for which a version that has answered before has open requests. It exceeds the timeout
-/// of nginx, and is below the silence that managers tolerate, so that no request before an update can fail it.
+/// The time without a new request after which the open requests of a version that has answered before are forgotten. It
+/// exceeds the timeout of nginx, and is below the silence that managers tolerate, so that no request before an update can
+/// fail it.
 const OPEN_REQUESTS_LIFETIME_MS: u64 = 75_000;
 
 /// The responses of one version of a service on this node.
@@ -138,7 +139,7 @@ impl Recorder {
         self.has_answered.store(true, Relaxed);
     }
 
-    /// Returns `true` if it has got requests and answered none, but these are too few to judge it.
+    /// Returns `true` if the version has got requests and answered none, but these are too few to judge it.
     pub(crate) fn needs_requests(&self) -> bool {
         !self.has_answered.load(Relaxed) && (1..FIRST_REQUESTS).contains(&self.open_requests.load(Relaxed))
     }

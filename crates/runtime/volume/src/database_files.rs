@@ -15,7 +15,7 @@ use crate::is_on_network_storage;
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
 /// The size of a database is a multiple of this, so that few other files have to be opened.
 const SQLITE_PAGE_BYTES_MIN: u64 = 512;
-/// Bound the search for SQLite, which is repeated while a task runs. Programs keep it near the top of their directory.
+/// The bounds of the search for SQLite, which is repeated while a task runs. Programs keep it near the top of their directory.
 const SQLITE_DIRECTORIES_MAX: usize = 16;
 const SQLITE_ENTRIES_MAX: usize = 128;
 /// Bounds the search for a written file, which delays the report that a task has ended.

@@ -44,7 +44,7 @@ fn is_replacing_tasks(view: &View, service: &Service) -> bool {
     let is_updating = match &service.update_status {
         // A correction has replaced an update, and starts with the next pass.
         None => service.follows_unfinished_update(),
-        // The earlier version returns.
+        // A paused update replaces tasks while it starts those of the earlier version again.
         Some(status) if status.state.is_paused() => view
             .tasks_of_service(service.id)
             .any(|task| task.is_live() && task.spec_version != service.spec_version),
@@ -58,14 +58,12 @@ fn is_replacing_tasks(view: &View, service: &Service) -> bool {
 pub(super) fn early_successors(release: &Release) -> impl Iterator<Item = ServiceId> {
     let has_removed = release.state == ReleaseState::Running
         && release.services.iter().any(|result| result.action == StepAction::Remove);
-    let created = release
-        .services
-        .iter()
-        .take_while(move |_| has_removed)
-        .filter(|result| result.action == StepAction::Create);
+    let created =
+        release.services.iter().filter(move |result| has_removed && result.action == StepAction::Create);
     created.map(|result| result.revision.service)
 }
 
+/// Returns `true` for one of the [`early_successors`] of any release.
 pub(super) fn is_early_successor(view: &View, service: &Service) -> bool {
     let releases = service.spec.stack().into_iter().flat_map(|stack| view.releases_of_stack(stack));
     releases.flat_map(|release| early_successors(release)).any(|id| id == service.id)

@@ -24,7 +24,8 @@ pub struct KeptNumbers {
 }
 
 impl KeptNumbers {
-    /// Keeps what follows a success, and the `later` numbers, which ascend, in any case.
+    /// Keeps the recent numbers, back to a success if that is near enough. The success and the ascending `later` numbers
+    /// are kept whatever their age.
     fn new(latest: u32, success: Option<u32>, later: &[Option<u32>]) -> Self {
         let oldest =
             success.unwrap_or(0).clamp(oldest_of(REVISIONS_MAX, latest), oldest_of(REVISIONS_MIN, latest));
