@@ -5,14 +5,17 @@
 //! that has failed, and take an automatic rollback for a success. The command that has written therefore gets the status
 //! of its own write; all other readers get the stored one.
 //!
+//! The client also succeeds once all new tasks have run for the monitor period, while the managers may still wait for their
+//! ports or for a request check. From then on, its inspection is therefore answered only when the update has ended.
+//!
 //! A command uses one connection, and begins with a ping.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use engine_json as json;
 use http::{Request, header};
-use model::{Service, ServiceId, Timestamp, UpdateState, Version};
+use model::{Service, ServiceId, TaskState, Timestamp, UpdateState, Version};
 use orchestrator::revision::{self, Operation, Phase};
 use store::View;
 
@@ -24,6 +27,8 @@ pub(crate) struct DockerCommand(Arc<Mutex<State>>);
 struct State {
     last_inspected: Option<Arc<Service>>,
     writes: BTreeMap<ServiceId, Write>,
+    /// The services whose tasks it has last seen converged.
+    converged: BTreeSet<ServiceId>,
 }
 
 /// The kind of the last write of a service, with the baseline before it.
@@ -54,6 +59,35 @@ impl DockerCommand {
 
     pub fn record_write(&self, id: ServiceId, write: Write) {
         self.lock().writes.insert(id, write);
+    }
+
+    /// Notes that the command has listed the up-to-date tasks of a service. It does not know how many a global one needs.
+    pub fn record_listing(&self, view: &View, service: &Service) {
+        let mut state = self.lock();
+        if !state.writes.contains_key(&service.id) {
+            return;
+        }
+        let running = view.tasks_of_service(service.id).filter(|task| {
+            task.spec_version == service.spec_version
+                && task.is_live()
+                && task.status.state == TaskState::Running
+        });
+        if running.count() as u64 >= service.spec.replicas().unwrap_or(1) {
+            state.converged.insert(service.id);
+        } else {
+            state.converged.remove(&service.id);
+        }
+    }
+
+    /// Returns `true` if an inspection could let the command succeed before its update has an outcome.
+    pub fn awaits_outcome(&self, service: &Service) -> bool {
+        let state = self.lock();
+        let Some(Write::Update(since) | Write::Deployment(since)) = state.writes.get(&service.id) else {
+            return false;
+        };
+        state.converged.contains(&service.id)
+            && service.is_updating()
+            && service.update_status.as_ref().is_some_and(|status| status.started_at >= Some(*since))
     }
 
     /// Returns the service on which a write is based, if the command has just inspected it.
@@ -109,6 +143,30 @@ pub(crate) fn unfinished_update(service: &Service) -> Option<model::UpdateStatus
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn command_that_has_seen_all_new_tasks_run_awaits_the_outcome_of_its_update() {
+        use testkit::notation::{NOW, parse};
+        let since = Timestamp(NOW.0 - 60_000_000_000);
+        for (write, status, second, is_awaited) in [
+            (Write::Update(since), "updating/30s", "running", true),
+            (Write::Deployment(since), "updating/30s", "running", true),
+            (Write::Update(since), "updating/30s", "starting", false),
+            (Write::Update(since), "updating/30s", "running v1", false),
+            (Write::Update(since), "updating/90s", "running", false),
+            (Write::Update(since), "completed/30s", "running", false),
+            (Write::Update(since), "rollback_started/30s", "running", false),
+            (Write::Scaling(since), "updating/30s", "running", false),
+        ] {
+            let view = parse(&format!("node a | web x2 v2 status={status} : 1→a running, 2→a {second}"));
+            let (service, command) = (view.services().next().unwrap(), DockerCommand::default());
+            command.record_write(service.id, write);
+
+            command.record_listing(&view, service);
+
+            assert_eq!(command.awaits_outcome(service), is_awaited, "{status} {second}");
+        }
+    }
 
     #[test]
     fn rollback_after_an_update_fails_the_command_that_has_written_it() {

@@ -1,6 +1,7 @@
 //! Routes for services.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use control::{Control, find};
 use engine_json as json;
@@ -20,6 +21,9 @@ use crate::permission::{Content, Permission};
 use crate::request::{App, Auth, EncodedAuth, Json, Name, Query, RouteResult, Version};
 use crate::respond;
 use crate::{ApiError, Status};
+
+/// The interval at which the docker client would inspect a service.
+const OUTCOME_POLL: Duration = Duration::from_millis(200);
 
 pub(super) fn routes() -> Routes {
     Routes::default()
@@ -110,7 +114,11 @@ fn prefix_of(view: &View) -> impl Fn(NetworkId, std::net::Ipv4Addr) -> Option<u8
 }
 
 async fn inspect(app: App, Name(id): Name, query: Query) -> RouteResult {
-    let view = app.control()?.linearizable_view().await?;
+    let mut view = app.control()?.linearizable_view().await?;
+    while find::service(&view, &id).is_ok_and(|service| app.docker_command.awaits_outcome(service)) {
+        tokio::time::sleep(OUTCOME_POLL).await;
+        view = app.control()?.linearizable_view().await?;
+    }
     let service = find::service(&view, &id)?;
     let mut response = service_json(&view, service);
     if query.flag("insertDefaults") {

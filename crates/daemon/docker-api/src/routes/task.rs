@@ -40,6 +40,11 @@ async fn list(app: App, query: Query) -> RouteResult {
     if filter.service_ids(&view).is_some_and(|ids| ids.iter().all(|id| app.docker_command.has_scaled(*id))) {
         filter.up_to_date = None;
     }
+    if filter.up_to_date.is_some() {
+        for service in filter.service_ids(&view).into_iter().flatten().filter_map(|id| view.service(id)) {
+            app.docker_command.record_listing(&view, service);
+        }
+    }
     let wait_reasons = diagnosis::waiting_services(&view, json::Time::now().into());
     let is_match = |task: &&Arc<Task>| {
         view.template(task.template_id()).is_some_and(|spec| filter.matches(&view, task, spec))
