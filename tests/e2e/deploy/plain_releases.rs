@@ -25,6 +25,24 @@ services:
 volumes:
   data:
 ";
+const WITHOUT_DATABASE: &str = "
+name: shop
+services:
+  nginx:
+    image: nginx
+    ports: ['8080:80']
+    volumes: ['./site.conf:/etc/nginx/conf.d/default.conf:ro']
+    depends_on: [web]
+  web:
+    build: ./web
+";
+const WITHOUT_NGINX: &str = "
+name: shop
+services:
+  web:
+    build: ./web
+    ports: [{published: 8080, target: 8000, app_protocol: http}]
+";
 const SITE: &str = "server { listen 80; location / { proxy_pass http://web:8000; } }";
 
 /// A web server, and a program for it. The words in capitals are replaced by the values of a [`Version`].
@@ -52,6 +70,19 @@ def application(environ, start_response):
 "#,
 };
 
+/// From its second release on, this program accepts connections and answers no request.
+const HANGING: Server = Server {
+    program: r#"
+import time
+
+def application(environ, start_response):
+    time.sleep(3600 * RELEASE)
+    start_response("STATUS", [])
+    return [b"release: RELEASE\n"]
+"#,
+    ..GUNICORN
+};
+
 /// Like most programs for node, this one has no handler for SIGTERM.
 const NODE: Server = Server {
     image: "node",
@@ -76,14 +107,20 @@ require("http").createServer((request, response) => {
 /// What a release consists of, apart from its number.
 #[derive(Clone, Copy)]
 struct Version {
+    compose: &'static str,
     module: &'static str,
     address: &'static str,
     status: &'static str,
     database_setting: &'static str,
 }
 
-const GOOD: Version =
-    Version { module: "app", address: "0.0.0.0", status: "200 OK", database_setting: "max_connections = 50" };
+const GOOD: Version = Version {
+    compose: COMPOSE,
+    module: "app",
+    address: "0.0.0.0",
+    status: "200 OK",
+    database_setting: "max_connections = 50",
+};
 
 #[test]
 fn good_releases_of_gunicorn_lose_no_request_and_bad_ones_are_undone() {
@@ -93,6 +130,40 @@ fn good_releases_of_gunicorn_lose_no_request_and_bad_ones_are_undone() {
 #[test]
 fn good_releases_of_node_lose_no_request_and_bad_ones_are_undone() {
     check_releases(&NODE);
+}
+
+#[test]
+fn version_that_hangs_is_undone_twice_in_a_row() {
+    check_hanging_releases("hanging", WITHOUT_NGINX);
+}
+
+#[test]
+fn version_that_hangs_behind_nginx_is_undone_twice_in_a_row() {
+    check_hanging_releases("hanging-nginx", WITHOUT_DATABASE);
+}
+
+fn check_hanging_releases(name: &str, compose: &'static str) {
+    let dir = tempfile::tempdir().unwrap();
+    let lab = Lab::start_hiding(name, 1, 0, &[dir.path()]);
+    let (client, host) = (Client { lab: &lab, host: "m1", program: "drover" }, lab.address("m1"));
+    ["nginx", HANGING.image].into_iter().for_each(|image| client.load(image));
+    let version = Version { compose, ..GOOD };
+    deploy(&lab, dir.path(), &HANGING, 0, version).success();
+    let _visitors = Load::start(&[host], PORT);
+    let wait_for_baseline = || {
+        eventually("the first release answers 20 requests in a row", || {
+            (0..20).try_for_each(|_| fetch(host, PORT).map(drop))
+        });
+    };
+    wait_for_baseline();
+
+    for release in [1, 2] {
+        let output = deploy(&lab, dir.path(), &HANGING, release, version);
+
+        let text = format!("{}\n{}", output.stdout, output.stderr);
+        assert!(output.code == Some(1) && text.contains("answers worse"), "{text}");
+        wait_for_baseline();
+    }
 }
 
 fn check_releases(server: &Server) {
@@ -133,14 +204,14 @@ fn check_releases(server: &Server) {
 }
 
 fn deploy(lab: &Lab, dir: &Path, server: &Server, release: u32, version: Version) -> CommandOutput {
-    let Version { module, address, status, database_setting } = version;
+    let Version { compose, module, address, status, database_setting } = version;
     let fill = |template: &str| {
         let text = template.replace("MODULE", module).replace("ADDRESS", address);
         text.replace("STATUS", status).replace("RELEASE", &release.to_string())
     };
     fs::create_dir_all(dir.join("web")).unwrap();
     for (name, text) in [
-        ("compose.yaml", COMPOSE.to_owned()),
+        ("compose.yaml", compose.to_owned()),
         ("site.conf", SITE.to_owned()),
         ("postgresql.conf", format!("{database_setting}\n")),
         ("web/Dockerfile", format!("FROM {}{}", server.image, fill(server.instructions))),
