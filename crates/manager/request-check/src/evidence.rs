@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use engine_json::extension::{ResponseReport, ResponseSample, VersionResponses};
-use model::{RequestCounts, Service, SpecVersion, TaskTemplateId, Timestamp, UpdateState, Verdict};
+use model::{
+    ReleaseKind, RequestCounts, Service, SpecVersion, TaskTemplateId, Timestamp, UpdateState, Verdict,
+};
 use store::View;
 
 use crate::comparison::{Sample, Samples};
-use crate::gap;
+use crate::{gap, outage};
 
 /// A proxy keeps the first and the latest samples of a version.
 const FIRST_COUNT: usize = 64;
@@ -69,6 +71,14 @@ impl Evidence {
             samples.new.sort_by_key(|sample| sample.at);
             samples.old.sort_by_key(|sample| sample.at);
         }
+        // The totals of a proxy include the errors that a failed release of another service has caused.
+        if let Some(end) = last_rollback_end(view, service).filter(|_| evidence.old.errors > 0) {
+            let old = evidence.requests.old.iter().chain(&evidence.probes.old);
+            let later: Vec<Sample> = old.filter(|sample| sample.at >= end).copied().collect();
+            if !later.is_empty() {
+                evidence.old = outage::counts(&later);
+            }
+        }
         evidence
     }
 }
@@ -120,6 +130,14 @@ impl Reports {
     }
 }
 
+/// Returns the time at which the last rollback of the stack of a service has ended.
+fn last_rollback_end(view: &View, service: &Service) -> Option<Timestamp> {
+    let releases = view.releases_of_stack(service.spec.stack()?);
+    let rollbacks =
+        releases.filter(|release| release.kind != ReleaseKind::Deploy && release.state.has_ended());
+    rollbacks.map(|release| release.meta.updated_at).max()
+}
+
 /// Returns the version of a replaced service with which its successor is compared.
 pub(crate) fn last_good_version(service: &Service) -> SpecVersion {
     let state = service.update_status.as_ref().map(|status| status.state);
@@ -160,4 +178,69 @@ fn add_counts(sum: &mut RequestCounts, (requests, errors): (u64, u64), probes: &
     let failed_probes = probes.iter().filter(|probe| probe.is_error).count();
     sum.requests = sum.requests.saturating_add(requests).saturating_add(probes.len() as u64);
     sum.errors = sum.errors.saturating_add(errors).saturating_add(failed_probes as u64);
+}
+
+#[cfg(test)]
+mod tests {
+    use model::{Meta, Release, ReleaseFailureAction, ReleaseId, ReleaseState};
+    use testkit::notation::{self, NOW};
+
+    use super::*;
+
+    fn release_that_ended_10_s_ago(kind: ReleaseKind) -> Release {
+        Release {
+            id: ReleaseId::from_bits(1),
+            meta: Meta { updated_at: Timestamp(NOW.0 - 10_000_000_000), ..Meta::default() },
+            stack: "s".into(),
+            sequence: 1,
+            user: String::new(),
+            principal: None,
+            message: String::new(),
+            commit: String::new(),
+            kind,
+            failure_action: ReleaseFailureAction::Pause,
+            is_default_action: false,
+            skips_request_check: false,
+            takeovers: Default::default(),
+            edits: Default::default(),
+            accepted_risks: Default::default(),
+            state: ReleaseState::Succeeded,
+            failure: None,
+            number: None,
+            rollback: None,
+            steps: Vec::new(),
+            services: Vec::new(),
+        }
+    }
+
+    #[test]
+    fn counts_of_the_previous_version_begin_after_the_last_rollback() {
+        for (kind, expected) in
+            [(ReleaseKind::Deploy, (900, 50)), (ReleaseKind::AutomaticRollback { to: 1 }, (2, 0))]
+        {
+            let mut view = notation::parse("web stack=s v2 previous=v1");
+            view.apply_unchecked(&store::Change::Put(release_that_ended_10_s_ago(kind).into()));
+            let service = view.service_by_name("web").unwrap();
+            let samples = [20_000, 5000, 1000].map(|age_ms| ResponseSample {
+                age_ms,
+                source: 0,
+                is_error: age_ms > 10_000,
+            });
+            let old = VersionResponses {
+                version: 1,
+                requests: 900,
+                errors: 50,
+                samples: samples.into(),
+                ..Default::default()
+            };
+            let services = [(service.id.to_string(), vec![old])].into();
+            let reports =
+                Reports { received: vec![(NOW, ResponseReport { services })], is_incomplete: false };
+            let verdict = Verdict { baseline: SpecVersion(1), version: SpecVersion(2), ..Verdict::default() };
+
+            let counts = Evidence::merge(&reports, &view, service, &verdict).old;
+
+            assert_eq!((counts.requests, counts.errors), expected, "{kind:?}");
+        }
+    }
 }
