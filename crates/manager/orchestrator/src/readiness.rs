@@ -65,12 +65,23 @@ pub(crate) fn awaits_port_on_loopback(task: &Task) -> bool {
     task.status.listeners.as_ref().is_some_and(|it| it.loopback.intersects(&task.awaited_ports()))
 }
 
-/// Returns the target ports on which a task listens only at a loopback address, if it accepts clients on none of them.
+/// Says where a task listens instead, if it has opened a socket and accepts clients on none of its target ports.
 /// A database does so for as long as it initializes its data, which must not be interrupted.
-pub(crate) fn loopback_only_targets(task: &Task) -> Option<PortSet> {
-    let (listeners, targets) = (task.status.listeners.as_ref()?, &task.expected_ports.as_ref()?.targets);
-    let ports = listeners.loopback.intersection(targets);
-    (!ports.is_empty() && !listeners.open.intersects(targets) && !task.has_exclusive_mount()).then_some(ports)
+pub(crate) fn listens_elsewhere(spec: &ServiceSpec, task: &Task) -> Option<String> {
+    let listeners = task.status.listeners.as_ref().filter(|_| !task.has_exclusive_mount())?;
+    // The proxy answers redirects itself.
+    let routed: PortSet =
+        spec.routes().iter().filter(|route| !route.is_redirect()).map(|route| route.port).collect();
+    let balanced: PortSet = spec.labels.extensions().traffic.balanced_ports.iter().copied().collect();
+    let targets = spec.published_targets().union(&routed).union(&balanced);
+    if targets.is_empty() || listeners.open.intersects(&targets) {
+        return None;
+    }
+    let (loopback, others) = (listeners.loopback.intersection(&targets), without_ephemeral(&listeners.open));
+    if !loopback.is_empty() {
+        return Some(format!("does not listen on {loopback}, except on a loopback address"));
+    }
+    (!others.is_empty()).then(|| format!("does not listen on {targets}, but on {others}"))
 }
 
 /// Returns `true` if a task runs, and an update or a move need not wait for its ports: it is ready, or the tasks before

@@ -231,6 +231,27 @@ async fn first_deployment_that_listens_only_on_loopback_fails() {
 }
 
 #[tokio::test]
+async fn first_deployment_that_listens_on_none_of_its_targets_fails() {
+    for (entry_points, expected) in [
+        ("publish=8080:80", Failed),
+        ("drover.route=http://a.test", Failed),
+        ("publish=8080:80 publish=8081:8000", Succeeded),
+        ("", Succeeded),
+    ] {
+        let mut cluster = PlannedCluster::with(&[]).await;
+
+        let id = release(&cluster, &format!("web image=undeclared-port {entry_points}")).await;
+
+        cluster.run(50).await;
+        assert_ne!(states(&cluster, [id]), [Failed], "{entry_points}");
+        cluster.run(20).await;
+        assert_eq!(states(&cluster, [id]), [expected], "{entry_points}");
+        let failure = cluster.manager.view().release(id).unwrap().failure.clone();
+        assert!(failure.is_none_or(|it| it.reason.ends_with("port 80, but on port 8000")), "{entry_points}");
+    }
+}
+
+#[tokio::test]
 async fn port_on_loopback_that_was_never_served_fails_no_update() {
     let mut cluster = deployed("worker image=deaf publish=9229:9229").await;
 

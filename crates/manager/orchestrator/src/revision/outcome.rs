@@ -15,8 +15,9 @@ use crate::{readiness, rollout};
 
 /// The number of ready tasks that are examined, so that the start of a large service takes linear time.
 const EXAMINED_TASKS_MAX: usize = 16;
-/// The time for which first replicas may listen only at a loopback address, as a program may while it initializes.
-const LOOPBACK_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time for which first replicas may listen only elsewhere. A program may begin with a loopback address or a port for
+/// metrics while it initializes.
+const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the state that the requested revision of a service has reached. Failed tasks are looked for in `scope`.
 pub(super) fn next_state(
@@ -36,7 +37,7 @@ pub(super) fn next_state(
         Some(RevisionEvent::Succeeded)
     } else if let Some(failure) = failure::of_tasks(view, service, scope, revision.at) {
         Some(RevisionEvent::Failed(failure))
-    } else if let Some((_, failure)) = loopback_failure(view, service).filter(|(time, _)| *time <= now) {
+    } else if let Some((_, failure)) = unreachable_failure(view, service).filter(|(time, _)| *time <= now) {
         Some(RevisionEvent::Failed(failure))
     } else {
         (!service.is_blocked()).then_some(RevisionEvent::Started)
@@ -46,7 +47,7 @@ pub(super) fn next_state(
 
 /// Returns the failure of a new service with a replica that no client can reach, and the time from which it counts.
 /// An update judges only the ports that its predecessor has served.
-pub(super) fn loopback_failure(view: &View, service: &Service) -> Option<(Timestamp, Failure)> {
+pub(super) fn unreachable_failure(view: &View, service: &Service) -> Option<(Timestamp, Failure)> {
     if service.has_pending_update()
         || service.is_rolling_out()
         || service.spec.mode.is_job()
@@ -56,10 +57,9 @@ pub(super) fn loopback_failure(view: &View, service: &Service) -> Option<(Timest
     }
     let running = tasks(view, service).filter(|task| task.is_live() && task.is_in_service());
     running.take(EXAMINED_TASKS_MAX).find_map(|task| {
-        let ports = readiness::loopback_only_targets(task)?;
-        let message = format!("task {} does not listen on {ports}, except on a loopback address", task.id);
+        let message = format!("task {} {}", task.id, readiness::listens_elsewhere(&service.spec, task)?);
         let failure = Failure { cause: FailureCause::Tasks, message, task: Some(task.id) };
-        Some((rollout::running_since(task).plus(LOOPBACK_TIMEOUT), failure))
+        Some((rollout::running_since(task).plus(UNREACHABLE_TIMEOUT), failure))
     })
 }
 
@@ -121,7 +121,7 @@ fn monitor_ends<'a>(
     service: &'a Service,
 ) -> impl Iterator<Item = (&'a Arc<Task>, Timestamp)> {
     let counts = move |task: &&Arc<Task>| {
-        readiness::loopback_only_targets(task).is_none() || has_ever_succeeded(view, service)
+        has_ever_succeeded(view, service) || readiness::listens_elsewhere(&service.spec, task).is_none()
     };
     tasks(view, service)
         .filter(counts)

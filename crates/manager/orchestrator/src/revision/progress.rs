@@ -187,7 +187,7 @@ impl Judge<'_> {
         let earliest = if has_new_task { Timestamp(0) } else { self.service.meta.updated_at.plus(monitor) };
         if has_new_task
             && self.operation != Operation::Scale
-            && let Some((time, failure)) = outcome::loopback_failure(self.view, self.service)
+            && let Some((time, failure)) = outcome::unreachable_failure(self.view, self.service)
         {
             return if time <= self.now {
                 Phase::Failed(failure)

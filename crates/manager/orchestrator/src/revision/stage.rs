@@ -62,7 +62,7 @@ fn advance(draft: &mut Draft, id: ServiceId, scope: Scope<'_>, env: &Env<'_>) {
         let has_effect = state.is_failure() || view.services_awaiting_dependencies().next().is_some();
         (is_changed && has_effect).then(|| now.plus(Duration::from_millis(1)))
     } else {
-        let fails_at = outcome::loopback_failure(view, service).map(|(time, _)| time);
+        let fails_at = outcome::unreachable_failure(view, service).map(|(time, _)| time);
         outcome::succeeds_at(view, service, now).into_iter().chain(fails_at).min()
     };
     if is_changed {
