@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use model::{Release, ReleaseState, Revision, Service, Task};
+use model::{PortSet, Release, ReleaseState, Revision, Service, Task};
 use store::View;
 
+use crate::listener::target_ports;
 use crate::replicas::{Replicas, has_opened_port};
 
 /// Returns what visitors get now; `None` if the stack has no route or port.
@@ -87,10 +88,23 @@ fn is_entry_point(service: &Service) -> bool {
 /// Returns the ready tasks. Those of a rejected version get traffic only if there are no others.
 fn serving_tasks<'a>(replicas: &Replicas<'a>) -> Vec<&'a Task> {
     let is_up = |task: &Task| task.node.is_some_and(|node| replicas.view.is_node_up(node));
-    let ready = replicas.live().filter(|task| task.is_ready() && is_up(task));
+    let ready = replicas
+        .live()
+        .filter(|task| task.is_ready() && is_up(task) && accepts_clients(replicas.service, task));
     let (rejected, others): (Vec<&Task>, Vec<&Task>) =
         ready.partition(|task| replicas.service.is_version_rejected(task.spec_version));
     if others.is_empty() { rejected } else { others }
+}
+
+/// A first replica is ready before it listens, since nothing proves yet that its program uses the target ports.
+fn accepts_clients(service: &Service, task: &Task) -> bool {
+    let own = task.expected_ports.iter().flat_map(|ports| ports.targets.iter());
+    let targets: PortSet = own.chain(target_ports(&service.spec)).collect();
+    match &task.status.listeners {
+        Some(listeners) => targets.is_empty() || listeners.open.intersects(&targets),
+        // A program that keeps crashing also runs for a moment.
+        None => task.restarts.consecutive == 0,
+    }
 }
 
 /// Returns the revision of the stack that a task runs; `None` if its service is unchanged since the last success.
@@ -162,6 +176,13 @@ mod tests {
 
             assert_eq!(line, Some(format!("Visitors {expected}")), "{web}");
         }
+    }
+
+    #[test]
+    fn replica_that_listens_on_another_port_serves_nobody() {
+        let line = line("web v2 stack=s publish=80:8000 : 1→a running").unwrap();
+
+        assert!(line.starts_with("Visitors are not served: web has no ready replica"), "{line}");
     }
 
     #[test]
