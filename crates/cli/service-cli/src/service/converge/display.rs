@@ -72,9 +72,8 @@ impl ProgressDisplay {
         let was_stabilizing = self.footer.starts_with(STABILIZING);
         let earlier = [ProgressPhase::Waiting, ProgressPhase::Starting, ProgressPhase::RollingBack];
         if services.iter().any(|service| earlier.contains(&service.phase)) {
-            if was_stabilizing {
-                self.set_footer(console, "verify: A replica has stopped or was replaced")?;
-            }
+            // A replica that has failed has its error in its own line.
+            self.footer.clear();
         } else if let Some(rest) =
             in_phase(ProgressPhase::Verifying).map(|it| it.remaining_milliseconds).max()
         {
