@@ -170,7 +170,7 @@ pub use node::{
 pub use one_off::OneOff;
 pub use placement::{Constraint, Operator, Placement};
 pub use project_fallback::ProjectFallbacks;
-pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortSet};
+pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortMove, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use registry_login::{RegistryLogin, choose_credentials};
 pub use release::{

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::{Protocol, ServiceSpec, Task, TaskState};
+use crate::{Protocol, ServiceSpec, SpecVersion, Task, TaskState};
 
 /// The time that a running task has to open its target ports. An update then counts a task that lacks them as failed, and
 /// the autoscaler takes a program that has opened none to have no server.
@@ -31,6 +31,10 @@ impl PortSet {
     /// Returns the ports that are in either set.
     pub fn union(&self, other: &Self) -> Self {
         self.iter().chain(other.iter()).collect()
+    }
+
+    pub fn contains(&self, port: u16) -> bool {
+        self.0.contains(&port)
     }
 
     /// Returns `true` if a port is in both sets.
@@ -71,6 +75,30 @@ pub struct ExpectedPorts {
     /// The ports on which all serving replicas listened when the task was created. Its node gives up on those that
     /// nothing declares after a time.
     pub common: PortSet,
+    /// The target ports that the update of the task has moved. The task has to open the new ones.
+    pub moves: Vec<PortMove>,
+}
+
+/// A route or published port that has got another target port since an earlier version of its service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PortMove {
+    pub version: SpecVersion,
+    /// The port on which the tasks of that version get its clients.
+    pub former: u16,
+    pub target: u16,
+}
+
+impl PortMove {
+    /// Returns the port on which the tasks of a version get the clients of a target port.
+    pub fn port_of(moves: &[Self], version: SpecVersion, target: u16) -> u16 {
+        let found = moves.iter().find(|it| (it.version, it.target) == (version, target));
+        found.map_or(target, |it| it.former)
+    }
+
+    /// Like [`Self::port_of`], for several ports.
+    pub fn ports_of(moves: &[Self], version: SpecVersion, targets: &PortSet) -> PortSet {
+        targets.iter().map(|target| Self::port_of(moves, version, target)).collect()
+    }
 }
 
 /// The listening sockets of a task, as its node has observed them. A port that was open once stays so.

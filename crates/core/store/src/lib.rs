@@ -29,6 +29,7 @@ mod node_groups;
 mod node_index;
 mod object;
 mod plan;
+mod port_moves;
 mod priority;
 mod project_sources;
 mod reference_index;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use model::{
-    Attachment, CertificateId, ForwardingMode, KeeperState, KeptImageId, Labels, NetworkId, NodeId, PortSpec,
-    PortTimeouts, Protocol, RegistryAuth, RouteLabels, Secret, SecretData, SecretId, ServiceId, Subnet, Task,
-    TaskId, TaskTemplate, TaskTemplateId, Timestamp, TrafficPolicy, Version,
+    Attachment, CertificateId, ForwardingMode, KeeperState, KeptImageId, Labels, NetworkId, NodeId, PortMove,
+    PortSpec, PortTimeouts, Protocol, RegistryAuth, RouteLabels, Secret, SecretData, SecretId, ServiceId,
+    Subnet, Task, TaskId, TaskTemplate, TaskTemplateId, Timestamp, TrafficPolicy, Version,
 };
 
 /// The complete assignments of a node, by key. Clones share all data, so that the journal and the runtime each have
@@ -168,6 +168,8 @@ pub struct AssignedRoutes {
     pub secrets: BTreeMap<String, SecretData>,
     /// What the references in the labels stand for, as the crate `route-resolution` encodes it.
     pub definitions: SecretData,
+    /// The ports of earlier versions.
+    pub port_moves: Vec<PortMove>,
 }
 
 /// The certificate of a host from an ACME server.
@@ -297,6 +299,8 @@ pub struct AssignedPort {
     pub preserves_client_address: bool,
     /// The addresses of the node on which the port is open; empty for all.
     pub host_ips: Vec<IpAddr>,
+    /// The targets of earlier versions.
+    pub port_moves: Vec<PortMove>,
 }
 
 /// The DNS names of a service in a network.
@@ -421,6 +425,7 @@ mod tests {
             let service = ServiceId::from_bits(7);
             let forwarding_mode = ForwardingMode::Bytes;
             AssignmentItem::Port(AssignedPort {
+                port_moves: Vec::new(),
                 published: *published,
                 protocol: Protocol::Udp,
                 target: *target,

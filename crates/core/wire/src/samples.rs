@@ -241,8 +241,12 @@ pub(crate) fn task() -> BoxedStrategy<Task> {
     let address = (network_id(), address()).prop_map(|(network, address)| TaskAddress { network, address });
     let from = (service_id(), spec_version(), any::<u32>(), any::<Option<model::RunNumber>>());
     let assigned = (vec(address, 0..3), generic(), vec(volume::task_volume(), 0..3));
-    let ports = (port_set(), port_set(), port_set())
-        .prop_map(|(targets, required, common)| model::ExpectedPorts { targets, required, common });
+    let ports = (port_set(), port_set(), port_set()).prop_map(
+        |(targets, required, common): (model::PortSet, model::PortSet, model::PortSet)| {
+            let moves = required.iter().map(port_move).collect();
+            model::ExpectedPorts { targets, required, common, moves }
+        },
+    );
     (
         task_id(),
         meta(),
@@ -453,4 +457,8 @@ pub(crate) fn outcome() -> impl Strategy<Value = Result<u64, Conflict>> {
         key().prop_map(|key| Err(Conflict::AlreadyExists(key))),
         key().prop_map(|key| Err(Conflict::Missing(key))),
     ]
+}
+
+fn port_move(target: u16) -> model::PortMove {
+    model::PortMove { version: model::SpecVersion(3), former: target / 2, target }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use model::{PortSet, PortSpec, Protocol, ServiceSpec, Task, TaskState, Timestamp};
+use model::{PortMove, PortSet, PortSpec, Protocol, ServiceSpec, Task, TaskState, Timestamp};
 use problem::node_report::Reports;
 use problem::node_report::task::Sockets;
 use problem::{Detected, Kind, Remedy, Severity, name_some};
@@ -56,8 +56,10 @@ pub(crate) fn problem(replicas: &Replicas<'_>, reports: &Reports, now: Timestamp
     }
     let running = replicas.live().filter(|task| task.status.state == TaskState::Running);
     let observed: Vec<TaskPorts<'_>> = running.filter_map(|task| observe(task, reports)).collect();
+    let moves = replicas.view.port_moves(replicas.service);
     targets.iter().take(PortSet::LEN_MAX).find_map(|&port| {
-        let mut refusing: Vec<&TaskPorts<'_>> = observed.iter().filter(|it| !it.accepts(port)).collect();
+        let accepts = |it: &TaskPorts<'_>| it.accepts(PortMove::port_of(&moves, it.task.spec_version, port));
+        let mut refusing: Vec<&TaskPorts<'_>> = observed.iter().filter(|it| !accepts(it)).collect();
         let is_served = refusing.len() < observed.len();
         let is_proven = is_proven(replicas, port);
         refusing.retain(|it| {

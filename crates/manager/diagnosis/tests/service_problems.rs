@@ -307,8 +307,12 @@ fn refused_port_stays_a_problem_when_it_pauses_the_update() {
         cluster("node a | web publish=1:80 v2 status=paused : 1→a running v1 900s, 1→a running 300s");
     let (version, target) = (web(&view).spec_version, || [80].into_iter().collect());
     change_tasks(&mut view, |task| {
-        task.expected_ports =
-            Some(Arc::new(model::ExpectedPorts { targets: target(), required: target(), common: target() }));
+        task.expected_ports = Some(Arc::new(model::ExpectedPorts {
+            targets: target(),
+            required: target(),
+            common: target(),
+            moves: Vec::new(),
+        }));
         task.status.listeners = Some(Arc::new(match task.spec_version == version {
             true => Listeners { open: [81].into_iter().collect(), closed: target(), ..Listeners::default() },
             false => Listeners { open: target(), ..Listeners::default() },

@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    ExpectedPorts, PortSet, Service, ServiceId, ServiceSpec, Task, TaskState, Timestamp, UpdateOrder,
+    ExpectedPorts, PortMove, PortSet, Service, ServiceId, ServiceSpec, SpecVersion, Task, TaskState,
+    Timestamp, UpdateOrder,
 };
 use store::{Draft, ServiceExtent, Touched, View};
 
@@ -42,15 +43,40 @@ pub(crate) fn expected_ports(
     let served_before = before_update(view, service);
     let targets = service.spec.target_ports().union(&served_before);
     let served = served_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)).union(&served_before);
+    let moves = if service.is_rolling_out() { view.port_moves(service) } else { Vec::new() };
+    // The image may still expose a port that the update has moved.
+    let is_left = |port: &u16| !targets.contains(*port) && moves.iter().any(|it| it.former == *port);
+    let served: PortSet = served.iter().filter(|port| !is_left(port)).collect();
     let required = if is_held(service, &served) { targets.clone() } else { served };
     let common = match is_replacement && has_standby(view, service.id) {
         true => PortSet::default(),
         false => common_ports(live_tasks(view, service.id).take(SAMPLE_SIZE)),
     };
     // Even an empty list lets the node observe the ports of a dependency, which nothing has to declare.
-    Some(ExpectedPorts { targets, required, common })
+    Some(ExpectedPorts { targets, required, common, moves })
         .filter(|ports| *ports != ExpectedPorts::default() || has_dependents(view, service))
         .map(Arc::new)
+}
+
+/// Returns the ports for a task of any version. An earlier one listens on the ports that the update has moved from.
+pub(crate) fn for_version(ports: &Arc<ExpectedPorts>, version: SpecVersion) -> Arc<ExpectedPorts> {
+    if ports.moves.iter().all(|it| it.version != version) {
+        return Arc::clone(ports);
+    }
+    let [targets, required, common] = [&ports.targets, &ports.required, &ports.common]
+        .map(|set| PortMove::ports_of(&ports.moves, version, set));
+    Arc::new(ExpectedPorts { targets, required, common, moves: Vec::new() })
+}
+
+/// Returns a port on which a task listens instead of the one that its update has moved it to.
+pub(crate) fn unmoved_port(task: &Task) -> Option<u16> {
+    let (ports, open) = (task.expected_ports.as_ref()?, &task.status.listeners.as_ref()?.open);
+    let is_unmoved = |it: &&PortMove| {
+        open.contains(it.former)
+            && !ports.targets.contains(it.former)
+            && task.awaited_ports().contains(it.target)
+    };
+    ports.moves.iter().find(is_unmoved).map(|it| it.former)
 }
 
 /// Returns `true` if a service of the same stack depends on a server, or will once its release has written it.
@@ -108,14 +134,17 @@ fn is_unreachable(spec: &ServiceSpec, task: &Task, missing: &PortSet) -> bool {
         || missing.intersects(&published) && !has_listened(task, &published)
 }
 
-/// Returns the awaited ports on which a task before this one has listened; all of them if none was observed.
+/// Returns the awaited ports on which a task before this one has listened, also under a former number; all of them if none was observed.
 fn missing_ports(slot: &Slot, task: &Task) -> PortSet {
     let awaited = task.awaited_ports();
     let previous = || slot.before(task.id).iter().filter_map(|old| old.status.listeners.as_ref());
     if awaited.is_empty() || previous().next().is_none() {
         return awaited;
     }
-    awaited.intersection(&previous().flat_map(|listeners| listeners.open.iter()).collect())
+    let open: PortSet = previous().flat_map(|listeners| listeners.open.iter()).collect();
+    let moves = task.expected_ports.iter().flat_map(|ports| &ports.moves);
+    let moved: PortSet = moves.filter(|it| open.contains(it.former)).map(|it| it.target).collect();
+    awaited.intersection(&open.union(&moved))
 }
 
 /// Returns `true` if a task has neither [started](has_started) nor ended.

@@ -157,7 +157,8 @@ impl<'w, 'e> ServicePlan<'w, 'e> {
             desired_state: desired,
             expected_ports: self.expected_ports[usize::from(is_replacement)]
                 .get_or_init(|| readiness::expected_ports(self.view(), &self.service, is_replacement))
-                .clone(),
+                .as_ref()
+                .map(|ports| readiness::for_version(ports, spec_version)),
             ..new_task(&self.service, key, self.env)
         };
         task.inheritance = inheritance::of_next_task(self.view(), &self.service, task.slot, earlier);

@@ -64,9 +64,10 @@ fn apply(ingress: &Ingress, port: u16, tcp: &TcpPort, urls: &[String], pem: Opti
             route::LabelFormat::Drover.parse(&labels, tcp.backends.first().map(|it| it.address.port()))?;
         let (backends, secrets) =
             (tcp.backends.clone(), pem.map(|pem| ("pem".to_owned(), pem.clone())).into_iter().collect());
-        routing
-            .services
-            .insert(url.clone(), RoutedService { name: String::new(), routes, backends, secrets });
+        routing.services.insert(
+            url.clone(),
+            RoutedService { name: String::new(), routes, backends, port_moves: Vec::new(), secrets },
+        );
     }
     let problem =
         ingress.apply(Table { ports: [(port, published)].into(), routing, ..Table::default() }).pop();

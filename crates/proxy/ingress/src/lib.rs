@@ -65,8 +65,8 @@ pub use router::forwarded::proxy_protocol::ProxyVersion;
 pub use router::{HostCertificate, Pem};
 pub use service_change::ServiceChange;
 pub use table::{
-    AppProtocol, EndpointDelta, ListenError, ListeningSockets, PublishedPort, RouteDelta, RoutedService,
-    Routing, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
+    AppProtocol, EndpointDelta, ListenError, ListeningSockets, PortMove, PublishedPort, RouteDelta,
+    RoutedService, Routing, Table, TcpPort, Timeouts, Transport, VirtualIp, VirtualIpDelta,
 };
 pub use takeover::{StartRedirect, TakeoverError};
 pub use update_probe::VersionQuery;

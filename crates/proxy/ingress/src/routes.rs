@@ -17,7 +17,8 @@ use crate::port::{Port, PortConfig};
 use crate::removed_hosts::RemovedHosts;
 use crate::table::RoutingChange;
 use crate::{
-    AppProtocol, Backend, PortCounters, RouteDelta, RoutedService, Routing, Timeouts, Transport, table,
+    AppProtocol, Backend, PortCounters, PortMove, RouteDelta, RoutedService, Routing, Timeouts, Transport,
+    table,
 };
 
 /// The routes of the last table, shared by all worker threads.
@@ -61,6 +62,7 @@ struct Sources {
 struct ServiceUpstreams {
     name: String,
     ports: BTreeMap<UpstreamKey, Arc<Port>>,
+    port_moves: Vec<PortMove>,
     hosts: BTreeSet<String>,
 }
 
@@ -142,8 +144,14 @@ impl Routes {
     pub(crate) fn apply_deltas(&self, deltas: &[RouteDelta]) {
         let sources = self.sources();
         for RouteDelta { service, removed, added } in deltas {
-            for ((_, target), port) in sources.upstreams.get(service).into_iter().flat_map(|it| &it.ports) {
-                port.apply_delta(&with_port(removed, *target), &with_port(added, *target));
+            let Some(ServiceUpstreams { ports, port_moves, .. }) = sources.upstreams.get(service) else {
+                continue;
+            };
+            for ((_, target), port) in ports {
+                port.apply_delta(
+                    &with_port(removed, *target, port_moves),
+                    &with_port(added, *target, port_moves),
+                );
             }
         }
     }
@@ -188,7 +196,7 @@ impl Sources {
             }
             entry.routes.push((route, upstream));
         }
-        self.upstreams.insert(id, ServiceUpstreams { name, ports, hosts });
+        self.upstreams.insert(id, ServiceUpstreams { name, ports, port_moves: service.port_moves, hosts });
     }
 
     fn remove(&mut self, id: &str) -> ServiceUpstreams {
@@ -249,7 +257,7 @@ fn update_upstreams(
         // The name and the published port identify the series of metrics.
         let is_ambiguous = keys.iter().any(|other| other.0 == published && other.1 != target);
         let name = if is_ambiguous { format!("{}:{target}", service.name) } else { service.name.clone() };
-        let backends = with_port(&service.backends, target);
+        let backends = with_port(&service.backends, target, &service.port_moves);
         let config = PortConfig {
             protocol: AppProtocol::Http,
             service: name,
@@ -258,7 +266,10 @@ fn update_upstreams(
             timeouts: Timeouts::default(),
             host_ips: Default::default(),
         };
-        let port = match previous.remove(key) {
+        // The requests of a route that moves to another port keep their upstream.
+        let moved = service.port_moves.iter().find(|it| it.target == target).map(|it| (published, it.former));
+        let moved = moved.filter(|former| !keys.contains(former));
+        let port = match previous.remove(key).or_else(|| previous.remove(&moved?)) {
             Some(port) => {
                 port.replace(config);
                 port
@@ -279,10 +290,11 @@ fn upstream_key(route: &Route) -> UpstreamKey {
     (route.scheme.port(), route.port)
 }
 
-fn with_port(backends: &[Backend], port: u16) -> Vec<Backend> {
-    let with_port = |backend: &Backend| Backend {
-        address: SocketAddr::new(backend.address.ip(), port),
-        ..backend.clone()
+fn with_port(backends: &[Backend], target: u16, moves: &[PortMove]) -> Vec<Backend> {
+    let with_port = |backend: &Backend| {
+        let moved = moves.iter().find(|it| (it.version, it.target) == (backend.version, target));
+        let address = SocketAddr::new(backend.address.ip(), moved.map_or(target, |it| it.former));
+        Backend { address, ..backend.clone() }
     };
     backends.iter().map(with_port).collect()
 }

@@ -78,8 +78,18 @@ pub struct RoutedService {
     pub routes: Vec<Route>,
     /// Their ports are ignored: each route has its own.
     pub backends: Vec<Backend>,
+    #[serde(default)]
+    pub port_moves: Vec<PortMove>,
     /// The secrets with the certificates of its routes, by name.
     pub secrets: BTreeMap<String, Pem>,
+}
+
+/// The port on which the backends of an earlier version get the requests of the routes to a target port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortMove {
+    pub version: u32,
+    pub former: u16,
+    pub target: u16,
 }
 
 /// Changes of single services and certificates of a [`Routing`].

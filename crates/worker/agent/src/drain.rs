@@ -285,6 +285,7 @@ mod tests {
     fn only_replica_waits_for_the_connections_of_http_proxies() {
         let port = |service, forwarding_mode| {
             AssignmentItem::Port(AssignedPort {
+                port_moves: Vec::new(),
                 published: 8080,
                 protocol: Protocol::Tcp,
                 target: 80,

@@ -368,6 +368,7 @@ mod tests {
             let (service, traffic) = (ServiceId::from_bits(id.into()), ForwardingMode::Bytes);
             let published = 8000 + u16::from(id);
             AssignmentItem::Port(AssignedPort {
+                port_moves: Vec::new(),
                 published,
                 protocol: Protocol::Tcp,
                 target: 80,
@@ -486,6 +487,7 @@ mod tests {
             default_port: None,
         };
         let routes = AssignedRoutes {
+            port_moves: Vec::new(),
             service,
             service_name: String::new(),
             labels,

@@ -162,7 +162,8 @@ pub struct Backend {
 impl Backend {
     pub(crate) fn of_port(endpoint: &AssignedEndpoint, port: &AssignedPort) -> Self {
         let preserves_client_address = port.preserves_client_address && endpoint.accepts_client_address;
-        Self { port: port.target, preserves_client_address, ..Self::of_routes(endpoint) }
+        let target = model::PortMove::port_of(&port.port_moves, endpoint.spec_version, port.target);
+        Self { port: target, preserves_client_address, ..Self::of_routes(endpoint) }
     }
 
     pub(crate) fn of_routes(endpoint: &AssignedEndpoint) -> Self {
@@ -539,6 +540,7 @@ mod tests {
                 ports: Vec::new(),
             }),
             AssignmentItem::Port(AssignedPort {
+                port_moves: Vec::new(),
                 published: 8080,
                 protocol: Protocol::Tcp,
                 target: 80,

@@ -165,7 +165,8 @@ pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
         let secrets = assigned.secrets.iter().map(|(name, data)| (name.clone(), pem(data))).collect();
         let backends = backends.iter().map(backend).collect();
         let routes = route_resolution::assigned_routes(&routes.unwrap_or_default(), &assigned.definitions);
-        let service = RoutedService { name, routes, backends, secrets };
+        let port_moves = assigned.port_moves.iter().map(port_move).collect();
+        let service = RoutedService { name, routes, backends, port_moves, secrets };
         routing.services.insert(assigned.service.to_string(), service);
     }
     for assigned in &assigned.certificates {
@@ -176,6 +177,10 @@ pub(crate) fn routing(assigned: &agent::Routing) -> Routing {
         routing.certificates.insert(assigned.host.clone(), certificate);
     }
     routing
+}
+
+fn port_move(&model::PortMove { version, former, target }: &model::PortMove) -> ingress::PortMove {
+    ingress::PortMove { version: version.0, former, target }
 }
 
 fn pem(data: &SecretData) -> Pem {

@@ -27,7 +27,7 @@ messages! {
     }
     AssignedPort {
         published, protocol, target, service, service_name, forwarding_mode as traffic,
-        preserves_client_address, host_ips;
+        preserves_client_address, host_ips, port_moves;
         timeouts: PortTimeouts {
             connect as connect_timeout, header as header_timeout, idle as idle_timeout,
             stream_idle as stream_idle_timeout,

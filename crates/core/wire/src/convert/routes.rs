@@ -1,10 +1,14 @@
 //! Conversion of the routes and certificates in assignments.
 
-use model::{LabelFormat, RouteLabels, SecretData};
+use model::{LabelFormat, PortMove, RouteLabels, SecretData};
 
 use crate::assignment::{AssignedCertificate, AssignedRoutes};
 use crate::field::{Choice, convert_enum, convert_number, convert_required, required};
 use crate::{Error, pb};
+
+messages! {
+    PortMove { version, former, target }
+}
 
 impl From<Option<LabelFormat>> for pb::RouteFormat {
     fn from(format: Option<LabelFormat>) -> Self {
@@ -34,6 +38,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             labels: RouteLabels { format, labels, default_port },
             secrets,
             definitions,
+            port_moves,
         } = routes;
         Self {
             service: Some((*service).into()),
@@ -43,6 +48,7 @@ impl From<&AssignedRoutes> for pb::AssignedRoutes {
             labels: labels.to_map(),
             definitions: definitions.0.clone().into(),
             default_port: default_port.map(u32::from),
+            port_moves: port_moves.iter().map(pb::PortMove::from).collect(),
             secrets: secrets.iter().map(|(name, data)| (name.clone(), data.0.clone().into())).collect(),
         }
     }
@@ -61,6 +67,7 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
             default_port,
             secrets,
             definitions,
+            port_moves,
         } = routes;
         let format = required(convert_enum(format, "format")?, "format")?;
         let default_port = default_port.map(|port| convert_number(port, "default_port")).transpose()?;
@@ -69,6 +76,7 @@ impl TryFrom<pb::AssignedRoutes> for AssignedRoutes {
             service_name,
             labels: RouteLabels { format, labels: labels.into(), default_port },
             definitions: SecretData(definitions.into()),
+            port_moves: port_moves.into_iter().map(PortMove::try_from).collect::<Result<_, _>>()?,
             secrets: secrets.into_iter().map(|(name, data)| (name, SecretData(data.into()))).collect(),
         })
     }

@@ -186,8 +186,9 @@ impl TryFrom<pb::TaskStatus> for TaskStatus {
 
 impl From<&ExpectedPorts> for pb::ExpectedPorts {
     fn from(ports: &ExpectedPorts) -> Self {
-        let ExpectedPorts { targets, required, common } = ports;
+        let ExpectedPorts { targets, required, common, moves } = ports;
         Self {
+            moves: moves.iter().map(pb::PortMove::from).collect(),
             targets: port_numbers(targets),
             required: port_numbers(required),
             common: port_numbers(common),
@@ -197,8 +198,9 @@ impl From<&ExpectedPorts> for pb::ExpectedPorts {
 
 impl From<pb::ExpectedPorts> for ExpectedPorts {
     fn from(ports: pb::ExpectedPorts) -> Self {
-        let pb::ExpectedPorts { targets, required, common } = ports;
-        Self { targets: port_set(targets), required: port_set(required), common: port_set(common) }
+        let pb::ExpectedPorts { targets, required, common, moves } = ports;
+        let moves = moves.into_iter().filter_map(|it| model::PortMove::try_from(it).ok()).collect();
+        Self { targets: port_set(targets), required: port_set(required), common: port_set(common), moves }
     }
 }
 

@@ -146,6 +146,7 @@ fn assigned_port() -> impl Strategy<Value = assignment::AssignedPort> {
                 timeouts: PortTimeouts { connect, header, idle, stream_idle },
                 preserves_client_address: target % 2 == 0,
                 host_ips: service::host_ips(published),
+                port_moves: vec![super::port_move(target)],
             }
         },
     )

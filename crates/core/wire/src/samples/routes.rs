@@ -93,6 +93,7 @@ pub(super) fn assigned_routes() -> impl Strategy<Value = AssignedRoutes> {
             labels,
             secrets,
             definitions,
+            port_moves: vec![super::port_move(80)],
         },
     )
 }

@@ -24,6 +24,7 @@ pub(super) fn routes(view: &View, service: &model::Service) -> Option<Assignment
         service_name,
         labels,
         secrets: secrets.collect(),
+        port_moves: view.port_moves(service),
         definitions: Resolution::of(view, &service.spec).encode(),
     })))
 }

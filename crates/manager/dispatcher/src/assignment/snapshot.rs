@@ -82,7 +82,7 @@ impl Snapshot {
                 services.into_iter().find_map(|service| {
                     let mut ports = ingress_ports(view, service);
                     let port = ports.find(|port| (port.published, port.protocol) == (published, protocol))?;
-                    Some(AssignmentItem::Port(assigned_port(service, port)))
+                    Some(AssignmentItem::Port(assigned_port(view, service, port)))
                 })
             }
             (Topic::Proxy, ItemKey::Policy(id)) => policy::item(view, view.service(id)?),
@@ -253,7 +253,7 @@ impl Snapshot {
                 for port in ingress_ports(view, service) {
                     ports
                         .entry((port.published, port.protocol))
-                        .or_insert_with(|| assigned_port(service, port));
+                        .or_insert_with(|| assigned_port(view, service, port));
                 }
             }
             ports
@@ -324,11 +324,14 @@ fn oldest_first(mut services: Vec<&Arc<model::Service>>) -> Vec<&Arc<model::Serv
     services
 }
 
-fn assigned_port(service: &model::Service, port: &model::PortSpec) -> AssignedPort {
+fn assigned_port(view: &View, service: &model::Service, port: &model::PortSpec) -> AssignedPort {
     let (published, protocol, target) = (port.published, port.protocol, port.target);
     let options = service.spec.labels.extensions().port(target);
     let service_name = service.spec.name.clone();
+    let mut port_moves = view.port_moves(service);
+    port_moves.retain(|it| protocol == Protocol::Tcp && it.target == target);
     AssignedPort {
+        port_moves,
         published,
         protocol,
         target,

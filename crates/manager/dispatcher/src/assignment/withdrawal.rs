@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{
-    CutoverPhase, EndpointPhase, NetworkId, PortSet, ServiceId, SpecVersion, Task, TaskId, UpdateState,
+    CutoverPhase, EndpointPhase, NetworkId, PortMove, PortSet, ServiceId, SpecVersion, Task, TaskId,
+    UpdateState,
 };
 use store::View;
 
@@ -64,13 +65,16 @@ fn of_failed_versions(view: &View, service: ServiceId) -> Endpoints {
     for task in view.tasks_of_service(service.id).filter(|task| is_serving(task)) {
         task.addresses.iter().for_each(|address| networks.entry(address.network).or_default().push(task));
     }
-    let ports = service.spec.target_ports();
+    let (ports, moves) = (service.spec.target_ports(), view.port_moves(service));
     let has_replaced_service = service.is_rolling_out()
         && view.replaced_service(service).is_some_and(|old| view.has_ready_task(old));
     for (network, tasks) in networks {
         let (mut failed, others): (Vec<_>, Vec<_>) =
             tasks.into_iter().partition(|task| has_failed(task.spec_version));
-        let substitutes = others.into_iter().filter(|task| has_ports(task, &ports)).count();
+        let substitutes = others
+            .into_iter()
+            .filter(|task| has_ports(task, &PortMove::ports_of(&moves, task.spec_version, &ports)))
+            .count();
         if substitutes < failed.len() && !has_replaced_service {
             failed.retain(|task| substitutes > 0 && service.is_version_rejected(task.spec_version));
         }

@@ -30,6 +30,7 @@ pub(super) fn record(draft: &mut Draft, id: ServiceId, scope: Scope<'_>) {
 }
 
 /// Returns the ports that the last good revision has served, and to which an unfinished update still sends clients.
+/// A port that the update moves counts with its new number.
 pub(crate) fn before_update(view: &View, service: &Service) -> PortSet {
     if !service.is_rolling_out() {
         return PortSet::default();
@@ -42,7 +43,8 @@ pub(crate) fn before_update(view: &View, service: &Service) -> PortSet {
     if targets.is_empty() && rollout::is_check_enabled(service) && has_frontend(view, service) {
         return served;
     }
-    served.intersection(&targets)
+    let moved: PortSet = view.port_moves(service).iter().map(|it| it.target).collect();
+    served.intersection(&targets).union(&moved)
 }
 
 fn has_frontend(view: &View, service: &Service) -> bool {

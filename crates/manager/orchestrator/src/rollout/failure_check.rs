@@ -95,8 +95,13 @@ fn check_tasks(service_plan: &mut ServicePlan<'_, '_>) {
         return;
     }
     let due_to = if last.is_awaiting_ports() {
-        let detail =
-            if readiness::awaits_port_on_loopback(last) { ", except on a loopback address" } else { "" };
+        let detail = if readiness::awaits_port_on_loopback(last) {
+            ", except on a loopback address".to_owned()
+        } else {
+            readiness::unmoved_port(last)
+                .map(|port| format!(", but still on port {port}"))
+                .unwrap_or_default()
+        };
         format!("because task {} does not listen on {}{detail}", last.id, last.awaited_ports())
     } else if last.is_unschedulable() {
         format!("because task {} cannot be placed: {}", last.id, last.status.err)

@@ -11,9 +11,9 @@ use crate::readiness;
 use crate::service_plan::ServicePlan;
 use crate::slots::{Slot, SlotKey, Slots};
 
-/// The time that a task has to open a target port on which it listens at a loopback address. The program has started,
-/// so it only gets the time to replace a temporary server.
-const LOOPBACK_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time that a task has to open a target port while it listens at a loopback address, or on the former port. The
+/// program has started, so it only gets the time to replace a temporary server.
+const MISPLACED_LISTENER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The progress of a rolling update.
 #[derive(Debug, Default)]
@@ -160,8 +160,9 @@ pub(super) fn listen_deadline(
         return None;
     }
     if readiness::lacks_target_port(&service.spec, slot, task) {
-        let timeout =
-            if readiness::awaits_port_on_loopback(task) { LOOPBACK_TIMEOUT } else { LISTEN_TIMEOUT };
+        let listens_elsewhere =
+            readiness::awaits_port_on_loopback(task) || readiness::unmoved_port(task).is_some();
+        let timeout = if listens_elsewhere { MISPLACED_LISTENER_TIMEOUT } else { LISTEN_TIMEOUT };
         return Some(running_since(task).plus(timeout));
     }
     Some(running_since(task).plus(readiness::FURTHER_PORTS_TIMEOUT)).filter(|deadline| *deadline > now)

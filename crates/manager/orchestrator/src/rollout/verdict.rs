@@ -148,9 +148,10 @@ pub(super) fn await_before_last_batch(
     progress: &UpdateProgress,
 ) -> bool {
     let ServicePlan { service, slots, .. } = &*service_plan;
-    let targets = service.spec.target_ports();
-    // After a change of the port, clients no longer reach an old task.
+    let (targets, moves) = (service.spec.target_ports(), service_plan.view().port_moves(service));
+    // After a change of the ports, clients may no longer reach an old task.
     let serves = |task: &Arc<Task>| {
+        let targets = model::PortMove::ports_of(&moves, task.spec_version, &targets);
         let listeners = task.status.listeners.as_ref().filter(|_| !targets.is_empty());
         task.is_ready() && listeners.is_none_or(|listeners| listeners.open.intersects(&targets))
     };

@@ -76,6 +76,7 @@ fn item(kind: u16, service: u16, slot: u16, flags: [bool; 3]) -> AssignmentItem 
             ports: Vec::new(),
         }),
         5 => AssignmentItem::Port(AssignedPort {
+            port_moves: Vec::new(),
             published: 8000 + slot,
             protocol: if flags[0] { Protocol::Udp } else { Protocol::Tcp },
             target: 80 + u16::from(flags[1]),
@@ -106,6 +107,7 @@ fn item(kind: u16, service: u16, slot: u16, flags: [bool; 3]) -> AssignmentItem 
 fn routes(service: ServiceId, slot: u16) -> AssignmentItem {
     let labels = [("drover.route".to_owned(), format!("http://h{slot}.test"))].into_iter().collect();
     AssignmentItem::Routes(Arc::new(AssignedRoutes {
+        port_moves: Vec::new(),
         service,
         service_name: service.to_string(),
         labels: model::RouteLabels { format: model::LabelFormat::Drover, labels, default_port: None },
