@@ -308,6 +308,53 @@ volumes: {{data: {{}}}}"
     assert_eq!(last, "new");
 }
 
+#[test]
+fn replicas_get_requests_on_the_port_of_their_own_version() {
+    let (lab, dir) = (start("moved-port", 0), tempfile::tempdir().unwrap());
+    lab.drover("m1", "commit --change 'EXPOSE 80' client localhost:5000/exposed").success();
+    let deploy = |page: &str, listened: u16, target: u16| {
+        let file = format!(
+            "services:
+  web:
+    image: localhost:5000/exposed
+    init: true
+    command: [sh, -c, 'echo {page} >/tmp/index.html; sleep 1; exec httpd -f -p {listened} -h /tmp']
+    ports: ['8080:{target}']
+    deploy: {{labels: ['drover.route=http://*', drover.route.port={target}]}}"
+        );
+        let path = dir.path().join("compose.yaml");
+        std::fs::write(&path, file).unwrap();
+        lab.drover("m1", &format!("stack deploy --resolve-image never -c {} s", path.display()))
+    };
+    let urls = [80, 8080].map(|port| format!("http://{}:{port}", lab.address("m1")));
+    let pages_after = |deployment: &(dyn Fn() + Sync)| {
+        thread::scope(|scope| {
+            let deployment = scope.spawn(deployment);
+            loop {
+                let has_ended = deployment.is_finished();
+                let pages = urls.each_ref().map(|url| fetch(&lab, url, "/").unwrap());
+                if has_ended {
+                    break pages;
+                }
+            }
+        })
+    };
+    deploy("first", 80, 80).success();
+    for url in &urls {
+        eventually("the first task answers", || fetch(&lab, url, "/"));
+    }
+
+    let after_typo = pages_after(&|| {
+        deploy("mistyped", 80, 800).fails_with(&["port 800, but still on port 80"]);
+    });
+    let after_move = pages_after(&|| {
+        deploy("moved", 9000, 9000).success();
+    });
+
+    assert_eq!(after_typo, ["first"; 2]);
+    assert_eq!(after_move, ["moved"; 2]);
+}
+
 fn stop_during_response(lab: &Lab, name: &str, url: &str, stop: &str) {
     let container = newest_container(lab, name);
     let exec = |command: &str| lab.drover("m1", &format!("exec {container} {command}")).into_result();

@@ -262,17 +262,41 @@ async fn port_on_loopback_that_was_never_served_fails_no_update() {
 }
 
 #[tokio::test]
-async fn port_on_which_the_unchanged_program_does_not_listen_is_refused() {
+async fn route_to_a_port_on_which_the_unchanged_replicas_do_not_listen_is_refused() {
+    let web = |port: u16| format!("web image=v1 drover.route=http://a.test drover.route.port={port}");
+    let cluster = deployed(&web(8000)).await;
+
+    let refusal = cluster.manager.control.create_release(request(&web(800))).await.unwrap_err().message;
+
+    assert!(refusal.contains("listen on port 8000, and not on port 800:"), "{refusal}");
+}
+
+#[tokio::test]
+async fn update_that_moves_a_port_succeeds_only_if_its_replicas_open_the_new_one() {
     for entry_point in ["publish=8080:", "drover.route=http://a.test drover.route.port="] {
-        let cluster = deployed(&format!("web image=v1 {entry_point}8000")).await;
-        let control = &cluster.manager.control;
+        // The program of `undeclared-port` stays on port 8000.
+        for (image, outcome, running) in [("v2", Succeeded, "v2"), ("undeclared-port", Failed, "v1")] {
+            let web =
+                |image: &str, port: u16| format!("web order=start-first image={image} {entry_point}{port}");
+            let mut cluster = deployed(&web("v1", 8000)).await;
+            let version = cluster.manager.service("web").spec_version;
 
-        let mistyped = control.create_release(request(&format!("web image=v1 {entry_point}800"))).await;
-        let moved = control.create_release(request(&format!("web image=v2 {entry_point}9000"))).await;
+            let id = guarded_release(&cluster, &web(image, 9000)).await;
 
-        let refusal = mistyped.unwrap_err().message;
-        assert!(refusal.contains("listen on port 8000, and not on port 800:"), "{refusal}");
-        assert!(moved.is_ok(), "{moved:?}");
+            let moves = cluster.manager.view().port_moves(&cluster.manager.service("web"));
+            assert_eq!(moves, [model::PortMove { version, former: 8000, target: 9000 }], "{entry_point}");
+            cluster.run(45).await;
+            assert_eq!(
+                (states(&cluster, [id]), &*cluster.running("web")),
+                ([outcome], running),
+                "{entry_point}"
+            );
+            let failure = cluster.manager.view().release(id).unwrap().failure.clone();
+            assert!(
+                failure.iter().all(|it| it.reason.contains("9000, but still on port 8000")),
+                "{failure:?}"
+            );
+        }
     }
 }
 
