@@ -177,8 +177,8 @@ fn working_copy_is_deployed_without_needless_refusals() {
     shop.deploy_after("sed -i 's,:/app,&:ro,' compose.yaml && rm -r src/.venv")
         .fails_with(&["abandoned-data"]);
 
-    let misrouted = shop.deploy_after("sed -i 's,/app:ro,/app,; s,port: 3000,port: 80,' compose.yaml");
-    assert!(misrouted.stderr.contains("http://shop.test: no replica listens on port 80"), "{misrouted:?}");
+    shop.deploy_after("sed -i 's,/app:ro,/app,; s,port: 3000,port: 80,' compose.yaml")
+        .fails_with(&["listen on port 3000, and not on port 80"]);
 
     // The nodes lack the path that Docker's client sends for the uploaded directory.
     let web = "{image: busybox, command: sleep 999, volumes: ['./src:/app', './conf:/conf:ro']}";

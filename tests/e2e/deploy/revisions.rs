@@ -74,7 +74,9 @@ fn stack_returns_to_a_revision_with_its_secrets_and_without_its_migration() {
     });
     project.sh("drover stack rollback --dry-run --to 1 s 2>&1").prints(&["may have been revoked"]);
     project.sh("drover stack rollback --images-only --dry-run --to 1 s").success();
-    project.sh("drover stack rollback s").prints(&["skip   service s_migrate", "Nothing to restore"]);
+    // A further rollback goes further back, although the first one has made no revision.
+    project.sh("drover stack rollback s").fails_with(&["revision 2 cannot be restored", "s_site2"]);
+    project.sh("drover stack rollback --to 3 s").prints(&["skip   service s_migrate", "Nothing to restore"]);
     project.sh("drover stack rollback --dry-run --to 5 s").prints(&["s_migrate has not completed"]);
     assert_eq!(key(), "key3");
     project
