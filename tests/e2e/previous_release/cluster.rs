@@ -185,8 +185,9 @@ fn list_objects(client: Client) -> Vec<String> {
     // The tag `drover/whoami` names another image in each binary.
     let plan = run_with_compose_file(client, "plan --resolve-image changed", 2);
     let lines = outputs.iter().chain([&plan]).flat_map(|output| output.lines());
-    // An export no longer has the failure action that format 6 has filled in.
-    lines.filter(|line| line.trim() != "failure_action: pause").map(str::to_owned).collect()
+    // A spec no longer has the failure action that format 6 has filled in, and the index of a plan is a digest of the specs.
+    let is_changed = |line: &str| line.trim() == "failure_action: pause" || line.starts_with("index ");
+    lines.filter(|line| !is_changed(line)).map(str::to_owned).collect()
 }
 
 /// Runs commands that the golden output does not cover.

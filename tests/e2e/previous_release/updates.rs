@@ -70,7 +70,12 @@ fn pending_and_paused_updates_continue_after_an_upgrade() {
             ("paused", "update paused"),
         ]
         .map(|(name, status)| {
-            let format = "{{json .UpdateStatus}} {{json .Spec}} {{json .PreviousSpec}}";
+            // The settings of updates are left out, since the upgrade changes their defaults.
+            let [spec, previous_spec] = [".Spec", ".PreviousSpec"].map(|spec| {
+                let fields = ["Labels", "Mode", "TaskTemplate", "EndpointSpec"];
+                fields.map(|field| ["{{json ", spec, ".", field, "}}"].concat()).concat()
+            });
+            let format = ["{{json .UpdateStatus}}", &spec, &previous_spec].join(" ");
             previous.wait_for_output(&format!("service inspect --format '{format}' {name}_app"), status)
         })
     };
