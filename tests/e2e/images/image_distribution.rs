@@ -215,7 +215,8 @@ fn layer_digests(lab: &Lab) -> Vec<String> {
         let script = format!("cat {}/data/images/layers/*/layer.json", lab.host_dir(host).display());
         lab.sh(host, &script).success()
     };
-    let records = ["w1", "w2", "w3", "w4"].map(records_of).concat();
+    // The manager runs no task, but may download a layer as a keeper of the image.
+    let records = ["m1", "w1", "w2", "w3", "w4"].map(records_of).concat();
     let blobs = records.split("\"packed\":[{\"digest\":\"").skip(1);
     blobs.filter_map(|rest| rest.split('"').next()).map(str::to_owned).collect()
 }
