@@ -25,4 +25,4 @@ mod values;
 pub use command::{Arguments, run};
 pub use placement::Placement;
 pub use sources::digest_of_sources;
-pub use stack::{BuildLog, BuiltImage, Tagging, build_stack, inspect_images};
+pub use stack::{BuildLog, BuiltImage, TagMode, build_stack, inspect_images};

@@ -40,7 +40,7 @@ pub enum BuildLog {
 
 /// The effect of the builds of a stack on the tags of the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Tagging {
+pub enum TagMode {
     Assign,
     /// The tags keep their images, which other commands may deploy.
     Keep,
@@ -53,7 +53,7 @@ pub async fn build_stack(
     placement: &Placement,
     builds: &[Build],
     log: BuildLog,
-    tagging: Tagging,
+    tag_mode: TagMode,
 ) -> Result<BTreeMap<String, String>> {
     let style = match log {
         BuildLog::Quiet => Style::FailedStep,
@@ -69,7 +69,7 @@ pub async fn build_stack(
     let mut images = BTreeMap::new();
     for build in builds {
         let name = &build.names[0];
-        let id = build_image(context, placement, build, &images, style, tagging).await;
+        let id = build_image(context, placement, build, &images, style, tag_mode).await;
         // The exit status is that of the deployment, not that of a step.
         let id = id.or_else(|error| bail!("failed to build {name}: {error:#}"))?;
         for tag in &build.names {
@@ -79,7 +79,7 @@ pub async fn build_stack(
             images.insert(tag.clone(), format!("{name}@{id}"));
         }
     }
-    if placement.is_restricted() && tagging == Tagging::Assign {
+    if placement.is_restricted() && tag_mode == TagMode::Assign {
         tag_images(context, placement, &images).await?;
     }
     Ok(images)
@@ -128,11 +128,11 @@ async fn build_image(
     build: &Build,
     images: &BTreeMap<String, String>,
     style: Style,
-    tagging: Tagging,
+    tag_mode: TagMode,
 ) -> Result<String> {
     let mut request = request(build.clone(), images)?;
     request.placement = placement.clone();
-    if placement.is_restricted() || tagging == Tagging::Keep {
+    if placement.is_restricted() || tag_mode == TagMode::Keep {
         request.outputs.names.clear();
         let needs_tag = |used: &UsedImage| used.context.is_none() && images.contains_key(&used.image);
         if let Some(UsedImage { image, context: _ }) = used_images(build)?.into_iter().find(needs_tag) {

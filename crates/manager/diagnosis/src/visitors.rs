@@ -12,7 +12,7 @@ use crate::replicas::{Replicas, has_opened_port};
 pub fn visitors(view: &View, failed: &Release) -> Option<String> {
     let mut releases = view.releases_of_stack(&failed.stack);
     let success = releases.rfind(|it| it.state == ReleaseState::Succeeded && it.number.is_some());
-    let revisions = Revisions {
+    let revisions = RevisionNumbers {
         succeeded: success.and_then(|release| release.number),
         good: success.and_then(|release| release.kind.restored_number().or(release.number)),
         failed: failed.number,
@@ -22,7 +22,7 @@ pub fn visitors(view: &View, failed: &Release) -> Option<String> {
 
 /// Revisions of the stack.
 #[derive(Clone, Copy)]
-struct Revisions {
+struct RevisionNumbers {
     /// That of the last success.
     succeeded: Option<u32>,
     /// The same, or the one that it has restored.
@@ -30,7 +30,7 @@ struct Revisions {
     failed: Option<u32>,
 }
 
-fn describe(view: &View, stack: &str, revisions: Revisions) -> Option<String> {
+fn describe(view: &View, stack: &str, revisions: RevisionNumbers) -> Option<String> {
     let services = view.services_of_stack(stack).map(|service| Replicas::of(view, service));
     let services: Vec<Replicas<'_>> = services.filter(concerns_visitors).collect();
     services.iter().find(|replicas| is_entry_point(replicas.service))?;
@@ -108,7 +108,7 @@ fn accepts_clients(service: &Service, task: &Task) -> bool {
 }
 
 /// Returns the revision of the stack that a task runs; `None` if its service is unchanged since the last success.
-fn revision_of(view: &View, task: &Task, revisions: Revisions) -> Option<u32> {
+fn revision_of(view: &View, task: &Task, revisions: RevisionNumbers) -> Option<u32> {
     let container = &view.template(task.template_id())?.task.container;
     let all = view.revisions_of_service(task.service).map(|revision| &**revision);
     let (earlier, later): (Vec<&Revision>, Vec<&Revision>) =
@@ -152,7 +152,7 @@ mod tests {
             view.apply_unchecked(&Change::Put(template.into()));
             view.apply_unchecked(&Change::Put(revision.into()));
         }
-        describe(&view, "s", Revisions { succeeded: Some(1), good: Some(1), failed: Some(2) })
+        describe(&view, "s", RevisionNumbers { succeeded: Some(1), good: Some(1), failed: Some(2) })
     }
 
     #[test]

@@ -238,10 +238,10 @@ impl PoolMember {
     }
 
     /// Records the first bytes that follow such a request, with their status if they begin a final response.
-    pub fn record_relayed_answer(&self, source: u32, status: Option<u16>) {
+    pub fn record_relayed_response(&self, source: u32, status: Option<u16>) {
         match status {
             Some(status) => self.responses.record(source, ResponseClass::of(status, None)),
-            None => self.responses.record_answer(),
+            None => self.responses.clear_open_requests(),
         }
     }
 

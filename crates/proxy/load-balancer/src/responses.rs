@@ -134,7 +134,7 @@ impl Recorder {
     }
 
     /// Records a reaction to a request that is no error.
-    pub(crate) fn record_answer(&self) {
+    pub(crate) fn clear_open_requests(&self) {
         self.open_requests.store(0, Relaxed);
         self.has_answered.store(true, Relaxed);
     }
@@ -146,7 +146,7 @@ impl Recorder {
 
     pub(crate) fn record(&self, source: u32, class: ResponseClass) {
         match class {
-            ResponseClass::Success => self.record_answer(),
+            ResponseClass::Success => self.clear_open_requests(),
             // The others stay open, as when a server kills one hanging worker at a time.
             ResponseClass::Error => {
                 _ = self.open_requests.fetch_update(Relaxed, Relaxed, |count| count.checked_sub(1))

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use build_cli::Tagging;
+use build_cli::TagMode;
 use clap::Args;
 use client::{Context, Error, Route, credentials};
 use engine_json::{
@@ -93,7 +93,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let commit = git::commit(planning.directory()).await;
     arguments.complete(&mut planning.request, commit.unwrap_or_default());
     planning
-        .build(context, options.build_node.as_deref(), options.build_log(arguments.quiet), Tagging::Assign)
+        .build(context, options.build_node.as_deref(), options.build_log(arguments.quiet), TagMode::Assign)
         .await?;
     let mut retries = 0;
     let deployment = loop {

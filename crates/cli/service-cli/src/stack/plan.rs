@@ -1,7 +1,7 @@
 //! `stack plan`
 
 use anyhow::Result;
-use build_cli::Tagging;
+use build_cli::TagMode;
 use clap::Args;
 use client::{Context, Route};
 use engine_json::{Difference, Mount, ObjectKind, PlanStep, PlannedMount};
@@ -32,7 +32,7 @@ pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<(
     let options = &arguments.options;
     let mut planning = Planning::load(context, options).await?;
     planning
-        .build(context, options.build_node.as_deref(), options.build_log(is_for_scripts), Tagging::Keep)
+        .build(context, options.build_node.as_deref(), options.build_log(is_for_scripts), TagMode::Keep)
         .await?;
     let mut plan =
         planning.fetch(context, Route::new(planning.path("plan")).with_flag("forecast", true)).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail, ensure};
-use build_cli::{BuildLog, BuiltImage, Placement, Tagging};
+use build_cli::{BuildLog, BuiltImage, Placement, TagMode};
 use client::{Context, Error, Route, percent_encode};
 use compose::{Build, Stack};
 use engine_json::{ClientQueries, Info, PinnedImage, Release, StackPlan, StackRequest};
@@ -42,7 +42,7 @@ impl Planning {
         context: &mut Context,
         node: Option<&str>,
         log: BuildLog,
-        tagging: Tagging,
+        tag_mode: TagMode,
     ) -> Result<()> {
         if self.stack.builds.is_empty() {
             return Ok(());
@@ -75,7 +75,7 @@ impl Planning {
         for unresolved in builds.iter().filter_map(|build| self.unresolved.get(&build.names[0])) {
             unresolved.check_build()?;
         }
-        let references = build_cli::build_stack(context, &placement?, &builds, log, tagging).await?;
+        let references = build_cli::build_stack(context, &placement?, &builds, log, tag_mode).await?;
         // Files may have been edited during the builds.
         self.request.project.sources.clear();
         if sources.is_some() && build_cli::digest_of_sources(&self.stack.builds) != sources {

@@ -89,15 +89,15 @@ pub fn progress(
             Operation::Retry | Operation::Rollback => false,
         };
     let status = service.update_status.as_ref().filter(|_| !ignores_update);
-    let judge = Judge { view, service, operation, since, now, ignores_update, status };
+    let evaluation = Evaluation { view, service, operation, since, now, ignores_update, status };
     let slots = Slots::of(view, service, Scope::All);
-    let replicas = Replicas::of(&judge, &slots);
+    let replicas = Replicas::of(&evaluation, &slots);
     Progress {
-        phase: judge.phase(&slots, &replicas),
+        phase: evaluation.phase(&slots, &replicas),
         tasks: replicas.tasks().cloned().collect(),
-        done: replicas.tasks().filter(|task| judge.is_done(task, &replicas)).count() as u64,
+        done: replicas.tasks().filter(|task| evaluation.is_done(task, &replicas)).count() as u64,
         wanted: replicas.wanted,
-        unready: replicas.tasks().filter(|task| judge.is_unready(task)).cloned().collect(),
+        unready: replicas.tasks().filter(|task| evaluation.is_unready(task)).cloned().collect(),
         ignores_update,
     }
 }
@@ -121,13 +121,16 @@ struct Replicas<'a> {
 }
 
 impl<'a> Replicas<'a> {
-    fn of(judge: &Judge<'_>, all: &'a Slots) -> Self {
-        let slots: Vec<_> = all.iter().filter_map(|(_, slot)| Some((slot, judge.task_of(slot)?))).collect();
-        let wanted = match judge.service.spec.mode {
-            _ if judge.service.spec.schedule().is_some() => 0,
+    fn of(evaluation: &Evaluation<'_>, all: &'a Slots) -> Self {
+        let slots: Vec<_> =
+            all.iter().filter_map(|(_, slot)| Some((slot, evaluation.task_of(slot)?))).collect();
+        let wanted = match evaluation.service.spec.mode {
+            _ if evaluation.service.spec.schedule().is_some() => 0,
             Mode::Replicated { replicas } => replicas,
             Mode::ReplicatedJob { total_completions, .. } => total_completions,
-            Mode::Global if slots.is_empty() => crate::eligible_nodes(judge.view, judge.service).len() as u64,
+            Mode::Global if slots.is_empty() => {
+                crate::eligible_nodes(evaluation.view, evaluation.service).len() as u64
+            }
             Mode::Global | Mode::GlobalJob => slots.len().max(1) as u64,
         };
         let ready = slots.iter().filter(|(_, task)| task.is_live() && task.is_ready());
@@ -140,7 +143,8 @@ impl<'a> Replicas<'a> {
     }
 }
 
-struct Judge<'a> {
+/// A command on a service, and the state in which its progress is evaluated.
+struct Evaluation<'a> {
     view: &'a View,
     service: &'a Service,
     operation: Operation,
@@ -151,7 +155,7 @@ struct Judge<'a> {
     status: Option<&'a UpdateStatus>,
 }
 
-impl Judge<'_> {
+impl Evaluation<'_> {
     fn phase(&self, slots: &Slots, replicas: &Replicas<'_>) -> Phase {
         if self.ignores_update {
             return self.phase_of_added(slots, replicas);

@@ -117,9 +117,9 @@ impl Transferred<'_> {
     fn record_out(&self, counted: &BackendGuard, statuses: &mut StatusReader) {
         counted.count_out(self.count());
         if let Transferred::Bytes(bytes) = self
-            && let Some(answer) = statuses.read_response(bytes)
+            && let Some(start) = statuses.read_response(bytes)
         {
-            counted.member().record_relayed_answer(answer.source, answer.status);
+            counted.member().record_relayed_response(start.source, start.status);
         }
     }
 }

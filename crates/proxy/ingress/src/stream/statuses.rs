@@ -16,7 +16,7 @@ pub(crate) enum StatusReader {
 }
 
 /// The first bytes of the server after a request.
-pub(super) struct Answer {
+pub(super) struct ResponseStart {
     pub source: u32,
     /// Absent for an interim response, and for another protocol.
     pub status: Option<u16>,
@@ -34,7 +34,7 @@ impl StatusReader {
     }
 
     /// Takes the bytes of one read from the server.
-    pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<Answer> {
+    pub(super) fn read_response(&mut self, bytes: &[u8]) -> Option<ResponseStart> {
         let Self::AwaitsResponse { client, source } = *self else { return None };
         let status = http1::peek_status(bytes);
         match status {
@@ -42,7 +42,7 @@ impl StatusReader {
             Some(101) | None => *self = Self::Off,
             Some(_) => {}
         }
-        Some(Answer { source, status: status.filter(|status| *status >= 200) })
+        Some(ResponseStart { source, status: status.filter(|status| *status >= 200) })
     }
 }
 
@@ -68,8 +68,9 @@ mod tests {
             for read in reads.split('|') {
                 match read.strip_prefix('>') {
                     Some(request) => _ = reader.read_request(request.as_bytes()),
-                    None => statuses
-                        .extend(reader.read_response(read.as_bytes()).and_then(|answer| answer.status)),
+                    None => {
+                        statuses.extend(reader.read_response(read.as_bytes()).and_then(|start| start.status))
+                    }
                 }
             }
 
