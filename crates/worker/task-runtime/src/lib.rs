@@ -17,6 +17,7 @@ pub mod embedded_image;
 mod end_cause;
 mod evidence;
 mod expansion;
+mod grace_period;
 pub mod host;
 pub mod image_gc;
 mod ingress_table;
@@ -74,10 +75,6 @@ pub use node_tunnel::TunnelCheckError;
 pub use overlays::{Cluster, ClusterAccess, Overlays};
 pub use port_takeover::PortTakeoverError;
 pub use proxied_services::send_container_listeners_forever;
-
-/// The default grace period of a program without a handler for its stop signal. The kernel discards that signal for process 1,
-/// and ends any other process at once.
-const GRACE_WITHOUT_HANDLER: Duration = Duration::from_millis(500);
 
 /// The container runtime of this node's tasks.
 pub struct Runtime {
@@ -232,10 +229,12 @@ impl agent::Runtime for Runtime {
         let spec = &assignment.spec.task.container;
         let grace = match spec.stop_grace_period {
             Some(grace) => grace,
-            None if self.engine.containers().lacks_stop_handler(&id) && !self.has_database(&id).await => {
-                GRACE_WITHOUT_HANDLER
+            None => {
+                let lacks_stop_handler = self.engine.containers().lacks_stop_handler(&id);
+                // Only then do the mounts matter, and finding a database reads their directories.
+                let has_database = lacks_stop_handler && self.has_database(&id).await;
+                grace_period::default(grace_period::StopFacts { lacks_stop_handler, has_database })
             }
-            None => model::ContainerSpec::STOP_GRACE_DEFAULT,
         };
         let exit = self.engine.stop_task(&id, grace).await.map_err(|error| runtime_error(&error))?;
         Ok(end_cause::exit(&exit))
@@ -390,8 +389,7 @@ impl agent::Runtime for Runtime {
 }
 
 impl Runtime {
-    /// Returns `true` if a container has the directory of a database. Without the stop signal, a database below a shell still
-    /// uses its grace period, to write what it has acknowledged asynchronously.
+    /// Returns `true` if a container has the directory of a database.
     async fn has_database(&self, id: &ContainerId) -> bool {
         self.engine.data_mounts(id).await.iter().any(|mount| mount.access == model::VolumeAccess::Exclusive)
     }
