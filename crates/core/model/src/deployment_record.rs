@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-/// The compose files and the builds of the deployments of a stack. In each list, the oldest is first.
+/// The compose files, builds and variables of the deployments of a stack. In each list, the oldest is first.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DeploymentRecord {
     pub origins: Vec<StackOrigin>,
     /// One for each name.
     pub builds: Vec<StackBuild>,
+    pub inputs: Vec<StackInput>,
 }
 
 /// Compose files that were deployed together.
@@ -32,6 +33,31 @@ pub struct StackBuild {
     pub sources: String,
     /// Identifies the copy of the project, and the build cache.
     pub checkout: String,
+}
+
+/// Where a deployment had its variables from, and what it has said about its files.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct StackInput {
+    /// The services that it was the last to define.
+    pub services: Vec<String>,
+    /// [`Self::PROJECT_ENV_FILE`] and the files of `--env-file`, if they had variables.
+    pub env_files: Vec<String>,
+    /// A digest of each use of a variable that had no value.
+    pub unset_variables: Vec<u64>,
+    /// A digest of each of its warnings and notes.
+    pub notes: Vec<u64>,
+}
+
+impl StackInput {
+    /// The env file beside the first compose file.
+    pub const PROJECT_ENV_FILE: &str = ".env";
+    /// The maximum length of each list of digests.
+    pub const DIGESTS_MAX: usize = 2048;
+
+    fn bytes(&self) -> usize {
+        let names: usize = self.services.iter().chain(&self.env_files).map(|text| text.len() + 1).sum();
+        names + size_of::<u64>() * (self.unset_variables.len() + self.notes.len())
+    }
 }
 
 impl StackOrigin {
@@ -67,6 +93,13 @@ impl DeploymentRecord {
             self.origins.retain(|origin| !origin.services.is_empty());
             self.origins.push(new);
         }
+        for new in &later.inputs {
+            for input in &mut self.inputs {
+                input.services.retain(|name| known.contains(&name) && !new.services.contains(name));
+            }
+            self.inputs.retain(|input| !input.services.is_empty());
+            self.inputs.push(new.clone());
+        }
         for new in &later.builds {
             // A checkout that has reused an image has not built it.
             let is_same = |old: &StackBuild| {
@@ -79,6 +112,17 @@ impl DeploymentRecord {
             }
         }
         keep_newest(&mut self.origins, StackOrigin::bytes);
+        keep_newest(&mut self.inputs, StackInput::bytes);
+    }
+
+    /// Returns the input of the last deployment that has defined a service.
+    pub fn input_of(&self, service: &str) -> Option<&StackInput> {
+        self.inputs.iter().find(|input| input.services.iter().any(|name| name == service))
+    }
+
+    /// Returns `true` if the last deployment has read the `.env` of its project, and `None` if none is recorded.
+    pub fn has_read_env_file(&self) -> Option<bool> {
+        Some(self.inputs.last()?.env_files.iter().any(|file| file == StackInput::PROJECT_ENV_FILE))
     }
 }
 
@@ -101,7 +145,8 @@ mod tests {
             sources: String::new(),
             checkout: String::new(),
         };
-        let later = DeploymentRecord { origins: Vec::new(), builds: ["a", "b", "c"].map(build).into() };
+        let later =
+            DeploymentRecord { builds: ["a", "b", "c"].map(build).into(), ..DeploymentRecord::default() };
         let mut record = DeploymentRecord::default();
 
         record.add(&later, &[]);

@@ -95,6 +95,10 @@ risks! {
     FileConflict = "file-conflict",
     /// A new project volume gets a database from the computer of the user.
     LocalDatabase = "local-database",
+    /// A deployment changes a service without a compose file that has defined it, and that the checkout has.
+    OmittedFile = "omitted-file",
+    /// A value changes or is cut short, since a variable has no value.
+    UnsetVariable = "unset-variable",
 }
 
 impl Risk {
@@ -130,6 +134,8 @@ impl Risk {
                 | Self::UnchangedVersion
                 | Self::FileConflict
                 | Self::LocalDatabase
+                | Self::OmittedFile
+                | Self::UnsetVariable
         )
     }
 

@@ -186,6 +186,8 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::TraefikSettings
         | Risk::FileConflict
         | Risk::LocalDatabase
+        | Risk::OmittedFile
+        | Risk::UnsetVariable
         | Risk::UnplannedRun
         | Risk::UnchangedVersion
         | Risk::OwnedSecret

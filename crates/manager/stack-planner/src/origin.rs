@@ -52,6 +52,10 @@ impl Planner<'_> {
                 checkout: images.checkout.clone(),
             })
         });
-        DeploymentRecord { origins: Vec::from_iter(self.origin()), builds: builds.collect() }
+        DeploymentRecord {
+            origins: Vec::from_iter(self.origin()),
+            builds: builds.collect(),
+            inputs: Vec::new(),
+        }
     }
 }

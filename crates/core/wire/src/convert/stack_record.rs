@@ -5,10 +5,11 @@ use model::{DeploymentRecord, StackRecord};
 messages! {
     StackRecord {
         id, meta, paths, removed_services;
-        deployments: DeploymentRecord { origins, builds }
+        deployments: DeploymentRecord { origins, builds, inputs }
     }
 }
 
 same!(WrittenPath { service, target, location, source, is_abandoned });
 same!(StackOrigin { project, files, services });
+same!(StackInput { services, env_files, unset_variables, notes });
 same!(StackBuild { name, image, sources, checkout });
