@@ -6,9 +6,7 @@
 //!
 //! It knows no keys of the Compose Specification, and does no I/O.
 
-pub mod budget;
-pub mod env_file;
-pub mod interpolation;
-pub mod location;
 mod scalar;
 pub mod yaml;
+
+pub use flags::syntax::{budget, env_file, interpolation, location};

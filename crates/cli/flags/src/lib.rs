@@ -4,7 +4,7 @@
 //! * [`container`]: the flags of `create`, `run` and `update`, and their conversion to request bodies.
 //! * [`mount::parse`] parses `--mount`, [`ulimit`] resource limits, [`text`] short values, and [`shell_words::split`]
 //!   commands.
-//! * [`env_file`] reads files of environment variables and of labels.
+//! * [`env_file`] reads files of environment variables and of labels, in the [`syntax`] of Compose.
 //! * [`InvalidFlag`] is the error for an invalid value; [`PortBudget`] limits ranges of ports.
 //!
 //! It defines no commands, never connects to a daemon, and reads no environment variables by itself.
@@ -18,6 +18,7 @@ pub mod mount;
 mod port_budget;
 pub mod service;
 pub mod shell_words;
+pub mod syntax;
 pub mod text;
 mod ulimit;
 
