@@ -1,61 +1,51 @@
-//! Files of `KEY=VALUE` lines.
-//!
-//! No library is used, because `dotenvy` interprets quotes and variables, which docker takes literally.
+//! The files of `--env-file` and `--label-file`, which are read like those of `env_file` and `label_file` in Compose.
 
+use crate::syntax::budget::Budget;
+use crate::syntax::env_file::{self, Assignments, Format};
+use crate::syntax::location::Diagnostics;
 use crate::{InvalidFlag, Result, refuse};
 
 /// A lookup of environment variables of the client.
 pub type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// Parses a file of environment variables. One without a value gets that of the client, or is left out.
-pub fn variables(path: &str, environment: Environment<'_>) -> Result<Vec<String>> {
+/// Returns the variables of files as `KEY=VALUE`. One without a value gets that of the client, or is left out.
+pub fn variables(paths: &[String], environment: Environment<'_>) -> Result<Vec<String>> {
     let mut variables = Vec::new();
-    for line in lines(path, "env file")? {
-        match line.split_once('=') {
-            Some((name, value)) => {
-                variables.push(format!("{}={value}", validate_name(name, &line, path, "env file")?))
-            }
-            None => {
-                let name = validate_name(&line, &line, path, "env file")?;
-                if let Some(value) = environment(name) {
-                    variables.push(format!("{name}={value}"));
-                }
-            }
+    for (name, value) in read(paths, environment)? {
+        if let Some(value) = value.or_else(|| environment(&name)) {
+            variables.push(format!("{name}={value}"));
         }
     }
     Ok(variables)
 }
 
-/// Parses a file of labels. One without a value is left out, as in Docker.
-pub fn labels(path: &str) -> Result<Vec<String>> {
-    let mut labels = Vec::new();
-    for line in lines(path, "label file")? {
-        let name = line.split_once('=').map_or(line.as_str(), |(name, _)| name);
-        validate_name(name, &line, path, "label file")?;
-        if line.contains('=') {
-            labels.push(line);
-        }
-    }
-    Ok(labels)
+/// Returns the labels of files. One without a value is left out, as in Docker.
+pub fn labels(paths: &[String], environment: Environment<'_>) -> Result<engine_json::Labels> {
+    Ok(read(paths, environment)?.into_iter().filter_map(|(name, value)| Some((name, value?))).collect())
 }
 
-/// Returns the lines of a file, except empty ones and comments.
-fn lines(path: &str, kind: &str) -> Result<Vec<String>> {
-    let bytes = std::fs::read(path).map_err(|error| open_error(path, &error))?;
-    let text = text_file::decode(&bytes)
-        .map_err(|error| InvalidFlag::new(format!("invalid {kind} ({path}): {error}")))?;
-    let lines = text.lines().map(str::trim_start);
-    Ok(lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect())
-}
-
-fn validate_name<'a>(name: &'a str, line: &str, path: &str, kind: &str) -> Result<&'a str> {
-    if name.is_empty() {
-        return refuse(format!("invalid {kind} ({path}): no variable name on line '{line}'"));
+fn read(paths: &[String], environment: Environment<'_>) -> Result<Assignments> {
+    let mut assignments = Assignments::new();
+    let (budget, mut diagnostics) = (Budget::default(), Diagnostics::default());
+    for path in paths {
+        let text = text_file::read_text(path).map_err(|error| open_error(path, &error))?;
+        let file = path.as_str().into();
+        env_file::extend(
+            &mut assignments,
+            &file,
+            &text,
+            Format::Compose,
+            environment,
+            &budget,
+            &mut diagnostics,
+        )
+        .map_err(|problem| InvalidFlag::new(problem.to_string()))?;
     }
-    if name.contains(char::is_whitespace) {
-        return refuse(format!("invalid {kind} ({path}): variable '{name}' contains whitespaces"));
+    // Each warning is about a value that loses a part, such as a password with `$`, which `docker` would pass on whole.
+    match diagnostics.warnings.first() {
+        Some(warning) => refuse(format!("{warning}. A value in single quotes is literal")),
+        None => Ok(assignments),
     }
-    Ok(name)
 }
 
 /// Returns the error for a file that cannot be opened, as Go writes it.
@@ -66,4 +56,44 @@ pub fn open_error(path: &str, error: &std::io::Error) -> InvalidFlag {
         _ => error.to_string(),
     };
     InvalidFlag::new(format!("open {path}: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(files: &[&[u8]]) -> Result<String> {
+        let dir = tempfile::tempdir().unwrap();
+        let mut paths = Vec::new();
+        for (index, content) in files.iter().enumerate() {
+            let path = dir.path().join(format!("{index}.env"));
+            std::fs::write(&path, content).unwrap();
+            paths.push(path.display().to_string());
+        }
+        Ok(variables(&paths, &|name| (name == "HOST").then(|| "h".to_owned()))?.join("|"))
+    }
+
+    #[test]
+    fn files_of_flags_are_read_as_by_compose() {
+        let text = "\u{feff}export A=\"a b\"\r\nB = 'pa$word' # note\r\nHOST\r\nUNSET\r\n";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+        assert_eq!(check(&[text.as_bytes()]).unwrap(), "A=a b|B=pa$word|HOST=h");
+        assert_eq!(check(&[utf16.as_slice()]).unwrap(), "A=a b|B=pa$word|HOST=h");
+        assert_eq!(check(&["A=1\nB=2", "A\nB=$A$B$HOST"].map(str::as_bytes)).unwrap(), "A=1|B=12h");
+    }
+
+    #[test]
+    fn value_that_would_lose_a_part_is_refused_with_its_line() {
+        for (text, expected) in [
+            ("A=1\nB=pa$word", "0.env:2:1: the variable word is not set"),
+            ("A='it''s'", "0.env:1:1: the text after the closing quote of A"),
+            ("A=\"x", "0.env:1:1: the value of A has an unterminated quote"),
+            ("A\0=\x001\0", "line 1: the file has a null character"),
+        ] {
+            let error = check(&[text.as_bytes()]).unwrap_err().to_string();
+
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 }

@@ -24,10 +24,7 @@ impl EnvironmentFlags {
     /// Returns the variables as `KEY=VALUE`. One without a value gets that of the client, or remains a name if the
     /// client has none.
     pub fn list(&self, environment: ClientEnvironment<'_>) -> Result<Vec<String>> {
-        let mut all = Vec::new();
-        for file in &self.env_file {
-            all.extend(env_file::variables(file, environment.variable)?);
-        }
+        let mut all = env_file::variables(&self.env_file, environment.variable)?;
         let mut flag_variables: Vec<String> = Vec::new();
         for text in &self.env {
             let value = if text.contains('=') { None } else { (environment.variable)(text) };
@@ -105,9 +102,7 @@ impl ProcessFlags {
         config.domainname.clone_from(&self.domainname);
         config.hostname.clone_from(&self.hostname);
         config.entrypoint = self.entrypoint.clone().map(|program| vec![program]);
-        for file in &self.label_file {
-            config.labels.extend(env_file::labels(file)?.iter().map(|label| pair(label)));
-        }
+        config.labels.extend(env_file::labels(&self.label_file, environment.variable)?);
         config.labels.extend(self.label.iter().map(|label| pair(label)));
         config.stop_signal.clone_from(&self.stop_signal);
         config.stop_timeout = self.stop_timeout;

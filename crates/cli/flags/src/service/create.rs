@@ -187,9 +187,7 @@ impl CreateFlags {
         let mut env = Vec::new();
         let mut set =
             |variable: &str| pairs::set_variable(&mut env, pairs::complete_variable(variable, environment));
-        for file in &self.env_file {
-            env_file::variables(file, environment)?.iter().for_each(|variable| set(variable));
-        }
+        env_file::variables(&self.env_file, environment)?.iter().for_each(|variable| set(variable));
         self.env.iter().for_each(|variable| set(variable));
         let mut labels: Labels = self.container_label.iter().map(|text| pair(text)).collect();
         host::devices(&mut labels, &[], &self.device);

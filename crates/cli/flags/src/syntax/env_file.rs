@@ -32,8 +32,22 @@ pub fn parse(
     budget: &Budget,
     diagnostics: &mut Diagnostics,
 ) -> Result<Assignments, Problem> {
-    budget.deduct(text.len(), &Location::start_of(file))?;
     let mut assignments = Assignments::new();
+    extend(&mut assignments, file, text, format, lookup, budget, diagnostics)?;
+    Ok(assignments)
+}
+
+/// Like [`parse`], for a file that follows others: it overrides their variables, and may refer to them.
+pub fn extend(
+    assignments: &mut Assignments,
+    file: &Arc<str>,
+    text: &str,
+    format: Format,
+    lookup: &dyn Fn(&str) -> Option<String>,
+    budget: &Budget,
+    diagnostics: &mut Diagnostics,
+) -> Result<(), Problem> {
+    budget.deduct(text.len(), &Location::start_of(file))?;
     // Values of several lines must not depend on the editor that saved the file.
     let text = text.replace(if text.contains('\n') { "\r\n" } else { "\r" }, "\n");
     let mut rest = text.as_str();
@@ -41,12 +55,13 @@ pub fn parse(
     while !rest.is_empty() {
         line += 1;
         let (line_text, mut next_lines) = rest.split_once('\n').unwrap_or((rest, ""));
-        let trimmed = line_text.trim_start();
+        // Files that have been joined keep their byte order marks.
+        let trimmed = line_text.trim_start_matches(text_file::BYTE_ORDER_MARK).trim_start();
         let at = Location { file: file.clone(), line, column: line_text.len() - trimmed.len() + 1 };
         if trimmed.is_empty() || trimmed.starts_with('#') {
         } else if format == Format::Raw {
             let (name, value) = assignment(trimmed.trim_end_matches('\r'), &['='], &at)?;
-            assignments.insert(name, value.map(str::to_owned));
+            assign(assignments, name, value.map(str::to_owned), lookup);
         } else {
             let (name, mut value) = assignment(without_export(trimmed), separators(trimmed), &at)?;
             let literal = value;
@@ -74,11 +89,23 @@ pub fn parse(
                     .interpreted_variables
                     .insert((format!("{name}={literal}"), format!("{name}={value}")));
             }
-            assignments.insert(name, value);
+            assign(assignments, name, value, lookup);
         }
         rest = next_lines;
     }
-    Ok(assignments)
+    Ok(())
+}
+
+/// A name without a value keeps an earlier value, unless the environment has one.
+fn assign(
+    assignments: &mut Assignments,
+    name: String,
+    value: Option<String>,
+    lookup: &dyn Fn(&str) -> Option<String>,
+) {
+    if value.is_some() || lookup(&name).is_some() || !assignments.contains_key(&name) {
+        assignments.insert(name, value);
+    }
 }
 
 /// Removes the keyword with which a shell would read the line.
@@ -216,6 +243,8 @@ mod tests {
             ("# old Mac\rA=1\rB=2\r", "A=1|B=2"),
             ("A=$2y$10$.x\nB=a$", "A=$2y$10$.x|B=a$"),
             ("A=\"one\r\ntwo\"\r\n", "A=one\ntwo"),
+            ("A=1\n\u{feff}B=2", "A=1|B=2"),
+            ("A=1\nA\nHOST=1\nHOST", "A=1|HOST"),
             ("A=1\nA=2\nB=${A}${NO:-3}", "A=2|B=23"),
         ] {
             assert_eq!(check(text, Format::Compose).unwrap(), expected, "{text}");

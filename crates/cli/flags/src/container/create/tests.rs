@@ -15,11 +15,9 @@ const ACCEPTED: &str = include_str!("../captured/accepted.tsv");
 const REFUSED: &str = include_str!("../captured/refused.tsv");
 
 /// Files that flags refer to.
-const FILES: [(&str, &str); 5] = [
-    ("env", "A=1\n# c\n\n  B=2\nHOME\nNOPE\nC=x y # z\n"),
+const FILES: [(&str, &str); 3] = [
+    ("env", "A=1\n# c\n\n  B=2\nHOME\nNOPE\nC=x y\n"),
     ("labels", "l1=a\nl2\n#x\nl3=b=c\n"),
-    ("badenv", "bad name=1\n"),
-    ("badenv2", "=x\n"),
     ("seccomp.json", "{\"defaultAction\":  \"SCMP_ACT_ALLOW\",\n \"x\":\"<a>&\"}"),
 ];
 

@@ -15,8 +15,7 @@ const PLAIN: &str = r#"{"Labels": {}, "TaskTemplate": {"ContainerSpec": {"Image"
     "Resources": {"Limits": {}, "Reservations": {}}, "Placement": {}, "ForceUpdate": 0},
     "Mode": {"Replicated": {}}, "EndpointSpec": {"Mode": "vip"}}"#;
 /// Files that flags refer to.
-const FILES: [(&str, &str); 3] =
-    [("env", "A=1\n# c\n\n  B=2\nHOME\nNOPE\nC=x y # z\n"), ("badenv", "bad name=1\n"), ("badenv2", "=x\n")];
+const FILES: [(&str, &str); 1] = [("env", "A=1\n# c\n\n  B=2\nHOME\nNOPE\nC=x y\n")];
 
 #[derive(Debug, Parser)]
 struct Program {
