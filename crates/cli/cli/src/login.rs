@@ -93,8 +93,9 @@ pub(crate) async fn password(context: &mut Context, arguments: &Login) -> Result
             bail!("Must provide --username with --password-stdin")
         }
         (None, true) => {
-            let mut text = String::new();
-            context.console.reader().read_to_string(&mut text).await.context("read the password")?;
+            let mut bytes = Vec::new();
+            context.console.reader().read_to_end(&mut bytes).await.context("read the password")?;
+            let text = text_file::decode(&bytes).context("read the password")?;
             Ok(Some(text.trim_end_matches(['\r', '\n']).to_owned()))
         }
         (None, false) => Ok(None),
