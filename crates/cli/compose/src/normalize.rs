@@ -1,11 +1,13 @@
 //! Normalization: converts values to the syntax in which they are merged, and reports unknown keys.
 
+mod unknown_key;
+
 use flags::shell_words;
 
 use crate::base_directory::BaseDirectory;
 use crate::location::{Diagnostics, Problem};
 use crate::schema::route::ROUTE;
-use crate::schema::{FILE, Table, ValueSyntax};
+use crate::schema::{Table, ValueSyntax};
 use crate::yaml::{Entry, Map, Node, Tag, Text, Value};
 
 /// Converts a value to the one syntax in which it is merged and converted. An invalid value is recorded as an error,
@@ -217,11 +219,7 @@ fn normalize_fields(
     let mut known_fields = Map::new();
     for (name, Entry { at, node }) in map {
         let Some(key) = table.find(&name) else {
-            if !name.starts_with("x-") {
-                diagnostics.errors.push(at.problem(unknown(&name, table)));
-            } else if let Some(text) = misplaced(&name, table) {
-                diagnostics.warn(at.problem(text));
-            }
+            unknown_key::report(&name, table, &at, diagnostics);
             continue;
         };
         if node.value == Value::Null && node.tag != Tag::Reset && needs_value(key.name, table) {
@@ -258,40 +256,6 @@ fn needs_value(name: &str, table: &Table) -> bool {
     ];
     matches!(name, "schedule" | "host_ip") || std::ptr::eq(table, &ROUTE) && OF_ROUTES.contains(&name)
 }
-
-/// Returns a warning for an extension that Drover reads elsewhere. At the top of a file, such keys hold anchors.
-fn misplaced(name: &str, table: &Table) -> Option<String> {
-    let describe = |path: Vec<&str>| {
-        if path.is_empty() {
-            "at the top of the file".to_owned()
-        } else {
-            format!("below `{}`", path.join("."))
-        }
-    };
-    let places: Vec<String> = FILE.places_of(name).into_iter().map(describe).collect();
-    let is_misplaced = !places.is_empty() && !std::ptr::eq(table, &FILE);
-    is_misplaced.then(|| format!("`{name}` has no effect here: it belongs {}", places.join(" or ")))
-}
-
-fn unknown(name: &str, table: &Table) -> String {
-    // The cost grows with the length, and no key is longer.
-    let start: String = name.chars().take(40).collect();
-    let nearest = table.keys.iter().map(|key| (strsim::osa_distance(&start, key.name), key.name)).min();
-    match nearest {
-        // Typing errors rarely affect more than a third of the letters.
-        Some((distance, key)) if distance <= name.len().div_ceil(3) => {
-            format!("unknown key `{name}`: did you mean `{key}`?")
-        }
-        _ => {
-            let keys: Vec<&str> = table.keys.iter().map(|key| key.name).take(KEYS_LISTED_MAX).collect();
-            let ellipsis = if table.keys.len() > KEYS_LISTED_MAX { " …" } else { "" };
-            format!("unknown key `{name}`: there are {}{ellipsis}", keys.join(", "))
-        }
-    }
-}
-
-/// The maximum number of keys listed in the error for an unknown one.
-const KEYS_LISTED_MAX: usize = 12;
 
 fn each(node: Node, change: impl FnMut(Node) -> Node) -> Node {
     match node.value {

@@ -207,16 +207,18 @@ impl Table {
             .find(|key| key.name == name || key.is_extension && extension.as_deref() == Some(key.name))
     }
 
-    /// Returns the paths, below this table, of the mappings that have a key.
-    pub(crate) fn places_of(&self, name: &str) -> Vec<Vec<&'static str>> {
-        let mut places = Vec::from_iter(self.find(name).map(|_| Vec::new()));
+    /// Returns the keys of this table and of all nested ones, each with the path of its mapping.
+    pub(crate) fn nested_keys(&self) -> Vec<(Vec<&'static str>, &'static Key)> {
+        let mut keys = Vec::new();
         for key in self.keys {
+            keys.push((Vec::new(), key));
             let has_names = matches!(key.syntax, ValueSyntax::NamedMappings(_));
-            for inner in key.syntax.table().map(|table| table.places_of(name)).unwrap_or_default() {
-                places.push([key.name].into_iter().chain(has_names.then_some("NAME")).chain(inner).collect());
+            for (path, inner) in key.syntax.table().map(Table::nested_keys).unwrap_or_default() {
+                let path = [key.name].into_iter().chain(has_names.then_some("NAME")).chain(path);
+                keys.push((path.collect(), inner));
             }
         }
-        places
+        keys
     }
 }
 

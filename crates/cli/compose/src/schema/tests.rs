@@ -223,25 +223,6 @@ fn merged_file_keeps_the_form_of_an_extension() {
 }
 
 #[test]
-fn known_extension_in_another_place_gets_a_warning() {
-    for (fields, expected) in [
-        ("x-drover-max-concurrency: 1", Some("belongs below `services.NAME.deploy`")),
-        ("deploy: {x-drover-max-concurrency: 1}", None),
-        (
-            "volumes: [{type: bind, source: ./a, target: /a, x-ship: true}]",
-            Some("`services.NAME.volumes.bind`"),
-        ),
-        ("x-drover-release: {}", Some("belongs at the top")),
-        ("x-drover-defaults: 1", None),
-    ] {
-        let (_, _, warnings) = read(&format!("services: {{db: {{{fields}}}}}"));
-
-        assert_eq!(warnings.len(), usize::from(expected.is_some()), "{warnings:?}");
-        assert!(expected.is_none_or(|text| warnings[0].contains(text)), "{warnings:?}");
-    }
-}
-
-#[test]
 fn documentation_lists_every_key() {
     const MARK: &str = "<!-- What follows is written by the tests of the crate `compose`. -->\n";
     let path = Path::new("../../../docs/reference/compose.md");
