@@ -207,22 +207,32 @@ pub(crate) fn make_dir(root: &File, path: &Path) -> Result<File, SetupError> {
 }
 
 /// Creates an empty file with its parents, unless something exists at this path, and opens it. Symbolic links are
-/// resolved within the root file system.
+/// resolved within the root file system, and a dangling one gets its target.
 pub(crate) fn make_file(root: &File, path: &Path) -> Result<File, SetupError> {
     let failed = |error| SetupError::io(format!("create file {}", path.display()), error);
-    match open_in_root(root, path, libc::O_PATH) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        other => return other.map_err(failed),
+    let mut current = path.to_owned();
+    for _ in 0..=LINKS_MAX {
+        match open_in_root(root, &current, libc::O_PATH) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            other => return other.map_err(failed),
+        }
+        let (Some(parent), Some(name)) = (current.parent(), current.file_name()) else {
+            return Err(failed(io::ErrorKind::InvalidInput.into()));
+        };
+        let directory = make_dir(root, parent)?;
+        let flags = OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+        // The kernel would follow a dangling link out of the root, so `O_EXCL` refuses it, and it is followed here.
+        match openat(&directory, Path::new(name), flags, Mode::from_bits_truncate(0o644)) {
+            Ok(_) => return open_in_root(root, &current, libc::O_PATH).map_err(failed),
+            Err(Errno::EEXIST) => {
+                if let Ok(target) = readlinkat(&directory, Path::new(name)) {
+                    current = parent.join(target);
+                }
+            }
+            Err(errno) => return Err(failed(errno.into())),
+        }
     }
-    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
-        return Err(failed(io::ErrorKind::InvalidInput.into()));
-    };
-    let parent = make_dir(root, parent)?;
-    let flags = OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
-    // `O_EXCL` leaves a dangling symbolic link alone and reports it as an error.
-    openat(&parent, Path::new(name), flags, Mode::from_bits_truncate(0o644))
-        .map_err(|errno| failed(errno.into()))?;
-    open_in_root(root, path, libc::O_PATH).map_err(failed)
+    Err(failed(Errno::ELOOP.into()))
 }
 
 /// Writes the inline files of a spec, and returns their paths on the host.

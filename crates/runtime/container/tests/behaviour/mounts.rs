@@ -107,14 +107,19 @@ pub fn symbolic_links_in_mount_targets_stay_in_the_container(host: &TestHost) {
     symlink("../../../../../../srv/up", image.join("up")).unwrap();
     symlink(&outside, image.join("out")).unwrap();
     symlink("/loop", image.join("loop")).unwrap();
-    let mounts = vec![bind(&volume, "/alias/data"), bind(&volume, "/up"), bind(&volume, "/out/deep")];
-    let script = format!("cat /srv/real/data/file /srv/up/file {}/deep/file", outside.display());
+    symlink("zone", image.join("localtime")).unwrap();
+    symlink("../usr/share/zoneinfo/UTC", image.join("zone")).unwrap();
+    symlink(outside.join("absent"), image.join("dangling")).unwrap();
+    let mut mounts = vec![bind(&volume, "/alias/data"), bind(&volume, "/up"), bind(&volume, "/out/deep")];
+    mounts.extend(["/localtime", "/dangling"].map(|target| bind(&volume.join("file"), target)));
+    let script =
+        format!("cat /srv/real/data/file /srv/up/file {}/deep/file /localtime /dangling", outside.display());
     let mut spec = Spec { mounts, ..host.script("linked", &script) };
     spec.layers.insert(0, image);
 
     let (_, output) = host.output(&spec);
 
-    assert_eq!(output, "volume\nvolume\nvolume\n");
+    assert_eq!(output, "volume\n".repeat(5));
     assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
     let looped = Spec { id: "looped".into(), mounts: vec![bind(&volume, "/loop/x")], ..spec };
     let error = host.runtime.block_on(host.handle().create(&looped)).unwrap_err().to_string();
