@@ -11,6 +11,8 @@ use crate::Error;
 
 /// A placeholder in `--add-host` for the host's address as seen from the container.
 const HOST_GATEWAY: &str = "host-gateway";
+/// The name of that address in Docker Desktop, on which many compose files rely.
+const HOST_NAME: &str = "host.docker.internal";
 const LOCAL_HOSTS: &str = "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\n\
                            ff00::\tip6-mcastprefix\nff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n";
 
@@ -25,11 +27,12 @@ pub(super) fn generated_files(input: &SpecInput<'_>, hostname: &str) -> Vec<Inli
         }
         NetworkNamespace::Absent => return Vec::new(),
         NetworkNamespace::Host => {
-            let extra_lines = extra_hosts(extra, host_gateway, Ipv4Addr::LOCALHOST);
-            (format!("{}{extra_lines}", input.host.hosts), resolv_conf::on_host_network(dns, input.host))
+            let hosts: String = input.host.hosts.lines().map(|line| format!("{line}\n")).collect();
+            let extra_lines = extra_hosts(&with_host_name(extra, &hosts), host_gateway, Ipv4Addr::LOCALHOST);
+            (format!("{hosts}{extra_lines}"), resolv_conf::on_host_network(dns, input.host))
         }
         NetworkNamespace::Private { addresses, gateway, dns: dns_servers, namespace: _ } => {
-            let extra_lines = extra_hosts(extra, host_gateway, *gateway);
+            let extra_lines = extra_hosts(&with_host_name(extra, LOCAL_HOSTS), host_gateway, *gateway);
             let names = own_names(hostname, &input.config.domainname);
             let own_lines: String = addresses.iter().map(|address| format!("{address}\t{names}\n")).collect();
             let text = format!("{LOCAL_HOSTS}{extra_lines}{own_lines}");
@@ -54,6 +57,15 @@ fn own_names(hostname: &str, domain: &str) -> String {
     let qualified = (!domain.is_empty()).then(|| format!("{hostname}.{domain}"));
     let short = hostname.split_once('.').map(|(label, _)| label);
     Vec::from_iter([qualified.as_deref(), Some(hostname), short].into_iter().flatten()).join(" ")
+}
+
+/// Returns the additional entries with one for [`HOST_NAME`], unless they or the other lines of the file have that name.
+fn with_host_name(extra: &[ExtraHost], lines: &str) -> Vec<ExtraHost> {
+    let in_lines = lines.lines().filter_map(|line| line.split('#').next()).flat_map(str::split_whitespace);
+    let mut names = extra.iter().map(|host| host.name.as_str()).chain(in_lines);
+    let is_defined = names.any(|name| name.eq_ignore_ascii_case(HOST_NAME));
+    let default = (!is_defined).then(|| ExtraHost { name: HOST_NAME.to_owned(), address: None });
+    extra.iter().cloned().chain(default).collect()
 }
 
 /// Returns the lines of `/etc/hosts` for additional entries. `host-gateway` stands for the configured addresses, or
@@ -112,6 +124,22 @@ mod tests {
         assert_eq!(own_names("mail", ""), "mail");
         assert_eq!(own_names("mail", "test"), "mail.test mail");
         assert_eq!(own_names("mail.example.test", ""), "mail.example.test mail");
+    }
+
+    #[test]
+    fn host_docker_internal_is_the_gateway_unless_it_is_defined() {
+        for (extra, lines, expected) in [
+            (None, "", "172.31.0.1\thost.docker.internal\n"),
+            (None, "# 192.0.2.1 host.docker.internal\n", "172.31.0.1\thost.docker.internal\n"),
+            (None, "192.0.2.1 host.docker.internal\n", ""),
+            (Some("host.docker.internal:192.0.2.7"), "", "192.0.2.7\thost.docker.internal\n"),
+        ] {
+            let extra: Vec<ExtraHost> = extra.iter().map(|entry| entry.parse().unwrap()).collect();
+
+            let added = extra_hosts(&with_host_name(&extra, lines), &[], Ipv4Addr::new(172, 31, 0, 1));
+
+            assert_eq!(added, expected, "{lines}");
+        }
     }
 
     #[test]
