@@ -34,7 +34,6 @@ fn flags(client: Client<'_>) {
     client
         .run(&format!("service create --detach --name {name} {flags} test/box:1 sh -c '{PRINT_PROPERTIES}'"))
         .success();
-    // The volume belongs to root, so that the container's user cannot write to it.
     let expected_lines = [
         "user=1000:1000 20",
         "host=told",
@@ -46,10 +45,12 @@ fn flags(client: Client<'_>) {
         "oom=55",
         "first=docker-init",
         "read-only",
+        "volume",
         "bound",
         "image=test/box:1",
         "tmpfs                     1024",
         "9.9.9.9\tthere",
+        "\thost.docker.internal",
         "nameserver 8.8.4.4",
         "search in.here",
         "options ndots:3",

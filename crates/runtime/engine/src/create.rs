@@ -127,14 +127,14 @@ impl Engine {
         if record.mounts.is_empty() {
             return Ok(());
         }
-        self.populate_volumes(&record).await?;
+        self.populate_volumes(&record, None).await?;
         let images = self.mounted_image_layers(&record)?;
         let spec = build_stopped_spec(&record, image, &SpecMounts::Included { volumes, images })?;
         Ok(self.containers().redefine(&spec).await?)
     }
 
     /// Populates empty volumes with the image's files at their targets. The volumes must be acquired.
-    pub(crate) async fn populate_volumes(&self, record: &Record) -> Result<(), Error> {
+    pub(crate) async fn populate_volumes(&self, record: &Record, writer: Option<u32>) -> Result<(), Error> {
         let volumes: Vec<(String, String)> = record
             .mounts
             .iter()
@@ -155,7 +155,7 @@ impl Engine {
         let populate = move |root: &std::fs::File| -> Result<(), Error> {
             let root = archive::Root::from_directory(root).map_err(|error| Error::internal(&error))?;
             for (name, target) in &volumes {
-                engine.volumes().populate(name, &root, Path::new(target))?;
+                engine.volumes().populate(name, &root, Path::new(target), writer)?;
             }
             Ok(())
         };

@@ -65,6 +65,7 @@ mod table;
 mod task;
 mod task_mounts;
 mod task_restart;
+mod task_user;
 mod task_volumes;
 mod top;
 mod update;

@@ -10,8 +10,6 @@ use crate::private_files::{PrivateUpload, sole_user};
 use crate::record::Record;
 use crate::{Engine, Error};
 
-const PASSWD_BYTES_MAX: u64 = 1 << 20;
-
 impl Engine {
     /// Creates a missing project volume, whose archive must be on this host, and returns its id. Returns `None` for
     /// other volumes. Blocks.
@@ -42,6 +40,7 @@ impl Engine {
     pub(crate) async fn prepare_project_paths(
         &self,
         record: &Record,
+        uid: Option<u32>,
         spec: &mut container::Spec,
         uploads: Vec<PrivateUpload>,
     ) -> Result<(), Error> {
@@ -50,13 +49,7 @@ impl Engine {
         if mounts.is_empty() && uploads.is_empty() {
             return Ok(());
         }
-        let read_passwd = |root: &std::fs::File| {
-            let root = archive::Root::from_directory(root).ok()?;
-            root.read_text(&root.canonicalize(Path::new("/etc/passwd")).ok()?, PASSWD_BYTES_MAX).ok()
-        };
-        // An unknown user is reported when the container starts.
-        let passwd = self.containers().with_rootfs(&record.id, read_passwd).await?.unwrap_or_default();
-        let (engine, uid) = (self.clone(), find_uid(&record.config.user, &passwd));
+        let engine = self.clone();
         let sole_user = sole_user(spec, uid);
         if let Some(uid) = sole_user {
             self.add_private_layers(spec, uploads, uid).await?;
@@ -80,27 +73,4 @@ impl Engine {
 pub(crate) fn project_source(mount: &Mount) -> Option<&str> {
     let MountSource::Volume { is_anonymous: false, create_options, .. } = &mount.source else { return None };
     model::project_source_in(&create_options.labels).filter(|_| create_options.options.is_empty())
-}
-
-/// Returns the id of the user in `USER[:GROUP]`.
-fn find_uid(user: &str, passwd: &str) -> Option<u32> {
-    let name = user.split(':').next().filter(|name| !name.is_empty()).unwrap_or("0");
-    name.parse().ok().or_else(|| {
-        let fields = passwd.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
-        fields.split(':').nth(1)?.parse().ok()
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn user_is_a_number_or_a_name_of_the_image() {
-        let passwd = "root:x:0:0::/:\npostgres:x:999:998::/:\n";
-        for (user, uid) in [("", Some(0)), ("472:0", Some(472)), ("postgres:root", Some(999)), ("post", None)]
-        {
-            assert_eq!(find_uid(user, passwd), uid, "{user}");
-        }
-    }
 }

@@ -215,10 +215,12 @@ impl Engine {
         let private_uploads = self.private_uploads(&record.mounts).await;
         if has_volumes_to_prepare(&record) || !private_uploads.is_empty() {
             self.containers().define(&build_spec(&[], NetworkNamespace::Absent)?).await?;
-            self.populate_volumes(&record).await?;
+            let uid = self.user_id(&record).await?;
+            self.populate_volumes(&record, uid).await?;
             self.prepare_slot_directories(&record).await?;
+            self.give_empty_volumes(&record, uid).await?;
             let mut spec = build_spec(&record.mounts, network_namespace)?;
-            self.prepare_project_paths(&record, &mut spec, private_uploads).await?;
+            self.prepare_project_paths(&record, uid, &mut spec, private_uploads).await?;
             self.containers().redefine(&spec).await?;
             if has_new_volumes && spec.verifies_program {
                 self.containers().create_process(&record.id).await?;
@@ -291,6 +293,7 @@ impl Engine {
 fn has_volumes_to_prepare(record: &Record) -> bool {
     record.mounts.iter().any(|mount| {
         matches!(mount.source, MountSource::Volume { is_populated: true, .. })
+            || (mount.volume_name().is_some() && !mount.read_only)
             || project_source(mount).is_some()
             || is_slot_directory(record, mount)
     })

@@ -7,15 +7,15 @@ use archive::{MountPolicy, PackOptions, Root, TopEntry};
 
 use crate::usage::Access;
 use crate::volumes::lock;
-use crate::{Error, Volumes, name};
+use crate::{Error, Volumes, first_owner, name};
 
 impl Volumes {
     /// Populates an empty volume with a copy of a directory, including the directory's owner, mode and times. Returns
     /// `true` if it was copied.
     ///
     /// Nothing is copied if the volume is not empty or the directory does not exist. A copy that was interrupted is
-    /// repeated. The volume must be acquired.
-    pub fn populate(&self, name: &str, from: &Root, path: &Path) -> Result<bool, Error> {
+    /// repeated. The volume must be acquired. `writer` is the user of a task, which may [own](Self::give_empty_directory) it already.
+    pub fn populate(&self, name: &str, from: &Root, path: &Path, writer: Option<u32>) -> Result<bool, Error> {
         let volume = self.get(name)?;
         let mount_lock = self.lock().get(name)?.mount_lock.clone();
         let _guard = lock(&mount_lock);
@@ -25,10 +25,13 @@ impl Volumes {
         if !disk.is_populating(name) && !to.is_empty(Path::new("")).map_err(&to_error)? {
             return Ok(false);
         }
-        match from.open_subdirectory(path) {
+        let source = match from.open_subdirectory(path) {
             Err(archive::Error::NotFound { .. } | archive::Error::NotADirectory { .. }) => return Ok(false),
             found => found.map_err(&to_error)?,
         };
+        if !disk.is_populating(name) && first_owner::keeps_owner(&to, &source, writer).map_err(&to_error)? {
+            return Ok(false);
+        }
         disk.begin_populating(name)?;
         from.copy(path, &to).map_err(to_error)?;
         disk.end_populating(name)?;

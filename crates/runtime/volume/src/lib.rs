@@ -20,6 +20,7 @@ mod delivery;
 mod disk;
 mod error;
 mod fingerprint;
+mod first_owner;
 mod host_path;
 mod identity;
 mod image_files;

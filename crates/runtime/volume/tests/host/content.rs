@@ -25,15 +25,45 @@ fn empty_volume_is_populated_once_and_gets_the_owner() {
     volumes.create(CreateOptions::named("mydata")).unwrap();
     let path = volumes.acquire("mydata", "a").unwrap();
 
-    assert!(!volumes.populate("mydata", &image, Path::new("/var/missing")).unwrap());
-    assert!(volumes.populate("mydata", &image, Path::new("/var/data")).unwrap());
+    assert!(!volumes.populate("mydata", &image, Path::new("/var/missing"), None).unwrap());
+    assert!(volumes.populate("mydata", &image, Path::new("/var/data"), None).unwrap());
     fs::write(path.join("base/1"), "changed").unwrap();
-    assert!(!volumes.populate("mydata", &image, Path::new("/var/data")).unwrap());
+    assert!(!volumes.populate("mydata", &image, Path::new("/var/data"), None).unwrap());
 
     let top = fs::metadata(&path).unwrap();
     assert_eq!((top.uid(), top.gid()), (999, 998));
     assert_eq!(fs::read_to_string(path.join("base/1")).unwrap(), "changed");
     assert_eq!(volumes.usage_bytes("mydata").unwrap(), 7);
+}
+
+#[test]
+fn empty_volume_belongs_to_its_first_writer() {
+    // The directories `/0` and `/999` of the image are empty, and have these owners.
+    for (tasks, expected) in [
+        (&[("/missing", 7)][..], 7),
+        (&[("/missing", 7), ("/missing", 8)], 7),
+        (&[("/missing", 7), ("/0", 0), ("/0", 8)], 7),
+        (&[("/missing", 7), ("/999", 0)], 999),
+        (&[("/999", 7), ("/999", 7)], 7),
+        (&[("/missing", 0)], 0),
+        (&[("/var/data", 7)], 999),
+    ] {
+        let (dir, volumes, image) = with_image();
+        for uid in [0, 999] {
+            let path = dir.path().join(format!("image/{uid}"));
+            fs::create_dir(&path).unwrap();
+            chown(&path, Some(uid), None).unwrap();
+        }
+        let volume = volumes.create(CreateOptions::named("data")).unwrap();
+
+        for &(target, uid) in tasks {
+            let image_owner = image.directory_entry(Path::new(target)).ok().map(|entry| entry.uid);
+            volumes.populate("data", &image, Path::new(target), Some(uid)).unwrap();
+            volumes.give_empty_directory("data", Path::new(""), uid, image_owner).unwrap();
+        }
+
+        assert_eq!(fs::metadata(&volume.mount_point).unwrap().uid(), expected, "{tasks:?}");
+    }
 }
 
 #[test]
@@ -44,17 +74,17 @@ fn interrupted_population_is_restarted() {
     fs::write(volume.join("filling"), "").unwrap();
     fs::create_dir(volume.join("_data/base")).unwrap();
 
-    assert!(volumes.populate("mydata", &image, Path::new("/var/data")).unwrap());
+    assert!(volumes.populate("mydata", &image, Path::new("/var/data"), None).unwrap());
 
     assert_eq!(fs::read_to_string(volume.join("_data/base/1")).unwrap(), "table");
-    assert!(!volumes.populate("mydata", &image, Path::new("/var/data")).unwrap());
+    assert!(!volumes.populate("mydata", &image, Path::new("/var/data"), None).unwrap());
 }
 
 #[test]
 fn volume_round_trips_through_export_and_import() {
     let (dir, volumes, image) = with_image();
     volumes.create(CreateOptions::named("mydata")).unwrap();
-    volumes.populate("mydata", &image, Path::new("/var/data")).unwrap();
+    volumes.populate("mydata", &image, Path::new("/var/data"), None).unwrap();
     let mut archive = Vec::new();
     volumes.export("mydata", &mut archive).unwrap();
 
