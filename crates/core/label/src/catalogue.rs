@@ -73,6 +73,17 @@ catalogue! {
         example: "/srv/shop/data",
         summary: "directories of bind mounts that [bind](../deploy/storage.md#host-directories) replicas to their node",
     };
+    VIRTUAL_IPS = Label {
+        name: "drover.virtual_ips",
+        object: Object::Service,
+        value: Type::Text("NETWORK=ADDRESS separated by commas"),
+        since: FormatVersion::V7,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "mail_default=172.22.1.254",
+        summary: "[fixed virtual IPs](../traffic/networks.md#fixed-addresses); `ipv4_address` in a compose file",
+    };
     PROJECT_PATHS = Label {
         name: "drover.project_paths",
         object: Object::Service,

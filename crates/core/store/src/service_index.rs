@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use image_reference::Reference;
-use model::{EndpointMode, PredefinedNetwork, Service, ServiceId};
+use model::{EndpointMode, PredefinedNetwork, Service, ServiceId, VirtualIp};
 use route::Host;
 
 use crate::View;
@@ -25,6 +25,7 @@ enum Attribute {
     PublishedPort(u16),
     AllocatedPort(u16),
     UnallocatedEndpoint,
+    FixedAddress,
     Autoscaled,
     FollowsNodes,
     /// The registry of an image in a stored spec.
@@ -54,6 +55,8 @@ fn entries(service: &Service) -> BTreeSet<(Attribute, ServiceId)> {
             attributes.extend(wildcards(&route.host).map(Attribute::Below));
         }
         attributes.extend(spec.endpoint.ports.iter().map(|port| Attribute::PublishedPort(port.published)));
+        let has_fixed_address = !spec.labels.extensions().fixed_addresses.is_empty();
+        attributes.extend(has_fixed_address.then_some(Attribute::FixedAddress));
     }
     attributes.extend(service.endpoint.ports.iter().map(|port| Attribute::AllocatedPort(port.published)));
     attributes.extend(service.spec.autoscale_bounds().map(|_| Attribute::Autoscaled));
@@ -109,6 +112,28 @@ impl View {
     /// Returns the services that may lack the endpoint of their spec.
     pub fn services_awaiting_endpoints(&self) -> Vec<&Arc<Service>> {
         self.services_with_any([Attribute::UnallocatedEndpoint].into())
+    }
+
+    /// Returns the services that ask for a virtual IP in an active spec.
+    pub fn services_with_fixed_addresses(&self) -> Vec<&Arc<Service>> {
+        self.services_with_any([Attribute::FixedAddress].into())
+    }
+
+    /// Returns the virtual IPs that services ask for on networks on which they still have another one.
+    pub fn awaited_virtual_ips(&self) -> Vec<(ServiceId, VirtualIp)> {
+        let mut awaited = Vec::new();
+        for service in self.services_with_fixed_addresses() {
+            let requested = &service.spec.labels.extensions().fixed_addresses;
+            for present in &service.endpoint.virtual_ips {
+                // All stacks share the ingress network, and none is attached to it by name.
+                let network = self.network(present.network).filter(|network| !network.spec.ingress);
+                let address = network.and_then(|network| requested.get(&network.spec.name));
+                if let Some(&address) = address.filter(|address| **address != present.address) {
+                    awaited.push((service.id, VirtualIp { network: present.network, address }));
+                }
+            }
+        }
+        awaited
     }
 
     /// Returns the services that have this published port or ask for it, with any protocol.

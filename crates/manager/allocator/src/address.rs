@@ -1,13 +1,14 @@
 //! Address pools of overlay networks (IPAM).
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use model::{Network, NetworkId, Subnet, TaskAddress};
 use store::{Draft, View};
 
 use crate::error::WaitReason;
+use crate::fixed_address;
 
 /// The maximum number of addresses allocated from one network: more than there will be tasks, and few enough
 /// for a small bitmap.
@@ -25,6 +26,8 @@ struct NetworkPools {
     own: Vec<AddressPool>,
     /// The pool of [`Subnet::INGRESS_OVERFLOW`]. Opened when it is needed.
     overflow: Option<AddressPool>,
+    /// The addresses that services ask for. They are never free in a pool.
+    fixed: BTreeSet<Ipv4Addr>,
     /// The last allocated address that is in use; stored in the network object.
     last_confirmed: Option<Ipv4Addr>,
 }
@@ -85,7 +88,7 @@ impl AddressPools {
 
     /// Releases an address. A pool that does not exist yet will read it as free from the view.
     pub(crate) fn release(&mut self, network: NetworkId, address: Ipv4Addr) {
-        if let Some(pools) = self.pools.get_mut(&network) {
+        if let Some(pools) = self.pools.get_mut(&network).filter(|pools| !pools.fixed.contains(&address)) {
             pools.own.iter_mut().chain(&mut pools.overflow).for_each(|pool| pool.release(address));
         }
     }
@@ -117,10 +120,12 @@ impl AddressPools {
             let mut own = pools.collect::<Option<Vec<_>>>()?;
             // A full subnet would reuse each released address at once.
             own.sort_by_key(|pool| pool.subnet != current);
+            let fixed = fixed_address::requested(view, network);
             for pool in &mut own {
                 pool.read(view, network.id);
+                fixed.iter().for_each(|address| pool.reserve(*address));
             }
-            entry.insert(NetworkPools { own, overflow: None, last_confirmed: None });
+            entry.insert(NetworkPools { own, overflow: None, fixed, last_confirmed: None });
         }
         self.pools.get_mut(&network.id)
     }
@@ -159,6 +164,12 @@ pub(crate) fn address_status(
     let offset = pool.offset(address).ok_or(NotInSubnet)?;
     pool.read(view, network.id);
     Ok(if pool.is_taken(offset) { AddressStatus::InUse } else { AddressStatus::Free })
+}
+
+/// Returns `false` for the first and last address of a subnet, and for those of gateways, containers and `--aux-address`.
+pub(crate) fn is_assignable(network: &Network, subnet: Subnet, address: Ipv4Addr) -> bool {
+    let Some(pool) = AddressPool::with_range(network, subnet, subnet) else { return false };
+    network.gateway_of(subnet) != Some(address) && pool.offset(address).is_some_and(|it| !pool.is_taken(it))
 }
 
 /// The status of an address.

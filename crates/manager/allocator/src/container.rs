@@ -7,6 +7,7 @@ use model::{Attachment, AttachmentId, Network, NodeId};
 use store::{Draft, View};
 
 use crate::address::{self, AddressPools, AddressStatus, NotInSubnet};
+use crate::fixed_address;
 
 /// A request to attach a standalone container to a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,8 +80,8 @@ pub fn attach(
 fn check_address(view: &View, network: &Network, address: Ipv4Addr) -> Result<(), AttachError> {
     let name = &network.spec.name;
     match address::address_status(view, network, address) {
-        Ok(AddressStatus::Free) => Ok(()),
-        Ok(AddressStatus::InUse) => Err(AttachError::AddressInUse(format!(
+        Ok(AddressStatus::Free) if !fixed_address::requested(view, network).contains(&address) => Ok(()),
+        Ok(AddressStatus::Free | AddressStatus::InUse) => Err(AttachError::AddressInUse(format!(
             "Address already in use: network {name} has given {address} to another"
         ))),
         Err(NotInSubnet) => Err(AttachError::AddressOutOfSubnet(format!(

@@ -3,7 +3,7 @@
 //! * [`plan`]: allocates for networks, services and nodes, and moves tasks with all their addresses from new
 //!   to pending.
 //! * [`attach`]: attaches a standalone container to a network, immediately and on any manager.
-//! * [`check_network`] and [`check_ports`]: refuse conflicts before a network or service is stored.
+//! * [`check_network`], [`check_ports`] and [`check_fixed_addresses`]: refuse conflicts before a network or service is stored.
 //!
 //! It stops a running task only for its own replacement. Tasks are served by [`store::Priority`]; each waits in state new until all it needs is free, with
 //! the reason in its status.
@@ -12,6 +12,7 @@ mod address;
 mod attachment;
 mod container;
 mod error;
+mod fixed_address;
 mod network;
 mod node;
 mod port;
@@ -25,6 +26,7 @@ use crate::address::AddressPools;
 
 pub use container::{AttachError, AttachedContainer, attach};
 pub use error::PortConflict;
+pub use fixed_address::{FixedAddressError, check_fixed_addresses};
 pub use network::{AllocationError, check_network};
 pub use port::check_ports;
 
@@ -38,6 +40,7 @@ pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     // A virtual IP must not take the address that a task inherits.
     let inherited = shortage::reserve_inherited(draft.view(), &mut address_pools);
     let services = service::plan(draft, &mut address_pools, &networks);
+    fixed_address::plan(draft, &mut address_pools);
     inherited.iter().for_each(|held| address_pools.release(held.network, held.address));
     let mut obstacles = task::Obstacles { networks, services, specs };
     let left = task::plan(draft, &mut address_pools, &obstacles, env.now);

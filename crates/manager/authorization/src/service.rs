@@ -138,6 +138,8 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
         has_volumes_per_node: _,
         // It has an effect only together with a bind mount.
         host_directories: _,
+        // They apply only on its own networks, and are never taken from another stack.
+        fixed_addresses: _,
         // It concerns only volumes that the service mounts, and its commands run in its own tasks.
         backup: _,
         autoscale: _,

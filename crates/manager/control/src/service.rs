@@ -330,6 +330,8 @@ fn validate(view: &View, mut spec: ServiceSpec, previous: Option<&Service>) -> R
     secret::check_references(view, &spec)?;
     crate::reserved_ports::check(view, &spec, previous.map(|service| &service.spec))?;
     check_ports(view, &spec, previous)?;
+    allocator::check_fixed_addresses(view, &spec, previous)
+        .map_err(|error| Error::new(ErrorKind::Invalid, error.to_string()))?;
     spec.validate_scaling()?;
     scaling::clamp(&mut spec, previous.map(|service| &service.spec));
     Ok(spec)

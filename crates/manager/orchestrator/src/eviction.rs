@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use model::{Availability, Constraint, Service, Task, TaskId, TaskState, Timestamp, UpdateOrder};
+use model::{
+    Availability, Constraint, Service, ServiceId, Task, TaskId, TaskState, Timestamp, UpdateOrder, VirtualIp,
+};
 use store::View;
 
 use crate::node_loss::{self, NodeLoss};
@@ -33,6 +35,8 @@ pub(crate) enum Reason {
     Drained,
     /// The node does not match a constraint of the service any more.
     ConstraintViolated,
+    /// A service asks for the address of the task as its virtual IP.
+    AddressRequested,
 }
 
 /// Returns the tasks of the service to evict; `excess_tasks` are those that exceed the resources of their nodes.
@@ -54,14 +58,33 @@ pub(crate) fn find_evictions(
         node.filter(|node| node.spec.availability == Availability::Active)
             .is_some_and(|node| !constraints.iter().all(|constraint| constraint.matches(node)))
     };
+    let awaited = view.awaited_virtual_ips();
     let reason = |task: &Task| match node_loss::loss_of(view, task) {
         Some(NodeLoss::Gone) => None,
         Some(NodeLoss::Drained) => Some(Reason::Drained),
         None if excess_tasks.contains(&task.id) => Some(Reason::Overcommitted),
-        None => is_misplaced(task).then_some(Reason::ConstraintViolated),
+        None if is_misplaced(task) => Some(Reason::ConstraintViolated),
+        None => has_any_address(task, &awaited).then_some(Reason::AddressRequested),
     };
     let live = slots.iter().flat_map(|(_, slot)| slot.desired_tasks()).filter(|task| task.is_live());
     live.filter_map(|task| Some((task.id, reason(task)?))).collect()
+}
+
+/// Returns the services with a task whose address a service asks for.
+pub(crate) fn services_with_requested_addresses(view: &View) -> BTreeSet<ServiceId> {
+    let awaited = view.awaited_virtual_ips();
+    if awaited.is_empty() {
+        return BTreeSet::new();
+    }
+    let holders = view.tasks().filter(|task| task.is_live() && has_any_address(task, &awaited));
+    holders.map(|task| task.service).collect()
+}
+
+fn has_any_address(task: &Task, awaited: &[(ServiceId, VirtualIp)]) -> bool {
+    let is_held = |vip: &VirtualIp| {
+        task.addresses.iter().any(|held| held.network == vip.network && held.address == vip.address)
+    };
+    awaited.iter().any(|(_, vip)| is_held(vip))
 }
 
 /// Moves as many of the evicted tasks as allowed now.
@@ -120,7 +143,9 @@ pub(crate) fn plan(service_plan: &mut ServicePlan<'_, '_>) {
             // The user wants the node to be empty, even if the tasks cannot run elsewhere.
             Reason::Drained => is_free || budget.is_stuck,
             // A task that violates a constraint is better than none.
-            Reason::ConstraintViolated => is_free && !budget.is_stuck && !is_given_up,
+            Reason::ConstraintViolated | Reason::AddressRequested => {
+                is_free && !budget.is_stuck && !is_given_up
+            }
         };
         if may_move {
             // A task that is already moving was counted before.

@@ -73,6 +73,7 @@ pub fn plan(draft: &mut Draft, touched: &Touched, env: &mut Env<'_>) {
     // These are planned with all their slots, whatever has changed.
     let mut whole = cutover::plan(draft, env);
     whole.extend(rollout::services_awaiting_placement(draft.view()));
+    whole.extend(eviction::services_with_requested_addresses(draft.view()));
     let excess_tasks = overcommit::find_excess_tasks(draft.view(), touched);
     let mut services = affected_services(draft.view(), touched);
     services.extend(&whole);

@@ -421,6 +421,17 @@ mod moving {
     }
 
     #[test]
+    fn task_leaves_the_address_that_a_service_asks_for() {
+        let dns = "dns x0 on=x drover.virtual_ips=x=10.0.1.3 vip=x:10.0.1.9";
+        let web = "web x2 on=x : 1→a running ip=x:10.0.1.3, 2→a running ip=x:10.0.1.4";
+
+        plans(
+            &format!("node a | net x subnet=10.0.1.0/24 vni=4097 | {dns} | {web}"),
+            "web.1→a to-shutdown | +web.1 ready",
+        );
+    }
+
+    #[test]
     fn misplaced_tasks_stay_if_the_first_of_them_finds_no_node() {
         runs(
             "node a | web x2 where=node.labels.disk==ssd : 1→a running, 2→a running",

@@ -1,6 +1,7 @@
 //! The extensions of a service.
 
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::OnceLock;
 
 use super::{Extensions, ParsedLabels, Reader, autoscale, dependency, job_schedule, port, traffic};
@@ -23,6 +24,8 @@ pub struct ServiceExtensions {
     pub host_directories: HostDirectories,
     /// Read through [`ServiceSpec::path_mounts`](crate::ServiceSpec::path_mounts).
     pub project_paths: crate::ProjectPaths,
+    /// The virtual IPs that the service asks for, by the names of their networks.
+    pub fixed_addresses: BTreeMap<String, Ipv4Addr>,
     pub backup: crate::BackupLabels,
     pub autoscale: AutoscaleSettings,
     pub traffic: TrafficPolicy,
@@ -65,6 +68,7 @@ impl Extensions for ServiceExtensions {
                 .value(&label::PROJECT_PATHS, crate::ProjectPaths::parse)
                 .unwrap_or_default(),
             dependencies: reader.parse(&label::DEPENDS_ON, dependency::parse).unwrap_or_default(),
+            fixed_addresses: reader.value(&label::VIRTUAL_IPS, parse_fixed_addresses).unwrap_or_default(),
             backup: super::backup::read(reader),
             autoscale: autoscale::read(reader),
             traffic: traffic::read(reader),
@@ -80,6 +84,14 @@ impl Extensions for ServiceExtensions {
             middlewares: OnceLock::new(),
         }
     }
+}
+
+fn parse_fixed_addresses(text: &str) -> Option<BTreeMap<String, Ipv4Addr>> {
+    let parse = |item: &str| {
+        let (network, address) = item.rsplit_once('=')?;
+        Some((network.to_owned(), address.parse().ok()?))
+    };
+    text.split(',').map(parse).collect()
 }
 
 impl ServiceExtensions {

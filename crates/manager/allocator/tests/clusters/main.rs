@@ -4,5 +4,6 @@
 
 mod containers;
 mod cycles;
+mod fixed_addresses;
 mod overflow;
 mod table;

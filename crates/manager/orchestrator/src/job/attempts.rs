@@ -148,7 +148,7 @@ fn started_step(run: &ServicePlan<'_, '_>, slot: &Slot, task: &Task) -> Step {
         Some(Reason::Drained) => !graceful_drain::is_draining(view, task),
         // The next run takes another node.
         Some(Reason::ConstraintViolated) => task.run.is_none(),
-        None => false,
+        Some(Reason::AddressRequested) | None => false,
     };
     // A task on a lost node may complete after its replacement has started.
     if must_stop || slot.has_completed() { Step::Stop } else { Step::Keep }

@@ -138,7 +138,10 @@ fn changes_placement(service: &Service) -> bool {
 
 /// Returns `false` if a drain, or a node without the reserved resources, stops a task in any case.
 fn may_stay(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
-    service_plan.evictions.get(&task.id).is_none_or(|reason| *reason == Reason::ConstraintViolated)
+    service_plan
+        .evictions
+        .get(&task.id)
+        .is_none_or(|reason| matches!(reason, Reason::ConstraintViolated | Reason::AddressRequested))
 }
 
 fn irreplaceable(service_plan: &ServicePlan<'_, '_>, keys: &[SlotKey]) -> BTreeSet<TaskId> {
