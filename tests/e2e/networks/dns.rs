@@ -12,6 +12,28 @@ const SERVER: &str = r#"use IO::Socket::INET;
         substr($message, 2, 6) = pack("n3", 0x8180, 1, 1);
         $socket->send($message . pack("n3NnC4", 0xc00c, 1, 1, 5, 4, 192, 0, 2, 9));
     }"#;
+/// A service that asks another one at its fixed address. That answers each query with the address 192.0.2.8.
+const STACK_WITH_RESOLVER: &str = r#"
+services:
+  client: {image: busybox, command: sleep 1000, dns: [10.78.0.2]}
+  resolver:
+    image: python
+    depends_on: [client]
+    networks: {default: {ipv4_address: 10.78.0.2}}
+    entrypoint: [python3, -c]
+    command:
+      - |
+        import socket
+        server = socket.socket(type=socket.SOCK_DGRAM)
+        server.bind(("", 53))
+        while True:
+            query, client = server.recvfrom(512)
+            header = query[:2] + bytes.fromhex("8180 0001 0001 0000 0000")
+            question = query[12:query.index(0, 12) + 5]
+            server.sendto(header + question + bytes.fromhex("c00c 0001 0001 00000005 0004 c0000208"), client)
+networks:
+  default: {ipam: {config: [{subnet: 10.78.0.0/24}]}}
+"#;
 
 #[test]
 fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
@@ -32,6 +54,21 @@ fn containers_resolve_services_and_use_the_settings_of_the_daemon() {
     services_have_srv_records(drover);
     containers_and_tasks_get_the_defaults(&lab, drover);
     builds_get_the_defaults(&lab);
+    service_is_a_name_server_at_its_fixed_address(drover);
+}
+
+fn service_is_a_name_server_at_its_fixed_address(drover: Client<'_>) {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("compose.yaml");
+    std::fs::write(&file, STACK_WITH_RESOLVER).unwrap();
+    drover.load("python");
+
+    drover.run(&format!("stack deploy -c {} mail", file.display())).success();
+
+    drover.wait_for_output("exec mail_client nslookup -type=a db.corp.test.", "192.0.2.8");
+    drover
+        .run("service create -d --network mail_default -l drover.virtual_ips=mail_default=10.78.0.2 busybox")
+        .fails_with(&["belongs to service mail_resolver"]);
 }
 
 fn service_without_tasks_resolves_and_refuses_connections(drover: Client<'_>) {
@@ -90,7 +127,8 @@ fn services_have_srv_records(drover: Client<'_>) {
 
 fn containers_and_tasks_get_the_defaults(lab: &Lab, drover: Client<'_>) {
     let script = "cat /etc/resolv.conf /etc/hosts; nslookup -type=a db.corp.test.";
-    let expected = ["search corp.test", "timeout:3", "192.0.2.7\tup", "192.0.2.9"];
+    let expected =
+        ["search corp.test", "timeout:3", "192.0.2.7\tup", "192.0.2.7\thost.docker.internal", "192.0.2.9"];
     drover.run("network create local").success();
 
     for network in ["bridge", "local", "net", "host"] {

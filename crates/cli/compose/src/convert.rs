@@ -36,6 +36,8 @@ pub(crate) use container::limits_of;
 pub(crate) use device::device_text;
 pub(crate) use endpoint::ports_of;
 pub(crate) use names::object_name;
+pub(crate) use network::virtual_ip_text;
+pub(crate) use secret::default_uid;
 
 /// The maximum length of a stack name, which leaves room for the names of services.
 const NAME_CHARACTERS_MAX: usize = 50;
@@ -143,6 +145,7 @@ fn services(
         link_aliases.add_to(key, &mut service);
         services.push(service);
     }
+    network::check_addresses(service_nodes, namespace, diagnostics);
     diagnostics.record_error(dependency::check_order(service_nodes));
     services
 }
@@ -290,6 +293,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     let mut labels = namespace.labeled(deploy.labels_of("labels"));
     labels.insert(IMAGE_LABEL.into(), image.to_owned());
     labels.extend(port_labels);
+    labels.extend(network::virtual_ip_label(node, namespace)?);
     labels::add_deploy_keys(&mut labels, deploy)?;
     backup::add_labels(&mut labels, key, node, namespace)?;
     routes::add_labels(&mut labels, node, namespace)?;

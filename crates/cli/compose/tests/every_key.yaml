@@ -15,7 +15,7 @@ services:
       - {target: 53, published: 53, protocol: udp, mode: host, name: dns}
       - {target: 82, published: 82, app_protocol: http, host_ip: "::1"}
     routes: [{url: "https://a.test", port: 80, certificate: key}]
-    networks: {back: {aliases: [www], driver_opts: {a: b}}, default: {}, shared: {}}
+    networks: {back: {aliases: [www], driver_opts: {a: b}, ipv4_address: 10.9.0.53}, default: {}, shared: {}}
     volumes:
       - /anonymous
       - other:/other:ro

@@ -1,6 +1,7 @@
 //! Conversion of networks, and of the aliases of services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
 
 use engine_json::{NetworkAttachmentConfig, NetworkCreate, NetworkIpam, NetworkIpamConfig};
 
@@ -8,7 +9,7 @@ use super::validation::{self, Validator};
 use super::{Namespace, check_key, is_external};
 use crate::location::{Diagnostics, Problem};
 use crate::stack::{Network, ObjectKind, Service};
-use crate::yaml::{Entry, Node};
+use crate::yaml::{Entry, Map, Node};
 
 /// The network of services that do not list any.
 const DEFAULT: &str = "default";
@@ -67,6 +68,58 @@ pub(super) fn attachments(
     }
     attachments.sort_by(|a, b| a.target.cmp(&b.target));
     Ok(attachments)
+}
+
+/// Returns the `ipv4_address` of a service on each of its networks, by their keys.
+fn requested_addresses(node: &Node) -> impl Iterator<Item = (&str, &Node)> {
+    let networks = node.get("networks").and_then(Node::fields).into_iter().flatten();
+    let addresses = networks.filter_map(|(key, it)| Some((key.as_str(), it.node.get("ipv4_address")?)));
+    addresses.filter(|(_, address)| address.as_text() != Some(""))
+}
+
+/// Returns `true` if a service has a virtual IP on the network with this key. An external one is checked by the managers.
+fn has_virtual_ip(node: &Node, network: &str, namespace: &Namespace<'_>) -> bool {
+    let driver = namespace.find("networks", network).map(|it| it.text_of("driver")).unwrap_or_default();
+    ["", "bridge", "overlay"].contains(&driver.as_str())
+        && node.get("deploy").is_none_or(|deploy| deploy.text_of("endpoint_mode") != "dnsrr")
+}
+
+/// Returns the label with the fixed virtual IPs of a service, if it has any.
+pub(super) fn virtual_ip_label(
+    node: &Node,
+    namespace: &Namespace<'_>,
+) -> Result<Option<(String, String)>, Problem> {
+    let mut addresses = BTreeMap::new();
+    for (key, value) in requested_addresses(node).filter(|(key, _)| has_virtual_ip(node, key, namespace)) {
+        let text = value.as_text().unwrap_or_default();
+        let address: Ipv4Addr =
+            text.parse().map_err(|_| value.problem(format!("{text:?} is not an IPv4 address")))?;
+        addresses.insert(namespace.name_of("networks", key), address);
+    }
+    Ok((!addresses.is_empty()).then(|| (label::VIRTUAL_IPS.name.to_owned(), virtual_ip_text(&addresses))))
+}
+
+/// Returns the value of [`label::VIRTUAL_IPS`].
+pub(crate) fn virtual_ip_text(addresses: &BTreeMap<String, Ipv4Addr>) -> String {
+    let items: Vec<_> = addresses.iter().map(|(network, address)| format!("{network}={address}")).collect();
+    items.join(",")
+}
+
+/// Refuses an address that two services ask for, and warns of one that cannot be a virtual IP.
+pub(super) fn check_addresses(services: &Map, namespace: &Namespace<'_>, diagnostics: &mut Diagnostics) {
+    let mut owners = BTreeMap::new();
+    for (service, entry) in services {
+        for (network, address) in requested_addresses(&entry.node) {
+            if !has_virtual_ip(&entry.node, network, namespace) {
+                diagnostics.warn(address.problem(
+                    "`ipv4_address` has no effect: it needs an overlay network, and the `endpoint_mode` vip",
+                ));
+            } else if let Some(other) = owners.insert((network, address.as_text()), service) {
+                let conflict = address.problem(format!("service `{other}` has this address too"));
+                diagnostics.record_error::<()>(Err(conflict));
+            }
+        }
+    }
 }
 
 /// Returns the `container_name` of a service, unless it is no host name or names a service already.
@@ -152,5 +205,33 @@ fn pool(item: &Node) -> NetworkIpamConfig {
         ip_range: item.text_of("ip_range"),
         gateway: item.text_of("gateway"),
         auxiliary_addresses: item.labels_of("aux_addresses"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    #[test]
+    fn fixed_address_is_a_virtual_ip_of_one_service_on_an_overlay() {
+        let convert = |driver: &str, other: &str| {
+            let service =
+                |address: &str| format!("{{image: x, networks: {{n: {{ipv4_address: '{address}'}}}}}}");
+            let (first, second) = (service("10.9.0.2"), service(other));
+            let file = format!(
+                "services: {{a: {first}, b: {second}}}\nnetworks: {{n: {{name: lan, driver: {driver}}}}}"
+            );
+            stack(&[("compose.yaml", &file)])
+        };
+
+        let (overlay, macvlan) = (convert("bridge", "").unwrap(), convert("macvlan", "").unwrap());
+
+        assert_eq!(overlay.services[0].spec.labels[label::VIRTUAL_IPS.name], "lan=10.9.0.2");
+        assert!(!overlay.services[1].spec.labels.contains_key(label::VIRTUAL_IPS.name));
+        assert!(!macvlan.services[0].spec.labels.contains_key(label::VIRTUAL_IPS.name));
+        assert!(overlay.warnings.is_empty() && macvlan.warnings[0].what.contains("has no effect"));
+        for (other, expected) in [("10.9.0.2", "has this address too"), ("10.9", "not an IPv4 address")] {
+            assert!(convert("bridge", other).unwrap_err().0[0].what.contains(expected), "{other}");
+        }
     }
 }

@@ -16,6 +16,13 @@ use crate::yaml::Node;
 /// The default mode of secret and config files, as in Docker: everybody may read them.
 const MODE: u32 = 0o444;
 
+/// Returns the owner of a file without `uid`: the numeric `user` of the service if not everybody may read the file, else root.
+pub(crate) fn default_uid(user: &str, mode: u32) -> &str {
+    const READABLE_BY_OTHERS: u32 = 0o004;
+    let uid = user.split(':').next().unwrap_or_default();
+    if mode & READABLE_BY_OTHERS == 0 && uid.parse::<u32>().is_ok() { uid } else { "0" }
+}
+
 /// Returns the secrets or configs of a service, sorted by name.
 pub(super) fn file_references(
     kind: &str,
@@ -34,12 +41,13 @@ pub(super) fn file_references(
             text if text.is_empty() => default.to_owned(),
             text => text,
         };
+        let mode = item.read("mode", Node::mode)?.unwrap_or(MODE);
         Ok(FileReference {
             name: namespace.name_of(kind, &key),
             file: text_or("target", &key),
-            uid: text_or("uid", "0"),
+            uid: text_or("uid", default_uid(&node.text_of("user"), mode)),
             gid: text_or("gid", "0"),
-            mode: item.read("mode", Node::mode)?.unwrap_or(MODE),
+            mode,
         })
     };
     let mut references = node.items_of(kind).iter().map(reference).collect::<Result<Vec<_>, _>>()?;
@@ -123,4 +131,26 @@ pub(super) fn read_source(
         }
     };
     Ok(data)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::stack;
+
+    #[test]
+    fn private_secret_belongs_to_the_numeric_user_of_its_service() {
+        for (user, options, expected) in [
+            ("7:8", "mode: 0400", "7"),
+            ("7:8", "mode: 0400, uid: '0'", "0"),
+            ("7:8", "mode: 0444", "0"),
+            ("app", "mode: 0400", "0"),
+        ] {
+            let service = format!("{{image: x, user: '{user}', secrets: [{{source: k, {options}}}]}}");
+            let file = format!("services: {{a: {service}}}\nsecrets: {{k: {{external: true}}}}");
+
+            let stack = stack(&[("compose.yaml", &file)]).unwrap();
+
+            assert_eq!(stack.services[0].secrets[0].uid, expected, "{user} {options}");
+        }
+    }
 }

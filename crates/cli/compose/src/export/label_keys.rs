@@ -13,13 +13,14 @@ use crate::schema::route::ROUTE;
 use crate::schema::{EXTENSION_PREFIX, FILE, Table, ValueSyntax};
 
 /// Adds the labels of a service and of its containers to its other keys.
-pub(crate) fn add(keys: &mut Value, spec: &ServiceSpec, definitions: &Definitions<'_>) {
+pub(crate) fn add(keys: &mut Value, spec: &ServiceSpec, definitions: &mut Definitions<'_>) {
     let mut labels = spec.labels.clone();
     labels.retain(|name, _| !definitions.backups.has_label(name));
     move_deploy_keys(keys, &mut labels, spec);
     move_port_options(keys, &mut labels);
     move_routes(keys, &mut labels);
     move_dependencies(keys, &mut labels, definitions);
+    move_virtual_ips(keys, &mut labels, spec, definitions);
     set(keys, "deploy.labels", field::labels(&json!(labels)));
 
     let mut labels = spec.task_template.container_spec.clone().unwrap_or_default().labels;
@@ -98,6 +99,23 @@ fn move_dependencies(keys: &mut Value, labels: &mut Labels, definitions: &Defini
     } else {
         conditions.into_iter().map(|(key, it)| (key, json!({"condition": it.as_str()}))).collect()
     };
+}
+
+fn move_virtual_ips(
+    keys: &mut Value,
+    labels: &mut Labels,
+    spec: &ServiceSpec,
+    definitions: &mut Definitions<'_>,
+) {
+    let mut addresses = ServiceLabels::from(labels.clone()).extensions().fixed_addresses.clone();
+    addresses.retain(|network, _| spec.task_template.networks.iter().any(|it| it.target == *network));
+    let produced = crate::convert::virtual_ip_text(&addresses);
+    if take_if(labels, label::VIRTUAL_IPS.name, |text| text == produced).is_some() {
+        for (network, address) in addresses {
+            keys["networks"][definitions.key("networks", &network)]["ipv4_address"] =
+                address.to_string().into();
+        }
+    }
 }
 
 pub(crate) fn dependencies(labels: &Labels) -> Vec<Dependency> {

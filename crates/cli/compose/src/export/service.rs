@@ -167,6 +167,10 @@ fn keys_of_fields(key: &str, spec: &Value, definitions: &mut Definitions<'_>) ->
     for (kind, list, name) in [("secrets", "Secrets", "SecretName"), ("configs", "Configs", "ConfigName")] {
         let files = items(&container[list]).iter().filter(|it| it["File"].is_object()).map(|reference| {
             let mut file = convert(&reference["File"], FILE);
+            let mode = reference["File"]["Mode"].as_u64().and_then(|mode| mode.try_into().ok());
+            if mode.is_some_and(|mode| crate::convert::default_uid(text(&container["User"]), mode) != "0") {
+                file["uid"] = reference["File"]["UID"].clone();
+            }
             file["source"] = definitions.key(kind, text(&reference[name])).into();
             file
         });

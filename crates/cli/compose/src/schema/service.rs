@@ -318,7 +318,12 @@ static ATTACHMENT: Table = table(ATTACHMENT_KEYS);
 const ATTACHMENT_KEYS: &[Key] = &[
     supported("aliases", ValueSyntax::Scalars, "[www]", "additional DNS names on that network"),
     supported("driver_opts", ValueSyntax::KeyValues, "{a: b}", "options of the network driver"),
-    ignored("ipv4_address", ADDRESSES),
+    supported(
+        "ipv4_address",
+        ValueSyntax::Scalar,
+        "172.22.1.254",
+        "the [virtual IP](../traffic/networks.md#fixed-addresses) of the service on an overlay",
+    ),
     ignored("ipv6_address", ADDRESSES),
     ignored("link_local_ips", ADDRESSES),
     ignored("mac_address", ADDRESSES),
