@@ -51,11 +51,11 @@ pub struct DeploymentFacts {
     pub written: Vec<String>,
     /// The recorded host paths at which a node may have content.
     pub host_data: Vec<String>,
-    /// The names of the nodes that were asked for paths. Sets of nodes have indexes into this list.
-    pub nodes: Vec<String>,
-    /// The mounts of the project, and the writable ones of the services that are not in the files.
-    pub mounts: Vec<MountFacts>,
-    pub directories: Vec<DirectoryFacts>,
+    /// What the planner has found in the mounts of the project, with the names of the services.
+    #[serde(skip)]
+    pub risks: Vec<(String, model::RiskFinding)>,
+    #[serde(skip)]
+    pub notes: Vec<(String, model::RiskFinding)>,
 }
 
 /// A mount of the project. Its nodes were asked for its host path, or else for `path`.

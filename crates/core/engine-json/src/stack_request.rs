@@ -194,8 +194,11 @@ pub struct ProjectMount {
 #[serde(rename_all = "PascalCase", default)]
 pub struct LocalPath {
     pub kind: PathKind,
-    /// As in [`crate::PathStatus`].
-    pub digest: Option<String>,
+    /// Set for a file without content.
+    pub is_empty: bool,
+    /// Set for a file on which only its owner has permissions.
+    pub is_private: bool,
+    pub is_sqlite: bool,
     /// Set for a directory with the files of a database.
     pub is_database: bool,
 }

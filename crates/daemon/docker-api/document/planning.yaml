@@ -323,42 +323,6 @@ components:
         Services: {type: array, items: {type: string}, description: 'The names of all services of the files.'}
         Written: {type: array, items: {type: string}, description: 'The locations of their writable mounts.'}
         HostData: {type: array, items: {type: string}, description: 'The recorded host paths at which a node may have content.'}
-        Nodes: {type: array, items: {type: string}, description: 'The names of the nodes that were asked for paths. Sets of nodes have indexes into this list.'}
-        Mounts: {type: array, items: {$ref: '#/components/schemas/MountFacts'}, description: 'The mounts of the project, and the writable ones of the services that are not in the files.'}
-        Directories: {type: array, items: {$ref: '#/components/schemas/DirectoryFacts'}}
-
-    MountFacts:
-      type: object
-      description: A mount of the project.
-      properties:
-        Service: {type: string}
-        Target: {type: string}
-        Source: {type: string, description: 'The path in the project, such as `./data`.'}
-        Path: {type: string, description: 'The absolute path on the client.'}
-        Kind: {type: string, enum: [unknown, missing, file, directory, other], description: 'What the client has there.'}
-        Location: {type: string, description: 'Empty if it is uploaded.'}
-        IsReadOnly: {type: boolean}
-        IsRelative: {type: boolean}
-        IsExplicit: {type: boolean, description: 'Set if the file has `x-ship`.'}
-        IsSingle: {type: boolean, description: 'Set if a host path can bind the service to a node.'}
-        IsRunning: {type: boolean, description: 'Set if the service has this location already.'}
-        Conflicts: {type: array, items: {type: string}, description: 'The files that both the project and the application have changed.'}
-        LocalDatabases: {type: array, items: {type: string}, description: 'The directories from which a new volume would get a database.'}
-        IsLocalFile: {type: boolean, description: 'Set if it is a file, and no eligible node has it on a network file system.'}
-        Eligible: {type: array, items: {type: integer}, description: 'The nodes that match the placement; empty for all.'}
-        Present: {type: array, items: {type: integer}, description: 'The nodes that have the path.'}
-        Unknown: {type: array, items: {type: integer}, description: 'The nodes that have not answered.'}
-        Different: {type: array, items: {type: integer}, description: 'The nodes with content at `Path` that the client does not have.'}
-
-    DirectoryFacts:
-      type: object
-      description: A written host path on the local disks of nodes.
-      properties:
-        Path: {type: string}
-        Holders: {type: array, items: {type: integer}, description: 'The nodes with content there; none if all have the same.'}
-        Bound: {type: array, items: {type: integer}, description: 'The nodes to which it is bound after the deployment.'}
-        IsBoundEmpty: {type: boolean, description: 'Set if one of these has no content there.'}
-        IsInUse: {type: boolean, description: 'Set if a service of the files runs with it.'}
 
     RiskAssessment:
       type: object

@@ -12,7 +12,6 @@ mod enforcement;
 mod exposure;
 mod note;
 mod postgres;
-mod project_mount;
 mod renamed_database;
 mod report;
 mod rollback;

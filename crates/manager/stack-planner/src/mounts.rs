@@ -1,20 +1,17 @@
 //! The files of a project that its services mount.
 //!
 //! `facts` collects what the cluster and the client have, `decision` chooses what each mount becomes, and `conversion`
-//! changes the specs, with the archives that `volume_source` chooses. `risk_facts` describes the result to `control`.
+//! changes the specs, with the archives that `volume_source` chooses.
 
+mod adoption;
 mod conversion;
 mod decision;
 mod facts;
-mod fallbacks;
 mod host_directories;
-mod missing_paths;
+mod host_paths;
 mod names;
 mod nodes;
-mod orphans;
 mod record;
-mod report;
-mod risk_facts;
 mod volume_source;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +24,7 @@ pub use self::nodes::eligible_nodes;
 use crate::planner::Planner;
 use crate::services::ServiceChange;
 
-/// The maximum number of mounts. The rules for risks compare all pairs of them.
+/// The maximum number of mounts. Decisions compare all pairs of them.
 const MOUNTS_MAX: usize = 2000;
 
 /// The part of a deployment that concerns the files of the project.
@@ -92,43 +89,23 @@ impl Planner<'_> {
             return ProjectFiles::default();
         }
         let mut facts = facts::gather(self, changes, removed);
+        let decisions = decision::decide(&facts);
         let Some(answers) = &self.observed.host_paths else {
-            self.queries.nodes.host_paths = nodes::queries(&facts, &project.host_paths, changes);
+            self.queries.nodes.host_paths = nodes::queries(&facts, &decisions, &project.host_paths, changes);
             return ProjectFiles::default();
         };
-        let Some((of_project, of_host_paths)) = answers.split_first() else {
-            self.warn_of_host_paths(&[]);
-            // The placement matters only for host paths, which this user may not mount.
-            facts.sources.iter_mut().for_each(|source| source.eligible.clear());
-            return self.convert_mounts(&facts, changes);
-        };
-        self.warn_of_host_paths(of_host_paths);
-        facts.nodes.clone_from(of_project);
-        self.convert_mounts(&facts, changes)
-    }
-
-    fn convert_mounts(&mut self, facts: &facts::Facts, changes: &mut [ServiceChange<'_>]) -> ProjectFiles {
-        if facts.sources.is_empty() {
+        let mut missing = Vec::new();
+        if let Some((of_project, of_host_paths)) = answers.split_first() {
+            facts.nodes.clone_from(of_project);
+            for (mount, nodes) in project.host_paths.iter().zip(of_host_paths) {
+                missing.extend(host_paths::missing_path(mount, &mount.source, &Vec::from_iter(nodes)));
+            }
+        }
+        self.warn_of_mounts(missing);
+        if decisions.is_empty() {
             return ProjectFiles::default();
         }
-        let decisions = decision::decide(facts);
-        let mut converter = Converter::new(self, facts, &decisions, changes);
-        for change in changes.iter_mut() {
-            converter.convert_service(change);
-        }
-        let all = orphans::with_writers(facts, &decisions);
-        let data = host_directories::data_paths(facts, &all);
-        let mut risk_facts = risk_facts::collect(facts, &all, &data);
-        converter.add_risk_facts(changes, &mut risk_facts.mounts);
-        let (mounts, mut warnings) = converter.finish();
-        for change in changes {
-            let running = change.current.map(|service| &service.spec);
-            host_directories::add_label(&mut change.spec, running, facts, &data);
-            record::add_label(&mut change.spec, facts, &decisions);
-        }
-        warnings.extend(report::warnings(facts, &decisions, &data));
-        self.warn_of_mounts(warnings);
-        ProjectFiles { mounts, bindings: host_directories::first_bindings(&data), risk_facts }
+        Converter::new(self, &facts, &decisions, changes).convert_services(changes)
     }
 
     fn warn_of_mounts(&mut self, messages: Vec<MountMessage>) {

@@ -17,6 +17,8 @@ pub struct Observations {
     pub host_paths: Option<Vec<Vec<NodePaths>>>,
     /// The answers to [`NodeQueries::deliveries`], with a plan for each copy of a volume.
     pub deliveries: BTreeMap<String, Vec<DeliveryPlan>>,
+    /// The answers to [`NodeQueries::host_files`].
+    pub host_files: BTreeMap<(String, String), DeliveryPlan>,
     /// The answers to [`NodeQueries::archives`].
     pub archives: BTreeMap<String, ArchiveStatus>,
 }
@@ -42,5 +44,7 @@ pub struct NodeQueries {
     pub host_paths: Vec<HostPathQuery>,
     /// The entries of the archive that a volume would get, by the name of the volume.
     pub deliveries: BTreeMap<String, Vec<ProjectFile>>,
+    /// The entries to compare with a host path, by the id of a node and that path.
+    pub host_files: BTreeMap<(String, String), Vec<ProjectFile>>,
     pub archives: BTreeSet<String>,
 }

@@ -1,9 +1,9 @@
 //! Plans and their commits on a real manager, whose tasks never start.
 
 mod defaults;
+mod mounts;
 mod objects;
 mod properties;
-mod read_only_sources;
 mod services;
 
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,6 +1,8 @@
 //! Reads the sources of a project's mounts on this computer, and uploads their archives.
 
 use std::collections::BTreeMap;
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -13,12 +15,20 @@ use engine_json::{
 use project_archive::{FILE_NAME, Packed, Tree, tree};
 
 use super::git::FileStatuses;
-use super::volume_source::{VolumeSource, has_database_files};
+use super::volume_source::{VolumeSource, has_database_files, is_sqlite};
+
+const GROUP_AND_OTHERS: u32 = 0o077;
 
 /// Returns what this computer has at the source of a mount.
 pub(super) fn inspect(path: &Path) -> LocalPath {
-    let (kind, digest) = (tree::kind(path), project_archive::content_digest(path));
-    LocalPath { kind, digest: digest.map(|digest| digest.to_string()), is_database: has_database_files(path) }
+    let file = path.metadata().ok().filter(Metadata::is_file);
+    LocalPath {
+        kind: tree::kind(path),
+        is_empty: file.as_ref().is_some_and(|it| it.len() == 0),
+        is_private: file.as_ref().is_some_and(|it| it.mode() & GROUP_AND_OTHERS == 0),
+        is_sqlite: is_sqlite(path),
+        is_database: has_database_files(path),
+    }
 }
 
 /// The archives of one command, by their names.

@@ -117,14 +117,18 @@ impl VolumeSource<'_> {
 
     /// Returns `true` for a database of SQLite that Git does not track.
     fn is_local_sqlite(&self, name: &str) -> bool {
-        let (path, mut header) = (self.path(name), [0; SQLITE_HEADER.len()]);
         !name.is_empty()
             && self.statuses.of(name) != GitStatus::Tracked
             && !name.split('/').any(belongs_to_tool)
-            && path.is_file()
-            && File::open(&path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
-            && header == *SQLITE_HEADER
+            && is_sqlite(&self.path(name))
     }
+}
+
+pub(super) fn is_sqlite(path: &Path) -> bool {
+    let mut header = [0; SQLITE_HEADER.len()];
+    path.is_file()
+        && File::open(path).and_then(|mut file| file.read_exact(&mut header)).is_ok()
+        && header == *SQLITE_HEADER
 }
 
 /// The file with which users declare a directory exclusive is no data.

@@ -4,7 +4,7 @@ use authorization::Operation;
 use axum::body::Body;
 use axum::extract::Path;
 use axum::extract::rejection::PathRejection;
-use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives};
+use engine_json::{DeliveryPlan, DeliveryRequest, ProjectArchives, ProjectFile};
 use futures_util::future::join_all;
 use image_reference::{Digest, ProjectArchive};
 use model::{Node, NodeState};
@@ -75,6 +75,18 @@ pub(super) async fn plan_delivery(
         plans.push(plan(node));
     }
     Ok(join_all(plans).await)
+}
+
+/// Returns the differences between some files and a host path. A node that does not answer has none.
+pub(super) async fn compare_host_path(
+    app: &App,
+    node: &str,
+    path: &str,
+    files: Vec<ProjectFile>,
+) -> DeliveryPlan {
+    let Ok(node) = node.parse() else { return DeliveryPlan::default() };
+    let (client, request) = (node_client(app.backend.clone()), DeliveryRequest { files });
+    client.plan_delivery(node, path, &request).await.unwrap_or_default()
 }
 
 /// Copies the archives to this manager: the copy of another node could expire before the services are written.

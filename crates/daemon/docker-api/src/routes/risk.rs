@@ -10,12 +10,10 @@ use store::View;
 
 use super::{dry_run_pool, network, service, service_image};
 use crate::request::{App, Json, Name, Query, RouteResult, StackJson, Version};
-use crate::{ApiError, respond};
+use crate::respond;
 
 /// The number of services whose images one request looks up at a time.
 const CONCURRENT_LOOKUPS: usize = 16;
-/// Rules compare all pairs of them.
-const PROJECT_MOUNTS_MAX: usize = 2000;
 
 /// Collects what is known about a spec outside of the cluster state.
 pub(super) async fn facts(
@@ -61,11 +59,6 @@ pub(super) async fn assess(
     StackJson(request): StackJson<json::DryRunRequest>,
 ) -> RouteResult {
     let deployment = request.deployment.map(Arc::new);
-    if deployment.as_ref().is_some_and(|it| it.mounts.len().max(it.directories.len()) > PROJECT_MOUNTS_MAX) {
-        return Err(ApiError::bad_request(format!(
-            "risks are checked for at most {PROJECT_MOUNTS_MAX} mounts of a project"
-        )));
-    }
     let common =
         RiskFacts { deployment, is_rollback: query.strict_flag("rollback")?, ..RiskFacts::default() };
     let mut trial = app.control()?.dry_run().await?.without_refusal_of_risks();

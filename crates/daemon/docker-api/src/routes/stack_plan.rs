@@ -148,7 +148,7 @@ async fn observe(
     queries: NodeQueries,
     observed: &mut Observations,
 ) -> Result<(), ApiError> {
-    let NodeQueries { host_paths, deliveries, archives } = queries;
+    let NodeQueries { host_paths, deliveries, host_files, archives } = queries;
     if !host_paths.is_empty() {
         let may_ask = app.require_admin("mounts host paths").is_ok();
         observed.host_paths =
@@ -159,6 +159,11 @@ async fn observe(
             project_archive::plan_delivery(app, stack, &volume, &json::DeliveryRequest { files }).await?;
         observed.deliveries.insert(volume, plans);
     }
+    let comparisons = host_files.into_iter().map(|((node, path), files)| async move {
+        let plan = project_archive::compare_host_path(app, &node, &path, files).await;
+        ((node, path), plan)
+    });
+    observed.host_files.extend(futures_util::future::join_all(comparisons).await);
     for name in archives {
         let status = match ProjectArchive::parse(&name).filter(|archive| archive.belongs_to(stack)) {
             Some(archive) => match app.backend.project_files(&archive).await {

@@ -1,10 +1,10 @@
 //! The risks that depend on the facts of a client. Writes lack these, so the steps of a release carry the result.
 
 use engine_json::ReportedRisks;
-use model::{Risk, ServiceSpec};
+use model::{Risk, RiskFinding, ServiceSpec};
 use store::View;
 
-use super::{OpenRisk, RiskFacts, project_mount, written_path};
+use super::{OpenRisk, RiskFacts, written_path};
 
 /// Returns what is to be recorded once a spec is written, including accepted risks.
 pub fn deployment_report(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> ReportedRisks {
@@ -22,7 +22,13 @@ pub(super) fn risks_and_locations(
     let Some(deployment) = &facts.deployment else { return Default::default() };
     let mut left = written_path::abandoned_by_deployment(view, spec, deployment);
     left.retain(|location, _| !facts.abandoned.contains(location));
-    let mut found = project_mount::check(view, spec, deployment).risks;
+    let mut found = of_service(&deployment.risks, spec);
     found.extend(left.values().map(|finding| OpenRisk { finding: finding.clone(), is_new: true }));
     (found, left.into_keys().collect())
+}
+
+/// Returns those findings of the planner that concern a service.
+pub(super) fn of_service(findings: &[(String, RiskFinding)], spec: &ServiceSpec) -> Vec<OpenRisk> {
+    let own = findings.iter().filter(|(service, _)| *service == spec.name);
+    own.map(|(_, finding)| OpenRisk { finding: finding.clone(), is_new: true }).collect()
 }

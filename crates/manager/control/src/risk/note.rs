@@ -11,7 +11,7 @@ use super::directory::binds;
 use super::volume::{allows_several_nodes, is_moved, matches_constraints};
 use super::{
     OpenRisk, RiskFacts, UnpushedBuild, anonymous_volume, compare_with_stored, current_spec, postgres,
-    project_mount, rollback, schedule, without_accepted, writers,
+    rollback, schedule, without_accepted, writers,
 };
 use crate::volume_name::{VolumeName, describe_copies, short_list};
 
@@ -41,9 +41,9 @@ pub fn notes(view: &View, spec: &ServiceSpec, facts: &RiskFacts) -> Vec<OpenRisk
     let mut found =
         compare_with_stored(view, spec, |spec| RULES.iter().filter_map(|rule| rule(view, spec)).collect());
     found.extend(of_change.into_iter().map(|finding| OpenRisk { finding, is_new: true }));
-    if let Some(deployment) = &facts.deployment {
-        found.extend(project_mount::check(view, spec, deployment).notes);
-    }
+    found.extend(
+        facts.deployment.iter().flat_map(|deployment| super::deployment::of_service(&deployment.notes, spec)),
+    );
     without_accepted(view, spec, found)
 }
 

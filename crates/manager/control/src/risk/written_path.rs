@@ -8,7 +8,6 @@ use model::{PathMount, Risk, RiskFinding, ServiceSpec, WrittenPath};
 use store::View;
 
 use super::note::restore_command;
-use super::project_mount::is_covered;
 use super::volume::is_empty;
 use super::writers::leaves_to_others;
 use crate::stack_record::{specs, stack_record};
@@ -169,6 +168,13 @@ impl<'a> MountChange<'a> {
         };
         self.paths.iter().filter(is_replaced).filter(is_unused).collect()
     }
+}
+
+/// Returns `true` if another mount hides the path `rest` of the mount at `target`.
+fn is_covered(spec: &ServiceSpec, target: &str, rest: &Path) -> bool {
+    let path = Path::new(target).join(rest);
+    let mut others = spec.mounts().map(|mount| Path::new(&mount.target));
+    others.any(|other| other != Path::new(target) && other.starts_with(target) && path.starts_with(other))
 }
 
 /// Returns the location of a source that is in a written path.

@@ -1,19 +1,18 @@
 //! Conversion of decisions to the mounts of specs, and the archives that these need.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use engine_json::{
-    ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile, SourceContent, SourceQuery,
-    VolumeOptions,
+    DeploymentFacts, ImageOptions, Mount, PackedSource, PathKind, PlannedMount, ProjectFile, Risk,
+    RiskFinding, ServiceSpec, SourceContent, SourceQuery, VolumeOptions,
 };
 use image_reference::ProjectArchive;
-use project_archive::FILE_NAME;
 
-use super::decision::{Decided, Decision, has_uploaded_files};
+use super::decision::{Decided, Decision, has_uploaded_files, is_running, subpath, writes};
 use super::facts::{Facts, Running, Source};
 use super::volume_source::{self, VolumeSource};
-use super::{MountMessage, host_directories, report};
+use super::{MountMessage, ProjectFiles, host_directories, record};
 use crate::ArchiveStatus;
 use crate::planner::Planner;
 use crate::services::ServiceChange;
@@ -27,9 +26,23 @@ pub(super) struct Converter<'p, 'a> {
     pub database_paths: Vec<PathBuf>,
     /// By the names of the volumes.
     pub volume_sources: BTreeMap<String, VolumeSource>,
-    mounts: BTreeMap<String, Vec<PlannedMount>>,
-    warnings: Vec<MountMessage>,
+    pub warnings: Vec<MountMessage>,
     errors: Vec<MountMessage>,
+    risk_facts: DeploymentFacts,
+}
+
+/// A project volume that the files mount.
+pub(super) struct VolumeRoot<'p> {
+    pub volume: String,
+    /// The path of the whole volume on the client.
+    pub path: &'p Path,
+    /// Its outermost mount.
+    pub source: &'p Source,
+    pub is_file: bool,
+    /// The host path that the stack has had for that mount so far.
+    pub former_host_path: Option<PathBuf>,
+    /// Set if no node has the volume.
+    pub is_new: bool,
 }
 
 impl<'p, 'a> Converter<'p, 'a> {
@@ -39,47 +52,76 @@ impl<'p, 'a> Converter<'p, 'a> {
         decisions: &'p [Decided],
         changes: &[ServiceChange<'_>],
     ) -> Self {
-        let mut converter = Self {
+        Self {
             planner,
             facts,
             decisions,
             database_paths: volume_source::database_paths(facts, changes),
             volume_sources: BTreeMap::new(),
-            mounts: BTreeMap::new(),
             warnings: Vec::new(),
             errors: Vec::new(),
-        };
-        converter.choose_volume_sources();
-        converter
+            risk_facts: DeploymentFacts { host_data: record::host_data(facts), ..DeploymentFacts::default() },
+        }
     }
 
-    /// Returns the mounts by the names of their services, and the warnings.
-    pub fn finish(self) -> (BTreeMap<String, Vec<PlannedMount>>, Vec<MountMessage>) {
+    /// Replaces the bind mounts of the project in the specs, and adds the labels that describe them.
+    pub fn convert_services(mut self, changes: &mut [ServiceChange<'_>]) -> ProjectFiles {
+        let (facts, decisions, roots) = (self.facts, self.decisions, self.volume_roots());
+        self.adopt(&roots);
+        self.choose_volume_sources(&roots, changes);
+        let directories = host_directories::directories(facts, decisions);
+        let bindings = self.first_bindings(&directories);
+        let mut mounts = BTreeMap::new();
+        for change in changes {
+            mounts.insert(change.spec.name.clone(), self.convert_service(&mut change.spec));
+            self.check_host_paths(&change.spec, &bindings);
+            let running = change.current.map(|service| &service.spec);
+            host_directories::add_label(&mut change.spec, running, facts, decisions, &directories);
+            record::add_label(&mut change.spec, facts, decisions);
+        }
+        self.risk_facts.notes = hidden_paths(facts, decisions);
         self.planner.output.refusals.extend(MountMessage::lines(self.errors));
+        self.planner.warn_of_mounts(self.warnings);
         let queries = &mut self.planner.queries.client;
         if !queries.sources.is_empty() {
-            queries.salt.clone_from(&self.facts.project.salt);
+            queries.salt.clone_from(&facts.project.salt);
             queries.format = self.planner.view.format().number();
             queries.database_paths = self.database_paths;
         }
-        (self.mounts, self.warnings)
+        ProjectFiles { mounts, bindings, risk_facts: self.risk_facts }
+    }
+
+    fn volume_roots(&self) -> Vec<VolumeRoot<'p>> {
+        let (facts, recorded) = (self.facts, record::paths(self.facts));
+        let (mut roots, mut seen) = (Vec::new(), BTreeSet::new());
+        for (source, decision) in self.decisions {
+            let Some(volume) = decision.volume(facts, source).filter(|it| seen.insert(it.clone())) else {
+                continue;
+            };
+            roots.push(VolumeRoot {
+                path: if let Decision::Volume(root) = decision { root } else { &source.mount.source },
+                source,
+                is_file: *decision == Decision::FileVolume,
+                former_host_path: record::host_path(facts, &recorded, source),
+                is_new: !facts.volumes.contains(&volume),
+                volume,
+            });
+        }
+        roots
     }
 
     pub fn decisions_of(&self, service: &str) -> Vec<&'p Decided> {
         self.decisions.iter().filter(|(source, _)| source.mount.service == service).collect()
     }
 
-    /// Replaces the bind mounts of the project in the spec of a service.
-    pub fn convert_service(&mut self, change: &mut ServiceChange<'_>) {
-        for (source, decision) in self.decisions_of(&change.spec.name) {
-            let mut mounts =
-                change.spec.task_template.container_spec.iter_mut().flat_map(|it| &mut it.mounts);
+    fn convert_service(&mut self, spec: &mut ServiceSpec) -> Vec<PlannedMount> {
+        let mut planned = Vec::new();
+        for (source, decision) in self.decisions_of(&spec.name) {
+            let mut mounts = spec.task_template.container_spec.iter_mut().flat_map(|it| &mut it.mounts);
             let mount = mounts.find(|mount| mount.kind == "bind" && mount.target == source.mount.target);
-            if let Some(planned) = mount.and_then(|mount| self.convert(mount, source, decision)) {
-                self.mounts.entry(source.mount.service.clone()).or_default().push(planned);
-            }
+            planned.extend(mount.and_then(|mount| self.convert(mount, source, decision)));
         }
-        self.add_fallbacks(change);
+        planned
     }
 
     fn convert(&mut self, mount: &mut Mount, source: &Source, decision: &Decision) -> Option<PlannedMount> {
@@ -99,25 +141,26 @@ impl<'p, 'a> Converter<'p, 'a> {
                 if let Some(Running::Uploaded(old)) = facts.running(source) {
                     changes = self.changed_files(path, &old.to_string(), &mount.source);
                 }
-                "uploaded read-only".to_owned()
+                if source.kind == PathKind::Missing {
+                    "an empty directory, since it does not exist".to_owned()
+                } else {
+                    "uploaded read-only".to_owned()
+                }
             }
-            Decision::Volume(root) => {
-                let volume = facts.names.volume(root);
-                *mount = self.volume_mount(source, root, &volume, path.strip_prefix(root).ok()?)?;
+            Decision::Volume(_) | Decision::FileVolume => {
+                let volume = decision.volume(facts, source)?;
+                let root = if let Decision::Volume(root) = decision { root } else { path };
+                *mount = self.volume_mount(source, root, &volume, subpath(source, decision))?;
                 changes = self.volume_sources[&volume].change_lines(facts, path);
-                if self.volume_sources[&volume].is_missing {
+                if *decision == Decision::FileVolume {
+                    format!("volume {volume}, with the file {name}")
+                } else if self.volume_sources[&volume].is_missing {
                     format!("volume {volume}, a directory that is not on this computer")
                 } else if facts.volumes.contains(&volume) && self.is_database(path) {
                     format!("volume {volume}, a database, which gets no later files")
                 } else {
                     format!("volume {volume}, with the files of {}", facts.names.relative(root))
                 }
-            }
-            Decision::FileVolume => {
-                let volume = facts.names.file_volume(path);
-                *mount = self.volume_mount(source, path, &volume, Path::new(FILE_NAME))?;
-                changes = self.volume_sources[&volume].change_lines(facts, path);
-                format!("volume {volume}, with the file {name}")
             }
         };
         Some(PlannedMount { source: name, target: source.mount.target.clone(), description, changes })
@@ -186,7 +229,7 @@ impl<'p, 'a> Converter<'p, 'a> {
             names.relative(&source.mount.source),
             advice.unwrap_or_default()
         );
-        self.errors.push(MountMessage::new(&source.mount, &text));
+        self.refuse(source, &text);
         None
     }
 
@@ -214,26 +257,83 @@ impl<'p, 'a> Converter<'p, 'a> {
     }
 
     /// Returns a line for each file that differs between a stored archive and one of the client.
-    pub fn changed_files(&mut self, path: &Path, old: &str, new: &str) -> Vec<String> {
+    fn changed_files(&mut self, path: &Path, old: &str, new: &str) -> Vec<String> {
         if old == new {
             return Vec::new();
         }
         let name = self.facts.names.relative(path);
         match (self.stored(old), self.files(new)) {
-            (Some(ArchiveStatus::Present(old)), Some(new)) => report::changes(&name, old, new),
+            (Some(ArchiveStatus::Present(old)), Some(new)) => change_lines(&name, old, new),
             // A lost archive must not prevent the deployment that replaces it.
             _ => vec![format!("changed {name}")],
-        }
-    }
-
-    pub fn add_changes(&mut self, source: &Source, changes: Vec<String>) {
-        let mut mounts = self.mounts.get_mut(&source.mount.service).into_iter().flatten();
-        if let Some(mount) = mounts.find(|mount| mount.target == source.mount.target) {
-            mount.changes = changes;
         }
     }
 
     pub fn warn(&mut self, source: &Source, text: &str) {
         self.warnings.push(MountMessage::new(&source.mount, text));
     }
+
+    pub fn refuse(&mut self, source: &Source, text: &str) {
+        self.errors.push(MountMessage::new(&source.mount, text));
+    }
+
+    /// Refuses the deployment unless the service of a mount accepts a risk.
+    pub fn add_risk(&mut self, source: &Source, finding: RiskFinding) {
+        self.risk_facts.risks.push((source.mount.service.clone(), finding));
+    }
+}
+
+/// Returns a note for each written path that a mount around it does not show, if one of the two is new.
+fn hidden_paths(facts: &Facts, decisions: &[Decided]) -> Vec<(String, RiskFinding)> {
+    let mut notes = Vec::new();
+    for writer @ (inner, location) in decisions.iter().filter(|it| writes(it)) {
+        for decided @ (Source { mount, .. }, decision) in decisions {
+            let Ok(rest) = inner.mount.source.strip_prefix(&mount.source) else { continue };
+            let is_shown = decision.narrowed(&mount.source, &inner.mount.source).as_ref() == Some(location);
+            let is_absolute = !mount.is_relative && decision.host_path().is_some();
+            if is_shown || is_absolute || is_running(facts, writer) && is_running(facts, decided) {
+                continue;
+            }
+            let (name, target) =
+                (facts.names.relative(&inner.mount.source), Path::new(&mount.target).join(rest));
+            let is_covered = facts.targets.iter().any(|(service, other)| {
+                let is_inside = other.starts_with(&mount.target) && other != Path::new(&mount.target);
+                *service == mount.service && is_inside && target.starts_with(other)
+            });
+            if is_covered {
+                continue;
+            }
+            let (target, mode) = (target.display(), if mount.is_read_only { ":ro" } else { "" });
+            let remedy = if inner.mount.source == mount.source {
+                "give both mounts the same `x-ship`".to_owned()
+            } else {
+                format!("add `{name}:{target}{mode}` to its volumes")
+            };
+            let text = format!("{target} does not show the data of {name}, which has a location of its own");
+            notes.push((mount.service.clone(), RiskFinding::new(Risk::MissingDirectory, text, remedy)));
+        }
+    }
+    notes
+}
+
+/// Returns a line for each entry that differs between two versions of a source.
+fn change_lines(source: &str, old: &[ProjectFile], new: &[ProjectFile]) -> Vec<String> {
+    let mut versions: BTreeMap<&str, [Option<&ProjectFile>; 2]> = BTreeMap::new();
+    for (index, files) in [old, new].into_iter().enumerate() {
+        for file in files {
+            versions.entry(&file.path).or_default()[index] = Some(file);
+        }
+    }
+    let mut lines = Vec::new();
+    for (path, [old, new]) in versions {
+        let verb = match (old, new) {
+            _ if old == new => continue,
+            (None, _) => "added",
+            (_, None) => "removed",
+            (Some(_), Some(_)) => "changed",
+        };
+        let path = format!("{}/{path}", source.trim_end_matches('/'));
+        lines.push(format!("{verb} {}", format::escape::line(path.trim_end_matches('/'))));
+    }
+    lines
 }

@@ -3,9 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use engine_json::{
-    LocalPath, Mount, NodePaths, PathKind, PathStatus, ProjectMount, Risk, ServiceSpec, StackProject,
-};
+use engine_json::{Mount, NodePaths, PathKind, PathStatus, ProjectMount, Risk, ServiceSpec, StackProject};
 use image_reference::ProjectArchive;
 use store::View;
 
@@ -14,11 +12,11 @@ use super::nodes::eligible_nodes;
 use crate::planner::Planner;
 use crate::services::ServiceChange;
 
-/// The input of the decisions.
+/// The input of the decisions, and of the checks of their results.
 pub(super) struct Facts {
     pub names: Names,
     pub sources: Vec<Source>,
-    /// All nodes; none if the user may not mount host paths.
+    /// All nodes; none if the user may not mount host paths. No decision depends on them.
     pub nodes: Vec<NodePaths>,
     /// The names of the volumes that nodes have.
     pub volumes: BTreeSet<String>,
@@ -30,15 +28,10 @@ pub(super) struct Facts {
     pub mounted_volumes: BTreeMap<String, String>,
     /// The running services, by name.
     pub services: BTreeMap<String, RunningService>,
-    pub bindings: Vec<HostBinding>,
+    /// The host paths that are bound, or that a label of the stack lists, with the ids of the nodes that they are bound to.
+    pub host_directories: BTreeMap<PathBuf, BTreeSet<String>>,
     /// The services and targets of all mounts of the files.
     pub targets: BTreeSet<(String, PathBuf)>,
-}
-
-/// A host path, and a node to which it is bound.
-pub(super) struct HostBinding {
-    pub name: String,
-    pub node_id: String,
 }
 
 #[derive(Default)]
@@ -48,12 +41,11 @@ pub(super) struct RunningService {
     pub sources: model::ProjectPaths,
     /// The source labels of its project volumes, by target.
     pub archives: BTreeMap<PathBuf, String>,
-    /// The targets of the read-only mounts.
-    pub read_only: BTreeSet<PathBuf>,
     /// The targets of the bind mounts that create a missing source.
     pub creating: BTreeSet<PathBuf>,
-    /// See [`Source::is_single`].
-    pub is_single: bool,
+    pub host_directories: BTreeSet<String>,
+    /// The ids of the nodes of its tasks.
+    pub nodes: BTreeSet<String>,
 }
 
 /// The facts about one mount.
@@ -62,8 +54,8 @@ pub(super) struct Source {
     pub mount: ProjectMount,
     /// What the client has at the source.
     pub kind: PathKind,
-    /// The digest of a small file, or of a small directory that is mounted with `:ro`.
-    pub digest: Option<String>,
+    /// Set for a file that is empty, private or a database. Others are configuration, also without `:ro`.
+    pub is_data_file: bool,
     /// Set if the service is one that a host path can bind to a node.
     pub is_single: bool,
     /// The ids of the nodes that match the placement of the service.
@@ -78,21 +70,26 @@ pub(super) enum Running {
     Volume(String),
 }
 
-impl Source {
-    /// Returns `true` if the service can create files in the source.
-    pub(super) fn is_writable_directory(&self) -> bool {
-        !self.mount.is_read_only && matches!(self.kind, PathKind::Directory | PathKind::Missing)
-    }
-}
-
 impl Facts {
-    /// Returns what the running service mounts at the same target.
+    /// Returns what the running service mounts at the same target, unless the file has another source there.
     pub(super) fn running(&self, source: &Source) -> Option<&Running> {
-        self.services.get(&source.mount.service)?.mounts.get(Path::new(&source.mount.target))
+        let (mount, service) = (&source.mount, self.services.get(&source.mount.service)?);
+        let running = service.mounts.get(Path::new(&mount.target))?;
+        let is_same = match (running, service.sources.0.get(&mount.target)) {
+            (Running::HostPath(host), _) if *host == mount.source => true,
+            (_, Some(named)) => *named == self.names.relative(&mount.source),
+            // `docker` names no sources.
+            (Running::HostPath(host), None) => {
+                service.sources.0.is_empty() && self.names.is_in_other_checkout(&mount.source, host)
+            }
+            (Running::Uploaded(_) | Running::Volume(_), None) => false,
+        };
+        is_same.then_some(running)
     }
 
-    pub(super) fn runs_with(&self, source: &Source, path: &Path) -> bool {
-        matches!(self.running(source), Some(Running::HostPath(old)) if old == path)
+    pub(super) fn running_host_path(&self, source: &Source) -> Option<&Path> {
+        let Running::HostPath(host) = self.running(source)? else { return None };
+        Some(host)
     }
 
     pub(super) fn has_volume(&self, name: &str) -> bool {
@@ -119,12 +116,6 @@ pub(super) fn has(node: &NodePaths, path: &Path) -> bool {
 /// Returns `true` if a node has answered that it does not have a path.
 pub(super) fn lacks(node: &NodePaths, path: &Path) -> bool {
     status(node, path).kind == PathKind::Missing
-}
-
-/// Returns `true` if a node has content at a source that the client does not have.
-pub(super) fn has_other_content(node: &NodePaths, source: &Source) -> bool {
-    let status = status(node, &source.mount.source);
-    status.has_content && (status.digest.is_none() || status.digest != source.digest)
 }
 
 /// Returns the path that is to `new` what `path` is to `old`.
@@ -178,15 +169,15 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
     let mut sources = Vec::new();
     for mount in &project.mounts {
         let Some(spec) = specs.get(&mount.service) else { continue };
-        let LocalPath { kind, digest, is_database: _ } =
-            project.paths.get(&mount.source).cloned().unwrap_or_default();
+        let local = project.paths.get(&mount.source).cloned().unwrap_or_default();
+        let kind = local.kind;
         // A file that several replicas mount is configuration.
         let binds_several = kind != PathKind::File;
         let eligible = eligible_nodes(view, spec.task_template.placement.as_ref());
         sources.push(Source {
             mount: mount.clone(),
             kind,
-            digest: digest.filter(|_| kind == PathKind::File || mount.is_read_only),
+            is_data_file: local.is_empty || local.is_private || local.is_sqlite,
             is_single: is_single(spec) || binds_several && keeps_one_copy(spec),
             eligible: eligible.iter().map(|node| node.id.to_string()).collect(),
         });
@@ -198,7 +189,14 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
         .flat_map(|spec| mounts_of(spec).map(|mount| (spec.name.clone(), PathBuf::from(&mount.target))));
     let names = running.iter().map(|service| service.spec.name.clone());
     let copies = control::volume_copies(view);
-    let bound = copies.iter().filter(|copy| model::is_host_directory(copy.name));
+    let services: BTreeMap<String, RunningService> =
+        running.iter().map(|it| (it.spec.name.clone(), running_service(view, &it.spec))).collect();
+    let listed = services.values().flat_map(|service| &service.host_directories);
+    let mut host_directories: BTreeMap<_, _> =
+        listed.map(|path| (PathBuf::from(path), BTreeSet::new())).collect();
+    for copy in copies.iter().filter(|copy| model::is_host_directory(copy.name)) {
+        host_directories.entry(PathBuf::from(copy.name)).or_default().insert(copy.node.id.to_string());
+    }
     Facts {
         orphans: names.filter(|name| !specs.contains_key(name) && !removed.contains(name)).collect(),
         project: stack_project(view, planner.stack, planner.observed.salt.clone()),
@@ -207,10 +205,8 @@ pub(super) fn gather(planner: &Planner<'_>, changes: &[ServiceChange<'_>], remov
         nodes: Vec::new(),
         volumes: copies.iter().map(|copy| copy.name.to_owned()).collect(),
         mounted_volumes: mounted.filter_map(labeled).collect(),
-        services: running.iter().map(|it| (it.spec.name.clone(), running_service(&it.spec))).collect(),
-        bindings: bound
-            .map(|it| HostBinding { name: it.name.to_owned(), node_id: it.node.id.to_string() })
-            .collect(),
+        services,
+        host_directories,
         targets: targets.collect(),
     }
 }
@@ -236,19 +232,22 @@ pub(super) fn is_job(spec: &ServiceSpec) -> bool {
     spec.mode.replicated_job.is_some() || spec.mode.global_job.is_some()
 }
 
-pub(super) fn running_service(spec: &ServiceSpec) -> RunningService {
+fn running_service(view: &View, spec: &ServiceSpec) -> RunningService {
+    let labels = model::ServiceLabels::from(spec.labels.clone());
+    let tasks = view.service_by_name(&spec.name).into_iter().flat_map(|it| view.tasks_of_service(it.id));
+    let running = tasks.filter(|task| task.desired_state == model::TaskState::Running);
     RunningService {
-        is_single: is_single(spec),
+        nodes: running.filter_map(|task| Some(task.node?.to_string())).collect(),
+        host_directories: labels.extensions().host_directories.paths().clone(),
         archives: mounts_of(spec)
             .filter_map(|it| Some((PathBuf::from(&it.target), source_label(it)?)))
             .collect(),
-        read_only: mounts_of(spec).filter(|it| it.read_only).map(|it| PathBuf::from(&it.target)).collect(),
         creating: mounts_of(spec)
             .filter(|it| it.bind_options.as_ref().is_some_and(|options| options.create_mountpoint))
             .map(|it| PathBuf::from(&it.target))
             .collect(),
         mounts: mounts_of(spec).filter_map(|it| Some((PathBuf::from(&it.target), classify(it)?))).collect(),
-        sources: model::ServiceLabels::from(spec.labels.clone()).extensions().project_paths.clone(),
+        sources: labels.extensions().project_paths.clone(),
     }
 }
 

@@ -46,6 +46,11 @@ impl Names {
         self.in_home(path).unwrap_or_else(|| self.split(path).1)
     }
 
+    /// Returns `true` if a host path may be what another checkout has for a path of this one.
+    pub(super) fn is_in_other_checkout(&self, path: &Path, host: &Path) -> bool {
+        host.ends_with(self.suffix(path)) && !host.starts_with(&self.dir)
+    }
+
     /// Returns the name of the project volume of a directory. Deployments find their data by it, so it must never change.
     pub(super) fn volume(&self, path: &Path) -> String {
         let relative = self.relative(path);

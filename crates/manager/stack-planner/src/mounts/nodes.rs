@@ -1,9 +1,13 @@
 //! The nodes that are asked for the sources of bind mounts.
 
-use engine_json::{HostPathQuery, ProjectMount};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use engine_json::{HostPathQuery, NodePaths, ProjectMount};
 use model::{Constraint, Node, Placement};
 use store::View;
 
+use super::decision::{Decided, Decision};
 use super::facts::Facts;
 use super::record;
 use crate::services::ServiceChange;
@@ -11,18 +15,40 @@ use crate::services::ServiceChange;
 /// Returns the query of all nodes for the paths of the project, followed by one for each absolute host path.
 pub(super) fn queries(
     facts: &Facts,
+    decisions: &[Decided],
     host_paths: &[ProjectMount],
     changes: &[ServiceChange<'_>],
 ) -> Vec<HostPathQuery> {
-    let of_project =
-        if facts.sources.is_empty() { Vec::new() } else { Vec::from_iter(record::possible_paths(facts)) };
-    let mut queries = vec![HostPathQuery { placement: None, paths: of_project }];
+    let mut queries = vec![HostPathQuery { placement: None, paths: project_paths(facts, decisions) }];
     for mount in host_paths {
         let service = changes.iter().find(|change| change.spec.name == mount.service);
         let placement = service.and_then(|service| service.spec.task_template.placement.clone());
         queries.push(HostPathQuery { placement, paths: vec![mount.source.display().to_string()] });
     }
     queries
+}
+
+/// Returns the host paths of the mounts, and the paths at which a node may have data that the mounts do not get.
+fn project_paths(facts: &Facts, decisions: &[Decided]) -> Vec<String> {
+    let (recorded, mut paths) = (record::paths(facts), BTreeSet::new());
+    for (source, decision) in decisions {
+        if let Decision::HostPath(path) | Decision::Volume(path) = decision {
+            paths.insert(path.clone());
+        }
+        paths.insert(source.mount.source.clone());
+        paths.extend(record::host_path(facts, &recorded, source));
+    }
+    if !decisions.is_empty() {
+        paths.extend(facts.project.paths.iter().map(|it| PathBuf::from(&it.location)));
+    }
+    paths.iter().filter(|path| path.is_absolute()).map(|path| path.display().to_string()).collect()
+}
+
+/// Returns `None` without nodes.
+pub(super) fn node_names<'n>(nodes: impl Iterator<Item = &'n NodePaths>) -> Option<String> {
+    let mut names: Vec<String> = nodes.map(|node| node.node.clone()).collect();
+    names.sort();
+    (!names.is_empty()).then(|| format::abridged(names).join(", "))
 }
 
 /// Returns the nodes that match the constraints and platforms. An invalid constraint matches none.

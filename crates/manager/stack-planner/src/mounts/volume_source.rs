@@ -1,19 +1,18 @@
 //! Chooses the archive that the mounts of a project volume name. Another one updates their services, and the managers then
 //! have it delivered. So it changes only if the nodes say that a file would arrive.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use engine_json::{
-    DeliveryPlan, FileAction, FileChange, MountFacts, Omission, PackedSource, PathKind, ProjectMount,
+    DeliveryPlan, FileAction, FileChange, Omission, PackedSource, PathKind, ProjectMount, Risk, RiskFinding,
     SourceContent,
 };
 use model::{DirectoryContent, EMPTY_PROJECT_SOURCE, MountedDirectory, VolumeAccess};
 
-use super::conversion::Converter;
-use super::decision::Decision;
-use super::facts::{Facts, Running, Source, is_job};
-use super::orphans;
+use super::conversion::{Converter, VolumeRoot};
+use super::facts::{Facts, Running, Source, is_job, rebase};
+use super::record;
 use crate::ArchiveStatus;
 use crate::services::ServiceChange;
 
@@ -52,24 +51,20 @@ impl VolumeSource {
 }
 
 impl Converter<'_, '_> {
-    pub(super) fn choose_volume_sources(&mut self) {
-        let mut seen = BTreeSet::new();
-        for (source, decision) in self.decisions {
-            let root = if let Decision::Volume(root) = decision { root } else { &source.mount.source };
-            if let Some(volume) = decision.volume(self.facts, source).filter(|it| seen.insert(it.clone()))
-                && let Some(chosen) = self.choose_source(source, root, &volume)
-            {
-                self.volume_sources.insert(volume, chosen);
+    pub(super) fn choose_volume_sources(&mut self, roots: &[VolumeRoot<'_>], changes: &[ServiceChange<'_>]) {
+        for root in roots {
+            if let Some(chosen) = self.choose_source(root) {
+                self.add_risks(&root.volume, &chosen, changes);
+                self.volume_sources.insert(root.volume.clone(), chosen);
             }
         }
     }
 
-    /// `root` is the path of the whole volume, and `source` its first mount.
-    fn choose_source(&mut self, source: &Source, root: &Path, volume: &str) -> Option<VolumeSource> {
+    fn choose_source(&mut self, root: &VolumeRoot<'_>) -> Option<VolumeSource> {
+        let (source, volume, is_new, root) = (root.source, root.volume.as_str(), root.is_new, root.path);
         let (facts, name) = (self.facts, self.facts.names.relative(root));
         let assigned = facts.project.sources.as_ref().and_then(|sources| sources.get(volume));
         let kept = assigned.or(facts.mounted_volumes.get(volume));
-        let is_new = !facts.volumes.contains(volume);
         let content = if is_new { SourceContent::NewVolume } else { SourceContent::ExistingVolume };
         let packed = self.required_source(source, root, content)?;
         if let Some(Omission { paths, reason }) = &packed.omission {
@@ -117,22 +112,26 @@ impl Converter<'_, '_> {
         Some(kept.unwrap_or(&chosen.label))
     }
 
-    /// Adds each conflict and database to one mount that has it. That is no job's if possible, whose files `cp` cannot reach.
-    pub(super) fn add_risk_facts(&self, changes: &[ServiceChange<'_>], mounts: &mut [MountFacts]) {
+    /// Reports each conflict and database for one mount that has it. That is no job's if possible, whose files `cp` cannot reach.
+    fn add_risks(&mut self, volume: &str, chosen: &VolumeSource, changes: &[ServiceChange<'_>]) {
+        let (facts, decisions) = (self.facts, self.decisions);
         let is_job = |name: &str| changes.iter().filter(|it| it.spec.name == name).all(|it| is_job(&it.spec));
-        for (volume, chosen) in &self.volume_sources {
-            let mut users: Vec<_> =
-                mounts.iter_mut().filter(|it| Path::new(&it.location).starts_with(volume)).collect();
-            users.sort_by_key(|it| (is_job(&it.service), it.is_read_only, usize::MAX - it.path.len()));
-            for path in chosen.paths_with(FileAction::Conflict) {
-                let found = users.iter_mut().find_map(|it| Some((path.strip_prefix(&it.path).ok()?, it)));
-                found.into_iter().for_each(|(file, mount)| mount.conflicts.push(file.display().to_string()));
+        let users =
+            decisions.iter().filter(|(source, it)| it.volume(facts, source).as_deref() == Some(volume));
+        // The decisions have inner paths last.
+        let mut users: Vec<&Source> = users.map(|(source, _)| source).rev().collect();
+        users.sort_by_key(|it| (is_job(&it.mount.service), it.mount.is_read_only));
+        let mut conflicts: Vec<&PathBuf> = chosen.paths_with(FileAction::Conflict).collect();
+        let mut databases: Vec<&PathBuf> = chosen.databases.iter().collect();
+        for source in users {
+            let [own_conflicts, own_databases] = [&mut conflicts, &mut databases].map(|paths| {
+                Vec::from_iter(paths.extract_if(.., |path| path.starts_with(&source.mount.source)))
+            });
+            if !own_conflicts.is_empty() {
+                self.add_risk(source, file_conflict(facts, &source.mount, &own_conflicts));
             }
-            for path in &chosen.databases {
-                let found = users.iter_mut().find(|it| path.starts_with(&it.path));
-                found
-                    .into_iter()
-                    .for_each(|mount| mount.local_databases.push(self.facts.names.relative(path)));
+            if !own_databases.is_empty() {
+                self.add_risk(source, local_database(facts, &own_databases));
             }
         }
     }
@@ -150,10 +149,10 @@ impl Converter<'_, '_> {
                     .to_owned(),
             );
         }
-        let (orphan, _) =
-            orphans::writers(self.facts).into_iter().find(|(orphan, _)| orphan.mount.source == root)?;
+        let orphan = record::paths(self.facts).into_iter().find(|it| it.is_of_orphan && it.source == root)?;
         let is_only_owner = self.mounts_of_volume(volume).all(|mount| mount.source != root);
-        is_only_owner.then(|| format!("while {} mounts all of it: deploy with --prune", orphan.mount.service))
+        is_only_owner
+            .then(|| format!("while {} mounts all of it: deploy with --prune", orphan.written.service))
     }
 
     /// Notes what an archive would change according to the nodes. Returns the present source label if no file would arrive.
@@ -222,6 +221,37 @@ impl Converter<'_, '_> {
             .filter(move |(source, it)| it.volume(self.facts, source).as_deref() == Some(volume));
         users.map(|(source, _)| &source.mount)
     }
+}
+
+/// `paths` is not empty.
+fn file_conflict(facts: &Facts, mount: &ProjectMount, paths: &[&PathBuf]) -> RiskFinding {
+    let target = rebase(paths[0], &mount.source, Path::new(&mount.target)).unwrap_or_default();
+    let (local, remote) = (facts.names.relative(paths[0]), format!("{}:{}", mount.service, target.display()));
+    let [overwrite, take] = [[&local, &remote], [&remote, &local]]
+        .map(|[from, to]| problem::command_line(["drover", "cp", from, to]));
+    let names = listed(facts, paths);
+    RiskFinding::new(
+        Risk::FileConflict,
+        format!(
+            "your version of {names} does not arrive, since the application has written another one, or a backup has restored it"
+        ),
+        format!(
+            "take that with `{take}` or, if it has no data that you need, overwrite it with `{overwrite}`"
+        ),
+    )
+}
+
+fn local_database(facts: &Facts, paths: &[&PathBuf]) -> RiskFinding {
+    let names = listed(facts, paths);
+    RiskFinding::new(
+        Risk::LocalDatabase,
+        format!("it would start on a copy of the database in {names} of this computer, with its passwords"),
+        "to start empty, move it out of the project for this deployment",
+    )
+}
+
+fn listed(facts: &Facts, paths: &[&PathBuf]) -> String {
+    format::abridged(paths.iter().map(|path| facts.names.relative(path)).collect()).join(", ")
 }
 
 /// Returns the sources that are mounted where the usual images keep a database.

@@ -1,0 +1,114 @@
+//! Mounts of the project, with a client and nodes that answer the queries of a plan.
+
+use engine_json::{
+    DeliveryPlan, FileAction, FileChange, LocalPath, NodePaths, PackedSource, PathKind, PathStatus,
+    ProjectMount,
+};
+use image_reference::{Digest, ProjectArchive};
+
+use super::*;
+
+/// The directory `site` in the checkout `dir`, which the service `web` mounts.
+fn site(dir: &str, is_read_only: bool, upload: Option<bool>) -> StackRequest {
+    let path = format!("{dir}/site");
+    let bind = json!({"Type": "bind", "Source": path, "Target": "/site", "ReadOnly": is_read_only});
+    let mut request = request(&[("web", container(&json!({"Mounts": [bind]})))]);
+    request.project.dir = dir.into();
+    request
+        .project
+        .paths
+        .insert(path.clone().into(), LocalPath { kind: PathKind::Directory, ..LocalPath::default() });
+    request.project.mounts.push(ProjectMount {
+        service: "shop_web".into(),
+        source: path.into(),
+        target: "/site".into(),
+        is_read_only,
+        is_relative: true,
+        upload,
+        ..ProjectMount::default()
+    });
+    request
+}
+
+/// Plans with nodes that have files at `/srv/site`, of which these differ from those of the client.
+async fn plan_with(
+    manager: &TestManager,
+    mut request: StackRequest,
+    nodes: &[&str],
+    different: &[&str],
+) -> Result<Plan, String> {
+    let status = PathStatus { kind: PathKind::Directory, has_content: true, ..PathStatus::default() };
+    let node = |name: &&str| NodePaths {
+        node: (*name).to_owned(),
+        node_id: manager.node.to_string(),
+        available: true,
+        paths: [("/srv/site".into(), status.clone())].into(),
+    };
+    let host_paths = Some(vec![nodes.iter().map(node).collect()]);
+    let mut observed = Observations { seed: next_id(), host_paths, ..Observations::default() };
+    let files = [("page", "tracked"), ("log", "ignored")].map(|(path, status)| {
+        from_value(json!({"Path": path, "Kind": "file", "Digest": "", "Size": 0, "GitStatus": status}))
+            .unwrap()
+    });
+    let change = |path: &&str| FileChange { path: (*path).to_owned(), action: FileAction::Conflict };
+    let comparison =
+        DeliveryPlan { changes: different.iter().map(change).collect(), ..DeliveryPlan::default() };
+    loop {
+        let queries = match outcome(manager, &request, &observed).await {
+            Outcome::Incomplete(queries) => queries,
+            Outcome::Refused(output) => return Err(output.refusals.join("\n")),
+            Outcome::Planned(plan) => return Ok(*plan),
+        };
+        for query in queries.client.sources {
+            let archive = ProjectArchive::new("shop", Digest::of(b"site")).to_string();
+            let packed = json!({"Query": query, "Kind": "directory", "Archive": archive, "Databases": []});
+            request.project.sources.push(from_value::<PackedSource>(packed).unwrap());
+        }
+        request.project.files.extend(queries.client.files.into_iter().map(|name| (name, files.to_vec())));
+        observed.host_files.extend(queries.nodes.host_files.into_keys().map(|key| (key, comparison.clone())));
+        assert!(queries.nodes.archives.is_empty() && queries.nodes.deliveries.is_empty());
+    }
+}
+
+fn description(plan: &Plan) -> &str {
+    &plan.output.steps[0].project_mounts[0].description
+}
+
+#[tokio::test]
+async fn source_that_all_nodes_have_is_uploaded_without_a_warning() {
+    let manager = TestManager::new().await;
+
+    let plan = plan_with(&manager, site("/srv", true, None), &["a"], &[]).await.unwrap();
+
+    assert_eq!(description(&plan), "uploaded read-only");
+    assert_eq!(plan.output.warnings, Vec::<String>::new());
+}
+
+#[tokio::test]
+async fn edit_that_cannot_reach_a_former_host_path_is_refused() {
+    let manager = TestManager::new().await;
+    let first = plan_with(&manager, site("/srv", true, Some(false)), &["a"], &["page"]).await.unwrap();
+    commit(&manager, &first).await.unwrap();
+
+    let unchanged = plan_with(&manager, site("/home", true, None), &["a"], &["log"]).await.unwrap();
+    let edited = plan_with(&manager, site("/home", true, None), &["a"], &["page"]).await.err().unwrap();
+    let shipped = plan_with(&manager, site("/home", true, Some(true)), &["a"], &["page"]).await.unwrap();
+
+    assert_eq!(description(&unchanged), "host path /srv/site");
+    assert_eq!(steps(&unchanged.output), ["keep service shop_web"]);
+    assert!(edited.contains("./site/page cannot arrive") && edited.contains("x-ship: true"), "{edited}");
+    assert_eq!(description(&shipped), "uploaded read-only");
+}
+
+#[tokio::test]
+async fn written_host_path_is_bound_to_the_only_node_with_files() {
+    let manager = TestManager::new().await;
+    let request = || site("/srv", false, Some(false));
+
+    let one = plan_with(&manager, request(), &["a"], &[]).await.unwrap();
+    let several = plan_with(&manager, request(), &["a", "b"], &[]).await.err().unwrap();
+
+    assert_eq!(one.bindings["/srv/site"], manager.node.to_string());
+    assert_eq!(one.writes[0].spec.labels.get(label::HOST_DIRECTORIES.name).unwrap(), "/srv/site");
+    assert!(several.contains("missing-directory") && several.contains(": a, b"), "{several}");
+}
