@@ -11,9 +11,11 @@ services:
     image: busybox
     command: sleep 9999
     stop_signal: SIGKILL
-    volumes: ['./data:/data', './db.sqlite:/db', './site.conf:/site.conf:ro']
+    volumes:
+      - {type: bind, source: ./data, target: /data, bind: {x-ship: false}}
+      - {type: bind, source: ./db.sqlite, target: /db, bind: {x-ship: false}}
+      - ./site.conf:/site.conf:ro
     deploy:
-      labels: {drover.host_directories: '${PWD}/data,${PWD}/db.sqlite'}
       placement: {constraints: [node.labels.shop == yes]}
   agent: {image: busybox, command: sleep 9999, stop_signal: SIGKILL, volumes: ['/var/tmp:/spool']}
 ";
@@ -33,7 +35,6 @@ fn directories_of_a_checkout_are_saved_and_restored() {
     fs::write(&file, COMPOSE_FILE).unwrap();
     sh(&format!("cp {} . && mkdir data && echo site >site.conf", file.display())).success();
     sh("echo saved | tee data/file >db.sqlite && chown 33 data/file db.sqlite").success();
-    // A single file is mounted only if all eligible nodes have it.
     drover.run("node update --label-add shop=yes m1").success();
     sh("drover stack deploy --detach=false --resolve-image never --accept-risk host-path shop").success();
     sh(&format!("mkdir {0} && echo 'a passphrase' | drover backup target set {0}", target.display()))
