@@ -104,7 +104,8 @@ struct Reader<'a> {
 impl Reader<'_> {
     fn follow(&mut self, path: &Path, name: &str) -> Result<(), Error> {
         let resolved = path.canonicalize().map_err(|source| Error::Read { path: path.to_owned(), source })?;
-        if !self.allowed.iter().any(|allowed| resolved.starts_with(allowed)) {
+        let is_allowed = self.allowed.iter().any(|allowed| resolved.starts_with(allowed));
+        if !is_allowed && !has_only_directories(&resolved) {
             return Err(Error::OutsideOfProject { path: path.to_owned(), resolved });
         }
         if self.followed.iter().any(|outer| outer.starts_with(&resolved)) {
@@ -162,6 +163,16 @@ impl Reader<'_> {
     }
 }
 
+/// Returns `true` for a directory without any file, which needs no permission to be sent.
+fn has_only_directories(path: &Path) -> bool {
+    let is_empty = |entry: io::Result<fs::DirEntry>| {
+        entry.is_ok_and(|it| {
+            it.file_type().is_ok_and(|kind| kind.is_dir()) && has_only_directories(&it.path())
+        })
+    };
+    fs::read_dir(path).is_ok_and(|mut entries| entries.all(is_empty))
+}
+
 /// Returns `true` if a link at this depth of a directory refers to a path in that directory.
 fn stays_inside(link: &Path, depth: usize) -> bool {
     let parts = || link.components().filter(|part| *part != Component::CurDir);
@@ -190,6 +201,17 @@ mod tests {
         let shared = read(&project.join("shared"), &[project]).unwrap()[""].clone();
         let expected = [("", Entry::Directory), ("a", shared), ("b", Entry::Symlink("a".into()))];
         assert_eq!(tree, Tree::from(expected.map(|(name, entry)| (name.to_owned(), entry))));
+    }
+
+    #[test]
+    fn directory_outside_of_the_project_is_refused_only_with_files() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("web")).unwrap();
+        assert_eq!(read(dir.path(), &[]).unwrap().len(), 2);
+
+        fs::write(dir.path().join("web/key"), "").unwrap();
+
+        assert!(matches!(read(dir.path(), &[]), Err(Error::OutsideOfProject { .. })));
     }
 
     #[test]
