@@ -65,8 +65,15 @@ pub struct RunCreated {
 impl ScheduleStatus {
     /// Returns the status of a service, if it is a scheduled job.
     pub fn of(service: &model::Service) -> Option<Self> {
-        let model::JobSchedule { times, overlap, start_deadline, time_limit, is_paused } =
-            service.spec.schedule()?;
+        let model::JobSchedule {
+            times,
+            overlap,
+            start_deadline,
+            time_limit,
+            is_paused,
+            allows_manual_runs: _,
+            catch_up_runs: _,
+        } = service.spec.schedule()?;
         Some(Self {
             expression: times.expression().to_string(),
             time_zone: times.zone().to_string(),

@@ -230,6 +230,28 @@ catalogue! {
     SCHEDULE_PAUSED = deploy_setting!("drover.schedule.paused", "--schedule-paused", V4,
         "schedule_paused", Type::Boolean, "true",
         "the job runs only with `service run`");
+    SCHEDULE_MANUAL = Label {
+        name: "drover.schedule.manual",
+        object: Object::Service,
+        value: Type::Boolean,
+        since: FormatVersion::V7,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "false",
+        summary: "`false` refuses `service run`, so that the job runs only when it is due",
+    };
+    SCHEDULE_MISSED_FIRES = Label {
+        name: "drover.schedule.missed_fires",
+        object: Object::Service,
+        value: Type::Choice(&["one", "skip"]),
+        since: FormatVersion::V7,
+        change: Change::Immediate,
+        flag: None,
+        compose_key: None,
+        example: "skip",
+        summary: "how many runs are [made up](../deploy/scheduled-jobs.md#late-starts) after the cluster had no leader",
+    };
     SCHEDULE_SOURCE = Label {
         name: "drover.schedule.source",
         object: Object::Service,

@@ -120,8 +120,15 @@ pub fn is_setting(label: &str) -> bool {
 }
 
 /// The labels that have an effect only together with a schedule.
-pub const SCHEDULE_OPTIONS: [&Label; 5] =
-    [&SCHEDULE_TIMEZONE, &SCHEDULE_OVERLAP, &SCHEDULE_DEADLINE, &SCHEDULE_TIMEOUT, &SCHEDULE_PAUSED];
+pub const SCHEDULE_OPTIONS: [&Label; 7] = [
+    &SCHEDULE_TIMEZONE,
+    &SCHEDULE_OVERLAP,
+    &SCHEDULE_DEADLINE,
+    &SCHEDULE_TIMEOUT,
+    &SCHEDULE_PAUSED,
+    &SCHEDULE_MANUAL,
+    &SCHEDULE_MISSED_FIRES,
+];
 
 /// The label with the flag of `service update` that has paused a schedule. It has no prefix `drover.`, so that managers
 /// of every format version store it.

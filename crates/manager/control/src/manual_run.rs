@@ -34,6 +34,11 @@ fn obstacle(service: &Service, status: &ScheduleStatus) -> Option<&'static str> 
     let Some(schedule) = service.spec.schedule() else {
         return Some("has no schedule: other jobs run again with `drover service update --force`");
     };
+    if !schedule.allows_manual_runs {
+        return Some(
+            "runs only when it is due: remove `manual: false` from its triggers, or the label drover.schedule.manual",
+        );
+    }
     Some(if status.obstacle(schedule.overlap)? == SkipReason::QueueFull {
         "has a full queue of runs: wait until one has ended"
     } else {

@@ -1,6 +1,6 @@
 //! Admission of specs with a schedule, and warnings about them.
 
-use model::{JobSchedule, RestartCondition, Service, ServiceSpec};
+use model::{FormatVersion, JobSchedule, RestartCondition, Service, ServiceSpec};
 use store::View;
 
 use crate::{Error, ErrorKind};
@@ -18,6 +18,12 @@ pub(crate) fn admit(view: &View, spec: &mut ServiceSpec, current: Option<&Servic
     // Without the conversion, an update would remove the schedule and run the job at once.
     if is_new_job || is_converted(spec) || current.is_some_and(is_converted) {
         spec.convert_cronjob().map_err(model::Invalid::from)?;
+    }
+    // A manager of format 6 would take the job for one without a schedule, and run it at once.
+    let is_list = spec.schedule().is_some_and(|schedule| schedule.times.expression().parts().len() != 1);
+    if is_list && view.format() < FormatVersion::V7 {
+        let text = "a job without exactly one schedule requires format 7: `drover info` shows what the cluster waits for";
+        return Err(Error::new(ErrorKind::FailedPrecondition, text));
     }
     // An invalid schedule counts as absent, and has an error of its own.
     match spec.labels.extensions().schedule.unused_option.filter(|_| spec.labels.validate().is_ok()) {
@@ -77,22 +83,23 @@ fn cronjob_warnings(view: &View, sent: &ServiceSpec, spec: &ServiceSpec) -> Vec<
 
 fn ineffective_settings(spec: &ServiceSpec, schedule: &JobSchedule) -> impl Iterator<Item = &'static str> {
     let restart = spec.task.restart.as_ref().filter(|policy| policy.condition != RestartCondition::None);
+    let expressions = schedule.times.expression().parts();
     [
         (
-            schedule.times.expression().is_interval()
+            expressions.iter().all(|it| it.is_interval())
                 && spec.labels.contains_key(label::SCHEDULE_TIMEZONE.name),
             "the time zone has no effect on @every: use a cron expression",
         ),
         (
-            schedule.times.expression().has_oversized_step(),
+            expressions.iter().any(|it| it.has_oversized_step()),
             "a step that exceeds its field matches only the first value: use an interval, such as @every 90m",
         ),
         (
-            schedule.times.expression().has_step_to_sunday(),
+            expressions.iter().any(|it| it.has_step_to_sunday()),
             "the step in the day of week includes Sunday, unlike in swarm-cronjob: list the days, such as MON,WED,FRI",
         ),
         (
-            schedule.times.expression().has_ambiguous_days(),
+            expressions.iter().any(|it| it.has_ambiguous_days()),
             "the job is due if either day field matches, while Vixie cron requires both after */N: write the step with a range, or set one field to *",
         ),
         (

@@ -10,7 +10,7 @@ use crate::{Result, refuse};
 /// The flags for the schedule of a job.
 #[derive(Debug, Args)]
 pub(super) struct ScheduleFlags {
-    /// Run as a job at the times of a cron expression, such as "0 3 * * *"; `none` makes it a plain job, which runs at once
+    /// Run as a job at the times of a cron expression, such as "0 3 * * *", or only on request with @manual; `none` makes it a plain job, which runs at once
     #[arg(long, value_name = "CRON")]
     pub(super) schedule: Option<String>,
     /// Time zone of the schedule, such as Europe/Berlin [default: UTC]

@@ -3,7 +3,7 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use crate::schedule::{Schedule, Zone};
+use crate::schedule::{Expression, Schedule, Zone};
 use label::Label;
 
 use super::{Reader, cronjob};
@@ -23,6 +23,9 @@ pub struct JobSchedule {
     pub time_limit: Option<Duration>,
     /// Set if the job runs only on request.
     pub is_paused: bool,
+    pub allows_manual_runs: bool,
+    /// The number of missed due times that still get a run; by default, as many as the overlap policy admits.
+    pub catch_up_runs: Option<usize>,
 }
 
 /// The policy for a run that is due before the previous one has ended.
@@ -68,6 +71,9 @@ impl ScheduleSettings {
     /// Describes how the schedule is read, by its next due times after `now_seconds`.
     pub fn preview(&self, now_seconds: i64) -> Option<String> {
         let schedule = self.schedule.as_ref()?;
+        if schedule.times.expression().parts().is_empty() {
+            return Some("the job runs only with `drover service run`".to_owned());
+        }
         let pause = if schedule.is_paused { ", but is paused" } else { "" };
         Some(format!("the schedule {}{pause}", schedule.times.preview(now_seconds)))
     }
@@ -82,7 +88,16 @@ pub(super) fn read(reader: &mut Reader<'_>) -> ScheduleSettings {
     let [start_deadline, time_limit] = [&label::SCHEDULE_DEADLINE, &label::SCHEDULE_TIMEOUT]
         .map(|label| reader.parse(label, |text| duration(label, text)));
     let is_paused = reader.value(&label::SCHEDULE_PAUSED, label::value::boolean);
-    let expression = reader.parse(&label::SCHEDULE, |text| parse(label::SCHEDULE.name, text));
+    let allows_manual_runs = reader.value(&label::SCHEDULE_MANUAL, label::value::boolean).unwrap_or(true);
+    let catch_up_runs = reader.value(&label::SCHEDULE_MISSED_FIRES, |text| match text {
+        "one" => Some(1),
+        "skip" => Some(0),
+        _ => None,
+    });
+    let expression = reader.parse(&label::SCHEDULE, |text| {
+        Expression::parse_list(text)
+            .map_err(|reason| LabelError::Schedule { name: label::SCHEDULE.name, reason })
+    });
     // The labels of swarm-cronjob provide the default of each setting.
     let cronjob = if is_from_cronjob { reader.record(cronjob::parse(reader.labels)).flatten() } else { None };
     let (expression, zone, overlap, is_paused) = match cronjob {
@@ -100,6 +115,8 @@ pub(super) fn read(reader: &mut Reader<'_>) -> ScheduleSettings {
         start_deadline,
         time_limit,
         is_paused: is_paused.unwrap_or_default(),
+        allows_manual_runs,
+        catch_up_runs,
     });
     let is_unused = |option: &&Label| schedule.is_none() && option.text_in(reader.labels).is_some();
     let unused_option = label::SCHEDULE_OPTIONS.into_iter().find(is_unused);

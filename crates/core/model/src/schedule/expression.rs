@@ -39,9 +39,35 @@ enum Kind {
     Interval {
         seconds: i64,
     },
+    /// Due whenever one of these is, and never if there is none.
+    List(Vec<Expression>),
 }
 
 impl Expression {
+    /// The schedule of a job that runs only on request.
+    pub(crate) const MANUAL: &str = "@manual";
+
+    /// Parses the schedule of a job: expressions separated by semicolons, or [`Self::MANUAL`].
+    pub(crate) fn parse_list(text: &str) -> Result<Self, Error> {
+        if text == Self::MANUAL {
+            return Ok(Self { text: text.to_owned(), kind: Kind::List(Vec::new()) });
+        }
+        if !text.contains(';') || text.len() > LENGTH_MAX {
+            return text.parse();
+        }
+        let parts = text.split(';').map(str::parse).collect::<Result<Vec<Self>, _>>()?;
+        let texts: Vec<&str> = parts.iter().map(|part| part.text.as_str()).collect();
+        Ok(Self { text: texts.join("; "), kind: Kind::List(parts) })
+    }
+
+    /// Returns the single expressions that it consists of.
+    pub fn parts(&self) -> &[Self] {
+        match &self.kind {
+            Kind::List(parts) => parts,
+            Kind::Calendar(_) | Kind::Interval { .. } => std::slice::from_ref(self),
+        }
+    }
+
     /// Returns `true` for `@every`, on which a time zone has no effect.
     pub fn is_interval(&self) -> bool {
         matches!(self.kind, Kind::Interval { .. })
@@ -83,6 +109,7 @@ impl Expression {
     pub(crate) fn next_after(&self, time: i64, zone: &Zone) -> Option<i64> {
         match &self.kind {
             Kind::Interval { seconds } => time.checked_add(seconds - time.rem_euclid(*seconds)),
+            Kind::List(parts) => parts.iter().filter_map(|part| part.next_after(time, zone)).min(),
             Kind::Calendar(cron) => {
                 let start =
                     jiff::ZonedDateTime::new(jiff::Timestamp::from_second(time).ok()?, zone.0.clone());

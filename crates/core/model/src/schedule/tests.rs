@@ -120,3 +120,19 @@ fn days_that_other_programs_read_differently_are_recognized() {
         assert_eq!((expression.has_step_to_sunday(), expression.has_ambiguous_days()), expected, "{text}");
     }
 }
+
+#[test]
+fn list_is_due_whenever_one_of_its_expressions_is() {
+    let due = |text: &str| -> Vec<i64> {
+        let schedule = Schedule::new(Expression::parse_list(text).unwrap(), Zone::default());
+        schedule.after(seconds("01-01T00:00")).take(3).collect()
+    };
+
+    assert_eq!(
+        due("0 3 * * *;30 1 2 * * ; 0 3 1 * *"),
+        ["01-01T03:00", "01-02T01:30", "01-02T03:00"].map(seconds)
+    );
+    assert!(due(Expression::MANUAL).is_empty());
+    assert!(Expression::parse_list("@daily;").is_err());
+    assert!(Expression::MANUAL.parse::<Expression>().is_err(), "a backup policy must have due times");
+}

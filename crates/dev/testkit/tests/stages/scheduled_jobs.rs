@@ -288,6 +288,8 @@ fn only_the_latest_due_times_run_after_an_outage() {
     let cases = [
         ("", 24, "1..23 x23 Skipped(Missed), 24 Running"),
         ("", 900_000, "1..899999 x1000 Skipped(Missed), 900000 Running"),
+        (".missed_fires=skip", 24, "1..24 x24 Skipped(Missed)"),
+        (".overlap=queue .missed_fires=one", 24, "1..23 x23 Skipped(Missed), 24 Running"),
         (".deadline=5m", 2, "1 Skipped(Missed), 2 Skipped(Deadline)"),
         (
             ".overlap=queue .deadline=2h",

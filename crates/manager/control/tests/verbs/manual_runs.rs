@@ -8,6 +8,8 @@ async fn manual_runs_are_queued_as_far_as_the_overlap_policy_allows() {
     let cases = [
         ("once", "", 0, "no schedule"),
         ("skip", "drover.schedule=@daily", 1, "has not ended"),
+        ("manual", "drover.schedule=@manual", 1, "has not ended"),
+        ("due", "drover.schedule=@daily drover.schedule.manual=false", 0, "only when it is due"),
         ("queue", "drover.schedule=@daily drover.schedule.overlap=queue", 10, "full queue"),
     ];
 

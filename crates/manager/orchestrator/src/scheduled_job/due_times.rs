@@ -8,6 +8,8 @@ use super::JobPlan;
 
 /// A record that is further ahead of the clock was made with a wrong date, and would suspend the job until that date.
 const LEAD_MAX: Duration = Duration::from_secs(24 * 3600);
+/// A due time that is recorded later than this was missed. The election of a leader takes less.
+const DELAY_MAX: Duration = Duration::from_secs(60);
 
 /// Records the due times up to now, and returns `true` if there were any.
 pub(super) fn record(job: &mut JobPlan<'_, '_>, status: &mut ScheduleStatus) -> bool {
@@ -17,11 +19,19 @@ pub(super) fn record(job: &mut JobPlan<'_, '_>, status: &mut ScheduleStatus) -> 
     if !schedule.due_after(start).next().is_some_and(|next| job.wait_until(next)) {
         return false;
     }
+    if let Some(count) = schedule.catch_up_runs {
+        let missed_until = Timestamp(now.0.saturating_sub(DELAY_MAX.as_nanos() as i64));
+        let missed = latest_due_times(schedule, start, missed_until, count + 1);
+        if missed.len() > count {
+            record_missed(schedule, status, missed[0]);
+            status.recorded_until = missed[0];
+        }
+    }
     let capacity = match schedule.overlap {
         OverlapPolicy::Queue => ScheduleStatus::QUEUE_MAX,
         OverlapPolicy::Skip | OverlapPolicy::Replace => 1,
     };
-    let mut latest = latest_due_times(schedule, start, now, capacity + 1);
+    let mut latest = latest_due_times(schedule, status.recorded_until, now, capacity + 1);
     if latest.len() > capacity {
         record_missed(schedule, status, latest.remove(0));
     }
