@@ -426,6 +426,17 @@ catalogue! {
         summary: "devices of the node, also [CDI devices](containers.md#gpus-and-other-devices) such as \
                   `nvidia.com/gpu=all`",
     };
+    UMASK = Label {
+        name: "drover.umask",
+        object: Object::Container,
+        value: Type::Text("an octal number up to 0777"),
+        since: FormatVersion::V7,
+        change: Change::ReplacesTasks,
+        flag: None,
+        compose_key: Some("umask"),
+        example: "0027",
+        summary: "the umask of the processes; 0022 by default",
+    };
     CLUSTER_NAME = cluster_setting!("drover.name", "--name", V5,
         Type::Text("up to 63 letters, digits, dots, hyphens and underscores"), "production",
         "the name of the cluster, for people who work with several");

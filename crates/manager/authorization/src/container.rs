@@ -114,7 +114,7 @@ fn check_mount(scope: Scope<'_>, mount: &Mount) -> Result<(), Denied> {
 }
 
 fn check_labels(labels: &ContainerLabels) -> Result<(), Denied> {
-    let ContainerExtensions { is_privileged, host_devices, cdi_devices } = labels.extensions();
+    let ContainerExtensions { is_privileged, host_devices, cdi_devices, umask: _ } = labels.extensions();
     // A node of another release may understand a value that is invalid here.
     if *is_privileged || !host_devices.is_empty() || !cdi_devices.is_empty() || labels.validate().is_err() {
         return refuse("has a privileged container or devices");

@@ -168,6 +168,7 @@ pub fn build(input: &SpecInput<'_>) -> Result<Spec, Error> {
         ulimits: settings.ulimits.clone(),
         // Set explicitly even if it is 0, because containers would otherwise inherit the daemon's own value.
         oom_score_adj: Some(settings.oom_score_adj),
+        umask: settings.umask,
         init: settings.init,
         tty: config.tty,
         open_stdin: config.open_stdin,

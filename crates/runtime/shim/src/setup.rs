@@ -208,6 +208,10 @@ fn restrict_privileges(process: &ProcessPlan<'_>) -> Result<PathBuf, Failure> {
 fn run_program(process: &ProcessPlan<'_>, program: &Path) -> Result<Infallible, Failure> {
     let spec = process.spec;
     credentials::drop_admin(process).map_err(failed("restrict the process"))?;
+    // Only now, so that it does not apply to the mount points and the working directory.
+    if let Some(mask) = spec.umask {
+        umask(Mode::from_bits_truncate(mask));
+    }
     if spec.init {
         match init::fork_program(spec.tty).map_err(failed("start docker-init"))? {
             ForkRole::Program => {}

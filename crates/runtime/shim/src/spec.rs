@@ -106,6 +106,9 @@ pub struct Spec {
     pub ulimits: Vec<Ulimit>,
     /// The adjustment of the OOM killer's score, from -1000 (never killed) to 1000.
     pub oom_score_adj: Option<i32>,
+    /// The umask of all programs; `None` means 0022.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub umask: Option<u32>,
     /// Runs `docker-init` as PID 1, which forwards signals and reaps zombies.
     pub init: bool,
     /// Allocates a terminal, which combines standard output and error.

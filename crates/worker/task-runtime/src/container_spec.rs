@@ -182,7 +182,7 @@ fn settings(
         isolation: _,
     } = container;
     let Privileges { seccomp, app_armor, no_new_privileges } = privileges.clone().unwrap_or_default();
-    let model::ContainerExtensions { is_privileged, host_devices, cdi_devices } = labels.extensions();
+    let model::ContainerExtensions { is_privileged, host_devices, cdi_devices, umask } = labels.extensions();
     Ok(HostSettings {
         groups: groups.clone(),
         read_only: *read_only,
@@ -207,6 +207,7 @@ fn settings(
         },
         sysctls: sysctls.clone(),
         oom_score_adj: check::oom_score_adj(*oom_score_adj)?,
+        umask: *umask,
         init: init.unwrap_or(defaults.init),
         log: defaults.log_settings(log_driver.as_ref())?,
         ..HostSettings::default()

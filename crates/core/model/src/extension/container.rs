@@ -1,5 +1,5 @@
-//! Access of a service's containers to the host beyond what Swarm's service spec can express. It is stored in
-//! container labels, so that any client can set it.
+//! Settings of a service's containers that Swarm's service spec cannot express. They are stored in
+//! container labels, so that any client can set them.
 
 use std::str::FromStr;
 
@@ -16,6 +16,7 @@ pub struct ContainerExtensions {
     pub host_devices: Vec<HostDevice>,
     /// Names of the Container Device Interface.
     pub cdi_devices: Vec<String>,
+    pub umask: Option<u32>,
 }
 
 impl Extensions for ContainerExtensions {
@@ -24,7 +25,9 @@ impl Extensions for ContainerExtensions {
     fn read(reader: &mut Reader<'_>) -> Self {
         let is_privileged = reader.boolean(&label::PRIVILEGED);
         let (host_devices, cdi_devices) = reader.parse(&label::DEVICES, parse_devices).unwrap_or_default();
-        Self { is_privileged, host_devices, cdi_devices }
+        let umask = reader
+            .value(&label::UMASK, |text| u32::from_str_radix(text, 8).ok().filter(|mask| *mask <= 0o777));
+        Self { is_privileged, host_devices, cdi_devices, umask }
     }
 }
 
@@ -126,6 +129,8 @@ mod tests {
             (label::PRIVILEGED, "maybe", Some("drover.privileged: use true or false")),
             (label::DEVICES, "/dev/fuse,/dev/kvm:rw", None),
             (label::DEVICES, "", None),
+            (label::UMASK, "0027", None),
+            (label::UMASK, "1000", Some("up to 0777")),
             (label::DEVICES, "nvidia.com/gpu=0:1,/dev/fuse", None),
             (label::DEVICES, "nvidia.com/gpu=", Some("nvidia.com/gpu= is not an absolute path")),
             (label::DEVICES, "/dev/fuse,kvm", Some("drover.devices: kvm is not an absolute path")),

@@ -50,6 +50,8 @@ pub struct HostSettings {
     pub read_only_paths: Option<Vec<String>>,
     pub sysctls: Labels,
     pub oom_score_adj: i32,
+    /// The umask of the processes; `None` selects the default.
+    pub umask: Option<u32>,
     /// Runs an init process that forwards signals and reaps zombies.
     pub init: bool,
     /// The initial size of the terminal.
@@ -101,6 +103,7 @@ impl HostSettings {
             read_only_paths: config.readonly_paths.clone(),
             sysctls: config.sysctls.clone(),
             oom_score_adj: check::oom_score_adj(config.oom_score_adj)?,
+            umask: None,
             init: config.init.unwrap_or(false),
             console: Some(config.console_size).filter(|size| *size != [0, 0]).map(terminal_size),
             log: LogSettings::parse(&config.log_config.kind, &config.log_config.config)?,

@@ -108,8 +108,9 @@ pub fn ulimits_and_oom_score_are_set(host: &TestHost) {
         limit("nproc", 1000, 1001),
         limit("rttime", 5, 6),
     ];
-    let script = "cat /proc/self/limits; cat /proc/self/oom_score_adj";
-    let spec = Spec { ulimits, oom_score_adj: Some(321), ..host.script("limited", script) };
+    let script = "umask; cat /proc/self/limits; cat /proc/self/oom_score_adj";
+    let spec =
+        Spec { ulimits, umask: Some(0o027), oom_score_adj: Some(321), ..host.script("limited", script) };
     let own_score = fs::read_to_string("/proc/self/oom_score_adj").unwrap();
     host.run(&Spec { oom_score_adj: Some(500), ..host.script("long", "sleep 1000") });
 
@@ -123,6 +124,7 @@ pub fn ulimits_and_oom_score_are_set(host: &TestHost) {
     assert_eq!(row("Max core file size"), "0 0");
     assert_eq!(row("Max processes"), "1000 1001");
     assert_eq!(row("Max realtime timeout"), "5 6");
+    assert!(output.starts_with("0027\n"), "{output}");
     assert!(output.ends_with("321\n"), "{output}");
     // The shim must not be killed before its container.
     let shim_score = fs::read_to_string(format!("/proc/{}/oom_score_adj", host.shim_of("long"))).unwrap();
