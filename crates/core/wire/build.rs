@@ -58,6 +58,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             "drover.v1.BackupSecret",
             "drover.v1.Secret",
             "drover.v1.SnapshotEnvelope",
+            "drover.v1.StackVariables",
         ])
         .compile_fds(descriptors)?;
     Ok(())

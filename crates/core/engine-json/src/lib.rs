@@ -67,6 +67,7 @@ mod secret;
 mod service;
 mod service_progress;
 mod spec_images;
+mod stack_env;
 mod stack_objects;
 mod stack_plan;
 mod stack_project;
@@ -159,6 +160,7 @@ pub use service::{
     ServiceStatus, ServiceUpdated,
 };
 pub use service_progress::{ProgressPhase, ServiceProgress, TaskProgress};
+pub use stack_env::{StackEnv, StackEnvUpdate};
 pub use stack_objects::StackObjects;
 pub use stack_plan::{
     ClientQueries, PlanAction, PlanEffects, PlanStep, PlannedMount, StackDeployment, StackPlan,

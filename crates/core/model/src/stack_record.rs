@@ -6,7 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use crate::{DeploymentRecord, Meta, Mount, MountKind, ServiceSpec, StackRecordId};
+use crate::{DeploymentRecord, Invalid, Meta, Mount, MountKind, ServiceSpec, StackRecordId, StackVariables};
+
+/// The maximum length of a stack name, which leaves room for the names of services.
+const NAME_CHARACTERS_MAX: usize = 50;
 
 /// What the cluster knows about a stack, also after its removal. Written by: `control`, with the services.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,6 +21,8 @@ pub struct StackRecord {
     /// The last specs of removed services with data or routes, without their variables and commands. The oldest is first.
     pub removed_services: Vec<ServiceSpec>,
     pub deployments: DeploymentRecord,
+    /// Never empty. Written by: administrators.
+    pub variables: Option<StackVariables>,
 }
 
 /// A present or former writable mount of a host path or a project volume.
@@ -45,6 +50,19 @@ pub struct PathMount<'a> {
     pub location: Option<String>,
 }
 
+/// Refuses a name under which no compose file can be deployed.
+pub fn check_stack_name(name: &str) -> Result<(), Invalid> {
+    let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
+        && name.contains(|c: char| c.is_ascii_alphanumeric())
+        && name.len() <= NAME_CHARACTERS_MAX;
+    if is_valid {
+        return Ok(());
+    }
+    Err(Invalid::because(format!(
+        "invalid stack name {name:?}: use letters, digits, - and _, at most {NAME_CHARACTERS_MAX} of them"
+    )))
+}
+
 impl StackRecordId {
     pub fn of_stack(name: &str) -> Self {
         Self::from_bits(crate::id::bits_of_name(name))
@@ -63,6 +81,7 @@ impl StackRecord {
             paths: Vec::new(),
             removed_services: Vec::new(),
             deployments: DeploymentRecord::default(),
+            variables: None,
         }
     }
 

@@ -34,6 +34,12 @@ impl fmt::Debug for pb::SnapshotEnvelope {
     }
 }
 
+impl fmt::Debug for pb::StackVariables {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StackVariables")
+    }
+}
+
 impl fmt::Debug for pb::BackupSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("BackupSecret")

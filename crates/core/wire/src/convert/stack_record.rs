@@ -1,12 +1,13 @@
 //! Conversion of the records of stacks.
 
-use model::{DeploymentRecord, StackRecord};
+use model::{DeploymentRecord, StackRecord, StackVariables};
 
 messages! {
     StackRecord {
-        id, meta, paths, removed_services;
+        id, meta, paths, removed_services, variables;
         deployments: DeploymentRecord { origins, builds, inputs }
     }
+    StackVariables { values }
 }
 
 same!(WrittenPath { service, target, location, source, is_abandoned });
