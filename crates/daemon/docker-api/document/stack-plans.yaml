@@ -25,8 +25,42 @@ paths:
           description: The release is committed, by this request or by an earlier one with its id.
           content: {application/json: {schema: {$ref: '#/components/schemas/StackDeployment'}}}
 
+  /drover/stacks/{name}/env:
+    get:
+      operationId: listStackVariables
+      summary: Return the variables that replace the `.env` of a stack, also before its deployment and after its removal
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The variables, for a user who may deploy the stack.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StackEnv'}}}
+    post:
+      operationId: updateStackVariables
+      summary: Set and remove variables of a stack
+      description: No service changes. Clients read the variables when they load the compose files of a deployment.
+      x-drover-extension: true
+      requestBody: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/StackEnvUpdate'}}}}
+      responses:
+        '200':
+          description: The variables after the change.
+          content: {application/json: {schema: {$ref: '#/components/schemas/StackEnv'}}}
+
 components:
   schemas:
+    StackEnv:
+      type: object
+      description: The stored variables of a stack.
+      properties:
+        Variables: {type: object, additionalProperties: {type: string}, description: The literal values by name.}
+
+    StackEnvUpdate:
+      type: object
+      description: A change of the stored variables of a stack.
+      properties:
+        Set: {type: object, additionalProperties: {type: string}, description: The literal values by name. No name starts with `COMPOSE_`.}
+        Unset: {type: array, items: {type: string}, description: 'The names to remove, all of which must exist.'}
+        IsImport: {type: boolean, description: 'Whether `Set` has a whole env file. Otherwise the first variables of a stack that has read a `.env` are refused.'}
+
     StackRequest:
       type: object
       description: The objects of the compose files of a stack, and what only the client knows about them.

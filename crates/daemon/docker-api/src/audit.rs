@@ -378,6 +378,7 @@ mod tests {
             ("POST /services/create/update", "service update: create"),
             ("POST /drover/services/web/rebalance", "service rebalance: web"),
             ("POST /drover/stacks/shop/releases", "stack deploy: shop"),
+            ("POST /drover/stacks/shop/env", "stack env: shop"),
             ("POST /drover/services/dump/run", "service run: dump"),
             ("POST /drover/services/web/exec", "service exec: web"),
             ("DELETE /services/auth", "service remove: auth"),

@@ -66,6 +66,7 @@ mod service_removal;
 mod service_routes;
 mod service_runs;
 mod silence;
+mod stack_env;
 mod stack_plan;
 mod stats;
 mod swarm;
@@ -176,6 +177,7 @@ fn all() -> Routes {
         .merge(volume_move::routes())
         .merge(volume_restore::routes())
         .merge(host_paths::routes())
+        .merge(stack_env::routes())
         .merge(stack_plan::routes())
         .merge(user::routes())
         .merge(registry_login::routes())

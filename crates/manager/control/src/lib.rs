@@ -78,6 +78,7 @@ mod size_limit;
 mod spec_change;
 mod stack_record;
 mod stack_restore;
+mod stack_variables;
 mod stack_writes;
 mod target_ports;
 mod traefik;

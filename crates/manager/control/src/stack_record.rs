@@ -126,7 +126,7 @@ fn put(view: &View, stack: &str, mut record: StackRecord) -> Option<Change> {
     is_changed.then(|| Change::Put(record.into()))
 }
 
-/// Removes the least recently changed records of removed stacks.
+/// Removes the least recently changed records of removed stacks, except for those with variables.
 fn expired(view: &View, written: &BTreeSet<&str>) -> Vec<Change> {
     let mut records: Vec<_> = view.stack_records().collect();
     if records.len() <= REMOVED_STACKS_MAX {
@@ -134,7 +134,7 @@ fn expired(view: &View, written: &BTreeSet<&str>) -> Vec<Change> {
     }
     let stacks = view.services().filter_map(|service| service.spec.stack()).chain(written.iter().copied());
     let present: BTreeSet<StackRecordId> = stacks.map(StackRecordId::of_stack).collect();
-    records.retain(|record| !present.contains(&record.id));
+    records.retain(|record| !present.contains(&record.id) && record.variables.is_none());
     records.sort_by_key(|record| record.meta.version.0);
     records.truncate(records.len().saturating_sub(REMOVED_STACKS_MAX));
     records.iter().map(|record| Change::Delete(Key::StackRecord(record.id), record.meta.version)).collect()
@@ -158,5 +158,17 @@ mod tests {
 
         let keys: Vec<Key> = changes.iter().map(Change::key).collect();
         assert_eq!(keys, ["new", "1"].map(|stack| Key::StackRecord(StackRecordId::of_stack(stack))));
+    }
+
+    #[test]
+    fn record_with_variables_never_expires() {
+        let mut view = notation::parse("cluster");
+        let variables = Some(model::StackVariables { values: [("A".into(), "1".into())].into() });
+        for stack in 0..=REMOVED_STACKS_MAX {
+            let record = StackRecord { variables: variables.clone(), ..StackRecord::new(&stack.to_string()) };
+            view.apply(view.index() + 1, notation::NOW, [Change::Put(record.into())]).unwrap();
+        }
+
+        assert!(expired(&view, &BTreeSet::new()).is_empty());
     }
 }

@@ -63,7 +63,7 @@ pub(crate) fn undo_changes(view: &View, stack: &str, batch: &[Arc<VolumeOperatio
 }
 
 impl Control {
-    /// Releases saved services of a stack, after it has created their missing secrets, configs and networks.
+    /// Releases saved services of a stack, after it has created their missing variables, secrets, configs and networks.
     ///
     /// If `dump_services` names any, only these and their dependencies are released, since no migration or client may meet
     /// them before their dumps are loaded.
@@ -74,6 +74,7 @@ impl Control {
         dump_services: &[String],
         id: ReleaseId,
     ) -> Result<(), Error> {
+        self.restore_stack_variables(saved, stack).await?;
         self.restore_stack_objects(saved, stack).await?;
         let view = self.linearizable_view().await?;
         let mut services = Vec::from_iter(saved.services_of_stack(stack));
