@@ -39,9 +39,6 @@ pub(crate) use names::object_name;
 pub(crate) use network::virtual_ip_text;
 pub(crate) use secret::default_uid;
 
-/// The maximum length of a stack name, which leaves room for the names of services.
-const NAME_CHARACTERS_MAX: usize = 50;
-
 /// The protocol of a published port that does not specify it.
 const DEFAULT_PROTOCOL: &str = "tcp";
 
@@ -55,7 +52,7 @@ impl Project {
 fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<Stack, Problems> {
     let mut diagnostics = Diagnostics::default();
     let file_start = Location::start_of(&project.node.at.file);
-    check_name(name, &file_start)?;
+    model::check_stack_name(name).map_err(|invalid| file_start.problem(invalid.0))?;
     let service_nodes = project.node.get("services").and_then(Node::fields);
     let Some(service_nodes) = service_nodes.filter(|services| !services.is_empty()) else {
         return Err(file_start
@@ -162,18 +159,6 @@ fn definitions(namespace: &Namespace<'_>, networks: &[Network]) -> BTreeMap<(Obj
         }
     }
     definitions
-}
-
-fn check_name(name: &str, at: &Location) -> Result<(), Problem> {
-    let is_valid = name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
-        && name.contains(|c: char| c.is_ascii_alphanumeric())
-        && name.len() <= NAME_CHARACTERS_MAX;
-    if is_valid {
-        return Ok(());
-    }
-    Err(at.problem(format!(
-        "invalid stack name {name:?}: use letters, digits, - and _, at most {NAME_CHARACTERS_MAX} of them"
-    )))
 }
 
 /// Rejects a key that cannot be part of the name of a service or network.

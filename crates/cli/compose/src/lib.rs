@@ -29,6 +29,7 @@ mod schema;
 mod secret_content;
 mod short_syntax;
 mod stack;
+mod stack_variables;
 pub mod syntax;
 
 #[cfg(test)]
@@ -43,7 +44,7 @@ use crate::syntax::{budget, env_file, interpolation, location, yaml};
 pub use build::{Build, BuildMode};
 pub use default_files::default_files;
 pub use host::HostEnvironment;
-pub use load::load;
+pub use load::{load, stack_name};
 pub use location::{Location, Problem, Problems};
 pub use project::Project;
 pub use project_mounts::ProjectMounts;
@@ -51,3 +52,4 @@ pub use request::LoadRequest;
 pub use schema::{Key, KeySupport, documentation};
 pub use secret_content::SecretContent;
 pub use stack::{FileReference, IMAGE_LABEL, NAMESPACE_LABEL, Network, ObjectKind, Secret, Service, Stack};
+pub use stack_variables::parse_variables;

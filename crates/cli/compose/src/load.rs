@@ -24,6 +24,7 @@ use crate::project::Project;
 use crate::project_mounts::ProjectSources;
 use crate::request::{LoadRequest, PROJECT_NAME, Scope};
 use crate::schema::{FILE, ValueSyntax};
+use crate::stack_variables::StoredEnvFile;
 use crate::yaml::{self, Node, Value};
 use extends::Bases;
 
@@ -35,33 +36,9 @@ const PARSE_COST: usize = 8;
 
 /// Loads a project.
 pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project, Problems> {
-    let first = request.files.first().map(|file| normalize_path(&request.dir.join(file)));
-    let dir = first.and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_else(|| request.dir.clone());
-    let home = host.variable("HOME");
-    let root = match &request.root {
-        Some(root) => normalize_path(&request.dir.join(root)),
-        None => work_tree(&dir, home.as_deref(), host).unwrap_or(&dir).to_owned(),
-    };
-    let allowed = request.allowed_paths.iter().map(|path| normalize_path(&request.dir.join(path))).collect();
-    let mut loader = Loader {
-        host,
-        request,
-        boundary: Boundary { root, allowed },
-        sources: ProjectSources::new(&dir, home.as_deref()),
-        home,
-        budget: Budget::default(),
-        ports: PortBudget::default(),
-        diagnostics: Diagnostics::default(),
-        bases: Bases::default(),
-        profiles: Profiles::default(),
-    };
-    let env = loader.environment(&request.env_files, &dir, Assignments::new(), None);
-    let result = env.and_then(|env| {
-        let mut scope = Scope { dir, env };
-        if scope.variable(PROJECT_NAME, request, host).is_none() {
-            let name = request.files.iter().rev().find_map(|file| loader.project_name(file, &scope));
-            scope.env.insert(PROJECT_NAME.to_owned(), name);
-        }
+    let dir = project_directory(request);
+    let mut loader = Loader::new(request, &dir, host);
+    let result = loader.project_scope(dir).and_then(|scope| {
         loader.profiles = Profiles::new(&scope, request, host);
         let mut node = loader.project(&request.files, &scope, &mut Vec::new())?;
         volumes_from::resolve(&mut node, &loader.budget, &mut loader.diagnostics)?;
@@ -73,10 +50,27 @@ pub fn load(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Project
     loader.diagnostics.finish()?;
     let (mut node, scope) = loaded.expect("what is missing has been noted as an error");
     apply_resets(&mut node);
+    if let Some(file) = &loader.stored_env_file {
+        file.replace_sources(&mut node, &loader.sources)?;
+    }
     if request.builds == BuildMode::AsNeeded {
         build::remove_unneeded(&mut node, &loader.profiles, &mut loader.diagnostics);
     }
     Project::new(node, scope, request, loader.boundary, loader.sources, &loader.profiles, loader.diagnostics)
+}
+
+/// Returns the requested name, or else `COMPOSE_PROJECT_NAME`, or else the name in the files. It does not load them,
+/// since that may need the variables of the stack.
+pub fn stack_name(request: &LoadRequest, host: &dyn HostEnvironment) -> Result<Option<String>, Problem> {
+    let dir = project_directory(request);
+    let scope = Loader::new(request, &dir, host).project_scope(dir)?;
+    Ok(scope.variable(PROJECT_NAME, request, host).filter(|name| !name.is_empty()))
+}
+
+/// Returns the directory of the first file.
+fn project_directory(request: &LoadRequest) -> PathBuf {
+    let first = request.files.first().map(|file| normalize_path(&request.dir.join(file)));
+    first.and_then(|file| Some(file.parent()?.to_owned())).unwrap_or_else(|| request.dir.clone())
 }
 
 /// Returns the Git work tree that contains a directory. The home directory does not count: it has the private files.
@@ -97,9 +91,54 @@ struct Loader<'a> {
     diagnostics: Diagnostics,
     bases: Bases,
     profiles: Profiles,
+    stored_env_file: Option<StoredEnvFile<'a>>,
 }
 
-impl Loader<'_> {
+impl<'a> Loader<'a> {
+    fn new(request: &'a LoadRequest, dir: &Path, host: &'a dyn HostEnvironment) -> Self {
+        let home = host.variable("HOME");
+        let root = match &request.root {
+            Some(root) => normalize_path(&request.dir.join(root)),
+            None => work_tree(dir, home.as_deref(), host).unwrap_or(dir).to_owned(),
+        };
+        let allowed =
+            request.allowed_paths.iter().map(|path| normalize_path(&request.dir.join(path))).collect();
+        let variables = request.stack_variables.as_ref();
+        Self {
+            host,
+            request,
+            boundary: Boundary { root, allowed },
+            sources: ProjectSources::new(dir, home.as_deref()),
+            home,
+            budget: Budget::default(),
+            ports: PortBudget::default(),
+            diagnostics: Diagnostics::default(),
+            bases: Bases::default(),
+            profiles: Profiles::default(),
+            stored_env_file: variables.map(|variables| StoredEnvFile { path: dir.join(".env"), variables }),
+        }
+    }
+
+    /// Returns the variables of the files that the request names.
+    fn project_scope(&mut self, dir: PathBuf) -> Result<Scope, Problem> {
+        let request = self.request;
+        let mut env = self.stored_env_file.as_ref().map(StoredEnvFile::assignments).unwrap_or_default();
+        if self.stored_env_file.is_none() || !request.env_files.is_empty() {
+            let from_files = self.environment(&request.env_files, &dir, Assignments::new(), None)?;
+            for (name, value) in from_files {
+                // A name without a value overrides nothing.
+                let stored = env.remove(&name).flatten();
+                env.insert(name, value.or(stored));
+            }
+        }
+        let mut scope = Scope { dir, env };
+        if scope.variable(PROJECT_NAME, request, self.host).is_none() {
+            let name = request.files.iter().rev().find_map(|file| self.project_name(file, &scope));
+            scope.env.insert(PROJECT_NAME.to_owned(), name);
+        }
+        Ok(scope)
+    }
+
     /// Returns the `name` of a file, which variables of all files can refer to. Errors are reported when it is loaded.
     fn project_name(&self, file: &Path, scope: &Scope) -> Option<String> {
         let (file, text) = self.text(&normalize_path(&self.request.dir.join(file)), None).ok()?;
@@ -255,6 +294,14 @@ impl Loader<'_> {
         scope: &Scope,
         referenced_at: ReferencedAt<'_>,
     ) -> Result<Option<Assignments>, Problem> {
+        // Only `--env-file .env` still means the file.
+        if let Some(file) = &self.stored_env_file
+            && file.path == path
+            && let Some(at) = referenced_at
+        {
+            self.budget.deduct(file.variables.size_bytes(), at)?;
+            return Ok(Some(file.assignments()));
+        }
         if !is_required && is_missing(self.host, path) {
             return Ok(None);
         }

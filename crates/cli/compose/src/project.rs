@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::build::BuildMode;
-use crate::host::{Boundary, HostEnvironment};
+use crate::host::Boundary;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::identity;
 use crate::profiles::Profiles;
 use crate::project_mounts::ProjectSources;
-use crate::request::{LoadRequest, PROJECT_NAME, Scope};
+use crate::request::{LoadRequest, Scope};
 use crate::schema::{FILE, KeySupport, Table, ValueSyntax};
 use crate::yaml::{Map, Node, Value};
 
@@ -93,11 +93,6 @@ impl Project {
     /// Returns the name given in the compose file.
     pub fn name(&self) -> Option<&str> {
         self.node.get("name").and_then(Node::as_text)
-    }
-
-    /// Returns the requested name, or else `COMPOSE_PROJECT_NAME`, or else the name in the files.
-    pub fn stack_name(&self, host: &dyn HostEnvironment) -> Option<String> {
-        self.scope.variable(PROJECT_NAME, &self.request, host).filter(|name| !name.is_empty())
     }
 
     /// Returns the warnings for the author of the files.

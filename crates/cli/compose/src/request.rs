@@ -18,6 +18,8 @@ pub struct LoadRequest {
     pub dir: PathBuf,
     /// Env files, which replace the `.env` beside the first file.
     pub env_files: Vec<PathBuf>,
+    /// The stored variables of the stack. If there are any, that `.env` is not read, and `env_files` override them.
+    pub stack_variables: Option<model::StackVariables>,
     /// The active profiles.
     pub profiles: Vec<String>,
     /// The name of its stack, if it is known.

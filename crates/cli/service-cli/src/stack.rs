@@ -3,6 +3,7 @@
 mod cancel;
 mod config;
 mod deploy;
+mod env;
 mod export;
 mod files;
 mod git;
@@ -46,6 +47,9 @@ pub enum Command {
     /// Deploy a new stack or update an existing stack
     #[command(visible_alias = "up")]
     Deploy(Box<deploy::Arguments>),
+    /// Manage the variables that the cluster keeps for a stack, in place of its `.env`
+    #[command(subcommand)]
+    Env(env::Command),
     /// Print a compose file of a running stack
     Export(export::Arguments),
     /// List the revisions of a stack
@@ -76,6 +80,7 @@ impl Command {
             Self::Cancel(arguments) => cancel::run(context, arguments).await,
             Self::Config(arguments) => config::run(context, arguments).await,
             Self::Deploy(arguments) => deploy::run(context, *arguments).await,
+            Self::Env(command) => command.run(context).await,
             Self::Export(arguments) => export::run(context, arguments).await,
             Self::History(arguments) => history::run(context, arguments).await,
             Self::Logs(arguments) => logs::run(context, arguments).await,

@@ -7,12 +7,14 @@ use compose::{BuildMode, LoadRequest};
 
 use super::files::{ComposeFileOptions, convert};
 
-/// The name under which the stack is validated.
+/// The name under which a stack without a name is validated.
 const STACK_NAME: &str = "stack";
 
 /// Arguments of `stack config`.
 #[derive(Debug, Args)]
 pub struct Arguments {
+    /// Use the stored variables of this stack, and the files of its last deployment
+    stack: Option<String>,
     #[command(flatten)]
     files: ComposeFileOptions,
     /// Do not interpolate variables, and do not validate values
@@ -21,12 +23,15 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
-    let (request, host) = arguments.files.request(context).await?;
+    let (mut request, host) = arguments.files.request(context).await?;
+    if let Some(name) = &arguments.stack {
+        request = arguments.files.for_stack(context, name, request, &host).await?;
+    }
     let request =
         LoadRequest { keeps_variables: arguments.skip_interpolation, builds: BuildMode::Show, ..request };
     let project = arguments.files.project(context, &request, &host)?;
     if !arguments.skip_interpolation {
-        convert(context, &project, STACK_NAME, &host)?;
+        convert(context, &project, arguments.stack.as_deref().unwrap_or(STACK_NAME), &host)?;
     }
     Ok(context.console.write(&project.to_yaml())?)
 }

@@ -4,17 +4,17 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use client::Context;
 use compose::{BuildMode, HostEnvironment, LoadRequest, Problem, Project, Stack, load};
 use engine_json::ProjectOrigin;
 use tokio::io::AsyncReadExt as _;
 
-use super::origin;
+use super::{env, origin};
 
 /// The file name that stands for standard input.
-const STDIN: &str = "-";
+pub(super) const STDIN: &str = "-";
 const NO_FILE: &str = "Specify a Compose file (with --compose-file)";
 
 /// Flags that select the compose files of a stack.
@@ -23,7 +23,7 @@ pub(super) struct ComposeFileOptions {
     /// Path to a compose file, or `-` for standard input; later files override earlier ones. By default, those of the stack's last deployment, or else those that Compose finds
     #[arg(short = 'c', long = "compose-file", value_name = "FILE", value_delimiter = ',')]
     files: Vec<PathBuf>,
-    /// A file of variables, instead of `.env` beside the first compose file
+    /// A file of variables, instead of `.env` beside the first compose file; it overrides those of `stack env`
     #[arg(long, value_name = "FILE")]
     env_file: Vec<PathBuf>,
     /// Enable a profile
@@ -70,6 +70,21 @@ impl ComposeFileOptions {
         Ok((request, host))
     }
 
+    /// Adds what the cluster has for a stack to a request: its variables, and the files of its last deployment.
+    pub(super) async fn for_stack(
+        &self,
+        context: &Context,
+        name: &str,
+        mut request: LoadRequest,
+        host: &LocalHost,
+    ) -> Result<LoadRequest> {
+        if self.files.is_empty() && host.variable("COMPOSE_FILE").is_none_or(|list| list.is_empty()) {
+            request.files = origin::default_files(context, name, &request).await?;
+        }
+        let stack_variables = env::fetch(context, name).await?;
+        Ok(LoadRequest { name: Some(name.to_owned()), stack_variables, ..request })
+    }
+
     /// Loads the project, and prints its warnings.
     pub(super) fn project(
         &self,
@@ -95,15 +110,12 @@ impl ComposeFileOptions {
         name: Option<&str>,
         builds: BuildMode,
     ) -> Result<(Stack, Option<ProjectOrigin>)> {
-        let (mut request, host) = self.request(context).await?;
+        let (request, host) = self.request(context).await?;
         let name = match name {
             Some(name) => name.to_owned(),
             None => own_name(&request, &host)?,
         };
-        if self.files.is_empty() && host.variable("COMPOSE_FILE").is_none_or(|list| list.is_empty()) {
-            request.files = origin::default_files(context, &name, &request).await?;
-        }
-        let request = LoadRequest { name: Some(name.clone()), builds, ..request };
+        let request = self.for_stack(context, &name, LoadRequest { builds, ..request }, &host).await?;
         let project = self.project(context, &request, &host)?;
         let stack = convert(context, &project, &name, &host)?;
         let origin = origin::describe(&request, &stack).await;
@@ -114,8 +126,12 @@ impl ComposeFileOptions {
 /// Unlike with Compose, the directory does not name a stack: checkouts differ in that name, and projects share it.
 fn own_name(request: &LoadRequest, host: &LocalHost) -> Result<String> {
     ensure!(!request.files.is_empty(), NO_FILE);
-    let name = load(request, host)?.stack_name(host);
-    name.context("the stack needs a name: add it to the command, or as `name:` to the compose file")
+    if let Some(name) = compose::stack_name(request, host)? {
+        return Ok(name);
+    }
+    // An error in a file may hide its name.
+    load(request, host)?;
+    bail!("the stack needs a name: add it to the command, or as `name:` to the compose file")
 }
 
 /// Converts a project to the stack `name`, and prints the warnings of the conversion.

@@ -64,7 +64,7 @@ impl DeployOptions {
     pub(super) async fn load(&self, context: &mut Context) -> Result<(Stack, Option<ProjectOrigin>)> {
         let name = self.stack.as_deref();
         if let Some(upload) = &self.upload {
-            return Ok((upload.stack(context, name.unwrap_or_default())?, None));
+            return Ok((upload.stack(context, name.unwrap_or_default()).await?, None));
         }
         let builds = match (self.build, self.no_build) {
             (true, _) => BuildMode::Execute,

@@ -184,7 +184,7 @@ pub(super) async fn print_changes(
 }
 
 /// Fails if the daemon plans no stacks, which its own error does not explain.
-async fn check_manager(context: &Context) -> Result<()> {
+pub(super) async fn check_manager(context: &Context) -> Result<()> {
     let Ok(info) = context.engine.get::<Info>(Route::new("/info")).await else { return Ok(()) };
     if !info.swarm.control_available {
         bail!(

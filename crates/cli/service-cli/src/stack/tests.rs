@@ -94,6 +94,35 @@ async fn deployment_sends_the_files_and_prints_what_the_manager_has_done() {
 }
 
 #[tokio::test]
+async fn deployment_uses_the_stored_variables_or_fails() {
+    const ENV: &str = "GET /drover/stacks/shop/env";
+    let file = "services: {web: {image: nginx, env_file: .env}}";
+    let with_env = |response| Responses::from_iter(manager().into_iter().chain([(ENV.into(), response)]));
+
+    let stored = run(DETACHED, file, with_env((200, json!({"Variables": {"KEY": "$1"}})))).await;
+    let failed = run(DETACHED, SHOP, with_env((500, json!({"message": "no leader"})))).await;
+
+    let [(CREATE, body)] = write_requests(&stored)[..] else { panic!("{}", stored.err) };
+    let container = &body["Release"]["Services"][0]["Spec"]["TaskTemplate"]["ContainerSpec"];
+    assert_eq!(container["Env"], json!(["KEY=$1"]));
+    assert_eq!((failed.code, write_requests(&failed).len()), (1, 0));
+}
+
+#[tokio::test]
+async fn import_leaves_out_the_variables_of_compose_and_needs_others() {
+    const UPDATE: &str = "POST /drover/stacks/shop/env";
+    let answers = || responses([(UPDATE, json!({"Variables": {"A": "a b"}}))]);
+
+    let imported = run("stack env import shop FILE", "A='a b'\nCOMPOSE_PROFILES=dev", answers()).await;
+    let empty = run("stack env import shop FILE", "", answers()).await;
+
+    let expected = json!({"Set": {"A": "a b"}, "Unset": [], "IsImport": true});
+    assert_eq!(write_requests(&imported), [(UPDATE, &expected)]);
+    assert!(imported.err.contains("COMPOSE_PROFILES is not stored"), "{}", imported.err);
+    assert_eq!((empty.code, empty.requests.len()), (1, 0));
+}
+
+#[tokio::test]
 async fn refused_plan_writes_nothing() {
     let mut fake_responses = manager();
     fake_responses.insert(PLAN.into(), (200, json!({"Refusals": ["no"]})));

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use client::Context;
 use compose::{BuildMode, HostEnvironment, LoadRequest, Stack, load};
 
+use super::env;
 use super::files::{convert, warn};
 
 /// The name of the compose file among the files.
@@ -31,12 +32,19 @@ impl Upload {
     }
 
     /// Loads the project as the stack `name`, and prints its warnings.
-    pub(super) fn stack(&self, context: &mut Context, name: &str) -> Result<Stack> {
+    pub(super) async fn stack(&self, context: &mut Context, name: &str) -> Result<Stack> {
+        let stack_variables = env::fetch(context, name).await?;
+        // Unlike a file in a checkout, these were entered for this deployment.
+        ensure!(
+            stack_variables.is_none() || !self.0.contains_key(Path::new(".env")),
+            "stack {name} has stored variables, which replace .env: change them under Variables on its page"
+        );
         // Without a directory, relative host paths stay relative, and are refused.
         let request = LoadRequest {
             files: vec![COMPOSE_FILE.into()],
             name: Some(name.to_owned()),
             builds: BuildMode::Skip,
+            stack_variables,
             ..LoadRequest::default()
         };
         let project = load(&request, self)?;

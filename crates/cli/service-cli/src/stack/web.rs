@@ -7,9 +7,9 @@ use clap::{FromArgMatches as _, Subcommand as _};
 use client::Context;
 use serde::Deserialize;
 
-use super::Command;
 use super::export::Output;
 use super::upload::Upload;
+use super::{Command, env};
 
 /// A command of the web interface. It has no free arguments, which could name files of this computer.
 #[derive(Deserialize)]
@@ -27,6 +27,11 @@ pub enum WebCommand {
         project: WebProject,
         index: String,
         with_registry_auth: bool,
+    },
+    /// Stores the variables in the text of an env file.
+    Import {
+        stack: String,
+        text: String,
     },
     Rm {
         stack: String,
@@ -62,6 +67,11 @@ impl WebCommand {
                     vec!["deploy".to_owned(), "--quiet".to_owned(), format!("--check-index={index}")];
                 words.extend(with_registry_auth.then(|| "--with-registry-auth".to_owned()));
                 (words, stack, Some(project))
+            }
+            Self::Import { stack, text } => {
+                // The text sees no variable of this computer.
+                let upload = Some(compose::parse_variables(".env", text.as_bytes(), &|_| None)?);
+                return Ok(Command::Env(env::Command::Import { stack, file: ".env".into(), upload }));
             }
             Self::Export { stack } => (vec!["export".to_owned()], stack, None),
             // The user has confirmed a dialog that lists the secrets, and warns of their loss.

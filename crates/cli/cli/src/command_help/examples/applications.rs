@@ -4,6 +4,22 @@ use super::Examples;
 
 pub(super) const EXAMPLES: &[Examples] = &[
     Examples {
+        commands: &["stack env import"],
+        lines: &[("Keep the variables of .env in the cluster", "drover stack env import shop")],
+    },
+    Examples {
+        commands: &["stack env set"],
+        lines: &[("Change a variable for the next deployment", "drover stack env set shop LOG_LEVEL=debug")],
+    },
+    Examples {
+        commands: &["stack env ls"],
+        lines: &[("List the names of the variables of shop", "drover stack env ls --quiet shop")],
+    },
+    Examples {
+        commands: &["stack env unset"],
+        lines: &[("Remove a variable", "drover stack env unset shop LOG_LEVEL")],
+    },
+    Examples {
         commands: &["stack export"],
         lines: &[("Recover the compose file of shop", "drover stack export shop > compose.yaml")],
     },

@@ -1,0 +1,172 @@
+//! `stack env`
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail, ensure};
+use clap::Subcommand;
+use client::{Context, Error, Route, percent_encode};
+use engine_json::{StackEnv, StackEnvUpdate};
+use format::{Listing, escape};
+use model::StackVariables;
+use serde_json::json;
+use tokio::io::AsyncReadExt as _;
+
+use super::files::STDIN;
+use super::planning::check_manager;
+
+/// Commands for the variables that replace the `.env` of a stack.
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Store the variables of an env file, and keep the others
+    Import {
+        /// The name of the stack
+        stack: String,
+        /// A file in the syntax of `.env`, or `-` for standard input
+        #[arg(default_value = ".env")]
+        file: PathBuf,
+        /// Replaces `file`.
+        #[arg(skip)]
+        upload: Option<StackVariables>,
+    },
+    /// List the variables of a stack, with their values
+    #[command(visible_alias = "list")]
+    Ls {
+        /// The name of the stack
+        stack: String,
+        /// Format the output with a Go template, `table` or `json`
+        #[arg(long, value_name = "TEMPLATE")]
+        format: Option<String>,
+        /// Print only the names
+        #[arg(short, long)]
+        quiet: bool,
+    },
+    /// Store variables for the next deployments of a stack
+    Set {
+        /// The name of the stack
+        stack: String,
+        /// A variable with its literal value; a name alone takes the value of the environment, or asks for it
+        #[arg(required = true, value_name = "NAME[=VALUE]")]
+        variables: Vec<String>,
+    },
+    /// Remove variables of a stack
+    Unset {
+        /// The name of the stack
+        stack: String,
+        /// The name of a variable
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+}
+
+impl Command {
+    pub(super) async fn run(self, context: &mut Context) -> Result<()> {
+        match self {
+            Self::Import { stack, file: _, upload: Some(variables) } => {
+                import(context, &stack, variables).await
+            }
+            Self::Import { stack, file, upload: None } => {
+                let bytes = read(context, &file).await.with_context(|| format!("read {}", file.display()))?;
+                let lookup = |name: &str| std::env::var(name).ok();
+                let variables = compose::parse_variables(&file.to_string_lossy(), &bytes, &lookup)?;
+                import(context, &stack, variables).await
+            }
+            Self::Ls { stack, format, quiet } => {
+                let StackEnv { variables } = context.engine.get(route(&stack)).await?;
+                let rows =
+                    variables.iter().map(|(name, value)| json!({"Name": name, "Value": value})).collect();
+                let listing = Listing { columns: &[("Name", "NAME"), ("Value", "VALUE")], extra: &[], rows };
+                let format = if quiet { Some("{{.Name}}") } else { format.as_deref() };
+                Ok(context.console.write(&listing.render(format)?)?)
+            }
+            Self::Set { stack, variables } => {
+                let set = assignments(context, variables).await?;
+                send(context, &stack, &StackEnvUpdate { set, ..StackEnvUpdate::default() }).await
+            }
+            Self::Unset { stack, names } => {
+                ensure!(
+                    names.iter().all(|name| StackVariables::is_name(name)),
+                    "give only the names of variables"
+                );
+                let unset = names.into_iter().collect();
+                send(context, &stack, &StackEnvUpdate { unset, ..StackEnvUpdate::default() }).await
+            }
+        }
+    }
+}
+
+fn route(stack: &str) -> Route {
+    Route::new(format!("/drover/stacks/{}/env", percent_encode(stack)))
+}
+
+/// Returns the stored variables for a deployment, if the stack has any.
+pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<StackVariables>> {
+    let values = match context.engine.get(route(stack)).await {
+        Ok(StackEnv { variables }) => variables,
+        // A daemon without the route stores none.
+        Err(error) if error.is_not_found() => return Ok(None),
+        Err(error @ Error::ErrorResponse { .. }) => {
+            return check_manager(context).await.and(Err(error.into()));
+        }
+        Err(error) => return Err(error.into()),
+    };
+    Ok((!values.is_empty()).then_some(StackVariables { values }))
+}
+
+async fn read(context: &mut Context, file: &Path) -> std::io::Result<Vec<u8>> {
+    if file != Path::new(STDIN) {
+        return std::fs::read(file);
+    }
+    let mut bytes = Vec::new();
+    context.console.reader().read_to_end(&mut bytes).await?;
+    Ok(bytes)
+}
+
+async fn assignments(context: &mut Context, arguments: Vec<String>) -> Result<BTreeMap<String, String>> {
+    let mut values = BTreeMap::new();
+    for argument in arguments {
+        if let Some((name, value)) = argument.split_once('=') {
+            values.insert(name.to_owned(), value.to_owned());
+            continue;
+        }
+        let name = escape::line(&argument).into_owned();
+        let value = match std::env::var(&argument) {
+            Ok(value) => value,
+            Err(_) if context.console.is_input_terminal() => {
+                context.console.prompt_secret(&format!("{name}: ")).await?
+            }
+            Err(_) => bail!("{name} has no value: write {name}=VALUE, or set it in the environment"),
+        };
+        values.insert(argument, value);
+    }
+    Ok(values)
+}
+
+/// Stores the variables of an env file, except for those of Compose itself.
+async fn import(context: &mut Context, stack: &str, variables: StackVariables) -> Result<()> {
+    let (reserved, set): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        variables.values.into_iter().partition(|(name, _)| StackVariables::is_reserved(name));
+    // A program that fails at the start of a pipe leaves the input empty.
+    ensure!(!set.is_empty(), "the file has no variables to store");
+    send(context, stack, &StackEnvUpdate { set, is_import: true, ..StackEnvUpdate::default() }).await?;
+    for name in reserved.keys() {
+        let line = format!("{name} is not stored: if deployments need it, set it in their environment");
+        context.console.write_error_line(&escape::line(&line));
+    }
+    Ok(())
+}
+
+async fn send(context: &mut Context, stack: &str, update: &StackEnvUpdate) -> Result<()> {
+    // Without the name of the stack, a value would be in the path, which is written to the audit log.
+    ensure!(!stack.is_empty() && !stack.contains('='), "name the stack before its variables");
+    let StackEnv { variables } = context.engine.post(route(stack), update).await?;
+    for name in update.set.keys().chain(&update.unset) {
+        context.console.write_line(name)?;
+    }
+    context.console.write_error_line(&if variables.is_empty() {
+        format!("Stack {stack} has no variables left, so its deployments read .env again")
+    } else {
+        format!("The change applies from the next `drover stack deploy {stack}` on")
+    });
+    Ok(())
+}
