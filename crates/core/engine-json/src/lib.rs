@@ -139,7 +139,9 @@ pub use node_retirement::{RetirementPlan, VolumeMove};
 pub use one_off::{OneOffCreated, OneOffRequest};
 pub use operation::{OperationLine, OperationProgress};
 pub use progress::{Aux, Built, ErrorDetail, Progress, ProgressDetail, Pushed};
-pub use project_archive::{GitStatus, ProjectArchives, ProjectFile, ProjectFileKind};
+pub use project_archive::{
+    ArchiveBase, GitStatus, PrivateFile, ProjectArchives, ProjectFile, ProjectFileKind,
+};
 pub use project_delivery::{DeliveryPlan, DeliveryRequest, FileAction, FileChange};
 pub use rebalance::{Rebalance, TaskMove};
 pub use recovery::{PassphraseChange, RestoreReport, StateRestoreRequest, VolumeRevert};

@@ -14,7 +14,7 @@ const CONFIG_PREFIX: &str = r#"{"projectArchive":""#;
 
 /// A file or directory of a project, owned by a stack: `project.invalid/STACK@sha256:…`.
 ///
-/// The digest is the id of an image with one layer. It covers the stack, and does not reveal the digest of the layer.
+/// The digest is the id of an image with one or two layers. It covers the stack, and does not reveal the digests of these.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProjectArchive {
     reference: Reference,
@@ -25,7 +25,7 @@ impl ProjectArchive {
     /// The name of the top-level entry with the files.
     pub const CONTENT: &str = "content";
     /// An upper bound for the size of the image configuration.
-    pub const CONFIG_BYTES_MAX: u64 = 512;
+    pub const CONFIG_BYTES_MAX: u64 = 1024;
 
     /// Returns the archive of a stack with this id.
     pub fn new(stack: &str, digest: Digest) -> Self {
@@ -34,7 +34,12 @@ impl ProjectArchive {
 
     /// Returns the archive of a stack whose tar file has this digest.
     pub fn of_layer(stack: &str, layer: Digest) -> Self {
-        Self::new(stack, Digest::of(config(&repository(stack), layer).as_bytes()))
+        Self::of_layers(stack, &[layer])
+    }
+
+    /// Returns the archive of a stack with these layers, from the lowest to the topmost.
+    pub fn of_layers(stack: &str, layers: &[Digest]) -> Self {
+        Self::new(stack, Digest::of(config(&repository(stack), layers).as_bytes()))
     }
 
     /// Returns `None` for any other name.
@@ -54,9 +59,9 @@ impl ProjectArchive {
         Self::parse(&format!("{}@{}", rest.split_once('"')?.0, Digest::of(document)))
     }
 
-    /// Returns the image configuration, or `None` if the archive has another layer.
-    pub fn config(&self, layer: Digest) -> Option<Vec<u8>> {
-        Some(config(&self.reference, layer).into_bytes()).filter(|config| Digest::of(config) == self.digest)
+    /// Returns the image configuration, or `None` if the archive has other layers.
+    pub fn config(&self, layers: &[Digest]) -> Option<Vec<u8>> {
+        Some(config(&self.reference, layers).into_bytes()).filter(|config| Digest::of(config) == self.digest)
     }
 
     /// Returns the id of the image.
@@ -90,9 +95,10 @@ fn repository(stack: &str) -> Reference {
 }
 
 /// Specs contain the digest of this text, so it must never change.
-fn config(repository: &Reference, layer: Digest) -> String {
+fn config(repository: &Reference, layers: &[Digest]) -> String {
     let name = repository.name();
-    format!(r#"{CONFIG_PREFIX}{name}","os":"linux","rootfs":{{"type":"layers","diff_ids":["{layer}"]}}}}"#)
+    let ids = Vec::from_iter(layers.iter().map(|layer| format!(r#""{layer}""#))).join(",");
+    format!(r#"{CONFIG_PREFIX}{name}","os":"linux","rootfs":{{"type":"layers","diff_ids":[{ids}]}}}}"#)
 }
 
 impl fmt::Display for ProjectArchive {
@@ -126,8 +132,8 @@ mod tests {
 
             assert_eq!(stacks.into_iter().filter(|it| archive.belongs_to(it)).collect::<Vec<_>>(), [stack]);
             assert_eq!(ProjectArchive::parse(&archive.to_string()).as_ref(), Some(&archive));
-            assert_eq!(ProjectArchive::new("other", archive.digest()).config(layer), None);
-            assert_eq!(ProjectArchive::from_config(&archive.config(layer).unwrap()), Some(archive));
+            assert_eq!(ProjectArchive::new("other", archive.digest()).config(&[layer]), None);
+            assert_eq!(ProjectArchive::from_config(&archive.config(&[layer]).unwrap()), Some(archive));
         }
     }
 }

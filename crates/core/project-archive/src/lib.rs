@@ -1,31 +1,33 @@
 //! The tar format in which a file or directory of a project is sent to the cluster.
 //!
-//! [`tree`] lists the files of a source. [`pack`] converts a [`Tree`] to an archive that depends only on a salt, names, content
-//! and two properties of modes, and [`Packed::reader`] streams its bytes. [`list`] validates such bytes. [`compare`] decides
-//! which files of an archive are delivered to a project volume. The crate holds no content in memory, and stores nothing.
+//! [`tree`] lists the files of a source. [`Source`] converts a [`Tree`] to an archive that depends on neither times nor, except
+//! for private files, owners, and [`Packed::reader`] streams its bytes. An archive is one layer, or a *base* and a layer with the
+//! differences from it. [`list()`] validates such bytes. [`compare`] decides which files of an archive are delivered to a project
+//! volume. The crate holds no content in memory, and stores nothing.
 
 mod comparison;
 mod content_digest;
-mod git_status;
+mod difference;
 mod header;
 mod list;
+mod metadata;
 mod pack;
-mod private_files;
 mod stream;
 #[cfg(test)]
 mod tests;
 pub mod tree;
+mod unpacked;
 
 use std::io;
 use std::path::PathBuf;
 
 pub use comparison::{VolumeEntry, VolumeFiles, compare, is_unwritten, next_manifest};
 pub use content_digest::content_digest;
-pub use list::list;
-pub use pack::{Packed, pack, pack_with_git_status};
-pub use private_files::read_private_files;
+pub use list::{list, list_over};
+pub use pack::{Packed, Source, pack, pack_with_git_status};
 pub use stream::TarStream;
 pub use tree::{Entry, Tree};
+pub use unpacked::Unpacked;
 
 /// The name of the file in the project volume of a file.
 pub const FILE_NAME: &str = "file";

@@ -3,10 +3,10 @@
 use std::collections::{VecDeque, btree_map};
 use std::fs::File;
 use std::io::{self, Read, Take};
+use std::mem;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::{mem, vec};
 
 use engine_json::ProjectFile;
 use image_reference::Digester;
@@ -27,8 +27,8 @@ pub(crate) struct Layout {
 pub struct TarStream {
     salt: String,
     entries: btree_map::IntoIter<String, Entry>,
-    /// The entries as they were packed, in the same order; empty while they are being packed.
-    packed: vec::IntoIter<ProjectFile>,
+    /// The entries of the archive as they were packed, sorted by path; empty while they are being packed.
+    packed: Vec<ProjectFile>,
     trailer: Vec<u8>,
     /// Headers and padding, which precede `content`.
     pending: VecDeque<u8>,
@@ -37,17 +37,16 @@ pub struct TarStream {
 
 impl TarStream {
     pub(crate) fn new(Layout { salt, tree, trailer }: Layout, packed: Vec<ProjectFile>) -> Self {
-        let (entries, packed) = (tree.into_iter(), packed.into_iter());
-        Self { salt, entries, packed, trailer, pending: VecDeque::new(), content: None }
+        Self { salt, entries: tree.into_iter(), packed, trailer, pending: VecDeque::new(), content: None }
     }
 
     /// Completes the present entry, and begins the next one or the trailer. Returns `false` at the end.
     fn advance(&mut self) -> Result<bool, Error> {
         let mut bytes = self.content.take().map(Content::finish).transpose()?.unwrap_or_default();
         if let Some((path, entry)) = self.entries.next() {
-            let packed = self.packed.next();
             if let Entry::File { source, .. } = &entry {
-                self.content = Some(Content::open(source, packed)?);
+                let index = self.packed.binary_search_by(|file| file.path.cmp(&path)).ok();
+                self.content = Some(Content::open(source, index.map(|index| self.packed[index].clone()))?);
             }
             let size_bytes = self.content.as_ref().map_or(0, |content| content.size_bytes);
             header::write_entry(&self.salt, &path, &entry, size_bytes, &mut bytes);

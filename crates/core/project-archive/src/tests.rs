@@ -3,6 +3,7 @@ use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
+use engine_json::{ArchiveBase, GitStatus, PrivateFile};
 use image_reference::{Digest, ProjectArchive};
 
 use super::*;
@@ -128,18 +129,93 @@ fn upload_names_a_file_that_has_changed() {
     }
 }
 
+fn source(tree: Tree) -> Source {
+    Source { stack: "shop".into(), tree, ..Source::default() }
+}
+
 #[test]
-fn private_files_are_marked_up_to_a_limit() {
+fn private_file_keeps_its_mode_and_owner_from_format_7() {
+    for (mode, uid) in [(0o600, 0), (0o400, 1000), (0o700, 1_234_567_890)] {
+        let private = Some(PrivateFile { mode, uid });
+        let entry = Entry::File { source: "/dev/null".into(), is_executable: mode == 0o700, private };
+        let files = (0..101).map(|number| (number.to_string(), entry.clone()));
+        let source = source(files.chain(tree::empty()).collect());
+
+        let former = Source { is_format_6: true, origin: Some("a".into()), ..source.clone() }.pack().unwrap();
+
+        assert!(source.pack().unwrap().files[1..].iter().all(|file| file.private == private));
+        assert!(former.files.iter().all(|file| file.private.is_none() && file.origin.is_none()));
+    }
+}
+
+/// Returns the source of a volume with 300 small files, after a shell script has changed them.
+fn project(dir: &Path, script: &str) -> Source {
+    let setup = "rm -rf site && mkdir -p site/many site/a/b && cd site && echo 1 | tee index a/b/c a/d $(seq -f many/%g 300)";
+    let mut shell = std::process::Command::new("sh");
+    let output = shell.args(["-c", &format!("umask 022 && {setup} && {script}")]).current_dir(dir).output();
+    assert!(output.unwrap().status.success());
+    let tree = tree::read(&dir.join("site"), &["/".into()]).unwrap();
+    let status = |path: &str| if path == "new" { GitStatus::Untracked } else { GitStatus::Tracked };
+    Source { statuses: tree.keys().map(|path| (path.clone(), status(path))).collect(), ..source(tree) }
+}
+
+fn base_of(source: &Source) -> ArchiveBase {
+    let packed = source.pack().unwrap();
+    ArchiveBase { layer: Digest::of(&tar_of(&packed).unwrap()), files: packed.files }
+}
+
+#[test]
+fn layer_over_a_base_has_only_the_differences() {
     let dir = tempfile::tempdir().unwrap();
-    let archive = |count: usize, mode| {
-        let files = (0..count).map(|number| file(&dir, &number.to_string(), "", mode));
-        pack("shop", "", &files.chain(tree::empty()).collect()).unwrap().archive
-    };
+    let base = base_of(&project(dir.path(), "true"));
+    for (script, expected) in [
+        ("true", Some("")),
+        ("echo 2 >a/b/c", Some("a a/b a/b/c")),
+        ("touch new && rm index", Some(".wh.index new")),
+        ("rm -r a", Some(".wh.a")),
+        ("rm -r a && ln -s many a", Some("a")),
+        ("rm index && mkdir index && touch index/x", Some("index index/x")),
+        ("chmod 600 index && chmod +x a/d", Some("a a/d index")),
+        ("echo 2 | tee many/*", None),
+    ] {
+        let source = Source { origin: Some("other".into()), ..project(dir.path(), script) };
+        let whole = source.pack().unwrap();
 
-    for (count, is_marked) in [(1, true), (100, true), (101, false)] {
-        let public = archive(count, 0o644);
+        let packed = source.pack_over(&base, &whole).unwrap();
 
-        assert_eq!(archive(count, 0o600) != public, is_marked, "{count}");
+        assert_eq!((packed.is_some(), whole.is_small()), (expected.is_some(), false), "{script}");
+        let Some(packed) = packed else { continue };
+        let tar = tar_of(&packed).unwrap();
+        let (mut reader, mut names) = (archive::TarReader::new(tar.as_slice()), Vec::new());
+        while let Some(entry) = reader.next().unwrap() {
+            names.extend(String::from_utf8(entry.path).unwrap().strip_prefix("content/").map(str::to_owned));
+        }
+        assert_eq!(Some(names.join(" ").as_str()), expected);
+        assert_eq!(list_over(base.files.clone(), tar.as_slice()).unwrap(), whole.files, "{script}");
+        assert_eq!(packed.archive, ProjectArchive::of_layers("shop", &[base.layer, Digest::of(&tar)]));
+    }
+}
+
+#[test]
+fn layer_cannot_reach_through_its_base_or_remove_other_paths() {
+    let dir = tempfile::tempdir().unwrap();
+    let base = base_of(&project(dir.path(), "ln -s many link"));
+    let cases: [(&[(&str, Entry)], bool); 6] = [
+        (&[("a", Entry::Whiteout)], true),
+        (&[("absent", Entry::Whiteout)], false),
+        (&[(".wh..opq", Entry::Whiteout)], false),
+        (&[("link/x", Entry::Directory)], false),
+        (&[("a", Entry::Directory), ("a", Entry::Whiteout)], false),
+        (&[("a", Entry::Whiteout), ("a", Entry::Directory)], false),
+    ];
+    for (entries, is_valid) in cases {
+        let mut tar = Vec::new();
+        for (path, entry) in [("", Entry::Directory)].iter().chain(entries) {
+            header::write_entry("", path, entry, 0, &mut tar);
+        }
+        tar.extend([0; 2 * header::BLOCK_BYTES]);
+
+        assert_eq!(list_over(base.files.clone(), tar.as_slice()).is_ok(), is_valid, "{entries:?}");
     }
 }
 
@@ -151,7 +227,7 @@ fn only_regular_files_of_the_archive_can_be_marked_as_private() {
     for (path, is_valid) in [("a", true), ("", false), ("link", false), ("link/a", false), ("../a", false)] {
         let mut tar = tar_of(&packed).unwrap();
         let end = tar.split_off(tar.len() - 2 * header::BLOCK_BYTES);
-        header::write_metadata(private_files::NAME, format!("{path}\0").as_bytes(), &mut tar);
+        header::write_metadata(metadata::PRIVATE_FILES, format!("{path}\0").as_bytes(), &mut tar);
         tar.extend(end);
 
         assert_eq!(list(tar.as_slice()).is_ok(), is_valid, "{path}");

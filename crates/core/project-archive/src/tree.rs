@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Component, Path, PathBuf};
 
-use engine_json::PathKind;
+use engine_json::{PathKind, PrivateFile};
 
+use crate::header::WHITEOUT_PREFIX;
 use crate::{BYTES_MAX, ENTRIES_MAX};
 
 /// It differs between checkouts of the same files, and may contain credentials.
@@ -27,9 +28,11 @@ pub enum Entry {
         source: PathBuf,
         is_executable: bool,
         /// Set if only its owner has permissions.
-        is_private: bool,
+        private: Option<PrivateFile>,
     },
     Symlink(String),
+    /// The removal of a path of the base. No source has one.
+    Whiteout,
 }
 
 /// The reason why a source cannot be uploaded.
@@ -50,6 +53,8 @@ pub enum Error {
     SpecialFile(PathBuf),
     #[error("the name of {} is not UTF-8: rename it", .0.display())]
     InvalidName(PathBuf),
+    #[error("the name of {} starts with `{WHITEOUT_PREFIX}`, which marks a removed file in an image: rename it", .0.display())]
+    ReservedName(PathBuf),
     #[error(transparent)]
     Limit(#[from] crate::Error),
 }
@@ -138,9 +143,9 @@ impl Reader<'_> {
                 self.budget_bytes.checked_sub(metadata.len()).ok_or(crate::Error::TooLarge)?;
             // Callers can still leave out an unreadable file here.
             File::open(path).map_err(failed)?;
-            let mode = metadata.permissions().mode();
-            let (is_executable, is_private) = (mode & 0o100 != 0, mode & GROUP_AND_OTHERS == 0);
-            Entry::File { source: path.to_owned(), is_executable, is_private }
+            let (mode, uid) = (metadata.mode() & 0o777, metadata.uid());
+            let private = (mode & GROUP_AND_OTHERS == 0).then_some(PrivateFile { mode, uid });
+            Entry::File { source: path.to_owned(), is_executable: mode & 0o100 != 0, private }
         } else if metadata.is_dir() {
             Entry::Directory
         } else {
@@ -155,6 +160,9 @@ impl Reader<'_> {
             let Some(file_name) = child.file_name().and_then(|name| name.to_str()) else {
                 return Err(Error::InvalidName(child));
             };
+            if file_name.starts_with(WHITEOUT_PREFIX) {
+                return Err(Error::ReservedName(child));
+            }
             if file_name != GIT_DIRECTORY {
                 self.add(&child, format!("{name}/{file_name}").trim_start_matches('/'), depth + 1)?;
             }

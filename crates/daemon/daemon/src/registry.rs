@@ -317,8 +317,8 @@ mod tests {
 
     #[tokio::test]
     async fn registry_does_not_serve_project_archives() {
-        let layer = Digest::of(b"tar");
-        let longest = model::ProjectArchive::of_layer(&"a".repeat(255), layer).config(layer).unwrap();
+        let layers = [Digest::of(b"tar"); 2];
+        let longest = model::ProjectArchive::of_layers(&"a".repeat(230), &layers).config(&layers).unwrap();
         for (document, is_served) in [(longest, false), (b"{}".to_vec(), true)] {
             let size_bytes = document.len() as u64;
             let stream = futures_util::stream::iter([Ok(document.into())]).boxed();

@@ -189,9 +189,21 @@ paths:
       operationId: uploadProjectArchive
       summary: Upload a project archive
       x-drover-extension: true
+      parameters:
+        - {name: base, in: query, schema: {type: string}, description: 'An archive of the stack, by its name. The body is then a layer with the differences from its lowest layer.'}
       requestBody: {required: true, content: {application/x-tar: {}}}
       responses:
         '204': {description: The archive is verified and stored.}
+
+  /drover/stacks/{name}/archives/{digest}/base:
+    get:
+      operationId: getProjectArchiveBase
+      summary: Describe the lowest layer of a project archive
+      x-drover-extension: true
+      responses:
+        '200':
+          description: The layer on which further archives can be based.
+          content: {application/json: {schema: {$ref: '#/components/schemas/ArchiveBase'}}}
 
   /drover/volumes/{name}/plan:
     post:
@@ -274,6 +286,19 @@ components:
         Digest: {type: string, description: 'Of the content, or of the target of a link.'}
         Size: {type: integer}
         GitStatus: {type: string, enum: [tracked, untracked, ignored], description: Only in archives for project volumes.}
+        Origin: {type: string, description: 'The identity of the directory from which it was packed. Only for project volumes, and without Git.'}
+        Private:
+          type: object
+          description: The mode and the owner of a file for which only that owner has permissions.
+          properties:
+            Mode: {type: integer}
+            Uid: {type: integer}
+    ArchiveBase:
+      type: object
+      description: The lowest layer of a project archive.
+      properties:
+        Layer: {type: string, description: The digest of its tar file.}
+        Files: {type: array, items: {$ref: '#/components/schemas/ProjectFile'}}
     DeliveryRequest:
       type: object
       description: The entries of a project archive.

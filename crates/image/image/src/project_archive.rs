@@ -4,7 +4,7 @@
 //! layer, which any other image could name. So neither `resolve_image` nor `read_stored` returns an archive.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use bytes::Bytes;
@@ -28,15 +28,22 @@ use crate::timestamp;
 const GRACE_PERIOD_MS: u64 = 60 * 60 * 1000;
 
 impl ImageStore {
-    /// Stores the tar file of an archive after verifying its digest, and offers it to other nodes.
-    pub async fn add_project_archive(&self, archive: &ProjectArchive, tar: Bytes) -> Result<(), Error> {
+    /// Stores the tar file of an archive after verifying its digest, and offers it to other nodes. `base` is its
+    /// lower layer, which an archive of the same stack has on this node.
+    pub async fn add_project_archive(
+        &self,
+        archive: &ProjectArchive,
+        base: Option<Digest>,
+        tar: Bytes,
+    ) -> Result<(), Error> {
         let (images, archive) = (self.clone(), archive.clone());
         run_blocking(move || {
             let (name, layer) = (archive.to_string(), Digest::of(&tar));
+            let layers = Vec::from_iter(base.into_iter().chain([layer]));
             let config = archive
-                .config(layer)
+                .config(&layers)
                 .ok_or_else(|| invalid_image(&name, "its content has another digest"))?;
-            let pins = vec![images.inner.layers.pin(layer)];
+            let pins = layers.iter().map(|layer| images.inner.layers.pin(*layer)).collect();
             images.unpack_layer(&tar[..], layer, &name, None)?;
             let (id, references) = (archive.digest(), vec![archive.reference().clone()]);
             images.register(NewImage { id, config: &config, manifest: None, index: None, references, pins })
@@ -87,11 +94,17 @@ impl ImageStore {
         }
     }
 
-    /// Gives all files of a local archive the current time. Its tar stream, and thus its digest, stays the same.
-    pub async fn renew_file_times(&self, archive: &ProjectArchive) -> io::Result<()> {
+    /// Gives the files of a local archive the current time, except for those that containers see in the `running` images. Its
+    /// tar streams, and thus its digest, stay the same.
+    pub async fn renew_file_times(&self, archive: &ProjectArchive, running: &[Digest]) -> io::Result<()> {
         let layers = self.project_archive(archive).map_err(io::Error::other)?.layers;
+        let running: Vec<Image> = {
+            let state = self.inner.lock_state();
+            running.iter().filter_map(|id| self.build_image(&state, *id)).collect()
+        };
         let now = clock_gettime(ClockId::CLOCK_REALTIME)?;
-        blocking_task::spawn_blocking(move || set_times(layers, now)).await.map_err(io::Error::other)?
+        let renew = move || layers.iter().try_for_each(|layer| set_times(layer, &running, now));
+        blocking_task::spawn_blocking(renew).await.map_err(io::Error::other)?
     }
 
     /// Returns `true` if a usable image or archive has this id.
@@ -136,14 +149,25 @@ impl Tables {
     }
 }
 
-/// Follows no symbolic link.
-fn set_times(mut directories: Vec<PathBuf>, time: TimeSpec) -> io::Result<()> {
+/// If running images have the layer, this changes only the paths that one of them replaces. Follows no symbolic link.
+fn set_times(layer: &Path, running: &[Image], time: TimeSpec) -> io::Result<()> {
+    let layers_above = |image: &Image| {
+        let position = image.layers.iter().position(|it| it == layer)?;
+        Some(image.layers[..position].to_vec())
+    };
+    let users: Vec<Vec<PathBuf>> = running.iter().filter_map(layers_above).collect();
+    let is_replaced = |path: &Path| users.iter().flatten().any(|it| it.join(path).symlink_metadata().is_ok());
+    let mut directories = vec![PathBuf::new()];
     while let Some(directory) = directories.pop() {
-        for entry in fs::read_dir(directory)? {
+        for entry in fs::read_dir(layer.join(&directory))? {
             let entry = entry?;
+            let path = directory.join(entry.file_name());
+            if !users.is_empty() && !is_replaced(&path) {
+                continue;
+            }
             utimensat(AT_FDCWD, &entry.path(), &time, &time, UtimensatFlags::NoFollowSymlink)?;
             if entry.file_type()?.is_dir() {
-                directories.push(entry.path());
+                directories.push(path);
             }
         }
     }

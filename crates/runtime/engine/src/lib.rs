@@ -44,6 +44,7 @@ mod port_forward;
 mod private_files;
 mod probe;
 mod program_source;
+mod project_archive;
 mod project_delivery;
 mod project_volumes;
 mod prune;

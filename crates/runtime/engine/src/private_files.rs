@@ -28,8 +28,9 @@ pub(crate) struct PrivateUpload {
 impl Engine {
     /// Returns the layer of a project archive and its private files, or `None` if it has none or is not on this host. Blocks.
     fn private_upload(&self, source: &str) -> Option<PrivateUpload> {
-        let layer = self.images().project_archive(&ProjectArchive::parse(source)?).ok()?.layers.pop()?;
-        let paths = project_archive::read_private_files(&layer).ok().filter(|paths| !paths.is_empty())?;
+        let mut unpacked = self.unpacked_archive(source).ok()?;
+        let paths = unpacked.private_files().ok().filter(|paths| !paths.is_empty())?;
+        let layer = unpacked.layers.pop()?;
         Some(PrivateUpload { layer, paths })
     }
 

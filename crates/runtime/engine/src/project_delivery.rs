@@ -7,10 +7,10 @@ use std::time::Duration;
 use engine_json::{DeliveryPlan, FileAction, ProjectFile};
 use model::{EMPTY_PROJECT_SOURCE, Labels, ProjectArchive};
 use tokio::sync::{Mutex, watch};
-use tokio_util::io::{StreamReader, SyncIoBridge};
 use volume::Delivery;
 
 use crate::engine::run_blocking;
+use crate::project_archive::archive_error;
 use crate::{Engine, Error};
 
 const RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -64,17 +64,6 @@ impl Engine {
         let (volumes, name) = (self.volumes().clone(), name.to_owned());
         let plan = run_blocking(move || volumes.plan_delivery(&name, &last, &files)).await?;
         Ok(DeliveryPlan { last_source, ..plan })
-    }
-
-    /// Returns the entries of a project archive, which it copies from another node if necessary.
-    pub async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<ProjectFile>, Error> {
-        let image = self.images().fetch_project_archive(archive).await.map_err(archive_error)?;
-        let lost = || archive_error(image::Error::ArchiveLost(archive.to_string()));
-        let layer = *image.diff_ids.first().ok_or_else(lost)?;
-        let tar = SyncIoBridge::new(StreamReader::new(
-            self.images().read_content(layer).await.ok_or_else(lost)?.stream,
-        ));
-        run_blocking(move || project_archive::list(tar)).await.map_err(|error| Error::internal(&error))
     }
 
     /// Returns the archives that were last delivered to the volumes of this host. The next delivery is compared with them.
@@ -161,13 +150,5 @@ impl Engine {
             Err(error) if error.kind() == crate::ErrorKind::NotFound => Ok(Default::default()),
             files => Ok((source.to_owned(), files?)),
         }
-    }
-}
-
-fn archive_error(error: image::Error) -> Error {
-    if error.kind() == image::ErrorKind::NotFound {
-        Error::not_found(error.error_chain())
-    } else {
-        Error::internal(&error)
     }
 }

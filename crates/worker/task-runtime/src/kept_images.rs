@@ -72,9 +72,11 @@ impl Runtime {
 
     /// Gives the files of an archive the current time unless they are in use, so that times also rise with a rollback.
     pub(crate) async fn renew_file_times(&self, archive: &model::ProjectArchive) {
-        if !self.engine.images_in_use().iter().any(|used| used.is_running && used.image == archive.digest())
-            && let Err(error) = self.images.renew_file_times(archive).await
-        {
+        let uses = self.engine.images_in_use().into_iter();
+        let mut running: Vec<_> = uses.filter(|used| used.is_running).map(|used| used.image).collect();
+        running.sort();
+        running.dedup();
+        if let Err(error) = self.images.renew_file_times(archive, &running).await {
             tracing::warn!(%archive, %error, "cannot set the times of project files");
         }
     }

@@ -19,6 +19,8 @@ fn files(words: &str) -> Vec<ProjectFile> {
             digest: digest.to_owned(),
             size: 0,
             git_status: Some(status),
+            origin: None,
+            private: None,
         };
         for (end, _) in path.match_indices('/') {
             all.insert(path[..end].to_owned(), entry(&path[..end], ProjectFileKind::Directory, ""));

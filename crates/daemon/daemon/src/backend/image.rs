@@ -93,12 +93,21 @@ impl Images for Daemon {
         self.transfer().import(import, tree).await
     }
 
-    async fn add_project_archive(&self, archive: &ProjectArchive, tar: ByteStream) -> Result<(), ApiError> {
-        archives::add(&self.images, archive, tar).await
+    async fn add_project_archive(
+        &self,
+        archive: &ProjectArchive,
+        base: Option<json::ArchiveBase>,
+        tar: ByteStream,
+    ) -> Result<(), ApiError> {
+        archives::add(&self.images, archive, base, tar).await
     }
 
     async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<(), ApiError> {
         self.images.fetch_project_archive(archive).await.map(drop).map_err(|error| image_error(&error))
+    }
+
+    async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError> {
+        Ok(self.engine.archive_base(archive).await?)
     }
 
     async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError> {

@@ -63,11 +63,19 @@ pub trait Images: Send + Sync + 'static {
     async fn import_image(&self, import: ImportRequest, tree: ByteStream)
     -> Result<ProgressStream, ApiError>;
 
-    /// Verifies a project archive, and stores it on this host.
-    async fn add_project_archive(&self, archive: &ProjectArchive, tar: ByteStream) -> Result<(), ApiError>;
+    /// Verifies the topmost layer of a project archive, and stores the archive on this host.
+    async fn add_project_archive(
+        &self,
+        archive: &ProjectArchive,
+        base: Option<json::ArchiveBase>,
+        tar: ByteStream,
+    ) -> Result<(), ApiError>;
 
     /// Copies a project archive to this host if necessary, and restarts its grace period.
     async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<(), ApiError>;
+
+    /// Returns the lowest layer of a project archive, after copying that archive to this host.
+    async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError>;
 
     /// Returns the entries of a project archive that any node has.
     async fn project_files(&self, archive: &ProjectArchive) -> Result<Vec<json::ProjectFile>, ApiError>;

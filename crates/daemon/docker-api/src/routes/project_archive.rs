@@ -12,7 +12,7 @@ use model::{Node, NodeState};
 use super::route_table::Routes;
 use crate::forward::node_client;
 use crate::permission::Permission;
-use crate::request::{App, Json, Name, RouteResult, StackJson, body_stream};
+use crate::request::{App, Json, Name, Query, RouteResult, StackJson, body_stream};
 use crate::{ApiError, Status, respond};
 
 /// The stack and a digest.
@@ -23,6 +23,7 @@ pub(super) fn routes() -> Routes {
         .get(Permission::Validate, "/drover/stacks/{name}/project", project)
         .post(Permission::Validate, "/drover/stacks/{name}/archives/missing", missing)
         .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}", files)
+        .get(Permission::Validate, "/drover/stacks/{name}/archives/{digest}/base", base)
         .put(Permission::Write, "/drover/stacks/{name}/archives/{digest}", upload)
         .post(Permission::Inspect, "/drover/volumes/{name}/plan", plan_on_node)
 }
@@ -112,9 +113,25 @@ async fn files(app: App, path: StackPath) -> RouteResult {
     Ok(respond::ok(&app.backend.project_files(&archive).await?))
 }
 
-async fn upload(app: App, path: StackPath, body: Body) -> RouteResult {
+async fn base(app: App, path: StackPath) -> RouteResult {
     let archive = authorized_archive(&app, path)?;
-    app.backend.add_project_archive(&archive, body_stream(body)).await?;
+    Ok(respond::ok(&app.backend.archive_base(&archive).await?))
+}
+
+async fn upload(app: App, path: StackPath, query: Query, body: Body) -> RouteResult {
+    let archive = authorized_archive(&app, path)?;
+    let base = match query.text("base") {
+        "" => None,
+        name => {
+            let is_of_stack =
+                |other: &ProjectArchive| other.reference().is_same_repository(archive.reference());
+            let other = ProjectArchive::parse(name).filter(is_of_stack).ok_or_else(|| {
+                ApiError::bad_request(format!("the base {name:?} is no project archive of the same stack"))
+            })?;
+            Some(app.backend.archive_base(&other).await?)
+        }
+    };
+    app.backend.add_project_archive(&archive, base, body_stream(body)).await?;
     // Users cannot write the states of keepers.
     app.control()?.with_principal(None).retry_keepers(&archive).await?;
     Ok(respond::no_content())

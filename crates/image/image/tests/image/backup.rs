@@ -47,7 +47,7 @@ async fn restored_archive_is_found_only_as_an_archive() {
     let (first, empty) = (TestStore::open().await, TestStore::open().await);
     let tar = LayerBuilder::new().file("content", b"private").tar();
     let archive = ProjectArchive::of_layer("shop", Digest::of(&tar));
-    first.images.add_project_archive(&archive, tar.into()).await.unwrap();
+    first.images.add_project_archive(&archive, None, tar.into()).await.unwrap();
     let (documents, read) = save(&first.images, archive.digest()).await;
 
     empty.images.restore("other", &documents, Vec::new(), &read).await.unwrap();

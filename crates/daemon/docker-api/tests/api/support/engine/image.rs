@@ -69,12 +69,21 @@ impl Images for FakeEngine {
         Ok(stream::iter(progress).boxed())
     }
 
-    async fn add_project_archive(&self, archive: &ProjectArchive, tar: ByteStream) -> Result<(), ApiError> {
+    async fn add_project_archive(
+        &self,
+        archive: &ProjectArchive,
+        _: Option<json::ArchiveBase>,
+        tar: ByteStream,
+    ) -> Result<(), ApiError> {
         drop(tar);
         Err(ApiError::bad_request(archive.to_string()))
     }
 
     async fn fetch_project_archive(&self, archive: &ProjectArchive) -> Result<(), ApiError> {
+        Err(ApiError::not_found(archive.to_string()))
+    }
+
+    async fn archive_base(&self, archive: &ProjectArchive) -> Result<json::ArchiveBase, ApiError> {
         Err(ApiError::not_found(archive.to_string()))
     }
 
