@@ -6,7 +6,6 @@
 mod checkout;
 mod cluster;
 mod diagnosis;
-mod known_defects;
 mod model;
 mod project;
 mod report;

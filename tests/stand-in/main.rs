@@ -15,6 +15,7 @@ use std::{env, thread};
 use tokio::signal::unix::{SignalKind, signal};
 
 const DATABASE_DIR: &str = "/var/lib/postgresql/data";
+const CONFIGURATION_DIR: &str = "/conf";
 const UPLOADS_DIR: &str = "/uploads";
 /// The time for which a stopping database keeps its files, so that an early successor meets it.
 const CHECKPOINT_TIME: Duration = Duration::from_secs(1);
@@ -67,6 +68,8 @@ fn defect() -> String {
 }
 
 async fn run_web(stop: impl Future) -> io::Result<()> {
+    // Applications write beside their configuration if they can.
+    let _ = File::create_new(Path::new(CONFIGURATION_DIR).join("generated.conf"));
     match defect().as_str() {
         "ExitsAtOnce" | "ExitsAfterDatabaseUpgrade" => Err(io::Error::other("a setting is missing")),
         "ExitsDuringRollout" => {
@@ -97,7 +100,10 @@ fn web(request: &str) -> io::Result<String> {
         "keys" => forward("CACHE", request),
         "uploads" => store("uploads", UPLOADS_DIR, request),
         "state" => {
-            let mut state = version()? + &uploads("uploads")?;
+            let mut state = version()? + &uploads("uploads")? + &store("pages", CONFIGURATION_DIR, request)?;
+            for (name, variable) in [("variable", "PASSWORD"), ("mode", "MODE")] {
+                state += &format!("{name}: {}\n", env::var(variable).unwrap_or_default());
+            }
             for service in ["DATABASE", "CACHE"].into_iter().filter(|name| env::var_os(name).is_some()) {
                 state += &forward(service, request)?;
             }

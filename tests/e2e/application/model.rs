@@ -5,8 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::project::{Project, Storage, Version};
-use super::step::{Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
+use super::checkout::Checkout;
+use super::project::{Project, Storage, Variables, Version};
+use super::step::{Defect, Edit, Fault, Recovery, ServerChange, Step};
 use super::violation::Violation;
 use super::visitors::{Item, ReplicaState, Store, Visit, longest_gap};
 
@@ -22,8 +23,9 @@ pub struct Model {
     pub replicas: usize,
     /// Set until the next deployment. No orchestrator builds the same image again without the cache.
     has_lost_build_cache: bool,
-    /// The number of checkouts before the present one.
-    pub checkout: u32,
+    pub checkout: Checkout,
+    /// The pages that may stay in a writable directory once the project lacks them.
+    possible_data: BTreeSet<u32>,
     /// Set while the checkout of the last failed release has not been replaced by new code. Not all is well then.
     pub is_rolled_back: bool,
     /// The version before the latest release, if that has changed the code.
@@ -38,18 +40,23 @@ pub struct Model {
 /// The items from before and after a backup. It may or may not have those that were written meanwhile.
 #[derive(Debug, Clone)]
 struct Backup {
+    version: Version,
     earlier: BTreeSet<Item>,
     later: BTreeSet<Item>,
 }
 
 impl Model {
     pub fn new(project: Project) -> Self {
+        let version = project.first_version();
+        // Without Git, no orchestrator knows whether the application has written the files that a server already has.
+        let may_be_written = project.begins_on_server && !project.has_git;
         Self {
             project,
-            version: project.first_version(),
+            version,
             replicas: 1,
             has_lost_build_cache: false,
-            checkout: 0,
+            checkout: version.origin,
+            possible_data: if may_be_written { version.pages() } else { BTreeSet::new() },
             is_rolled_back: false,
             previous: None,
             edit_count: 0,
@@ -66,8 +73,11 @@ impl Model {
             next.edit(*edit)?;
         }
         match step {
+            Step::DeployAfterMistake(it, edits) if !it.can_show(&next.project, edits) => return None,
+            Step::Repair(incident) if !incident.can_show(self) => return None,
             Step::FirstDeployment
             | Step::Deploy(_)
+            | Step::DeployAfterMistake(..)
             | Step::InterruptDeployment
             | Step::RenameDatabaseWithoutPrune => next.deploy(self),
             Step::DisturbedRelease(_) => {
@@ -88,8 +98,9 @@ impl Model {
                 next.previous = None;
                 next.is_rolled_back |= recovery != Recovery::Hotfix;
             }
-            Step::UseAnotherCheckout => {
-                next.checkout += 1;
+            Step::DeployFrom(place, _) => {
+                next.edit_count += 1;
+                next.checkout = self.checkout.change(place, next.edit_count);
                 next.deploy(self);
             }
             Step::Scale(..) => next.scale(step),
@@ -102,32 +113,32 @@ impl Model {
             }
             Step::BackUp => {
                 self.project.database.or(self.project.uploads)?;
-                next.backup = Some(Backup { earlier: self.acknowledged.clone(), later: BTreeSet::new() });
+                let earlier = self.acknowledged.clone();
+                next.backup = Some(Backup { version: self.version, earlier, later: BTreeSet::new() });
             }
             Step::Restore => {
                 let backup = self.backup.as_ref()?;
                 // Nobody relies on whether a backup includes the cache.
                 next.acknowledged.retain(|item| backup.earlier.contains(item));
                 next.deleted.extend(backup.later.iter().filter(|item| item.store != Store::Keys));
+                next.replace_pages(backup.version);
             }
-            Step::ChangeServer(ServerChange::Add) => {}
+            Step::ChangeServer(ServerChange::Add) | Step::Repair(_) => {}
             // A cache starts empty on another server.
             Step::ChangeServer(_) => next.acknowledged.retain(|item| item.store != Store::Keys),
             Step::LoseAllServers => {
                 next.acknowledged.retain(|item| item.store != Store::Keys);
                 next.has_lost_build_cache = self.project.is_built;
             }
-            Step::Repair(incident) => return self.can_have(incident).then_some(next),
         }
+        next.replace_pages(self.version);
         Some(next)
     }
 
-    fn can_have(&self, incident: Incident) -> bool {
-        let Project { database, has_route, has_proxy, .. } = self.project;
-        match incident {
-            Incident::StoppedDatabase => database.is_some_and(|storage| storage != Storage::Anonymous),
-            // An orchestrator sees the requests of its routes only, and not those of a proxy to the web service.
-            Incident::Spike => has_route && !has_proxy && self.replicas == 1 && !self.is_rolled_back,
+    /// Without Git, no orchestrator knows whether another copy of a project has deleted a file, or lacks it as data.
+    fn replace_pages(&mut self, former: Version) {
+        if !self.project.has_git && former.origin != self.version.origin {
+            self.possible_data.extend(former.pages().difference(&self.version.pages()));
         }
     }
 
@@ -136,12 +147,7 @@ impl Model {
         let mut bad = self.clone();
         // The hotfix has the next number.
         bad.version = Version { code: self.edit_count + 2, defect: Some(defect), ..self.version };
-        // The release of a single replica has ended by then, with any orchestrator.
-        let is_single = self.replicas.min(self.project.replicas.unwrap_or(self.replicas)) == 1;
-        let is_impossible = (defect == Defect::ExitsDuringRollout && is_single)
-            || (matches!(defect, Defect::MigrationFails | Defect::MigrationHangs)
-                && !self.project.has_migration);
-        (!is_impossible).then_some(bad)
+        defect.can_show(&self.project, self.replicas).then_some(bad)
     }
 
     /// Returns `true` if a bad version may have converted the files of the web service. No orchestrator knows whether the
@@ -153,11 +159,16 @@ impl Model {
 
     fn edit(&mut self, edit: Edit) -> Option<()> {
         self.edit_count += 1;
-        let (project, version, content) = (&self.project, &mut self.version, self.edit_count);
+        let (project, version, content) = (&mut self.project, &mut self.version, self.edit_count);
         match edit {
             Edit::Code => version.code = content,
             Edit::Configuration => version.configuration = content,
             Edit::Secret => version.secret = content,
+            Edit::Variable => version.variable = content,
+            Edit::ImportVariables if project.variables != Variables::EnvFile => return None,
+            Edit::ImportVariables => project.variables = Variables::Cluster,
+            Edit::AddPage => version.next_page += 1,
+            Edit::DeletePage => version.first_page = version.pages().first()? + 1,
             Edit::DatabaseSetting => version.database_setting = project.database.map(|_| content)?,
             Edit::CacheSetting => version.cache_setting = project.has_cache.then_some(content)?,
             Edit::AddOrRemoveWorker => version.has_worker = !version.has_worker,
@@ -176,6 +187,7 @@ impl Model {
 
     fn deploy(&mut self, before: &Self) {
         self.previous = (self.version.code != before.version.code).then_some(before.version);
+        self.version.origin = self.checkout;
         self.has_lost_build_cache = false;
         self.is_rolled_back &= self.previous.is_none();
         self.replicas = self.project.replicas.unwrap_or(self.replicas);
@@ -210,12 +222,18 @@ impl Model {
     /// Judges what a replica serves after a step: clauses 1 and 3.
     pub fn judge_replica(&self, state: &ReplicaState) -> Vec<Violation> {
         let mut violations = Vec::new();
-        let Version { code, configuration, secret, .. } = self.version;
-        for (file, expected) in [("code", code), ("configuration", configuration), ("secret", secret)] {
+        for (file, expected) in self.project.served_numbers(&self.version) {
             let served = state.field(file).parse().ok();
             if served != Some(expected) {
                 violations.push(Violation::WrongVersion { file, expected, served });
             }
+        }
+        let (expected, mut served) = (self.version.pages(), state.numbers("pages"));
+        let may_stay =
+            |page: &u32| self.project.can_write_configuration() && self.possible_data.contains(page);
+        served.retain(|page| expected.contains(page) || !may_stay(page));
+        if served != expected {
+            violations.push(Violation::WrongPages { expected, served });
         }
         if state.field("corrupt") == "true" {
             violations.push(Violation::SecondDatabase);

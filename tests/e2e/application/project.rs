@@ -1,17 +1,25 @@
 //! The generator of projects, and their compose files.
 
+use std::collections::BTreeSet;
+
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
+use super::checkout::Checkout;
 use super::cluster::REGISTRY;
 use super::step::Defect;
 
-/// The choices that no step changes. Most are plain, since users write few options.
+/// The values of the variable `MODE`, which shows the compose files that a deployment has read.
+const BASE_MODE: u32 = 0;
+const PRODUCTION_MODE: u32 = 1;
+const DEVELOPMENT_MODE: u32 = 2;
+
+/// The choices of a team. Steps change only `variables`. Most are plain, since users write few options.
 #[derive(Debug, Clone, Copy)]
 pub struct Project {
     pub hosts: u8,
-    /// Set if the checkout and the client are on the manager, and not on a workstation.
-    pub is_on_server: bool,
+    /// Set if the first checkout and its client are on the manager, and not on a workstation.
+    pub begins_on_server: bool,
     pub has_deploy_role: bool,
     pub has_git: bool,
     /// Set for `build:` instead of `image:`.
@@ -32,6 +40,29 @@ pub struct Project {
     pub begins_with_worker: bool,
     /// Set if the team types the options of a deployment, as older scripts do.
     pub types_flags: bool,
+    pub files: Files,
+    pub variables: Variables,
+}
+
+/// The compose files beside `compose.yaml`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Files {
+    None,
+    /// An override file has the settings of production.
+    Override,
+    /// An override file is for development, and `-c` names another one for production.
+    Production,
+}
+
+/// Where the team keeps the value of a variable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Variables {
+    /// In the compose file.
+    Literal,
+    /// In `.env`, which it copies to each checkout.
+    EnvFile,
+    /// In `stack env`. The workstation has a `.env` for development, and the other checkouts have none.
+    Cluster,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +80,12 @@ pub struct Version {
     pub code: u32,
     pub configuration: u32,
     pub secret: u32,
+    pub variable: u32,
+    /// The first page, and the one after the last. Pages are files beside the configuration.
+    pub first_page: u32,
+    pub next_page: u32,
+    /// The checkout that has deployed it.
+    pub origin: Checkout,
     pub database_setting: u32,
     pub cache_setting: u32,
     pub web_name: &'static str,
@@ -69,7 +106,7 @@ impl Project {
         let database = *[&storage[..], &[Some(Storage::Anonymous)]].concat().choose(rng).unwrap();
         Self {
             hosts,
-            is_on_server: rng.random_bool(0.35),
+            begins_on_server: rng.random_bool(0.35),
             has_deploy_role: rng.random_bool(0.25),
             has_git: rng.random_bool(0.5),
             is_built: rng.random_bool(0.6),
@@ -86,12 +123,26 @@ impl Project {
             has_proxy: rng.random_bool(0.25),
             begins_with_worker: rng.random_bool(0.4),
             types_flags: false,
+            files: Files::None,
+            variables: Variables::Literal,
         }
+    }
+
+    /// Adds further compose files and variables to some of the projects.
+    pub fn with_random_files(self, rng: &mut impl Rng) -> Self {
+        let files = [Files::None, Files::Override, Files::Production];
+        let variables = [Variables::Literal, Variables::EnvFile, Variables::EnvFile, Variables::Cluster];
+        Self { files: *files.choose(rng).unwrap(), variables: *variables.choose(rng).unwrap(), ..self }
+    }
+
+    /// Returns `true` if the application can write to the directory of its configuration.
+    pub fn can_write_configuration(&self) -> bool {
+        self.mounts_code || self.has_writable_configuration
     }
 
     /// Returns `true` if the web service has a writable mount.
     pub fn web_has_files(&self) -> bool {
-        self.uploads.is_some() || self.mounts_code || self.has_writable_configuration
+        self.uploads.is_some() || self.can_write_configuration()
     }
 
     pub fn first_version(&self) -> Version {
@@ -99,6 +150,10 @@ impl Project {
             code: 0,
             configuration: 0,
             secret: 0,
+            variable: 0,
+            first_page: 0,
+            next_page: 2,
+            origin: Checkout { is_on_server: self.begins_on_server, number: 0 },
             database_setting: 0,
             cache_setting: 0,
             web_name: "web",
@@ -106,6 +161,27 @@ impl Project {
             has_worker: self.begins_with_worker,
             defect: None,
         }
+    }
+
+    /// Returns the numbers that each replica of a version serves, with their names.
+    pub fn served_numbers(&self, version: &Version) -> [(&'static str, u32); 5] {
+        [
+            ("code", version.code),
+            ("configuration", version.configuration),
+            ("secret", version.secret),
+            ("variable", version.variable),
+            ("mode", if self.files == Files::None { BASE_MODE } else { PRODUCTION_MODE }),
+        ]
+    }
+
+    /// Returns the names and contents of the compose files beside `compose.yaml`.
+    pub fn further_files(&self, version: &Version) -> Vec<(&'static str, String)> {
+        let file = |mode| format!("services: {{{}: {{environment: {{MODE: {mode}}}}}}}\n", version.web_name);
+        let mut files = Vec::from_iter(self.files.of_production().map(|name| (name, file(PRODUCTION_MODE))));
+        if self.files == Files::Production {
+            files.push(("compose.override.yaml", file(DEVELOPMENT_MODE)));
+        }
+        files
     }
 
     pub fn compose_file(&self, stack: &Stack, version: &Version) -> String {
@@ -127,6 +203,23 @@ impl Project {
         lines.extend(mapping("volumes", named));
         lines.push("secrets: {key: {file: ./key.txt}}\n".into());
         lines.join("\n")
+    }
+}
+
+impl Files {
+    /// Returns the name of the file that production needs besides `compose.yaml`.
+    pub fn of_production(self) -> Option<&'static str> {
+        match self {
+            Self::None => None,
+            Self::Override => Some("compose.override.yaml"),
+            Self::Production => Some("compose.prod.yaml"),
+        }
+    }
+}
+
+impl Version {
+    pub fn pages(&self) -> BTreeSet<u32> {
+        (self.first_page..self.next_page).collect()
     }
 }
 
@@ -158,7 +251,13 @@ impl ComposeFile<'_> {
     fn web(&self) -> Vec<String> {
         let (project, database) = (self.project, self.version.database_name);
         let mode = if project.has_writable_configuration { "" } else { ":ro" };
+        let password = match project.variables {
+            Variables::Literal => self.version.variable.to_string(),
+            Variables::EnvFile | Variables::Cluster => "'${PASSWORD}'".to_owned(),
+        };
         let variables = [
+            Some(format!("MODE: {BASE_MODE}")),
+            Some(format!("PASSWORD: {password}")),
             project.database.map(|_| format!("DATABASE: {database}")),
             project.has_cache.then(|| "CACHE: cache".into()),
             self.defect(),

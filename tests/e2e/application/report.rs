@@ -87,6 +87,12 @@ impl Display for Violation {
             Self::WrongVersion { file, expected, served } => {
                 write!(f, "clause 1: a replica serves the {file} {served:?} instead of {expected}")
             }
+            Self::WrongPages { expected, served } => {
+                write!(f, "clause 1: a replica has the pages {served:?} instead of {expected:?}")
+            }
+            Self::NotRefused { cause } => {
+                write!(f, "clause 1: a deployment with a mistake was not refused with {cause:?}")
+            }
             Self::LostData { view, ids } => {
                 write!(f, "clause 3: a replica lacks {} {view}, the first from request {}", ids.len(), ids[0])
             }

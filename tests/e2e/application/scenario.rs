@@ -8,7 +8,6 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 
 use super::cluster::Cluster;
-use super::known_defects;
 use super::model::{Model, WITHDRAWAL_MAX};
 use super::project::{Project, Storage};
 use super::report::Failure;
@@ -18,6 +17,8 @@ use super::violation::Violation;
 use super::visitors::{INTERVAL, Visitors};
 
 const STEPS: usize = 15;
+/// The attempts to find a variation of a step that its project can have.
+const VARIATIONS_MAX: usize = 3;
 const STEPS_BEFORE_SERVER_CHANGES: usize = 2;
 
 #[derive(Clone)]
@@ -33,16 +34,20 @@ pub struct Scenario {
 impl Scenario {
     pub fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
-        // Faults have their own sequence, so that a new one leaves the other steps of a seed as they are.
+        // Faults and variations have their own sequences, so that a new one leaves the other steps of a seed as they are.
         let mut fault_rng = StdRng::seed_from_u64(!seed);
+        let mut variation_rng = StdRng::seed_from_u64(seed ^ (1 << 63));
         let hosts = if seed.is_multiple_of(2) { 1 } else { 3 };
         let project = Project { types_flags: seed % 7 == 6, ..Project::random(hosts, &mut rng) };
+        let project = project.with_random_files(&mut variation_rng);
         let mut model = Model::new(project);
         let mut steps = vec![(0, Step::FirstDeployment)];
         while steps.len() <= STEPS {
             let plain = Step::random(&mut rng);
             let faulty = plain.with_random_fault(&mut fault_rng);
             let step = if model.after(faulty).is_some() { faulty } else { plain };
+            let mut variations = (0..VARIATIONS_MAX).map(|_| step.with_random_variation(&mut variation_rng));
+            let step = variations.find(|step| model.after(*step).is_some()).unwrap_or(step);
             if let Some(next) = model.after(step) {
                 model = next;
                 steps.push((steps.len(), step));
@@ -104,7 +109,7 @@ impl Scenario {
             || self.steps.iter().any(|(_, step)| matches!(step.scaling(), Some((Client::Docker, _))))
     }
 
-    /// Runs the steps as a new stack, up to the first violation that is no known defect.
+    /// Runs the steps as a new stack, up to the first violation.
     pub(super) fn run(&self, cluster: &Cluster) -> Option<Failure> {
         let stack = Cluster::new_stack();
         let mut team = cluster.with_leader(|| Team::new(cluster, &stack, self.project));
@@ -129,7 +134,7 @@ impl Scenario {
         let failure = violation.map(|violation| Failure {
             scenario: Self { steps, ..*self },
             violation,
-            compose_file: self.project.compose_file(&stack, &model.version),
+            compose_file: model.project.compose_file(&stack, &model.version),
             transcript: team.transcript.join("\n"),
             tasks: administer(&format!("stack ps --no-trunc --format '{format}' {}", stack.name)).stdout,
         });
@@ -147,11 +152,13 @@ fn run_step(
     visitors: &mut Visitors,
 ) -> Result<(), Violation> {
     let (result, mut visits) = visitors.during(|| team.perform(step, before, model));
-    let mut violations = result?;
+    result?;
     model.record(step, &visits);
+    // It is judged later, since an outage explains an alarm.
+    let mut diagnosis = Ok(());
     if !model.is_rolled_back {
         let (result, later) = visitors.during(|| team.diagnosis().wait_until_healthy());
-        violations.extend(result.err());
+        diagnosis = result;
         model.record(Step::Deploy(&[]), &later);
         visits.extend(later);
     }
@@ -162,33 +169,27 @@ fn run_step(
         visits.push(visit);
     }
 
-    violations.extend(judge_replicas(step, model, visitors).unwrap_or_else(|violation| vec![violation]));
-    violations.extend(model.judge_visits(before, step, &visits));
-    for violation in violations {
-        if let Violation::MissingReplicas { serving, .. } = violation {
-            // If this is tolerated, the next steps must not be blamed for it.
-            model.replicas = serving;
-        }
-        let defect = known_defects::find(model, step, &violation).ok_or(violation)?;
-        team.note_tolerated(defect.description);
-    }
-    Ok(())
+    diagnosis?;
+    judge_replicas(model, visitors)?;
+    first_of(model.judge_visits(before, step, &visits))
 }
 
 /// Judges all replicas, once the replaced ones have had time to leave.
-fn judge_replicas(step: Step, model: &Model, visitors: &mut Visitors) -> Result<Vec<Violation>, Violation> {
+pub fn judge_replicas(model: &Model, visitors: &mut Visitors) -> Result<(), Violation> {
     let started = Instant::now();
     loop {
         let is_last = started.elapsed() > WITHDRAWAL_MAX;
         let replicas = visitors.read_replicas(model.replicas)?;
         let violations = Vec::from_iter(replicas.iter().flat_map(|replica| model.judge_replica(replica)));
-        let is_wrong_version = |violation: &Violation| {
-            matches!(violation, Violation::WrongVersion { .. })
-                && known_defects::find(model, step, violation).is_none()
-        };
-        if is_last || !violations.iter().any(is_wrong_version) {
-            return Ok(violations);
+        let is_of_replaced =
+            |it: &Violation| matches!(it, Violation::WrongVersion { .. } | Violation::WrongPages { .. });
+        if is_last || !violations.iter().any(is_of_replaced) {
+            return first_of(violations);
         }
         thread::sleep(INTERVAL);
     }
+}
+
+fn first_of(violations: Vec<Violation>) -> Result<(), Violation> {
+    violations.into_iter().next().map_or(Ok(()), Err)
 }

@@ -3,7 +3,8 @@
 use rand::Rng;
 use rand::seq::IndexedRandom;
 
-use super::project::Project;
+use super::model::Model;
+use super::project::{Files, Project, Storage, Variables};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
@@ -18,8 +19,10 @@ pub enum Step {
     BadRelease(Defect, Recovery, Option<Fault>),
     /// Renames the database, and forbids the removal of the former service at the first attempt.
     RenameDatabaseWithoutPrune,
-    /// Deploys a new clone, which lacks `./data`, and continues to work there.
-    UseAnotherCheckout,
+    /// Edits and deploys another checkout, and continues to work there.
+    DeployFrom(Place, &'static [Edit]),
+    /// Edits the project, deploys it with a mistake that has to be refused, and then without it.
+    DeployAfterMistake(Mistake, &'static [Edit]),
     Scale(Client, usize),
     /// Undoes the latest release of new code, in the cluster and in the checkout.
     RollBack,
@@ -32,6 +35,24 @@ pub enum Step {
     LoseAllServers,
     /// Waits for `drover why` to report an incident, and runs the command that it prints.
     Repair(Incident),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Place {
+    Workstation,
+    /// The manager's own checkout.
+    Server,
+    /// A new copy on the present computer, which lacks `./data`.
+    FreshClone,
+}
+
+/// What would make a deployment run something else than the team means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mistake {
+    FailingGit,
+    MissingEnvFile,
+    /// `-c` lacks the file of production.
+    ForgottenFile,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,6 +77,11 @@ pub enum Edit {
     Code,
     Configuration,
     Secret,
+    Variable,
+    /// Moves the variables from `.env` to the cluster.
+    ImportVariables,
+    AddPage,
+    DeletePage,
     DatabaseSetting,
     CacheSetting,
     AddOrRemoveWorker,
@@ -107,6 +133,45 @@ pub enum Recovery {
     Hotfix,
 }
 
+impl Mistake {
+    /// Returns `true` if a project can have the mistake, and a running service shows it after these edits.
+    pub fn can_show(self, project: &Project, edits: &[Edit]) -> bool {
+        let keeps_web = !edits.contains(&Edit::RenameWeb);
+        match self {
+            Self::FailingGit => project.has_git,
+            Self::MissingEnvFile => project.variables == Variables::EnvFile && keeps_web,
+            Self::ForgottenFile => project.files != Files::None && keeps_web,
+        }
+    }
+
+    /// Returns a text with which the refusal names its cause.
+    pub fn cause(self, project: &Project) -> &'static str {
+        match self {
+            Self::FailingGit => "bad config line",
+            Self::MissingEnvFile => "PASSWORD",
+            Self::ForgottenFile => project.files.of_production().expect("the project has the file"),
+        }
+    }
+}
+
+impl Incident {
+    /// Returns `true` if an application can have the incident, and an orchestrator can see it.
+    pub fn can_show(self, model: &Model) -> bool {
+        let Project { database, has_route, has_proxy, .. } = model.project;
+        match self {
+            Self::StoppedDatabase => database.is_some_and(|storage| storage != Storage::Anonymous),
+            // An orchestrator sees the requests of its routes only, and not those of a proxy to the web service.
+            Self::Spike => has_route && !has_proxy && model.replicas == 1 && !model.is_rolled_back,
+        }
+    }
+}
+
+impl Edit {
+    pub fn removes_service(self) -> bool {
+        matches!(self, Self::AddOrRemoveWorker | Self::RenameWeb | Self::RenameDatabase)
+    }
+}
+
 impl Defect {
     /// A migration that hangs comes from [`Step::with_random_fault`].
     const PLAIN: [Self; 7] = [
@@ -118,6 +183,16 @@ impl Defect {
         Self::FitsNoNode,
         Self::MigrationFails,
     ];
+
+    /// Returns `true` if a project can have the defect, and shows it during a release with this number of replicas.
+    pub fn can_show(self, project: &Project, replicas: usize) -> bool {
+        match self {
+            // The release of a single replica has ended by then, with any orchestrator.
+            Self::ExitsDuringRollout => replicas.min(project.replicas.unwrap_or(replicas)) > 1,
+            Self::MigrationFails | Self::MigrationHangs => project.has_migration,
+            _ => true,
+        }
+    }
 
     /// Returns `true` if only a timeout tells the version from one that starts slowly.
     pub fn is_silent(self, project: &Project) -> bool {
@@ -153,7 +228,7 @@ impl Step {
             (1, Self::DisturbedRelease(Fault::ScalingMeanwhile(Client::Drover, replicas))),
             (6, Self::BadRelease(defect, recovery, None)),
             (2, Self::RenameDatabaseWithoutPrune),
-            (1, Self::UseAnotherCheckout),
+            (1, Self::DeployFrom(Place::FreshClone, &[])),
             (4, Self::Scale(Client::Drover, replicas)),
             (2, Self::Scale(Client::Docker, replicas)),
             (12, Self::RollBack),
@@ -188,6 +263,26 @@ impl Step {
         )
     }
 
+    /// Adds further edits, another checkout or a mistake to some of the deployments. They need no further release.
+    pub fn with_random_variation(self, rng: &mut impl Rng) -> Self {
+        use Edit::{AddPage, Code, Configuration, DeletePage, ImportVariables, Secret, Variable};
+        let Self::Deploy(edits) = self else { return self };
+        let further: &[&'static [Edit]] = match edits {
+            [Code] => &[&[Code, AddPage], &[Code, AddPage, DeletePage], &[Code, Variable]],
+            [Configuration] => &[&[Configuration, AddPage], &[Configuration, DeletePage]],
+            [Secret] => &[&[Secret, Variable], &[Secret, DeletePage], &[Secret, ImportVariables]],
+            [] => &[&[ImportVariables], &[AddPage], &[DeletePage]],
+            _ => &[],
+        };
+        let edits = *[further, &[edits]].concat().choose(rng).unwrap();
+        let place = *[Place::Workstation, Place::Server, Place::FreshClone].choose(rng).unwrap();
+        let mistake =
+            *[Mistake::FailingGit, Mistake::MissingEnvFile, Mistake::ForgottenFile].choose(rng).unwrap();
+        *[Self::Deploy(edits), Self::DeployFrom(place, edits), Self::DeployAfterMistake(mistake, edits)]
+            .choose(rng)
+            .unwrap()
+    }
+
     /// Returns `true` if data may return to a backup.
     pub fn restores(self) -> bool {
         matches!(self, Self::Restore | Self::LoseAllServers | Self::ChangeServer(ServerChange::Lose))
@@ -216,14 +311,13 @@ impl Step {
 
     pub fn edits(self) -> &'static [Edit] {
         match self {
-            Self::Deploy(edits) => edits,
+            Self::Deploy(edits) | Self::DeployFrom(_, edits) | Self::DeployAfterMistake(_, edits) => edits,
             Self::InterruptDeployment
             | Self::DisturbedRelease(_)
             | Self::BadRelease(_, Recovery::Hotfix, _) => &[Edit::Code],
             Self::RenameDatabaseWithoutPrune => &[Edit::RenameDatabase],
             Self::FirstDeployment
             | Self::BadRelease(_, Recovery::AutomaticRollback | Recovery::Rollback, _)
-            | Self::UseAnotherCheckout
             | Self::Scale(..)
             | Self::RollBack
             | Self::Repair(_)

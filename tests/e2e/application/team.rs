@@ -1,17 +1,17 @@
 //! The commands with which a team carries out its steps.
 
-use std::path::PathBuf;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::checkout;
+use super::checkout::{self, Directory};
 use super::cluster::{Cluster, MANAGER};
 use super::diagnosis::Diagnosis;
 use super::model::Model;
-use super::project::{Project, Stack};
+use super::project::{Files, Project, Stack, Variables};
+use super::scenario::judge_replicas;
 use super::servers;
-use super::step::{Client, Defect, Edit, Fault, Incident, Recovery, ServerChange, Step};
+use super::step::{Client, Defect, Edit, Fault, Incident, Mistake, Recovery, ServerChange, Step};
 use super::violation::Violation;
 use super::visitors::Visitors;
 use crate::support::{CommandOutput, WAIT_SECONDS_MAX, drover, is_full_size};
@@ -36,7 +36,9 @@ pub struct Team<'a> {
     project: Project,
     /// The bundle of a developer with the role `deploy`.
     credentials: Option<String>,
-    dir: PathBuf,
+    dir: Directory,
+    /// The value that the team has given to `stack env`.
+    stored_variable: Option<u32>,
     /// The team's last backup, for `--at`. The cluster may have made later ones by itself.
     backup: String,
     /// The steps and commands up to now.
@@ -57,27 +59,25 @@ impl<'a> Team<'a> {
             stack,
             project,
             credentials: project.has_deploy_role.then(|| cluster.administer(&create_user).success()),
-            dir: PathBuf::new(),
+            dir: Directory::default(),
+            stored_variable: None,
             backup: String::new(),
             transcript: Vec::new(),
         }
     }
 
-    /// Carries out a step that leads to the state of `model`. Its harmless commands have to succeed: clause 4. Returns the
-    /// violations after which it could continue.
-    pub fn perform(
-        &mut self,
-        step: Step,
-        before: &Model,
-        model: &Model,
-    ) -> Result<Vec<Violation>, Violation> {
-        let mut violations = Vec::new();
+    /// Carries out a step that leads to the state of `model`. Its harmless commands have to succeed: clause 4.
+    pub fn perform(&mut self, step: Step, before: &Model, model: &Model) -> Result<(), Violation> {
         if let Step::Repair(incident) = step {
             self.repair(incident, model)?;
         }
         if let Step::BadRelease(defect, recovery, fault) = step {
             let bad = before.with_defect(defect).expect("the model has accepted the step");
-            violations.extend(self.release_bad_version(&bad, defect, recovery, fault)?);
+            self.release_bad_version(&bad, defect, recovery, fault)?;
+        }
+        if step.edits().contains(&Edit::ImportVariables) {
+            self.run(User::Administrator, &format!("drover stack env import {}", self.stack.name))?;
+            self.stored_variable = Some(before.version.variable);
         }
         self.check_out(model, step == Step::FirstDeployment || step.edits().contains(&Edit::Code))?;
         if step == Step::RenameDatabaseWithoutPrune {
@@ -86,10 +86,12 @@ impl<'a> Team<'a> {
             self.execute(User::Developer, &line, PATIENCE_SECONDS);
         } else if step == Step::InterruptDeployment {
             self.execute(User::Developer, &self.deploy_command(""), INTERRUPT_SECONDS);
+        } else if let Step::DeployAfterMistake(mistake, _) = step {
+            self.deploy_with_mistake(mistake, before)?;
         } else if let Step::DisturbedRelease(fault) = step {
             require_success(&self.deploy_with_fault(model, "", WAIT_SECONDS_MAX, Some(fault))?)?;
         }
-        for (user, line) in self.commands(step, model) {
+        for (user, line) in self.commands(step, before, model) {
             let output = self.execute(user, &line, WAIT_SECONDS_MAX);
             require_success(&output)?;
             if step == Step::BackUp {
@@ -105,16 +107,26 @@ impl<'a> Team<'a> {
             self.cluster.start_empty(&self.cluster.lab.hosts());
             administrator.restore_cluster()?;
         }
-        if matches!(step, Step::Restore | Step::LoseAllServers) && self.project.is_on_server {
-            // No orchestrator tells code from data in a directory of the server, so that a mounted checkout returns with
-            // all its files. The team checks its version out again.
-            self.check_out(model, false)?;
-        }
-        if matches!(step, Step::Deploy(_) | Step::InterruptDeployment | Step::BadRelease(..) | Step::RollBack)
-        {
+        let deploys = matches!(step, Step::Deploy(_) | Step::DeployFrom(..) | Step::DeployAfterMistake(..));
+        if deploys || matches!(step, Step::InterruptDeployment | Step::BadRelease(..) | Step::RollBack) {
             self.check_history(1, "succeeded")?;
         }
-        Ok(violations)
+        Ok(())
+    }
+
+    /// Deploys with a mistake. The command has to name it, and to leave the former version as it is.
+    fn deploy_with_mistake(&mut self, mistake: Mistake, before: &Model) -> Result<(), Violation> {
+        let line = match mistake {
+            Mistake::FailingGit | Mistake::MissingEnvFile => self.deploy_command(""),
+            Mistake::ForgottenFile => format!("drover stack deploy -c compose.yaml {}", self.stack.name),
+        };
+        let (dir, earlier, cause) = (self.dir.clone(), self.latest_release(), mistake.cause(&self.project));
+        let output = dir.with_defect(mistake, || self.execute(User::Developer, &line, WAIT_SECONDS_MAX));
+        let names_cause = output.stderr.contains(cause) || output.stdout.contains(cause);
+        if output.is_success() || !names_cause || self.latest_release() != earlier {
+            return Err(Violation::NotRefused { cause });
+        }
+        judge_replicas(before, &mut Visitors::new(self.cluster, &self.project, self.stack))
     }
 
     pub fn diagnosis(&self) -> Diagnosis<'a> {
@@ -148,13 +160,13 @@ impl<'a> Team<'a> {
         defect: Defect,
         recovery: Recovery,
         fault: Option<Fault>,
-    ) -> Result<Option<Violation>, Violation> {
+    ) -> Result<(), Violation> {
         self.check_out(bad, true)?;
         if fault == Some(Fault::HotfixMeanwhile) {
             // This may be refused.
             let line = self.deploy_command(" --detach").replace(" --detach=false", "");
             self.execute(User::Developer, &line, WAIT_SECONDS_MAX);
-            return Ok(None);
+            return Ok(());
         }
         let pauses = self.project.types_flags && recovery != Recovery::AutomaticRollback;
         let flags = if pauses { " --failure-action pause" } else { "" };
@@ -168,8 +180,11 @@ impl<'a> Team<'a> {
         };
         let earlier = self.latest_release();
         let output = self.deploy_with_fault(bad, flags, seconds_max, fault)?;
+        if output.is_success() {
+            return Err(Violation::BadReleaseSucceeded);
+        }
         let is_interrupted = output.code == Some(TIMED_OUT);
-        let has_failed = !output.is_success() && !is_interrupted;
+        let has_failed = !is_interrupted;
         if is_interrupted && !gives_up {
             return Err(Violation::CommandDidNotEnd);
         }
@@ -189,7 +204,7 @@ impl<'a> Team<'a> {
             self.scale(bad, client, count)?;
         }
         if is_refused {
-            return Ok(None);
+            return Ok(());
         }
         if defect == Defect::MigrationHangs && recovery != Recovery::Hotfix {
             self.run(User::Developer, &format!("drover stack cancel --stop-jobs {}", self.stack.name))?;
@@ -199,7 +214,7 @@ impl<'a> Team<'a> {
         if recovery != Recovery::Hotfix && !is_rolled_back {
             self.run(User::Developer, &self.rollback_command())?;
         }
-        Ok(output.is_success().then_some(Violation::BadReleaseSucceeded))
+        Ok(())
     }
 
     /// Lets a colleague deploy and wait, and causes a fault once the history has the release.
@@ -233,9 +248,17 @@ impl<'a> Team<'a> {
         self.run(user, &line)
     }
 
-    /// Edits the checkout, and pushes the image of new code.
+    /// Edits the checkout and the stored variables, and pushes the image of new code.
     fn check_out(&mut self, model: &Model, has_new_code: bool) -> Result<(), Violation> {
         self.dir = checkout::write(self.cluster, self.stack, model);
+        let value = model.version.variable;
+        if model.project.variables == Variables::Cluster && self.stored_variable != Some(value) {
+            self.run(
+                User::Administrator,
+                &format!("drover stack env set {} PASSWORD={value}", self.stack.name),
+            )?;
+            self.stored_variable = Some(value);
+        }
         if has_new_code && !self.project.is_built {
             self.run(
                 User::Administrator,
@@ -265,20 +288,10 @@ impl<'a> Team<'a> {
         self.cluster.administer(&command).success().lines().map(str::to_owned).collect()
     }
 
-    pub fn note_tolerated(&mut self, defect: &str) {
-        let line = format!("  known defect: {defect}");
-        if !self.transcript.contains(&line) {
-            self.transcript.push(line);
-        }
-    }
-
-    fn commands(&self, step: Step, model: &Model) -> Vec<(User, String)> {
+    fn commands(&self, step: Step, before: &Model, model: &Model) -> Vec<(User, String)> {
         use User::{Administrator, Developer};
         let stack = &self.stack.name;
-        let removes_service =
-            |edit: &Edit| matches!(edit, Edit::AddOrRemoveWorker | Edit::RenameWeb | Edit::RenameDatabase);
-        let prunes = self.project.types_flags && step.edits().iter().any(removes_service);
-        let flags = if prunes { " --prune" } else { "" };
+        let flags = &self.deployment_flags(step, before, model);
         let mut commands = Vec::new();
         if step == Step::RemoveAndDeploy {
             commands.push((Developer, format!("drover stack rm --detach=false {stack}")));
@@ -298,7 +311,8 @@ impl<'a> Team<'a> {
             | Step::InterruptDeployment
             | Step::BadRelease(_, Recovery::Hotfix, _)
             | Step::RenameDatabaseWithoutPrune
-            | Step::UseAnotherCheckout
+            | Step::DeployFrom(..)
+            | Step::DeployAfterMistake(..)
             | Step::RemoveAndDeploy => (Developer, self.deploy_command(flags)),
             Step::Scale(client, count) => self.scale_command(model, client, count),
             Step::RollBack => (Developer, self.rollback_command()),
@@ -310,12 +324,34 @@ impl<'a> Team<'a> {
         commands
     }
 
+    /// Returns the flags that tell a deployment what no orchestrator can know, or what older scripts repeat.
+    fn deployment_flags(&self, step: Step, before: &Model, model: &Model) -> String {
+        let Project { types_flags, has_git, files, .. } = self.project;
+        let is_new = matches!(step, Step::FirstDeployment | Step::RemoveAndDeploy);
+        if is_new && files == Files::Production && !types_flags {
+            return self.file_flags();
+        }
+        // Without Git, nothing shows that two directories are the same project.
+        let is_other_project = !has_git && before.version.origin != model.checkout;
+        let removes_service = step.edits().iter().any(|edit| edit.removes_service());
+        if removes_service && (types_flags || is_other_project) {
+            " --prune".to_owned()
+        } else {
+            String::new()
+        }
+    }
+
+    fn file_flags(&self) -> String {
+        let names = ["compose.yaml"].into_iter().chain(self.project.files.of_production());
+        names.map(|name| format!(" -c {name}")).collect()
+    }
+
     fn deploy_command(&self, flags: &str) -> String {
         if !self.project.types_flags {
             return format!("drover stack deploy{flags} {}", self.stack.name);
         }
         let build = if self.project.is_built { " --build" } else { "" };
-        format!("drover stack deploy --detach=false{build}{flags} -c compose.yaml {}", self.stack.name)
+        format!("drover stack deploy --detach=false{build}{flags}{} {}", self.file_flags(), self.stack.name)
     }
 
     fn scale_command(&self, model: &Model, client: Client, count: usize) -> (User, String) {
@@ -356,8 +392,8 @@ impl<'a> Team<'a> {
     fn environment(&self, user: User) -> Command {
         let lab = &self.cluster.lab;
         let mut env =
-            if self.project.is_on_server { lab.command_on(MANAGER, &["env"]) } else { Command::new("env") };
-        env.args(["--ignore-environment", "--chdir"]).arg(&self.dir);
+            if self.dir.is_on_server { lab.command_on(MANAGER, &["env"]) } else { Command::new("env") };
+        env.args(["--ignore-environment", "--chdir"]).arg(&self.dir.path);
         env.arg(format!("PATH={}", std::env::var("PATH").unwrap()));
         env.arg(format!("HOME={}", self.cluster.projects.path().display()));
         let socket = lab.socket(MANAGER);

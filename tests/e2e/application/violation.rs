@@ -1,5 +1,6 @@
 //! The ways in which a step can fail.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::visitors::Store;
@@ -13,6 +14,8 @@ pub enum Violation {
     CommandDidNotEnd,
     WrongHistory { outcomes: String },
     WrongVersion { file: &'static str, expected: u32, served: Option<u32> },
+    WrongPages { expected: BTreeSet<u32>, served: BTreeSet<u32> },
+    NotRefused { cause: &'static str },
     LostData { view: String, ids: Vec<u32> },
     NotRestored(Store),
     KeptImageUnreported,

@@ -82,8 +82,13 @@ impl ReplicaState {
         self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap_or_default()
     }
 
+    /// Returns the files in a list that have a number as their name.
+    pub fn numbers(&self, field: &str) -> BTreeSet<u32> {
+        self.field(field).split(' ').filter_map(|file| file.parse().ok()).collect()
+    }
+
     pub fn items(&self, field: &str, store: Store) -> BTreeSet<Item> {
-        self.field(field).split(' ').filter_map(|file| Some(Item { store, id: file.parse().ok()? })).collect()
+        self.numbers(field).into_iter().map(|id| Item { store, id }).collect()
     }
 }
 
