@@ -39,6 +39,7 @@ fn canonical(project: &Node) -> Node {
     let mut project = mapping(project.clone(), &FILE);
     // A version would restrict Docker to the syntax of that version.
     project.take("version");
+    crate::jobs::restore_section(&mut project);
     project
 }
 

@@ -17,6 +17,7 @@ mod network;
 mod routes;
 mod secret;
 mod swap;
+mod triggers;
 mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -127,6 +128,7 @@ fn services(
         let convert = |node: &Node| service(key, node, namespace);
         let Some(mut service) = diagnostics.record_error(convert(&entry.node)) else { continue };
         ineffective::warn(&service, &entry.node, diagnostics);
+        triggers::check_dependencies(&entry.node, namespace, diagnostics);
         literal::warn(&service.spec, &entry.node, diagnostics);
         device::warn_of_unused_drivers(&entry.node, diagnostics);
         labels::warn_of_service(&service.spec, entry, diagnostics);
@@ -262,7 +264,7 @@ fn default_images(service_nodes: &Map, namespace: &Namespace<'_>) -> Vec<String>
 /// Returns the services that have no setting of a cluster, and that nothing shows to be a server or a job.
 fn plain_services(service_nodes: &Map, namespace: &Namespace<'_>) -> BTreeSet<String> {
     let is_plain = |key: &str, node: &Node| {
-        ["restart", "deploy"].iter().all(|name| node.get(name).is_none())
+        ["restart", "deploy", "triggers"].iter().all(|name| node.get(name).is_none())
             && ["ports", "routes"].iter().all(|name| node.items_of(name).is_empty())
             && !namespace.awaited_completions.contains(key)
     };
@@ -280,6 +282,7 @@ fn service(key: &str, node: &Node, namespace: &Namespace<'_>) -> Result<Service,
     labels.extend(port_labels);
     labels.extend(network::virtual_ip_label(node, namespace)?);
     labels::add_deploy_keys(&mut labels, deploy)?;
+    triggers::add_labels(&mut labels, node)?;
     backup::add_labels(&mut labels, key, node, namespace)?;
     routes::add_labels(&mut labels, node, namespace)?;
     labels.extend(

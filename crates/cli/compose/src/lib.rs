@@ -17,6 +17,7 @@ mod default_files;
 pub mod export;
 mod host;
 mod host_paths;
+mod jobs;
 mod load;
 mod merge;
 mod normalize;

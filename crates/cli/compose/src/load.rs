@@ -15,6 +15,7 @@ use crate::build::{self, BuildMode};
 use crate::env_file::{self, Assignments, Format};
 use crate::host::{Boundary, HostEnvironment, ReferencedAt, is_missing, read};
 use crate::interpolation::Interpolation;
+use crate::jobs::Sections;
 use crate::location::{Diagnostics, Location, Problem, Problems};
 use crate::merge::{apply_resets, merge};
 use crate::normalize::{is_capitalized_boolean, normalize};
@@ -90,6 +91,7 @@ struct Loader<'a> {
     ports: PortBudget,
     diagnostics: Diagnostics,
     bases: Bases,
+    sections: Sections,
     profiles: Profiles,
     stored_env_file: Option<StoredEnvFile<'a>>,
 }
@@ -114,6 +116,7 @@ impl<'a> Loader<'a> {
             ports: PortBudget::default(),
             diagnostics: Diagnostics::default(),
             bases: Bases::default(),
+            sections: Sections::default(),
             profiles: Profiles::default(),
             stored_env_file: variables.map(|variables| StoredEnvFile { path: dir.join(".env"), variables }),
         }
@@ -183,6 +186,11 @@ impl<'a> Loader<'a> {
         let base_dir = BaseDirectory { path: scope.dir.clone(), home: self.home.as_deref() };
         let mut merged: Option<Node> = None;
         for mut node in yaml::parse(&name, &text, &self.budget)? {
+            match referenced_at {
+                None => self.sections.move_jobs(&mut node)?,
+                // The names of a file that is only extended are not those of the project.
+                Some(_) => Sections::default().move_jobs(&mut node)?,
+            }
             if self.request.builds == BuildMode::Skip {
                 build::sections(&mut node).for_each(|build| build.value = Value::Map(yaml::Map::new()));
             }

@@ -108,6 +108,12 @@ const FILE_KEYS: &[Key] = &[
         "the services, named `STACK_NAME`",
     ),
     supported(
+        "jobs",
+        ValueSyntax::Any,
+        "{migrate: {image: app, triggers: {manual: true}}}",
+        "[scheduled jobs](../deploy/scheduled-jobs.md), with the keys of a service; they need `triggers`",
+    ),
+    supported(
         "networks",
         ValueSyntax::NamedMappings(&object::NETWORK),
         "",

@@ -35,6 +35,11 @@ pub(crate) fn extended(text: &str, at: &Location, _: &mut Diagnostics) -> LongSy
     Ok(vec![Node::map([("service", Node::text(text, at))], at)])
 }
 
+/// A cron expression, for a schedule
+pub(crate) fn cron(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
+    Ok(vec![Node::map([("cron", Node::text(text, at))], at)])
+}
+
 /// `SECRET` or `CONFIG`
 pub(crate) fn file_reference(text: &str, at: &Location, _: &mut Diagnostics) -> LongSyntax {
     Ok(vec![Node::map([("source", Node::text(text, at))], at)])

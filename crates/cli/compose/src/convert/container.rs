@@ -74,6 +74,9 @@ fn labels(node: &Node, namespace: &Namespace<'_>) -> Result<Labels, Problem> {
     if node.read("privileged", Node::boolean)?.unwrap_or(false) {
         labels.insert(label::PRIVILEGED.name.into(), "true".into());
     }
+    if let Some(mask) = node.read("umask", Node::mode)? {
+        labels.insert(label::UMASK.name.into(), format!("{mask:04o}"));
+    }
     Ok(labels)
 }
 

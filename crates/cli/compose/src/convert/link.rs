@@ -34,8 +34,10 @@ pub(super) fn aliases(
         let own_networks = networks.entry(key).or_default();
         // Errors are reported when the service is converted.
         for attachment in network::attachments(key, &entry.node, namespace).unwrap_or_default() {
-            for alias in attachment.aliases {
+            if !network::NODE_NETWORKS.contains(&attachment.target.as_str()) {
                 own_networks.insert(attachment.target.clone());
+            }
+            for alias in attachment.aliases {
                 owners.entry((attachment.target.clone(), alias)).or_default().insert(key);
             }
         }
@@ -82,6 +84,20 @@ pub(super) fn aliases(
 #[cfg(test)]
 mod tests {
     use crate::fixture::stack;
+
+    #[test]
+    fn service_can_omit_its_name_on_one_network() {
+        let file = "services:
+  a: {image: x, networks: {one: {use_service_name_alias: false}, two: }}
+  b: {image: x, networks: [one], links: ['a:other']}
+networks: {one: , two: }";
+
+        let stack = stack(&[("compose.yaml", file)]).unwrap();
+
+        let networks = &stack.services[0].spec.task_template.networks;
+        assert_eq!(networks[0].aliases, ["other"]);
+        assert_eq!(networks[1].aliases, ["a"]);
+    }
 
     #[test]
     fn links_become_aliases_on_shared_networks() {

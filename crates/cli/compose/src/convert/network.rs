@@ -14,7 +14,7 @@ use crate::yaml::{Entry, Map, Node};
 /// The network of services that do not list any.
 const DEFAULT: &str = "default";
 /// Networks that exist on every node.
-const NODE_NETWORKS: [&str; 2] = ["host", "none"];
+pub(super) const NODE_NETWORKS: [&str; 2] = ["host", "none"];
 
 /// Returns the network attachments of a service, sorted by name.
 pub(super) fn attachments(
@@ -46,16 +46,18 @@ pub(super) fn attachments(
         let target = namespace.name_of("networks", name);
         let is_of_node = NODE_NETWORKS.contains(&target.as_str());
         let mut aliases = settings.map(|node| node.words_of("aliases")).unwrap_or_default();
+        let uses_name =
+            settings.and_then(|node| node.get("use_service_name_alias")).map_or(Ok(true), Node::boolean)?;
         if !is_of_node {
-            aliases.push(key.to_owned());
+            aliases.extend(uses_name.then(|| key.to_owned()));
             let container_name = container_alias(node, namespace).filter(|name| !aliases.contains(name));
             aliases.extend(container_name);
         }
         let driver_opts = settings.map(|node| node.labels_of("driver_opts")).unwrap_or_default();
-        NetworkAttachmentConfig { target, aliases, driver_opts }
+        Ok::<_, Problem>(NetworkAttachmentConfig { target, aliases, driver_opts })
     };
     let Some(network_fields) = network_fields.filter(|networks| !networks.is_empty()) else {
-        return Ok(vec![attachment(DEFAULT, None)]);
+        return Ok(vec![attachment(DEFAULT, None)?]);
     };
     let mut attachments = Vec::new();
     for (name, entry) in network_fields {
@@ -64,7 +66,7 @@ pub(super) fn attachments(
                 .at
                 .problem(format!("there is no network `{name}`: add it under `networks` at the top")));
         }
-        attachments.push(attachment(name, Some(&entry.node)));
+        attachments.push(attachment(name, Some(&entry.node))?);
     }
     attachments.sort_by(|a, b| a.target.cmp(&b.target));
     Ok(attachments)

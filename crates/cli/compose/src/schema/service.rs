@@ -125,6 +125,7 @@ const SERVICE_KEYS: &[Key] = &[
         "on-failure:3",
         "the restart policy, unless `deploy.restart_policy` is set",
     ),
+    supported("triggers", ValueSyntax::Mapping(&TRIGGERS), "", "when a job runs; a deployment starts no run"),
     supported("scale", ValueSyntax::Number, "3", "`deploy.replicas`"),
     supported("hostname", ValueSyntax::Scalar, "\"web-{{.Task.Slot}}\"", "the hostname of the container"),
     ignored("domainname", "write the whole name as `hostname`"),
@@ -135,6 +136,7 @@ const SERVICE_KEYS: &[Key] = &[
     supported("user", ValueSyntax::Scalar, "\"1000:1000\"", "the user, and optionally the group"),
     supported("group_add", ValueSyntax::Scalars, "[audio]", "supplementary groups"),
     supported("working_dir", ValueSyntax::Scalar, "/srv", "the working directory"),
+    supported("umask", ValueSyntax::FileMode, "0027", "the umask of the processes"),
     supported("tty", ValueSyntax::Boolean, "true", "allocates a pseudo-TTY"),
     supported("stdin_open", ValueSyntax::Boolean, "true", "keeps standard input open"),
     supported("init", ValueSyntax::Boolean, "true", "runs an init that forwards signals and reaps processes"),
@@ -251,6 +253,35 @@ const DEPENDENCY_KEYS: &[Key] = &[
     ignored("restart", "a service keeps running while its dependencies are updated"),
 ];
 
+static TRIGGERS: Table = table(TRIGGERS_KEYS);
+const TRIGGERS_KEYS: &[Key] = &[
+    supported("manual", ValueSyntax::Boolean, "true", "`false` refuses `drover service run`"),
+    supported(
+        "schedule",
+        ValueSyntax::MappingList(&SCHEDULE),
+        "[\"0 3 * * *\"]",
+        "schedules, which may differ only in `cron`",
+    ),
+];
+
+static SCHEDULE: Table = Table { keys: SCHEDULE_KEYS, parse_short: Some(short_syntax::cron), identity: &[] };
+const SCHEDULE_KEYS: &[Key] = &[
+    supported("cron", ValueSyntax::Scalar, "\"0 3 * * *\"", "the [expression](schedules.md#expressions)"),
+    supported("timezone", ValueSyntax::Scalar, "Europe/Berlin", "by default UTC, whatever the nodes have"),
+    supported(
+        "concurrency",
+        ValueSyntax::Scalar,
+        "queue",
+        "`forbid` skips a run that is due during another one, `queue` delays it",
+    ),
+    supported(
+        "missed_fires",
+        ValueSyntax::Scalar,
+        "skip",
+        "`one` makes up the latest run after an outage, `skip` none",
+    ),
+];
+
 static ENV_FILE: Table = Table { keys: ENV_FILE_KEYS, parse_short: Some(short_syntax::path), identity: &[] };
 const ENV_FILE_KEYS: &[Key] = &[
     supported("path", ValueSyntax::Path, "app.env", "the file"),
@@ -317,6 +348,12 @@ const PORT_KEYS: &[Key] = &[
 static ATTACHMENT: Table = table(ATTACHMENT_KEYS);
 const ATTACHMENT_KEYS: &[Key] = &[
     supported("aliases", ValueSyntax::Scalars, "[www]", "additional DNS names on that network"),
+    supported(
+        "use_service_name_alias",
+        ValueSyntax::Boolean,
+        "false",
+        "`false` omits the key of the service from these names",
+    ),
     supported("driver_opts", ValueSyntax::KeyValues, "{a: b}", "options of the network driver"),
     supported(
         "ipv4_address",

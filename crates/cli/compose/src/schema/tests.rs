@@ -11,6 +11,7 @@ fn required_siblings(path: &str, key: &str) -> (Fields, Fields) {
         ("services.web.env_file", "path") => (&[("path", "other.env")], &[]),
         ("services.web.env_file", "required") => (&[("path", "missing.env")], &[]),
         ("services.web.env_file", _) => (&[("path", "app.env")], &[]),
+        ("services.web.triggers.schedule", _) => (&[("cron", "\"0 4 * * *\"")], &[]),
         ("services.web.ports", _) => (&[("target", "99")], &[]),
         ("services.web.routes", "forward_auth_headers" | "forward_auth_cookies") => {
             (&[("url", "a.test"), ("forward_auth", "\"http://auth\"")], &[])
