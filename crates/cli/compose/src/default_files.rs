@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::base_directory::normalize_path;
 use crate::budget::{Budget, FILE_BYTES_MAX};
 use crate::env_file::{self, Format};
 use crate::host::HostEnvironment;
@@ -17,10 +18,18 @@ const OVERRIDE_NAMES: [&str; 4] = [
 ];
 
 /// Returns the files that Compose would read: those of `COMPOSE_FILE`, or else the nearest file in or above a directory,
-/// followed by its override file.
-pub fn default_files(dir: &Path, host: &dyn HostEnvironment) -> Vec<PathBuf> {
+/// followed by its override file. The variable may be in `env_files`, or else in `.env`.
+pub fn default_files(dir: &Path, env_files: &[PathBuf], host: &dyn HostEnvironment) -> Vec<PathBuf> {
+    let default = [PathBuf::from(".env")];
+    let env_files = if env_files.is_empty() { &default[..] } else { env_files };
     let variable = |name: &str| {
-        host.variable(name).or_else(|| from_env_file(name, dir, host)).filter(|it| !it.is_empty())
+        let from_files = || {
+            env_files
+                .iter()
+                .rev()
+                .find_map(|file| from_env_file(name, &normalize_path(&dir.join(file)), host))
+        };
+        host.variable(name).or_else(from_files).filter(|it| !it.is_empty())
     };
     if let Some(list) = variable("COMPOSE_FILE") {
         let separator = variable("COMPOSE_PATH_SEPARATOR").unwrap_or_else(|| ":".to_owned());
@@ -37,8 +46,8 @@ pub fn default_files(dir: &Path, host: &dyn HostEnvironment) -> Vec<PathBuf> {
 }
 
 /// Errors in the file are reported when the project is loaded.
-fn from_env_file(name: &str, dir: &Path, host: &dyn HostEnvironment) -> Option<String> {
-    let text = text_file::decode(&host.read(&dir.join(".env"), FILE_BYTES_MAX).ok()?).ok()?;
+fn from_env_file(name: &str, path: &Path, host: &dyn HostEnvironment) -> Option<String> {
+    let text = text_file::decode(&host.read(path, FILE_BYTES_MAX).ok()?).ok()?;
     let (lookup, budget) = (|name: &str| host.variable(name), Budget::default());
     env_file::parse(&".env".into(), &text, Format::Compose, &lookup, &budget, &mut Diagnostics::default())
         .ok()?
@@ -64,11 +73,14 @@ mod tests {
         ] {
             let files: Vec<_> = present.split(' ').map(|name| (name, "COMPOSE_FILE=a.yaml:b.yaml")).collect();
 
-            let found = default_files(&project, &InMemoryHost::with(&files));
+            let found = default_files(&project, &[], &InMemoryHost::with(&files));
 
             assert_eq!(found, Vec::from_iter(expected.split_whitespace().map(PathBuf::from)), "{present}");
         }
         let host = InMemoryHost::with(&[("compose.yml", "")]);
-        assert_eq!(default_files(&project.join("src"), &host), [project.join("compose.yml")]);
+        assert_eq!(default_files(&project.join("src"), &[], &host), [project.join("compose.yml")]);
+        let host =
+            InMemoryHost::with(&[(".env", "COMPOSE_FILE=dev.yaml"), ("live.env", "COMPOSE_FILE=live.yaml")]);
+        assert_eq!(default_files(&project, &["live.env".into()], &host), [PathBuf::from("live.yaml")]);
     }
 }

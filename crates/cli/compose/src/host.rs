@@ -66,6 +66,8 @@ impl Boundary {
     }
 }
 
+/// Returns `true` if there is no such file. A directory is none: `.env` may be a virtual environment of Python.
 pub(crate) fn is_missing(host: &dyn HostEnvironment, path: &Path) -> bool {
-    host.read(path, 0).is_err_and(|error| error.kind() == io::ErrorKind::NotFound)
+    host.read(path, 1)
+        .is_err_and(|error| matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::IsADirectory))
 }

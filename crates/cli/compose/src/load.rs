@@ -1,5 +1,7 @@
 //! Loading of a project: its files are parsed, interpolated, normalized and merged.
 
+#[cfg(test)]
+mod env_file_tests;
 mod extends;
 mod volumes_from;
 
@@ -127,8 +129,7 @@ impl<'a> Loader<'a> {
         let request = self.request;
         let mut env = self.stored_env_file.as_ref().map(StoredEnvFile::assignments).unwrap_or_default();
         if self.stored_env_file.is_none() || !request.env_files.is_empty() {
-            let from_files = self.environment(&request.env_files, &dir, Assignments::new(), None)?;
-            for (name, value) in from_files {
+            for (name, value) in self.project_env_files(&dir)? {
                 // A name without a value overrides nothing.
                 let stored = env.remove(&name).flatten();
                 env.insert(name, value.or(stored));
@@ -140,6 +141,22 @@ impl<'a> Loader<'a> {
             scope.env.insert(PROJECT_NAME.to_owned(), name);
         }
         Ok(scope)
+    }
+
+    /// Loads the env files of the request, or else `.env`.
+    fn project_env_files(&mut self, dir: &Path) -> Result<Assignments, Problem> {
+        let request = self.request;
+        let mut variables = Assignments::new();
+        if request.env_files.is_empty() {
+            let is_disabled = self.host.variable("COMPOSE_DISABLE_ENV_FILE");
+            if is_disabled.is_some_and(|text| flags::text::parse_bool(&text) == Ok(true)) {
+                return Ok(variables);
+            }
+            if request.has_default_files && request.dir != dir {
+                variables = self.environment(&[], &request.dir, variables, None)?;
+            }
+        }
+        self.environment(&request.env_files, dir, variables, None)
     }
 
     /// Returns the `name` of a file, which variables of all files can refer to. Errors are reported when it is loaded.
@@ -280,42 +297,42 @@ impl<'a> Loader<'a> {
     ) -> Result<Assignments, Problem> {
         let default = [dir.join(".env")];
         let (files, is_required) = if files.is_empty() { (&default[..], false) } else { (files, true) };
-        let mut scope = Scope { dir: dir.to_owned(), env: Assignments::new() };
+        let (request, host) = (self.request, self.host);
+        let scope = Scope { dir: dir.to_owned(), env: variables };
+        let lookup = |name: &str| scope.variable(name, request, host);
+        let mut env = Assignments::new();
         for file in files {
-            let path = normalize_path(&self.request.dir.join(file));
-            if let Some(assignments) =
-                self.assignments(&path, Format::Compose, is_required, &scope, referenced_at)?
-            {
-                scope.env.extend(assignments);
-            }
+            let path = normalize_path(&request.dir.join(file));
+            self.add_env_file(&mut env, &path, Format::Compose, is_required, &lookup, referenced_at)?;
         }
-        scope.env.extend(variables);
-        Ok(scope.env)
+        env.extend(scope.env);
+        Ok(env)
     }
 
-    /// Loads an env file, or returns `None` if an optional one does not exist.
-    fn assignments(
+    /// Adds the variables of an env file to those of earlier ones, unless it is optional and does not exist.
+    fn add_env_file(
         &mut self,
+        assignments: &mut Assignments,
         path: &Path,
         format: Format,
         is_required: bool,
-        scope: &Scope,
+        lookup: &dyn Fn(&str) -> Option<String>,
         referenced_at: ReferencedAt<'_>,
-    ) -> Result<Option<Assignments>, Problem> {
+    ) -> Result<(), Problem> {
         // Only `--env-file .env` still means the file.
         if let Some(file) = &self.stored_env_file
             && file.path == path
             && let Some(at) = referenced_at
         {
             self.budget.deduct(file.variables.size_bytes(), at)?;
-            return Ok(Some(file.assignments()));
+            assignments.extend(file.assignments());
+            return Ok(());
         }
         if !is_required && is_missing(self.host, path) {
-            return Ok(None);
+            return Ok(());
         }
         let (name, text) = self.text(path, referenced_at)?;
-        let lookup = |name: &str| scope.variable(name, self.request, self.host);
-        env_file::parse(&name, &text, format, &lookup, &self.budget, &mut self.diagnostics).map(Some)
+        env_file::extend(assignments, &name, &text, format, lookup, &self.budget, &mut self.diagnostics)
     }
 
     /// Adds the variables and labels of `env_file` and `label_file` to the services that refer to them.
@@ -329,8 +346,12 @@ impl<'a> Loader<'a> {
             if !self.profiles.is_enabled(service) {
                 continue;
             }
+            let (env_files, label_files) = (service.take("env_file"), service.take("label_file"));
+            let (request, host) = (self.request, self.host);
+            let own = |name: &str| Some(service.get("environment")?.get(name)?.as_text()?.to_owned());
+            let lookup = |name: &str| scope.variable(name, request, host).or_else(|| own(name));
             let mut from_files = Assignments::new();
-            for file in service.take("env_file").iter().flat_map(Node::items) {
+            for file in env_files.iter().flat_map(Node::items) {
                 let path = file.get("path").ok_or_else(|| file.problem("an `env_file` needs its `path`"))?;
                 let is_required = file.get("required").map_or(Ok(true), Node::boolean)?;
                 let format = match file.get("format").and_then(Node::as_text) {
@@ -341,18 +362,14 @@ impl<'a> Loader<'a> {
                     }
                 };
                 let name = Path::new(path.as_text().unwrap_or_default());
-                from_files.extend(
-                    self.assignments(name, format, is_required, scope, Some(&path.at))?.unwrap_or_default(),
-                );
+                self.add_env_file(&mut from_files, name, format, is_required, &lookup, Some(&path.at))?;
+            }
+            let mut labels = Assignments::new();
+            for file in label_files.iter().flat_map(Node::items) {
+                let name = Path::new(file.as_text().unwrap_or_default());
+                self.add_env_file(&mut labels, name, Format::Compose, true, &lookup, Some(&file.at))?;
             }
             add_missing(service, "environment", from_files);
-            let mut labels = Assignments::new();
-            for file in service.take("label_file").iter().flat_map(Node::items) {
-                let name = Path::new(file.as_text().unwrap_or_default());
-                labels.extend(
-                    self.assignments(name, Format::Compose, true, scope, Some(&file.at))?.unwrap_or_default(),
-                );
-            }
             add_missing(service, "labels", labels);
             self.complete_variables(service.field_mut("environment"), scope);
         }

@@ -14,6 +14,8 @@ pub(crate) const PROJECT_NAME: &str = "COMPOSE_PROJECT_NAME";
 pub struct LoadRequest {
     /// The compose files; later ones override earlier ones.
     pub files: Vec<PathBuf>,
+    /// Set if the command names no files. The `.env` in `dir` then overrides that beside the first file, as in Compose.
+    pub has_default_files: bool,
     /// The directory that `files` and `env_files` are relative to.
     pub dir: PathBuf,
     /// Env files, which replace the `.env` beside the first file.

@@ -27,7 +27,7 @@ pub(super) fn container(
         command: entrypoint(node),
         args: node.words_of("command"),
         hostname: node.text_of("hostname"),
-        env: environment(node),
+        env: environment(node)?,
         dir: node.text_of("working_dir"),
         user: node.text_of("user"),
         groups: node.words_of("group_add"),
@@ -85,13 +85,18 @@ fn capabilities(node: &Node, key: &str) -> Vec<String> {
 }
 
 /// Returns the environment variables sorted by name; one without a value is only named.
-fn environment(node: &Node) -> Vec<String> {
+fn environment(node: &Node) -> Result<Vec<String>, Problem> {
     let variables = node.get("environment").and_then(Node::fields);
+    if let Some((name, entry)) = variables.into_iter().flatten().find(|(name, _)| name.ends_with(' ')) {
+        return Err(entry
+            .at
+            .problem(format!("the name of the variable {name:?} ends with a space: remove it")));
+    }
     let format_variable = |(name, node): (&String, &Node)| match node.as_text() {
         Some(value) => format!("{name}={value}"),
         None => name.clone(),
     };
-    variables.into_iter().flatten().map(|(name, entry)| format_variable((name, &entry.node))).collect()
+    Ok(variables.into_iter().flatten().map(|(name, entry)| format_variable((name, &entry.node))).collect())
 }
 
 fn hosts(node: &Node) -> Vec<String> {

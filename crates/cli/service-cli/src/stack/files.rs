@@ -1,12 +1,16 @@
 //! The compose files given on the command line.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Read as _};
+use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Args;
 use client::Context;
+use compose::syntax::budget::FILE_BYTES_MAX;
 use compose::{BuildMode, HostEnvironment, LoadRequest, Problem, Project, Stack, load};
 use engine_json::ProjectOrigin;
 use tokio::io::AsyncReadExt as _;
@@ -42,9 +46,14 @@ impl ComposeFileOptions {
     /// Returns the request for the named files, or else for those that Compose finds.
     pub(super) async fn request(&self, context: &mut Context) -> Result<(LoadRequest, LocalHost)> {
         let current_dir = std::env::current_dir().context("find the current folder")?;
-        let mut host = LocalHost { input: None };
+        let mut host = LocalHost::default();
+        let mut env_files = self.env_file.clone();
+        if env_files.is_empty() {
+            let list = host.variable("COMPOSE_ENV_FILES").unwrap_or_default();
+            env_files.extend(list.split(',').filter(|name| !name.is_empty()).map(PathBuf::from));
+        }
         let files = if self.files.is_empty() {
-            compose::default_files(&current_dir, &host)
+            compose::default_files(&current_dir, &env_files, &host)
         } else {
             self.files.clone()
         };
@@ -56,12 +65,16 @@ impl ComposeFileOptions {
                 .read_to_end(&mut text)
                 .await
                 .context("read the compose file from input")?;
-            host.input = Some((current_dir.join(STDIN), text));
+            host.streams
+                .get_mut()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(current_dir.join(STDIN), text);
         }
         let request = LoadRequest {
             files,
             dir: current_dir,
-            env_files: self.env_file.clone(),
+            has_default_files: self.files.is_empty(),
+            env_files,
             profiles: self.profile.clone(),
             root: self.project_root.clone(),
             allowed_paths: self.allow_path.clone(),
@@ -153,18 +166,26 @@ pub(super) fn warn(context: &mut Context, warnings: &[Problem]) {
 }
 
 /// The local file system and environment, with standard input as a file.
+#[derive(Default)]
 pub(super) struct LocalHost {
-    /// The path that stands for standard input, and the content read from it.
-    input: Option<(PathBuf, Vec<u8>)>,
+    /// The content of standard input and of pipes. They can be read only once, and a file is read several times.
+    streams: Mutex<BTreeMap<PathBuf, Vec<u8>>>,
 }
 
 impl HostEnvironment for LocalHost {
     fn read(&self, path: &Path, bytes_max: usize) -> io::Result<Vec<u8>> {
-        if let Some((_, text)) = self.input.as_ref().filter(|(name, _)| name == path) {
-            return Ok(text.clone());
+        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(bytes) = streams.get(path) {
+            return Ok(bytes.clone());
         }
+        let file = File::open(path)?;
+        let is_pipe = file.metadata()?.file_type().is_fifo();
+        let limit = if is_pipe { bytes_max.max(FILE_BYTES_MAX + 1) } else { bytes_max };
         let mut bytes = Vec::new();
-        File::open(path)?.take(bytes_max as u64).read_to_end(&mut bytes)?;
+        file.take(limit as u64).read_to_end(&mut bytes)?;
+        if is_pipe {
+            streams.insert(path.to_owned(), bytes.clone());
+        }
         Ok(bytes)
     }
 
@@ -174,5 +195,39 @@ impl HostEnvironment for LocalHost {
 
     fn variable(&self, name: &str) -> Option<String> {
         std::env::var(name).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+    use std::os::fd::AsRawFd as _;
+
+    use super::*;
+
+    #[test]
+    fn pipe_keeps_its_content_for_each_reading() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        writer.write_all(b"A=1").unwrap();
+        drop(writer);
+        let (host, path) = (LocalHost::default(), PathBuf::from(format!("/dev/fd/{}", reader.as_raw_fd())));
+
+        host.read(&path, 0).unwrap();
+
+        assert_eq!(host.read(&path, 100).unwrap(), b"A=1");
+    }
+
+    #[test]
+    fn directory_named_like_the_env_file_is_skipped() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join(".env")).unwrap();
+        std::fs::write(dir.path().join("compose.yaml"), "services: {a: {image: x}}").unwrap();
+        let request = LoadRequest {
+            files: vec!["compose.yaml".into()],
+            dir: dir.path().to_owned(),
+            ..LoadRequest::default()
+        };
+
+        load(&request, &LocalHost::default()).unwrap();
     }
 }
