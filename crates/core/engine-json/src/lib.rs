@@ -11,6 +11,7 @@
 //! It does no I/O, except that [`Time::now`] reads the clock, and knows no HTTP; paths, status codes and headers belong
 //! to its users.
 
+mod adoption;
 mod api_version;
 mod audit;
 mod auth;
@@ -85,6 +86,7 @@ mod user;
 mod verdict;
 mod version_gate;
 
+pub use adoption::{ADOPTED_ORIGIN, LocalData, PlannedAdoption};
 pub use api_version::{ApiVersion, InvalidVersion};
 pub use audit::AuditRecord;
 pub use auth::{InvalidAuth, LoginResponse, RegistryAuth};

@@ -555,6 +555,17 @@ catalogue! {
         example: "empty",
         summary: "on a [project volume](../deploy/storage.md#project-volumes): the archive with its files",
     };
+    PROJECT_ADOPTED = Label {
+        name: "drover.project.adopted",
+        object: Object::Volume,
+        value: Type::Text("seconds since 1970"),
+        since: FormatVersion::V7,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "1700000000",
+        summary: "on a project volume: the time at which it has [adopted the data of its node](../start/from-compose.md)",
+    };
     IMPORT_ID = Label {
         name: "drover.import.id",
         object: Object::Imported,

@@ -9,6 +9,7 @@
 //! It never does I/O, never reads a clock, and knows neither JSON nor a wire format.
 
 mod address_pool;
+mod adoption;
 mod anonymous_volume;
 mod attachment;
 mod backup;
@@ -87,6 +88,7 @@ mod volume_operation;
 mod wait;
 
 pub use address_pool::check_pools;
+pub use adoption::Adoption;
 pub use anonymous_volume::{AnonymousVolumes, slot_volume_name};
 pub use attachment::Attachment;
 pub use backup::policy::{BackupMode, BackupOptions, BackupPolicy, BackupSchedule, Retention};

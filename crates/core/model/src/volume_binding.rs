@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Cutover, Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId, standby_name};
+use crate::{Adoption, Cutover, Meta, Node, NodeId, TaskId, VolumeBindingId, VolumeId, standby_name};
 
 /// Slots by the name of their service. All tasks of a job count as slot 0.
 pub type Replicas = BTreeMap<String, BTreeSet<u32>>;
@@ -32,6 +32,8 @@ pub struct VolumeBinding {
     pub cutover: Option<Cutover>,
     /// The exclusive directories that nodes have reported in it. Written by: `scheduler`.
     pub databases: Vec<BoundDatabase>,
+    /// Written by: `control`, with the cutover that makes the copy.
+    pub adoption: Option<Adoption>,
 }
 
 /// A database in a bound volume or host directory. The replica that mounts it in the same way gets its host name,
@@ -58,6 +60,7 @@ impl VolumeBinding {
             displaced: Replicas::new(),
             cutover: None,
             databases: Vec::new(),
+            adoption: None,
         }
     }
 

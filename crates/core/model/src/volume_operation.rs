@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Meta, NodeId, Replicas, Timestamp, VolumeId, VolumeOperationId};
+use crate::{Adoption, Meta, NodeId, Replicas, Timestamp, VolumeId, VolumeOperationId};
 
 /// A move, or a part of a restore. Its command waits for the outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,6 +91,13 @@ pub struct VolumeRestore {
     pub node: String,
 }
 
+impl VolumeRestore {
+    /// Returns `true` if its copies come from host paths of the destination.
+    pub fn is_adoption(&self) -> bool {
+        self.volumes.iter().any(|volume| volume.adoption.is_some())
+    }
+}
+
 /// The copies that a restore may replace.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum RestoreKind {
@@ -114,6 +121,8 @@ pub struct RestoredVolume {
     pub replicas: Replicas,
     /// The service in whose task a dump is loaded.
     pub dump_service: Option<String>,
+    /// Present if it is copied from a host path instead of a backup.
+    pub adoption: Option<Adoption>,
 }
 
 /// One attempt of a move or a restore.

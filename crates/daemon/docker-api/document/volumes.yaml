@@ -241,6 +241,18 @@ paths:
       responses:
         '204': {description: It was done.}
 
+  /drover/volumes/{name}/adopt:
+    post:
+      operationId: adoptHostPath
+      summary: Create a project volume with a copy of a path of this host, as a step of an adoption
+      x-drover-extension: true
+      parameters:
+        - {name: id, in: query, required: true, schema: {type: string}, description: The id of the copy.}
+        - {name: stack, in: query, required: true, schema: {type: string}, description: The stack of the volume.}
+        - {name: path, in: query, required: true, schema: {type: string}, description: The directory or file.}
+      responses:
+        '204': {description: The volume has the copy.}
+
   /drover/volumes/{name}/bind:
     post:
       operationId: bindVolume

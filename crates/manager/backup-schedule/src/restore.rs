@@ -141,7 +141,7 @@ fn to_step(Step { subject, action, done_bytes, total_bytes }: Step) -> CutoverSt
 
 /// Returns a saved volume as if it were a backup of the volume that gets its content, which may be of another stack.
 fn redirect(view: &View, saved: &SavedVolume, volume: &RestoredVolume) -> SavedVolume {
-    let RestoredVolume { name, replicas, dump_service, source: _ } = volume.clone();
+    let RestoredVolume { name, replicas, dump_service, source: _, adoption: _ } = volume.clone();
     let mode = dump_service.map_or(saved.mode.clone(), |service| SavedMode::Command { service });
     let mut labels = saved.labels.clone();
     if name != saved.name && !replicas.is_empty() {

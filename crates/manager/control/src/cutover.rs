@@ -7,6 +7,7 @@
 //! The controller of [volume operations](crate::volume_operation) renews the record. Without that, the planner starts the
 //! replicas on their former copies.
 
+mod adoption;
 mod commands;
 mod former_copies;
 pub(crate) mod group;
@@ -22,6 +23,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use adoption::specs_after_adoption;
 pub use commands::{MoveRequest, Restored};
 pub use former_copies::revert_request;
 use model::{AttemptPhase, Cutover, CutoverStep, NodeId, TaskId, VolumeAction, VolumeId, VolumeOperation};

@@ -1,6 +1,6 @@
 //! The calls to nodes with which a manager moves, restores and binds volumes.
 
-use model::{NodeId, StandbyAction, TaskId, VolumeId};
+use model::{Adoption, NodeId, StandbyAction, TaskId, VolumeId};
 
 use crate::{CutoverProgress, Error};
 
@@ -35,6 +35,9 @@ pub trait NodeVolumes: Send + Sync {
 
     /// Discards the files of an unfinished transfer, if its nodes respond.
     async fn cancel_transfer(&self, transfer: &CopyTransfer);
+
+    /// Creates a copy with this name and id from a host path of its node, atomically.
+    async fn adopt(&self, node: NodeId, name: &str, id: VolumeId, adoption: &Adoption) -> Result<(), Error>;
 
     /// Applies an action to the copy of a volume with this id.
     async fn change_standby(

@@ -59,6 +59,9 @@ fn detect(kind: Kind, operation: &VolumeOperation, cause: String, remedy: Remedy
 fn subject(operation: &VolumeOperation) -> String {
     match &operation.action {
         VolumeAction::Move { name, .. } => format!("the move of volume {name}"),
+        VolumeAction::Restore(restore) if restore.is_adoption() => {
+            format!("the adoption of data by {}", name_some(operation.action.volume_names()))
+        }
         VolumeAction::Restore(_) => format!("the restore of {}", name_some(operation.action.volume_names())),
         VolumeAction::RestoreImages { .. } => "the restore of the images".to_owned(),
         VolumeAction::RestoreStack { name, .. } => format!("the restore of stack {name}"),

@@ -16,7 +16,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::Method;
 use hyper::body::Incoming;
-use model::{CutoverStep, NodeId, StandbyAction, VolumeId};
+use model::{Adoption, CutoverStep, NodeId, StandbyAction, VolumeId};
 use serde::de::DeserializeOwned;
 
 use crate::client::encode;
@@ -171,6 +171,13 @@ impl NodeVolumes for VolumeClient {
 
     async fn cancel_transfer(&self, transfer: &CopyTransfer) {
         self.0.cancel_volume_transfer(&node_transfer(transfer)).await;
+    }
+
+    async fn adopt(&self, node: NodeId, name: &str, id: VolumeId, adoption: &Adoption) -> Result<(), Error> {
+        let (stack, source) = (encode(&adoption.stack), encode(&adoption.path));
+        let path = format!("/drover{}/adopt?id={id}&stack={stack}&path={source}", path(name));
+        let response = self.0.call(node, Method::POST, &path, Body::empty()).await;
+        response.map(drop).map_err(|error| self.operation_error(node, &error))
     }
 
     async fn change_standby(

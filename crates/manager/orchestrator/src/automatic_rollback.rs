@@ -46,6 +46,9 @@ impl AutomaticRollback {
 
     /// Decides on the return from the services of a view to earlier specs.
     pub fn decide(view: &View, specs: &Specs) -> Self {
+        let mut specs = specs.clone();
+        specs.values_mut().flatten().for_each(|spec| crate::revision::keep_adopted_volumes(view, spec));
+        let specs = &specs;
         let plain = Self::assess(view, specs.clone());
         if !plain.is_refused {
             return plain;

@@ -32,6 +32,7 @@ pub use recording::{Author, discard, record};
 pub(crate) use recording::{apply, record_automatic_rollback};
 pub(crate) use references::numbered;
 pub use references::requested;
+pub(crate) use restored_spec::keep_adopted_volumes;
 pub use restored_spec::{STACK_IMAGE_LABEL, replaced_mounts, replaced_secrets, with_images};
 pub use retention::{KeptNumbers, stack_numbers};
 pub use rollback::{Action, Rollback, RollbackError, Step, is_abandoned, last_good_revision, worse_verdict};

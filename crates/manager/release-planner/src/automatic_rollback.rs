@@ -74,7 +74,7 @@ pub(crate) fn limit(view: &View, failed: &Release, rollback: &mut Rollback) -> A
     specs.retain(|name, _| rollback.steps.iter().any(|step| step.name == *name));
     let mut decision = AutomaticRollback::decide(view, &specs);
     for step in &mut rollback.steps {
-        if let (Action::Update { target, .. }, Some(Some(spec))) =
+        if let (Action::Update { target, .. } | Action::Create { target }, Some(Some(spec))) =
             (&mut step.action, decision.specs.get(&step.name))
         {
             Arc::make_mut(target).spec.clone_from(spec);

@@ -48,7 +48,7 @@ pub use crate::rehearsal::rehearsal_wait;
 pub use crate::replacement::irreplaceable_tasks;
 pub use crate::surplus::{is_available, surplus_tasks};
 pub use crate::volume::{
-    binding_names, bound_hostname_id, bound_volume_names, reconcile_bindings, users_of_copy,
+    binding_names, bound_hostname_id, bound_volume_names, reconcile_bindings, users_of_copy, uses_original,
 };
 
 /// Assigns a node to every pending task for which there is one, and writes the reason to all others.

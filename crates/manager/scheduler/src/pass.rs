@@ -155,7 +155,9 @@ impl<'a> Pass<'a> {
 
     /// Takes the tasks that wait for a cutover.
     fn wait_for_cutovers(&mut self, tasks: &mut Vec<&Arc<Task>>) {
-        if tasks.is_empty() || self.view.volume_bindings().all(|binding| binding.cutover.is_none()) {
+        let mut bindings = self.view.volume_bindings();
+        if tasks.is_empty() || bindings.all(|binding| binding.cutover.is_none() && binding.adoption.is_none())
+        {
             return;
         }
         tasks.retain(|task| {

@@ -10,7 +10,7 @@ mod reconciliation;
 
 pub(crate) use bindings::Bindings;
 pub(crate) use cutover::awaited_cutover;
-pub use cutover::users_of_copy;
+pub use cutover::{users_of_copy, uses_original};
 pub use hostname::bound_hostname_id;
 pub(crate) use location::{Location, VolumeRequirement, requirements};
 pub(crate) use names::{Replica, is_single_replica};

@@ -148,6 +148,7 @@ impl From<volume::Error> for Error {
             | volume::Error::Changed { .. }
             | volume::Error::HasMount { .. }
             | volume::Error::MountInHostPath { .. }
+            | volume::Error::PathInUse { .. }
             | volume::Error::BoundCopyMissing { .. }
             | volume::Error::OptionsInUse { .. }
             | volume::Error::OptionsHideFiles { .. }

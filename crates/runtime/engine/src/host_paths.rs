@@ -1,12 +1,15 @@
 //! What bind mounts would find on this host.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::Path;
+use std::sync::Arc;
 
 use engine_json::{PathKind, PathStatus, PathStorage};
 use image::Digest;
+use volume::VolumeId;
 
+use crate::Error;
 use crate::engine::{Engine, run_blocking};
 
 impl Engine {
@@ -31,6 +34,16 @@ impl Engine {
             && self.volumes().unredirected().is_empty()
             && !unredirected
                 .any(|id| self.inner.table.find(id).is_ok_and(|entry| entry.lifecycle().state.is_alive()))
+    }
+
+    /// Creates a project volume with a copy of a host path. Dropping the future ends the copy.
+    pub async fn adopt_path(&self, name: &str, id: VolumeId, stack: &str, path: &str) -> Result<(), Error> {
+        let (volumes, caller) = (self.volumes().clone(), Arc::new(()));
+        let source = self.docker_directory().source(Path::new(path)).display().to_string();
+        let (name, stack, waiting) = (name.to_owned(), stack.to_owned(), Arc::downgrade(&caller));
+        let progress =
+            move |_bytes: u64| waiting.upgrade().map(drop).ok_or(io::Error::from(ErrorKind::Interrupted));
+        Ok(run_blocking(move || volumes.adopt(&name, id, &stack, &source, &progress)).await?)
     }
 
     /// Returns the status of each path.

@@ -404,10 +404,13 @@ fn stamp(volume: &Volume) -> Option<String> {
 /// Returns a mount point in a directory. A removal would delete the files of that other file system.
 pub fn find_mount(dir: &Path) -> Option<PathBuf> {
     let (dir, table) = (dir.canonicalize().ok()?, fs::read("/proc/thread-self/mountinfo").ok()?);
-    let unescape = |text: &str| text.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\");
     let table = String::from_utf8_lossy(&table);
     let mount_points = table.lines().filter_map(|line| line.split(' ').nth(4));
-    mount_points.map(|text| PathBuf::from(unescape(text))).find(|path| path.starts_with(&dir))
+    mount_points.map(|text| PathBuf::from(unescape_mount_point(text))).find(|path| path.starts_with(&dir))
+}
+
+pub(crate) fn unescape_mount_point(text: &str) -> String {
+    text.replace("\\040", " ").replace("\\011", "\t").replace("\\134", "\\")
 }
 
 fn exchange(one: &Path, other: &Path) -> io::Result<()> {

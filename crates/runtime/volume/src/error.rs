@@ -44,6 +44,13 @@ pub enum Error {
     /// A host directory that is, or contains, a mount point cannot be renamed.
     #[error("{path} cannot be replaced, since a file system is mounted at {}: restore it with --as, and copy its files", .mount.display())]
     MountInHostPath { path: String, mount: PathBuf },
+    /// A host path cannot be adopted while its files may change.
+    #[error(
+        "process {process} writes to {}, or its container mounts that path: stop it, as with `docker compose stop`, and \
+         deploy again",
+        .path.display().to_string().escape_debug()
+    )]
+    PathInUse { path: PathBuf, process: String },
     #[error("{} does not exist", .path.display())]
     StandbyPathMissing { path: PathBuf },
     /// The copy that a replica is bound to is not on this node.

@@ -13,6 +13,7 @@
 //! This crate knows nothing of containers: a user of a volume is any string, and callers must prevent the removal of
 //! volumes that stopped containers still need.
 
+mod adoption;
 mod anonymous;
 mod content;
 mod database_files;

@@ -88,6 +88,10 @@ impl StagingCopy {
         self.directory.as_ref().map(StagingDir::data)
     }
 
+    pub(crate) fn into_directory(self) -> Option<StagingDir> {
+        self.directory
+    }
+
     pub fn summary(&self) -> Summary {
         self.summary
     }

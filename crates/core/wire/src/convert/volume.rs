@@ -1,8 +1,8 @@
 //! Conversion of volumes and their bindings.
 
 use model::{
-    BoundCopy, BoundDatabase, CopyState, Cutover, CutoverPhase, FormerCopy, NodeId, NodeVolume, Replicas,
-    TaskVolume, Timestamp, VolumeBinding, VolumeContent, VolumeId,
+    Adoption, BoundCopy, BoundDatabase, CopyState, Cutover, CutoverPhase, FormerCopy, NodeId, NodeVolume,
+    Replicas, TaskVolume, Timestamp, VolumeBinding, VolumeContent, VolumeId,
 };
 
 use crate::field::{convert_list, convert_required, to_messages};
@@ -10,6 +10,18 @@ use crate::{Error, pb};
 
 messages! {
     BoundDatabase { slot, location, target, hostname_id }
+}
+
+impl From<Adoption> for pb::Adoption {
+    fn from(Adoption { stack, path, is_file, completed_at }: Adoption) -> Self {
+        Self { stack, path, is_file, completed_at: completed_at.map(|time| time.0) }
+    }
+}
+
+impl From<pb::Adoption> for Adoption {
+    fn from(pb::Adoption { stack, path, is_file, completed_at }: pb::Adoption) -> Self {
+        Self { stack, path, is_file, completed_at: completed_at.map(Timestamp) }
+    }
 }
 
 impl From<&NodeVolume> for pb::NodeVolume {
@@ -58,8 +70,18 @@ impl From<pb::TaskVolume> for TaskVolume {
 
 impl From<&VolumeBinding> for pb::VolumeBinding {
     fn from(binding: &VolumeBinding) -> Self {
-        let VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover, databases } =
-            binding;
+        let VolumeBinding {
+            id,
+            meta,
+            name,
+            copies,
+            last_task,
+            obsolete,
+            displaced,
+            cutover,
+            databases,
+            adoption,
+        } = binding;
         let obsolete = obsolete
             .iter()
             .map(|(node, id)| pb::ObsoleteCopy { node: Some((*node).into()), id: Some((*id).into()) });
@@ -73,6 +95,7 @@ impl From<&VolumeBinding> for pb::VolumeBinding {
             obsolete: obsolete.collect(),
             displaced: replicas_to_messages(displaced),
             cutover: cutover.map(cutover_to_message),
+            adoption: adoption.clone().map(Into::into),
         }
     }
 }
@@ -81,8 +104,18 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
     type Error = Error;
 
     fn try_from(binding: pb::VolumeBinding) -> Result<Self, Error> {
-        let pb::VolumeBinding { id, meta, name, copies, last_task, obsolete, displaced, cutover, databases } =
-            binding;
+        let pb::VolumeBinding {
+            id,
+            meta,
+            name,
+            copies,
+            last_task,
+            obsolete,
+            displaced,
+            cutover,
+            databases,
+            adoption,
+        } = binding;
         Ok(Self {
             id: convert_required(id, "id")?,
             meta: convert_required(meta, "meta")?,
@@ -93,6 +126,7 @@ impl TryFrom<pb::VolumeBinding> for VolumeBinding {
             obsolete: obsolete.into_iter().map(convert_obsolete).collect::<Result<_, _>>()?,
             displaced: convert_replicas(displaced),
             cutover: cutover.map(convert_cutover).transpose()?,
+            adoption: adoption.map(Into::into),
         })
     }
 }

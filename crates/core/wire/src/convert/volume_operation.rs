@@ -100,12 +100,14 @@ impl From<VolumeRestore> for pb::VolumeRestore {
             RestoreKind::Create => pb::RestoreKind::Create,
             RestoreKind::Revert => pb::RestoreKind::Revert,
         };
-        let convert = |RestoredVolume { name, source, replicas, dump_service }| pb::RestoredVolume {
-            name,
-            source,
-            replicas: replicas_to_messages(&replicas),
-            dump_service,
-        };
+        let convert =
+            |RestoredVolume { name, source, replicas, dump_service, adoption }| pb::RestoredVolume {
+                adoption: adoption.map(Into::into),
+                name,
+                source,
+                replicas: replicas_to_messages(&replicas),
+                dump_service,
+            };
         Self { kind: kind.into(), backup, volumes: volumes.into_iter().map(convert).collect(), host, node }
     }
 }
@@ -119,12 +121,14 @@ impl From<pb::VolumeRestore> for VolumeRestore {
             pb::RestoreKind::Revert => RestoreKind::Revert,
         };
         let pb::VolumeRestore { kind: _, backup, volumes, host, node } = restore;
-        let convert = |pb::RestoredVolume { name, source, replicas, dump_service }| RestoredVolume {
-            name,
-            source,
-            replicas: convert_replicas(replicas),
-            dump_service,
-        };
+        let convert =
+            |pb::RestoredVolume { name, source, replicas, dump_service, adoption }| RestoredVolume {
+                adoption: adoption.map(Into::into),
+                name,
+                source,
+                replicas: convert_replicas(replicas),
+                dump_service,
+            };
         Self { kind, backup, volumes: volumes.into_iter().map(convert).collect(), host, node }
     }
 }

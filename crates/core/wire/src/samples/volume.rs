@@ -55,6 +55,7 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
                 target: "/db".into(),
                 hostname_id,
             })),
+            adoption: last_task.map(|_| adoption()),
             obsolete,
             displaced,
             cutover,
@@ -62,12 +63,18 @@ pub(super) fn binding() -> BoxedStrategy<VolumeBinding> {
         .boxed()
 }
 
+fn adoption() -> model::Adoption {
+    let completed_at = Some(model::Timestamp(1));
+    model::Adoption { stack: "shop".into(), path: "/data".into(), is_file: true, completed_at }
+}
+
 fn action() -> BoxedStrategy<VolumeAction> {
     use RestoreKind::{Create, Replace, ReplaceUnavailable, Revert};
     let replicas = btree_map(text(), btree_set(any::<u32>(), 0..3), 0..3);
     let volume =
         (text(), text(), replicas, maybe(text())).prop_map(|(name, source, replicas, dump_service)| {
-            RestoredVolume { name, source, replicas, dump_service }
+            let adoption = dump_service.is_none().then(adoption);
+            RestoredVolume { name, source, replicas, dump_service, adoption }
         });
     let kind = select(vec![Replace, ReplaceUnavailable, Create, Revert]);
     prop_oneof![

@@ -35,6 +35,9 @@ pub trait Volumes: Send + Sync + 'static {
         action: model::StandbyAction,
     ) -> Result<(), Error>;
 
+    /// Creates a project volume of a stack with a copy of a host path.
+    async fn adopt_host_path(&self, name: &str, id: VolumeId, stack: &str, path: &str) -> Result<(), Error>;
+
     /// Removes a volume if it meets a condition.
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error>;
 
@@ -100,6 +103,10 @@ impl Volumes for engine::Engine {
             self.check_replaceable(name)?;
         }
         Ok(())
+    }
+
+    async fn adopt_host_path(&self, name: &str, id: VolumeId, stack: &str, path: &str) -> Result<(), Error> {
+        self.adopt_path(name, id, stack, path).await
     }
 
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {

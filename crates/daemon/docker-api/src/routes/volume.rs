@@ -25,6 +25,7 @@ pub(super) fn routes() -> Routes {
         // Extensions to Docker's API.
         .get(Permission::Inspect, "/drover/volumes/{name}/state", state)
         .post(Permission::Administer, "/drover/volumes/{name}/standby", change_standby)
+        .post(Permission::Administer, "/drover/volumes/{name}/adopt", adopt)
         .delete(Permission::Administer, "/drover/volumes/{name}", remove_copy)
 }
 
@@ -84,6 +85,15 @@ async fn change_standby(app: App, Name(name): Name, query: Query) -> RouteResult
     let action = action
         .ok_or_else(|| ApiError::bad_request("the parameter action is check, activate or deactivate"))?;
     app.engine.change_standby_copy(&name, id, action).await?;
+    Ok(respond::no_content())
+}
+
+async fn adopt(app: App, Name(name): Name, query: Query) -> RouteResult {
+    let id = parse_id(&query)?.ok_or_else(|| ApiError::bad_request("the parameter id is required"))?;
+    if !model::is_host_directory(query.text("path")) {
+        return Err(ApiError::bad_request("the parameter path is an absolute path"));
+    }
+    app.engine.adopt_host_path(&name, id, query.text("stack"), query.text("path")).await?;
     Ok(respond::no_content())
 }
 

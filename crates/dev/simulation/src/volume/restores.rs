@@ -141,6 +141,7 @@ fn request(cluster: &mut Cluster, write: Write, has_dump: bool) -> VolumeRestore
         source: name.to_owned(),
         replicas: [(SERVICE.to_owned(), [1].into())].into(),
         dump_service: (has_dump && name == TABLES).then(|| SERVICE.to_owned()),
+        adoption: None,
     });
     VolumeRestore {
         backup: write.to_string(),

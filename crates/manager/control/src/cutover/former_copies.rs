@@ -29,6 +29,7 @@ pub fn revert_request(view: &View, node: &str, copies: &[String]) -> Result<Volu
             source: copy.clone(),
             replicas,
             dump_service: None,
+            adoption: None,
         });
     }
     Ok(VolumeRestore {

@@ -162,8 +162,13 @@ fn check(
     if let Some((name, other)) =
         left_behind(view, request, id).into_iter().find(|(_, it)| !is_gone(view, *it))
     {
+        let remedy = if request.is_adoption() {
+            ": first bring it to the node with the data, with `drover volume move`"
+        } else {
+            ", which is not in the backup: restore there, and then use `drover volume move`"
+        };
         return Err(refusal(format!(
-            "the replicas also use {} on node {}, which is not in the backup: restore there, and then use `drover volume move`",
+            "the replicas also use {} on node {}{remedy}",
             describe_binding(&name),
             node_name(view, other)
         )));
@@ -240,7 +245,12 @@ pub(super) fn begin(
     let mut changes = Vec::new();
     for volume in &request.volumes {
         let node = former_node(view, volume).unwrap_or(attempt.destination);
-        changes.push(Change::Put(Records(attempt).begin(view, &volume.name, node, now)?.into()));
+        let mut binding = Records(attempt).begin(view, &volume.name, node, now)?;
+        if let Some(adoption) = &volume.adoption {
+            super::adoption::check_tasks(view, adoption, node)?;
+            binding.adoption = Some(adoption.clone());
+        }
+        changes.push(Change::Put(binding.into()));
     }
     Ok(changes)
 }

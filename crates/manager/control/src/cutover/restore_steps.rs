@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use super::record::{Records, check_idle, is_gone};
 use super::restore_plan::{self, new_copies, restore_destination};
 use super::{
-    POLL_INTERVAL, check_containers, during_cutover, former_copies, poll_view, random_id, wait_until_stopped,
+    POLL_INTERVAL, adoption, check_containers, during_cutover, former_copies, poll_view, random_id,
+    wait_until_stopped,
 };
 use crate::volume_binding::{node_name, refusal};
 use crate::volume_operation::Execution;
@@ -64,7 +65,7 @@ impl RestoreSteps<'_> {
         let Self { execution, request, attempt } = self;
         let names = Vec::from_iter(attempt.new_ids.keys().map(String::as_str));
         check_containers(&*execution.nodes, &execution.control.view(), &names, attempt.destination).await?;
-        if request.kind != RestoreKind::Revert {
+        if request.kind != RestoreKind::Revert && !request.is_adoption() {
             self.create_copies().await?;
         }
         execution
@@ -77,10 +78,15 @@ impl RestoreSteps<'_> {
     }
 
     async fn create_copies(self) -> Result<(), Error> {
-        let Execution { control, backups, .. } = self.execution;
+        let Execution { control, backups, nodes, .. } = self.execution;
         for (volume, id) in new_copies(self.request, self.attempt) {
             let (copy, name) = (self.new_copy(volume, id), self.initial_name(volume, id));
-            backups.create(copy, &name, &|step| self.execution.report(step)).await?;
+            if let Some(adoption) = &volume.adoption {
+                self.execution.report(CutoverStep::new(&volume.name, &format!("copying {}", adoption.path)));
+                nodes.adopt(copy.node, &name, id, adoption).await?;
+            } else {
+                backups.create(copy, &name, &|step| self.execution.report(step)).await?;
+            }
             if !is_host_directory(&name) {
                 control.wait_for_report(&name, copy.node, Some(id)).await;
             }
@@ -90,6 +96,9 @@ impl RestoreSteps<'_> {
 
     async fn wait_until_released(self) -> Result<(), Error> {
         wait_until_stopped(self.execution, Records(self.attempt)).await?;
+        if self.request.is_adoption() {
+            self.create_copies().await?;
+        }
         let start = Instant::now();
         for (RestoredVolume { name, source, .. }, id) in new_copies(self.request, self.attempt) {
             let reported = self
@@ -127,7 +136,9 @@ impl RestoreSteps<'_> {
         let mut next = attempt.clone();
         execution
             .update(|view, operation| {
-                let changes = restore_plan::commit(view, request, &mut next)?;
+                let mut changes = restore_plan::commit(view, request, &mut next)?;
+                adoption::complete(view, request, &mut changes, execution.control.proposer.now());
+                changes.extend(execution.control.redirect_services(view, request)?);
                 operation.attempt = Some(next.clone());
                 Ok(changes)
             })

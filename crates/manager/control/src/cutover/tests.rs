@@ -29,6 +29,7 @@ fn request(names: &[&str], node: &str, dump_service: Option<&str>) -> VolumeRest
         source: (*name).to_owned(),
         replicas: [("db".to_owned(), [1].into())].into(),
         dump_service: dump_service.map(str::to_owned),
+        adoption: None,
     };
     VolumeRestore {
         volumes: names.iter().map(volume).collect(),

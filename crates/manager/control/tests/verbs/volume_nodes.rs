@@ -200,6 +200,10 @@ impl NodeVolumes for Nodes {
 
     async fn cancel_transfer(&self, _transfer: &CopyTransfer) {}
 
+    async fn adopt(&self, _: NodeId, _: &str, _: VolumeId, adoption: &model::Adoption) -> Result<(), Error> {
+        Err(Error::not_found("path", &adoption.path))
+    }
+
     async fn change_standby(
         &self,
         _: NodeId,

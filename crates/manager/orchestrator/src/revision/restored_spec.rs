@@ -51,7 +51,22 @@ pub(super) fn with_tuning(view: &View, target: &Revision, service: &Service) -> 
     if lacks_load_target(&spec) {
         spec.labels.edit(|labels| labels.retain(|name, _| !name.starts_with(label::AUTOSCALE.name)));
     }
+    keep_adopted_volumes(view, &mut spec);
     spec
+}
+
+/// Lets an earlier spec mount the volumes that have adopted its host paths, whose files are outdated.
+pub(crate) fn keep_adopted_volumes(view: &View, spec: &mut ServiceSpec) {
+    for binding in view.volume_bindings() {
+        let Some(adoption) = binding.adoption.as_ref().filter(|it| it.completed_at.is_some()) else {
+            continue;
+        };
+        // The stack may have returned to the host path on purpose.
+        let mut services = view.services_of_stack(&adoption.stack);
+        if services.any(|it| it.requested_spec().mounts().any(|mount| mount.source == binding.name)) {
+            adoption.redirect(&binding.name, spec);
+        }
+    }
 }
 
 /// Returns the labels whose last change since a revision was part of a release.

@@ -164,6 +164,7 @@ fn to_volume(saved: &SavedVolume) -> RestoredVolume {
         source: saved.name.clone(),
         replicas: saved.replicas.clone(),
         dump_service,
+        adoption: None,
     }
 }
 

@@ -66,6 +66,17 @@ impl Volumes for FakeEngine {
         Ok(())
     }
 
+    async fn adopt_host_path(
+        &self,
+        name: &str,
+        _: model::VolumeId,
+        stack: &str,
+        path: &str,
+    ) -> Result<(), Error> {
+        self.record(format!("adopt {path} as volume {name} of {stack}"));
+        Ok(())
+    }
+
     async fn remove_volume_if(&self, name: &str, condition: RemovalCondition) -> Result<(), Error> {
         self.record(format!("remove volume {name} if {} {:?}", condition.id.bits(), condition.generation));
         Ok(())
