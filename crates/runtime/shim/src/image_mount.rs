@@ -2,7 +2,8 @@
 
 use std::cmp::Reverse;
 use std::fs::File;
-use std::path::Path;
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
 
 use libc::MS_PRIVATE;
 use nix::mount::MsFlags;
@@ -30,10 +31,12 @@ pub(crate) fn mount_images(
         let dir = paths.images().join(prepared_mounts.len().to_string());
         // The lowest layer is added even if it is empty: without a writable layer, overlayfs requires at least two.
         let (files, mountpoints) = (dir.join("files"), dir.join("mountpoints"));
-        for dir in [&files, &mountpoints] {
+        let top = dir.join("top");
+        for dir in [&files, &mountpoints, &top] {
             std::fs::create_dir_all(dir)
                 .map_err(|error| SetupError::io(format!("create directory {}", dir.display()), error))?;
         }
+        let mut lower: Vec<&Path> = layers.iter().chain([&mountpoints]).map(AsRef::as_ref).collect();
         let source = subpath.as_deref().unwrap_or(Path::new(""));
         // A missing subpath must not become an empty directory.
         if layers.iter().any(|layer| layer.join(source).is_dir()) {
@@ -43,15 +46,16 @@ pub(crate) fn mount_images(
                 targets.chain(inline_files).filter(|(target, _)| **target != mount.target)
             {
                 if let Ok(inner) = target.strip_prefix(&mount.target) {
-                    create_mountpoint(
-                        &mountpoints,
-                        &Path::new("/").join(source).join(inner),
-                        mountpoint_type,
-                    )?;
+                    let path = source.join(inner);
+                    let is_removed = has_whiteout(layers, &path);
+                    if is_removed && lower[0] != top {
+                        lower.insert(0, &top);
+                    }
+                    let layer = if is_removed { &top } else { &mountpoints };
+                    create_mountpoint(layer, &Path::new("/").join(path), mountpoint_type)?;
                 }
             }
         }
-        let lower: Vec<&Path> = layers.iter().chain([&mountpoints]).map(AsRef::as_ref).collect();
         rootfs::mount_overlay(&files, &lower, "", MsFlags::MS_RDONLY)?;
         let failed = |error| SetupError::io(format!("mount an image at {}", mount.target.display()), error);
         let opened = prepared_mount::open_source(&files, subpath.as_deref())?;
@@ -65,7 +69,13 @@ pub(crate) fn mount_images(
     Ok(())
 }
 
-/// Creates the mount point of a nested mount in the lowest layer, where the files of the image hide it.
+/// Returns `true` if the image has removed a path, which would also hide a mount point in the lowest layer.
+fn has_whiteout(layers: &[PathBuf], path: &Path) -> bool {
+    let topmost = |path: &Path| layers.iter().find_map(|layer| layer.join(path).symlink_metadata().ok());
+    path.ancestors().filter_map(topmost).any(|metadata| metadata.file_type().is_char_device())
+}
+
+/// Creates the mount point of a nested mount in an added layer. In the lowest one, the files of the image hide it.
 fn create_mountpoint(layer: &Path, path: &Path, mountpoint_type: MountpointType) -> Result<(), SetupError> {
     let root =
         File::open(layer).map_err(|error| SetupError::io(format!("open {}", layer.display()), error))?;
