@@ -26,6 +26,7 @@ fn listed_members() -> BTreeMap<&'static str, BTreeSet<String>> {
             files.get_mut(file).unwrap().insert(format!("{}.{member}", name.trim()));
         }
     }
+    files.remove("removed");
     files
 }
 

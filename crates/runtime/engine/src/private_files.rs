@@ -1,42 +1,37 @@
-//! The private files of project archives. They are restricted only in a container whose programs all run as one known user.
+//! The private files of project archives, which only their owner can read.
 //!
-//! Many entry points start as root and then switch to a user that nothing declares. For them, the files stay public.
+//! They have the owner that they had on the client, as under Compose, unless the user of a container could not read them then.
 
 use std::collections::BTreeSet;
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use container::{MountKind, Spec};
 use container_config::mounts::{Mount, MountSource};
-use model::ProjectArchive;
 use privilege::capability::CapabilitySet;
+use project_archive::Unpacked;
 
 use crate::engine::run_blocking;
+use crate::project_volumes::project_source;
 use crate::{Engine, Error};
 
 /// The directory of a container with its copies of private files: a layer for each archive.
 const LAYERS: &str = "private-files";
 
-/// A mounted project archive that has private files.
+/// A project archive that has private files.
 pub(crate) struct PrivateUpload {
-    layer: PathBuf,
+    unpacked: Unpacked,
     paths: Vec<String>,
 }
 
 impl Engine {
-    /// Returns the layer of a project archive and its private files, or `None` if it has none or is not on this host. Blocks.
+    /// Returns `None` if a project archive has no private files, or is not on this host. Blocks.
     fn private_upload(&self, source: &str) -> Option<PrivateUpload> {
-        let mut unpacked = self.unpacked_archive(source).ok()?;
+        let unpacked = self.unpacked_archive(source).ok()?;
         let paths = unpacked.private_files().ok().filter(|paths| !paths.is_empty())?;
-        let layer = unpacked.layers.pop()?;
-        Some(PrivateUpload { layer, paths })
-    }
-
-    /// Returns the private files of the source of a project volume. Blocks.
-    pub(crate) fn private_paths(&self, source: &str) -> Vec<String> {
-        self.private_upload(source).map(|upload| upload.paths).unwrap_or_default()
+        Some(PrivateUpload { unpacked, paths })
     }
 
     /// Returns the archives with private files among some mounts.
@@ -52,51 +47,66 @@ impl Engine {
         run_blocking(move || names.iter().filter_map(|name| engine.private_upload(name)).collect()).await
     }
 
-    /// Covers the private files of mounted archives with copies that only this user can read. The container is defined.
-    pub(crate) async fn add_private_layers(
+    /// Lets the user of a defined container read the private files of its uploads and project volumes.
+    pub(crate) async fn assign_private_files(
         &self,
         spec: &mut Spec,
+        mounts: &[Mount],
         uploads: Vec<PrivateUpload>,
         uid: u32,
     ) -> Result<(), Error> {
+        if uid == 0 && is_unrestricted(spec) {
+            return Ok(());
+        }
         for (index, upload) in uploads.into_iter().enumerate() {
             let top = self.containers().directory(&spec.id).join(LAYERS).join(index.to_string());
             for mount in &mut spec.mounts {
                 if let MountKind::Image { layers, .. } = &mut mount.kind
-                    && layers.contains(&upload.layer)
+                    && *layers == upload.unpacked.layers
                 {
                     layers.insert(0, top.clone());
                 }
             }
             run_blocking(move || upload.copy_to(&top, uid)).await?;
         }
-        Ok(())
+        let (engine, mounts) = (self.clone(), mounts.to_vec());
+        run_blocking(move || mounts.iter().try_for_each(|mount| engine.assign_in_volume(mount, uid))).await
+    }
+
+    fn assign_in_volume(&self, mount: &Mount, uid: u32) -> Result<(), Error> {
+        let MountSource::Volume { name, subpath, .. } = &mount.source else { return Ok(()) };
+        let Some(upload) = project_source(mount).and_then(|it| self.private_upload(it)) else {
+            return Ok(());
+        };
+        let mut files = Vec::new();
+        for path in upload.paths.iter().filter(|path| Path::new(path).starts_with(subpath)) {
+            files.push((path.clone(), upload.unpacked.path(path).metadata()?.uid()));
+        }
+        Ok(self.volumes().assign_private_files(name, &files, uid)?)
     }
 }
 
 impl PrivateUpload {
     fn copy_to(&self, top: &Path, uid: u32) -> io::Result<()> {
         DirBuilder::new().recursive(true).mode(0o700).create(top)?;
-        for path in &self.paths {
-            // A source that is a single file has the empty path.
-            let path: PathBuf = Path::new(ProjectArchive::CONTENT).join(path).components().collect();
+        for entry in &self.paths {
+            let path = Unpacked::path_in_layer(entry);
             for directory in path.ancestors().skip(1).map(|directory| top.join(directory)) {
                 fs::create_dir_all(&directory)?;
                 fs::set_permissions(directory, Permissions::from_mode(0o755))?;
             }
             let copy = top.join(&path);
-            fs::copy(self.layer.join(&path), &copy)?;
+            fs::copy(self.unpacked.path(entry), &copy)?;
             chown(&copy, Some(uid), None)?;
+            // Archives of format 6 have public modes.
             fs::set_permissions(&copy, Permissions::from_mode(fs::metadata(&copy)?.mode() & 0o700))?;
         }
         Ok(())
     }
 }
 
-/// Returns the user with which a container starts, unless its programs can switch to another one.
-pub(crate) fn sole_user(spec: &Spec, uid: Option<u32>) -> Option<u32> {
-    let capabilities =
-        CapabilitySet::for_container(&spec.capabilities_add, &spec.capabilities_drop, spec.privileged)
-            .ok()?;
-    uid.filter(|uid| *uid != 0 || !capabilities.contains("SETUID"))
+/// Returns `true` if root can read the files of others, and become their owner. After `cap_drop: [ALL]`, it can do neither.
+fn is_unrestricted(spec: &Spec) -> bool {
+    CapabilitySet::for_container(&spec.capabilities_add, &spec.capabilities_drop, spec.privileged)
+        .is_ok_and(|it| it.contains("DAC_OVERRIDE") && it.contains("SETUID"))
 }

@@ -6,7 +6,7 @@ use container_config::mounts::{Mount, MountSource};
 use model::{EMPTY_PROJECT_SOURCE, ProjectArchive};
 use volume::{CreateOptions, VolumeId};
 
-use crate::private_files::{PrivateUpload, sole_user};
+use crate::private_files::PrivateUpload;
 use crate::record::Record;
 use crate::{Engine, Error};
 
@@ -36,7 +36,7 @@ impl Engine {
     }
 
     /// Adapts the files of the project to the user of a defined container, which is about to get `spec`. Creates the paths
-    /// that it mounts from project volumes, makes them writable, and restricts private files.
+    /// that it mounts from project volumes, makes them writable, and assigns private files.
     pub(crate) async fn prepare_project_paths(
         &self,
         record: &Record,
@@ -50,15 +50,12 @@ impl Engine {
             return Ok(());
         }
         let engine = self.clone();
-        let sole_user = sole_user(spec, uid);
-        if let Some(uid) = sole_user {
-            self.add_private_layers(spec, uploads, uid).await?;
+        if let Some(uid) = uid {
+            self.assign_private_files(spec, &mounts, uploads, uid).await?;
         }
         crate::engine::run_blocking(move || {
             for mount in &mounts {
                 if let MountSource::Volume { name, subpath, .. } = &mount.source {
-                    let private = engine.private_paths(project_source(mount).unwrap_or_default());
-                    engine.volumes().restrict_private_files(name, private, sole_user)?;
                     let writer = uid.filter(|_| !mount.read_only);
                     engine.volumes().prepare_project_path(name, Path::new(subpath), writer)?;
                 }

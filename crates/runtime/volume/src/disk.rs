@@ -18,7 +18,6 @@ use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde::{Deserialize, Serialize};
 
 use crate::identity::Identity;
-use crate::private_files::SoleUser;
 use crate::{Error, Volume, identity, name, options};
 
 const DATA: &str = "_data";
@@ -29,7 +28,7 @@ const POPULATING: &str = "filling";
 const DELIVERING: &str = "delivering";
 /// The files that deliveries have put in a project volume.
 const MANIFEST: &str = "delivered.json";
-/// The only user that has mounted a project volume, and its private files.
+/// A record that only format 6 has written.
 const SOLE_USER: &str = "sole-user.json";
 /// A marker file of the volumes that are reported to the cluster.
 const REPORTED: &str = "reported";
@@ -62,11 +61,6 @@ pub(crate) struct StagingDir {
 impl StagingDir {
     pub(crate) fn data(&self) -> PathBuf {
         self.path.join(DATA)
-    }
-
-    /// Records that no user has mounted the volume yet.
-    pub(crate) fn create_sole_user(&self) -> Result<(), Error> {
-        write_json(&self.path.join(SOLE_USER), &SoleUser::default())
     }
 }
 
@@ -294,21 +288,6 @@ impl Disk {
 
     pub(crate) fn write_manifest(&self, name: &str, files: &[ProjectFile]) -> Result<(), Error> {
         write_json(&self.root.join(name).join(MANIFEST), &files)
-    }
-
-    /// Returns `None` if the volume has had several users, or unknown ones.
-    pub(crate) fn read_sole_user(&self, name: &str) -> Option<SoleUser> {
-        serde_json::from_slice(&fs::read(self.root.join(name).join(SOLE_USER)).ok()?).ok()
-    }
-
-    pub(crate) fn write_sole_user(&self, name: &str, record: &SoleUser) -> Result<(), Error> {
-        write_json(&self.root.join(name).join(SOLE_USER), record)
-    }
-
-    pub(crate) fn remove_sole_user(&self, name: &str) -> Result<(), Error> {
-        let path = self.root.join(name).join(SOLE_USER);
-        fs::remove_file(&path).map_err(Error::file("remove", &path))?;
-        sync(&self.root.join(name))
     }
 
     pub(crate) fn end_delivery(&self, name: &str) -> Result<(), Error> {

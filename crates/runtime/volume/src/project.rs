@@ -33,7 +33,6 @@ impl Volumes {
         let staging = self.disk.staging_dir()?;
         let data = staging.data();
         make_writable(&data).map_err(Error::file("create", &data))?;
-        staging.create_sole_user()?;
         if let Some(content) = content {
             copy_tree(content, &data).map_err(Error::file("copy", content))?;
         }

@@ -66,28 +66,23 @@ fn first_writer_owns_its_path_and_others_can_write() {
 }
 
 #[test]
-fn private_file_is_restricted_until_a_second_user_mounts_its_volume() {
+fn private_file_passes_to_the_first_user_that_could_not_read_it() {
     let host = Host::new();
-    let (volumes, content) = (host.open(), project(&host));
-    let cases: [(&[Option<u32>], _); 6] = [
-        (&[Some(33)], (33, 0o600)),
-        (&[Some(0), Some(0)], (0, 0o600)),
-        (&[None], (0, 0o644)),
-        (&[None, Some(33)], (0, 0o644)),
-        (&[Some(33), None], (0, 0o644)),
-        (&[Some(33), Some(472), Some(33)], (0, 0o644)),
-    ];
-    for (index, (users, expected)) in cases.into_iter().enumerate() {
-        let name = format!("data{index}");
-        let volume = volumes.create_project_volume(&name, BTreeMap::new(), Some(&content)).unwrap();
-
-        for user in users {
-            volumes.restrict_private_files(&name, vec!["conf/a".into(), "removed".into()], *user).unwrap();
-        }
-
-        let metadata = fs::metadata(volume.mount_point.join("conf/a")).unwrap();
-        assert_eq!((metadata.uid(), metadata.mode() & 0o7777), expected, "{users:?}");
+    let volumes = host.open();
+    let data = volumes.create_project_volume("data", BTreeMap::new(), None).unwrap().mount_point;
+    for (name, uid, mode) in [("delivered", 1000, 0o600), ("published", 1000, 0o644), ("written", 7, 0o600)] {
+        fs::write(data.join(name), "").unwrap();
+        fs::set_permissions(data.join(name), fs::Permissions::from_mode(mode)).unwrap();
+        std::os::unix::fs::chown(data.join(name), Some(uid), None).unwrap();
     }
+    let files = ["delivered", "published", "written", "removed"].map(|name| (name.to_owned(), 1000));
+
+    for user in [33, 472] {
+        volumes.assign_private_files("data", &files, user).unwrap();
+    }
+
+    let owners = ["delivered", "published", "written"].map(|name| data.join(name).metadata().unwrap().uid());
+    assert_eq!(owners, [33, 1000, 7]);
 }
 
 #[test]
