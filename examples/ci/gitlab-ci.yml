@@ -3,6 +3,8 @@
   stage: deploy
   image: buildpack-deps:bookworm-scm
   timeout: 20m
+  variables:
+    GIT_SUBMODULE_STRATEGY: recursive     # the runner checks out the files of Git LFS by itself
   before_script:
     - prefix=$(mktemp -d)
     - curl -fsSL -o "$prefix/install.sh" "${DROVER_RELEASE_URL:?}/install.sh"

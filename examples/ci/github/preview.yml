@@ -22,6 +22,8 @@ jobs:
         uses: actions/checkout@v5
         with:
           persist-credentials: false      # keeps the token out of the build context
+          lfs: true
+          submodules: recursive
 
       # The name of a branch may contain shell syntax, so the script gets it as a variable.
       # The hash distinguishes names such as fix/a and fix-a.

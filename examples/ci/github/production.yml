@@ -18,6 +18,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false      # keeps the token out of the build context
+          lfs: true
+          submodules: recursive
 
       - name: Install Drover
         env:

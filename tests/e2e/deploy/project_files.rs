@@ -113,19 +113,20 @@ fn deploy_monitoring_as_a_user(lab: &Lab, project: &Path) {
 }
 
 #[test]
-fn private_files_are_restricted_where_the_user_is_known() {
+fn private_files_stay_private() {
     const FILE: &str = "
 x-service: &service {image: nginx, entrypoint: [sleep, '1000'], stop_grace_period: 0s}
 services:
   user: {<<: *service, user: www-data, volumes: ['./key:/key:ro', './conf:/conf:ro', './own:/data']}
-  fixed: {<<: *service, cap_drop: [SETUID], volumes: ['./key:/key:ro', './conf:/conf:ro', './shared:/data']}
+  fixed: {<<: *service, cap_drop: [ALL], volumes: ['./key:/key:ro', './conf:/conf:ro', './fixed:/data']}
   root: {<<: *service, volumes: ['./key:/key:ro', './conf:/conf:ro', './shared:/data']}";
     let dir = tempfile::tempdir().unwrap();
     write(dir.path(), "shop.yaml", FILE);
     write(dir.path(), "conf/tls/public", "text");
-    for name in ["key", "conf/tls/key", "own/key", "shared/key"] {
+    for name in ["key", "conf/tls/key", "own/key", "fixed/key", "shared/key"] {
         write(dir.path(), name, "text");
         fs::set_permissions(dir.path().join(name), Permissions::from_mode(0o600)).unwrap();
+        std::os::unix::fs::chown(dir.path().join(name), Some(1234), None).unwrap();
     }
     let lab = Lab::start_hiding("private-files", 1, 0, &[dir.path()]);
     let [drover, _] = Client::both(&lab, "m1");
@@ -135,14 +136,56 @@ services:
 
     let paths = "/key /conf/tls/key /data/key /conf/tls/public";
     for (service, expected) in [
-        ("user", "www-data:600 www-data:600 www-data:600 root:644"),
-        ("fixed", "root:600 root:600 root:644 root:644"),
-        ("root", "root:644 root:644 root:644 root:644"),
+        ("user", "33:600 33:600 33:600 0:644"),
+        ("fixed", "0:600 0:600 0:600 0:644"),
+        ("root", "1234:600 1234:600 1234:600 0:644"),
     ] {
-        let modes = drover.run(&format!("exec shop_{service}.1 stat -c %U:%a {paths}")).success();
+        let modes = drover.run(&format!("exec shop_{service}.1 stat -c %u:%a {paths}")).success();
         assert_eq!(Vec::from_iter(modes.split_whitespace()).join(" "), expected, "{service}");
         drover.run(&format!("exec shop_{service}.1 cat {paths}")).prints(&["texttexttexttext"]);
     }
+}
+
+#[test]
+fn edit_from_a_sparse_checkout_stores_only_the_edit() {
+    const FILE: &str = "
+services:
+  web:
+    image: nginx
+    entrypoint: [sleep, '1000']
+    stop_grace_period: 0s
+    volumes: ['./site:/site:ro', './app:/app', 'cache:/site/cache']
+volumes: {cache: }";
+    let dir = tempfile::tempdir().unwrap();
+    write(dir.path(), "shop.yaml", FILE);
+    for source in ["site", "app"] {
+        write(dir.path(), &format!("{source}/media/large"), &source.repeat(2_000_000));
+        for name in ["index", "old", "cache/keep"] {
+            write(dir.path(), &format!("{source}/{name}"), "first");
+        }
+    }
+    let lab = Lab::start_hiding("incremental-archives", 1, 0, &[dir.path()]);
+    let [drover, _] = Client::both(&lab, "m1");
+    drover.load("nginx");
+    let sh = |script: &str| lab.workstation("m1", dir.path(), script);
+    let commit = "git add -A && git -c user.name=a -c user.email=a@a.test commit -qm a";
+    sh(&format!("git init -q && {commit}")).success();
+    shop(&lab, dir.path(), "deploy").success();
+    let large_files =
+        || lab.sh("m1", "find $(drover info -f '{{.DockerRootDir}}')/images -name large | wc -l").success();
+    assert_eq!(large_files().trim(), "2");
+
+    let edit = "echo second | tee site/index app/index && rm -r site/old app/old site/cache";
+    sh(&format!("{edit} && {commit} && git sparse-checkout set --no-cone '/*' '!large'")).success();
+    shop(&lab, dir.path(), "deploy").success();
+
+    assert_eq!(large_files().trim(), "2");
+    for source in ["/site", "/app"] {
+        let script = format!("cd {source} && cat index && ls -d cache media/large && test ! -e old");
+        drover.run(&format!("exec shop_web.1 sh -c '{script}'")).prints(&["second"]);
+    }
+    sh("echo [ >.git/config").success();
+    shop(&lab, dir.path(), "deploy").fails_with(&["git ", "bad config"]);
 }
 
 #[test]

@@ -14,6 +14,7 @@ mod context;
 mod display;
 pub mod image;
 mod image_names;
+mod lfs;
 mod output;
 mod placement;
 mod request;
@@ -23,6 +24,7 @@ mod stack;
 mod values;
 
 pub use command::{Arguments, run};
+pub use lfs::{is_lfs_pointer, lfs_pointers};
 pub use placement::Placement;
 pub use sources::digest_of_sources;
 pub use stack::{BuildLog, BuiltImage, TagMode, build_stack, inspect_images};

@@ -66,10 +66,12 @@ pub struct ClientQueries {
     pub sources: BTreeSet<SourceQuery>,
     /// The secret to put in archives.
     pub salt: String,
-    /// The active format of the cluster, from which clients of format 6 derive that of archives.
+    /// The active format of the cluster, from which clients derive that of archives.
     pub format: u32,
     /// The paths that are mounted where an image keeps its database.
     pub database_paths: Vec<PathBuf>,
+    /// The archives that the services have of these `sources`; null for a volume whose archive is unknown.
+    pub running_archives: BTreeMap<PathBuf, Option<String>>,
     /// The archives whose entries are needed.
     pub files: BTreeSet<String>,
 }

@@ -122,6 +122,8 @@ pub struct StackImages {
     /// This and `checkout` are those of a [`model::StackBuild`].
     pub sources: String,
     pub checkout: String,
+    /// The pointers of Git LFS in the contexts of builds, by the names of their images.
+    pub lfs_pointers: BTreeMap<String, Vec<PathBuf>>,
     /// The answers to [`crate::ClientQueries::images`]; null if the registry has failed.
     pub resolved: BTreeMap<String, Option<PinnedImage>>,
 }
@@ -164,6 +166,8 @@ pub struct ProjectFacts {
     pub paths: BTreeMap<PathBuf, LocalPath>,
     /// The answers to [`crate::ClientQueries::sources`].
     pub sources: Vec<PackedSource>,
+    /// The pointers of Git LFS in those `sources`.
+    pub lfs_pointers: BTreeSet<PathBuf>,
     /// The answers to [`crate::ClientQueries::files`].
     pub files: BTreeMap<String, Vec<ProjectFile>>,
 }

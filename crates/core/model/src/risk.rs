@@ -99,6 +99,8 @@ risks! {
     OmittedFile = "omitted-file",
     /// A value changes or is cut short, since a variable has no value.
     UnsetVariable = "unset-variable",
+    /// A mount or an image gets a pointer of Git LFS in the place of a file.
+    LfsPointer = "lfs-pointer",
 }
 
 impl Risk {
@@ -136,6 +138,7 @@ impl Risk {
                 | Self::LocalDatabase
                 | Self::OmittedFile
                 | Self::UnsetVariable
+                | Self::LfsPointer
         )
     }
 

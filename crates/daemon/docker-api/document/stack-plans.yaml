@@ -71,8 +71,8 @@ components:
         Configs: {type: array, items: {type: object}, description: Like `Secrets`.}
         Definitions: {type: object, additionalProperties: {type: string}, description: 'The place of each object in the files, by a key such as `secret shop_key`. `Prune` keeps these objects.'}
         InterpretedVariables: {type: array, items: {type: array, items: {type: string}}, description: 'The lines of env files whose value is not literal, each with its result.'}
-        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that only a build or a running service can provide. Unless `ForcesBuilds` is set, the plan may skip the builds of `Pullable` names, and those that another `Checkout` has made of the same `Sources`.'}
-        Project: {type: object, description: 'The bind mounts, what the client has at their sources, and the archives that it has made of them.'}
+        Images: {type: object, description: '`Resolve` is `always`, `changed` or `never`. `Resolved` and `Built` map names to an `Image` with its `Platforms`, or to null. `Buildable` lists names, and `DefaultNames` those that only a build or a running service can provide. Unless `ForcesBuilds` is set, the plan may skip the builds of `Pullable` names, and those that another `Checkout` has made of the same `Sources`. `LfsPointers` lists the pointers of Git LFS in the context of each build.'}
+        Project: {type: object, description: 'The bind mounts, what the client has at their sources, the archives that it has made of them, and the `LfsPointers` in these.'}
         Origin: {type: object, nullable: true, description: 'The Git remote or directory of the `Project`, the paths of the compose `Files` in it, and the `InactiveServices` of other profiles.'}
         PlainServices: {type: array, items: {type: string}, description: 'The services without `restart`, `deploy`, ports and routes. New ones get the restart condition `on-failure`.'}
         Prune: {type: boolean, description: 'Whether all objects that the files do not define are removed. If absent, only the services that the same `Origin` has defined before are removed.'}
@@ -84,7 +84,7 @@ components:
       type: object
       description: The plan of a deployment. Its texts are lines for the user.
       properties:
-        Queries: {type: object, description: 'What the client has to find out first: `Images` to resolve, `Sources` to pack, and the `Files` of archives.'}
+        Queries: {type: object, description: 'What the client has to find out first: `Images` to resolve, `Sources` to pack, with their `RunningArchives`, and the `Files` of archives.'}
         Refusals: {type: array, items: {type: string}}
         MissingBuilds: {type: array, items: {type: string}, description: The services that cannot be deployed without their builds.}
         PulledImages: {type: array, items: {type: string}, description: 'The names whose builds are skipped, since their registry provides the image.'}

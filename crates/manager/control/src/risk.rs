@@ -185,6 +185,7 @@ fn settings(risk: Risk, spec: &ServiceSpec) -> Option<String> {
         | Risk::TraefikSettings
         | Risk::FileConflict
         | Risk::LocalDatabase
+        | Risk::LfsPointer
         | Risk::OmittedFile
         | Risk::UnsetVariable
         | Risk::UnplannedRun

@@ -91,6 +91,7 @@ impl Planner<'_> {
             self.accept_copies(&mut change.spec);
         }
         let files = self.project_files(&mut changes, &removed);
+        self.add_running_archives();
         for change in &mut changes {
             let written = change.spec.clone();
             self.pin_images(change);
@@ -106,10 +107,9 @@ impl Planner<'_> {
         self.check_progress()?;
 
         let order = services::write_order(&changes);
-        let facts = RiskFacts {
-            deployment: Some(Arc::new(files.deployment(changes.iter().map(|change| &change.spec)))),
-            ..RiskFacts::default()
-        };
+        let mut deployment = files.deployment(changes.iter().map(|change| &change.spec));
+        deployment.risks.extend(changes.iter().filter_map(|change| self.lfs_risk(change)));
+        let facts = RiskFacts { deployment: Some(Arc::new(deployment)), ..RiskFacts::default() };
         let mut trial = try_services(dry_run.clone(), &changes, &order, &facts);
         let assessment = control::assess(&initial, &removed, &trial.writes, &trial.view);
         let records = self.decide_on_risks(assessment, &changes, &unwritten);

@@ -90,7 +90,7 @@ struct Deployment {
 pub(super) async fn run(context: &mut Context, arguments: Arguments) -> Result<()> {
     let (began, options) = (Instant::now(), &arguments.options);
     let mut planning = Planning::load(context, options).await?;
-    let commit = git::commit(planning.directory()).await;
+    let commit = git::commit(planning.directory()).await?;
     arguments.complete(&mut planning.request, commit.unwrap_or_default());
     planning
         .build(context, options.build_node.as_deref(), options.build_log(arguments.quiet), TagMode::Assign)

@@ -131,7 +131,7 @@ impl ComposeFileOptions {
         let request = self.for_stack(context, &name, LoadRequest { builds, ..request }, &host).await?;
         let project = self.project(context, &request, &host)?;
         let stack = convert(context, &project, &name, &host)?;
-        let origin = origin::describe(&request, &stack).await;
+        let origin = origin::describe(&request, &stack).await?;
         Ok((stack, origin))
     }
 }

@@ -11,28 +11,26 @@ use format::escape;
 use super::git;
 
 /// Returns the origin of the files of a request, or `None` if one of them is a stream.
-pub(super) async fn describe(request: &LoadRequest, stack: &Stack) -> Option<ProjectOrigin> {
-    let mut files = Vec::new();
-    for file in &request.files {
-        let path = request.dir.join(file);
-        if !path.is_file() || path.starts_with("/dev") {
-            return None;
-        }
-        files.push(path.parent()?.canonicalize().ok()?.join(path.file_name()?));
-    }
-    let dir = files.first()?.parent()?;
+pub(super) async fn describe(request: &LoadRequest, stack: &Stack) -> Result<Option<ProjectOrigin>> {
+    let resolve = |file: &PathBuf| {
+        let path = Some(request.dir.join(file)).filter(|path| path.is_file() && !path.starts_with("/dev"))?;
+        Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
+    };
+    let files: Vec<PathBuf> = request.files.iter().map(resolve).collect::<Option<_>>().unwrap_or_default();
+    let Some(dir) = files.first().and_then(|file| file.parent()) else { return Ok(None) };
     let (work_tree, remote) = tokio::join!(git::work_tree(dir), git::remote(dir));
+    let (work_tree, remote) = (work_tree?, remote?);
     // Without a repository, the same command in another copy of the project has to find the files by these paths.
-    let is_below = request.files.first()?.is_relative() && dir.starts_with(&request.dir);
+    let is_below = request.files[0].is_relative() && dir.starts_with(&request.dir);
     let root = work_tree.as_deref().unwrap_or(if is_below { request.dir.as_path() } else { dir });
-    Some(ProjectOrigin {
+    Ok(Some(ProjectOrigin {
         project: remote.map_or_else(|| root.display().to_string(), |url| repository(&url)),
         files: files
             .iter()
             .map(|file| file.strip_prefix(root).unwrap_or(file).display().to_string())
             .collect(),
         inactive_services: stack.inactive_services.clone(),
-    })
+    }))
 }
 
 /// Returns the host and the path of a Git remote, which are the same for all protocols and credentials.
@@ -59,7 +57,7 @@ pub(super) async fn default_files(
         result => result?,
     };
     let nearest = request.files.first().and_then(|file| Some(request.dir.join(file).parent()?.to_owned()));
-    let root = git::work_tree(&request.dir).await.or(nearest).unwrap_or_else(|| request.dir.clone());
+    let root = git::work_tree(&request.dir).await?.or(nearest).unwrap_or_else(|| request.dir.clone());
     choose(stack, &record, request, &root)
 }
 

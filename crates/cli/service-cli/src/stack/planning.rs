@@ -63,6 +63,8 @@ impl Planning {
         let is_restricted = placement.as_ref().is_ok_and(Placement::is_restricted);
         let checkout = format!("{is_restricted} {}", self.stack.project_mounts.dir.display());
         self.request.images.checkout = Digest::of(checkout.as_bytes()).short();
+        let pointers = self.stack.builds.iter().map(|it| (it.names[0].clone(), build_cli::lfs_pointers(it)));
+        self.request.images.lfs_pointers = pointers.filter(|(_, paths)| !paths.is_empty()).collect();
         self.request.images.sources = sources.clone().unwrap_or_default();
         let plan = self.fetch(context, Route::new(self.path("plan"))).await?;
         if !plan.refusals.is_empty() {
@@ -138,8 +140,9 @@ impl Planning {
             self.unresolved.extend(result.err().map(|unresolved| (name.clone(), unresolved)));
         }
         for query in &queries.sources {
-            self.request.project.sources.push(self.archives.pack(query, queries).await);
+            self.request.project.sources.push(self.archives.pack(context, query, queries).await);
         }
+        self.request.project.lfs_pointers.clone_from(&self.archives.lfs_pointers);
         for archive in &queries.files {
             self.request.project.files.insert(archive.clone(), self.archives.files(archive));
         }
@@ -169,7 +172,7 @@ pub(super) async fn print_changes(
     is_quiet: bool,
 ) {
     if let Some(Release { commit: running, user, .. }) = &plan.running
-        && let Some(commit) = git::commit(dir.clone()).await
+        && let Ok(Some(commit)) = git::commit(dir.clone()).await
         && *running != commit
         && git::lacks_commit(dir, running).await
     {

@@ -1,18 +1,23 @@
 //! Reads the sources of a project's mounts on this computer, and uploads their archives.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
 use client::{Context, Route};
 use compose::Stack;
 use engine_json::{
-    ClientQueries, LocalPath, PackedSource, PathKind, ProjectArchives, ProjectFile, SourceContent,
-    SourceQuery,
+    ArchiveBase, ClientQueries, LocalPath, PackedSource, PathKind, ProjectArchives, ProjectFile,
+    SourceContent, SourceQuery,
 };
-use project_archive::{FILE_NAME, Packed, Tree, tree};
+use image_reference::{Digest, ProjectArchive};
+use model::FormatVersion;
+use project_archive::{Entry, FILE_NAME, Packed, Source, Tree, tree};
+use serde::de::DeserializeOwned;
+use tempfile::TempDir;
 
 use super::git::FileStatuses;
 use super::volume_source::{VolumeSource, has_database_files, is_sqlite};
@@ -31,32 +36,53 @@ pub(super) fn inspect(path: &Path) -> LocalPath {
     }
 }
 
-/// The archives of one command, by their names.
+/// The archives of one command.
 pub(super) struct Archives {
     stack: String,
+    /// The [`ProjectFile::origin`] of files outside of a checkout.
+    origin: Option<String>,
     /// The paths whose content may be sent to the cluster.
     allowed: Vec<PathBuf>,
     mounted: Vec<PathBuf>,
-    packed: BTreeMap<String, Packed>,
+    /// By their names.
+    packed: BTreeMap<String, Upload>,
+    /// The directories with files from outside of a sparse checkout, which the uploads read.
+    checked_out: Vec<TempDir>,
+    /// The packed files that are pointers of Git LFS.
+    pub lfs_pointers: BTreeSet<PathBuf>,
+}
+
+struct Upload {
+    packed: Packed,
+    /// The archive whose lowest layer it shares.
+    base: Option<String>,
 }
 
 impl Archives {
     pub(super) fn new(stack: &Stack) -> Self {
         Self {
             stack: stack.name.clone(),
+            origin: identity(&stack.project_mounts.dir),
             allowed: stack.project_mounts.allowed.clone(),
             mounted: stack.project_mounts.mounts.iter().map(|mount| mount.source.clone()).collect(),
             packed: BTreeMap::new(),
+            checked_out: Vec::new(),
+            lfs_pointers: BTreeSet::new(),
         }
     }
 
     pub(super) fn files(&self, archive: &str) -> Vec<ProjectFile> {
-        self.packed.get(archive).map(|packed| packed.files.clone()).unwrap_or_default()
+        self.packed.get(archive).map(|upload| upload.packed.files.clone()).unwrap_or_default()
     }
 
     /// Answers one of the `queries`. The manager decides what follows from an error.
-    pub(super) async fn pack(&mut self, query: &SourceQuery, queries: &ClientQueries) -> PackedSource {
-        let mut source = PackedSource {
+    pub(super) async fn pack(
+        &mut self,
+        context: &Context,
+        query: &SourceQuery,
+        queries: &ClientQueries,
+    ) -> PackedSource {
+        let mut answer = PackedSource {
             query: query.clone(),
             kind: tree::kind(&query.path),
             archive: None,
@@ -64,56 +90,147 @@ impl Archives {
             omission: None,
             error: None,
         };
-        let packed = match query.content {
-            SourceContent::Empty => self.pack_tree(&tree::empty(), queries).map(Some),
-            SourceContent::ReadOnly => self.pack_read_only(&query.path, queries).map(Some),
-            SourceContent::NewVolume | SourceContent::ExistingVolume => {
-                self.pack_volume(&mut source, queries).await
-            }
-        };
-        match packed {
-            Ok(packed) => {
-                source.archive = packed.as_ref().map(|packed| packed.archive.to_string());
-                self.packed.extend(source.archive.clone().zip(packed));
-            }
-            Err(error) => source.error = Some(format!("{error:#}")),
+        if let Err(error) = self.pack_source(context, &mut answer, queries).await {
+            answer.error = Some(format!("{error:#}"));
         }
-        source
+        answer
     }
 
-    fn pack_read_only(&self, path: &Path, queries: &ClientQueries) -> Result<Packed> {
-        self.pack_tree(&tree::read(path, &self.allowed)?, queries)
-    }
-
-    fn pack_tree(&self, content: &Tree, queries: &ClientQueries) -> Result<Packed> {
-        Ok(project_archive::pack(&self.stack, &queries.salt, content)?)
-    }
-
-    /// Returns `None` if there are no files.
-    async fn pack_volume(
-        &self,
-        source: &mut PackedSource,
+    /// Gives the answer its archive, unless a volume would get no files.
+    async fn pack_source(
+        &mut self,
+        context: &Context,
+        answer: &mut PackedSource,
         queries: &ClientQueries,
-    ) -> Result<Option<Packed>> {
-        if source.kind == PathKind::Missing {
-            return Ok(None);
+    ) -> Result<()> {
+        let SourceQuery { path, content } = answer.query.clone();
+        let is_volume = matches!(content, SourceContent::NewVolume | SourceContent::ExistingVolume);
+        if is_volume && answer.kind == PathKind::Missing {
+            return Ok(());
         }
-        let root = &source.query.path.clone();
-        let file_name = root.file_name().filter(|_| !root.is_dir()).map(|name| name.to_string_lossy());
-        let statuses =
-            FileStatuses::read(root.parent().filter(|_| file_name.is_some()).unwrap_or(root)).await;
-        let is_new = source.query.content == SourceContent::NewVolume;
+        let git = FileStatuses::read(&path).await?;
+        let mut tree = self.read(answer, &git, queries)?;
+        let running = queries.running_archives.get(&path);
+        if let Some(running) = running {
+            tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
+        }
+        if is_volume && (tree.is_empty() || tree == tree::empty()) {
+            return Ok(());
+        }
+        for (name, entry) in &tree {
+            if matches!(entry, Entry::File { source, .. } if build_cli::is_lfs_pointer(source)) {
+                self.lfs_pointers.insert(path.join(name).components().collect());
+            }
+        }
+        let (stack, salt) = (self.stack.clone(), queries.salt.clone());
+        let is_format_6 = queries.format < FormatVersion::V7.number();
+        let mut source = Source { stack, salt, tree, is_format_6, ..Source::default() };
+        if is_volume {
+            let is_file = !path.is_dir();
+            if is_file {
+                source.tree = tree::single_file(FILE_NAME, source.tree);
+            }
+            let status_of = |name: &String| (name.clone(), git.of(if is_file { "" } else { name.as_str() }));
+            source.statuses = source.tree.keys().map(status_of).collect();
+            // Omitted files would count as deleted.
+            source.origin =
+                self.origin.clone().filter(|_| !git.has_repository() && answer.omission.is_none());
+        }
+        let upload = self.smallest_upload(context, &source, running.and_then(Option::as_deref)).await?;
+        let name = upload.packed.archive.to_string();
+        answer.archive = Some(name.clone());
+        self.packed.insert(name, upload);
+        Ok(())
+    }
+
+    fn read(
+        &self,
+        answer: &mut PackedSource,
+        statuses: &FileStatuses,
+        queries: &ClientQueries,
+    ) -> Result<Tree> {
+        let root = &answer.query.path.clone();
+        let is_new = match answer.query.content {
+            SourceContent::Empty => return Ok(tree::empty()),
+            SourceContent::ReadOnly => return Ok(tree::read(root, &self.allowed)?),
+            SourceContent::NewVolume => true,
+            SourceContent::ExistingVolume => false,
+        };
         let (allowed, mounted, databases) = (&self.allowed, &self.mounted, &queries.database_paths);
-        let volume = VolumeSource { root, allowed, statuses: &statuses, mounted, databases, is_new };
-        let mut content = volume.read(source)?;
-        if content.is_empty() || content == tree::empty() {
-            return Ok(None);
+        Ok(VolumeSource { root, allowed, statuses, mounted, databases, is_new }.read(answer)?)
+    }
+
+    /// Returns the files of the running archive that the commit has, but not this checkout. They are no deletions.
+    async fn absent_files(
+        &mut self,
+        context: &Context,
+        git: &FileStatuses,
+        running: Option<&str>,
+    ) -> Result<Tree> {
+        if git.sparse.is_empty() && git.absent_submodules.is_empty() {
+            return Ok(Tree::new());
         }
-        if file_name.is_some() {
-            content = tree::single_file(FILE_NAME, content);
+        let files: Option<Vec<ProjectFile>> = self.ask_cluster(context, running, "").await?;
+        // If the running files are unknown, any may be among them.
+        let paths =
+            files.as_ref().map(|files| BTreeSet::from_iter(files.iter().map(|file| file.path.as_str())));
+        let has_files = |submodule: &&String| {
+            let is_inside =
+                |path: &&str| *path != submodule.as_str() && Path::new(path).starts_with(submodule);
+            paths.as_ref().is_none_or(|paths| paths.iter().any(is_inside))
+        };
+        if let Some(submodule) = git.absent_submodules.iter().find(has_files) {
+            bail!(
+                "the submodule ./{submodule} in it is not checked out, so its files would be removed: run `git \
+                 submodule update --init --recursive`"
+            );
         }
-        let status_of = |path: &str| statuses.of(file_name.as_deref().unwrap_or(path));
-        Ok(Some(project_archive::pack_with_git_status(&self.stack, &queries.salt, &content, status_of)?))
+        let is_running = |name: &&String| paths.as_ref().is_none_or(|paths| paths.contains(name.as_str()));
+        let names: Vec<&String> = git.sparse.iter().filter(is_running).collect();
+        if names.is_empty() {
+            return Ok(Tree::new());
+        }
+        let dir = tempfile::tempdir().context("create a temporary directory")?;
+        let tree = git.check_out(&names, dir.path()).await?;
+        self.checked_out.push(dir);
+        Ok(tree)
+    }
+
+    /// Packs only the differences from the base of the running archive, if that saves enough.
+    async fn smallest_upload(
+        &self,
+        context: &Context,
+        source: &Source,
+        running: Option<&str>,
+    ) -> Result<Upload> {
+        let whole = source.pack()?;
+        let running = running.filter(|name| *name != whole.archive.to_string());
+        if !source.is_format_6
+            && !whole.is_small()
+            && let Some(base) = self.ask_cluster::<ArchiveBase>(context, running, "/base").await?
+            && let Some(packed) = source.pack_over(&base, &whole)?
+        {
+            return Ok(Upload { packed, base: running.map(str::to_owned) });
+        }
+        Ok(Upload { packed: whole, base: None })
+    }
+
+    /// Reads a route of an archive. Returns `None` without one, or if it is lost.
+    async fn ask_cluster<T: DeserializeOwned>(
+        &self,
+        context: &Context,
+        archive: Option<&str>,
+        suffix: &str,
+    ) -> Result<Option<T>> {
+        let Some(archive) = archive.and_then(ProjectArchive::parse) else { return Ok(None) };
+        match context.engine.get(self.route(&format!("{}{suffix}", archive.digest()))).await {
+            Err(error) if error.is_not_found() => Ok(None),
+            result => Ok(Some(result?)),
+        }
+    }
+
+    fn route(&self, name: &str) -> Route {
+        Route::new(format!("/drover/stacks/{}/archives/{name}", self.stack))
     }
 
     /// Uploads those of these archives that the cluster lacks. Each has its path in the project.
@@ -125,17 +242,27 @@ impl Archives {
         if needed.is_empty() {
             return Ok(());
         }
-        let route = |name: &str| Route::new(format!("/drover/stacks/{}/archives/{name}", self.stack));
         let all = ProjectArchives { archives: needed.keys().cloned().collect() };
-        let missing: ProjectArchives = context.engine.post(route("missing"), &all).await?;
-        for (source, packed) in
+        let missing: ProjectArchives = context.engine.post(self.route("missing"), &all).await?;
+        for (source, Upload { packed, base }) in
             missing.archives.iter().filter_map(|it| needed.get(it).zip(self.packed.get(it)))
         {
             context.console.write_line(&format!("Uploading {source}"))?;
-            let route = route(&packed.archive.digest().to_string());
+            let mut route = self.route(&packed.archive.digest().to_string());
+            if let Some(base) = base {
+                route = route.with("base", base);
+            }
             let upload = context.engine.upload(route, "application/x-tar", packed.reader());
             upload.await.with_context(|| format!("upload {source}"))?;
         }
         Ok(())
     }
+}
+
+/// Returns a text that differs for each other copy of a directory, also on another computer with the same name and path.
+fn identity(dir: &Path) -> Option<String> {
+    let metadata = dir.metadata().ok()?;
+    let created = metadata.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
+    let text = format!("{} {} {}", metadata.ino(), created.unwrap_or_default().as_nanos(), dir.display());
+    Some(Digest::of(text.as_bytes()).short())
 }

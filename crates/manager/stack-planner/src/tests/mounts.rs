@@ -112,3 +112,44 @@ async fn written_host_path_is_bound_to_the_only_node_with_files() {
     assert_eq!(one.writes[0].spec.labels.get(label::HOST_DIRECTORIES.name).unwrap(), "/srv/site");
     assert!(several.contains("missing-directory") && several.contains(": a, b"), "{several}");
 }
+
+#[tokio::test]
+async fn lfs_pointer_that_a_service_would_get_is_refused_until_it_is_accepted() {
+    let manager = TestManager::new().await;
+    for (mounted, built_image, upload, is_accepted, is_refused) in [
+        ("/srv/site/logo.png", "", None, false, true),
+        ("/srv/site/logo.png", "", None, true, false),
+        ("/srv/site/logo.png", "", Some(false), false, false),
+        ("/srv/other/logo.png", "", None, false, false),
+        ("", "app:1", None, false, true),
+        ("", "other:1", None, false, false),
+    ] {
+        let mut request = site("/srv", true, upload);
+        request.project.lfs_pointers.insert(mounted.into());
+        if !built_image.is_empty() {
+            request.images.built.insert(built_image.into(), None);
+            request.images.lfs_pointers.insert(built_image.into(), vec!["/srv/site/logo.png".into()]);
+        }
+        request.accept_risks.extend(is_accepted.then(|| "lfs-pointer".to_owned()));
+
+        let refusal = plan_with(&manager, request, &["a"], &[]).await.err();
+
+        assert_eq!(refusal.is_some(), is_refused, "{mounted} {built_image}: {refusal:?}");
+        assert!(refusal.is_none_or(|text| text.contains("lfs-pointer") && text.contains("site/logo.png")));
+    }
+}
+
+#[tokio::test]
+async fn client_learns_the_archive_that_a_service_runs() {
+    let manager = TestManager::new().await;
+    let first = plan_with(&manager, site("/srv", true, None), &["a"], &[]).await.unwrap();
+    commit(&manager, &first).await.unwrap();
+    let observed = Observations { host_paths: Some(Vec::new()), ..Observations::default() };
+
+    let Outcome::Incomplete(queries) = outcome(&manager, &site("/home", true, None), &observed).await else {
+        panic!("the plan has no queries");
+    };
+
+    let archive = first.output.archives.keys().next().cloned();
+    assert_eq!(Vec::from_iter(queries.client.running_archives), [("/home/site".into(), archive)]);
+}

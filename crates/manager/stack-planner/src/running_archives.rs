@@ -1,0 +1,38 @@
+//! The archives that the services run, from which a client packs only the differences.
+
+use std::collections::BTreeMap;
+
+use engine_json::{Mount, ProjectMount, SourceContent};
+use image_reference::ProjectArchive;
+
+use crate::planner::Planner;
+
+impl Planner<'_> {
+    /// Tells the client the present archive of each path that it is to pack.
+    pub(crate) fn add_running_archives(&mut self) {
+        let mut archives = BTreeMap::new();
+        for query in &self.queries.client.sources {
+            let mounts = self.request.project.mounts.iter().filter(|mount| mount.source == query.path);
+            let running: Vec<&Mount> = mounts.filter_map(|mount| self.running_mount(mount)).collect();
+            let archive = running.iter().find_map(|mount| self.archive_of(mount));
+            let is_volume = query.content == SourceContent::ExistingVolume
+                && running.iter().all(|mount| mount.kind != "bind");
+            if archive.is_some() || is_volume {
+                archives.insert(query.path.clone(), archive);
+            }
+        }
+        self.queries.client.running_archives = archives;
+    }
+
+    fn running_mount(&self, mount: &ProjectMount) -> Option<&Mount> {
+        let service = self.current.services.iter().find(|service| service.spec.name == mount.service)?;
+        service.spec.task_template.container_spec.as_ref()?.mounts.iter().find(|it| it.target == mount.target)
+    }
+
+    fn archive_of(&self, mount: &Mount) -> Option<String> {
+        let of_volume =
+            mount.volume_options.as_ref().and_then(|it| it.labels.get(label::PROJECT_SOURCE.name));
+        let archive = ProjectArchive::parse(of_volume.unwrap_or(&mount.source))?;
+        archive.belongs_to(self.stack).then(|| archive.to_string())
+    }
+}
