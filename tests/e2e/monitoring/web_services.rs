@@ -252,11 +252,33 @@ fn stack_is_deployed_through_its_plan() {
     page.confirm("Roll back", &["drover stack rollback --to 1 shop"]);
     page.has_field("shop_web", ENVIRONMENT, "RELEASE=alpha");
 
+    store_variables(&page);
     look_without_permission_to_change(&page);
     edit_beside_another_client(&page);
     page.browser.click("Remove");
     page.confirm("Remove", &["service shop_web", "secret shop_key", "drover stack rm shop"]);
     page.shows("main", &["There are no stacks"]);
+}
+
+/// Ends without variables, and on the page on which it has begun.
+fn store_variables(page: &Session) {
+    page.browser.go("stacks/shop/variables");
+    page.browser.click("Import a .env");
+    page.fill("text", "RELEASE='a b'");
+    page.confirm("Store", &["drover stack env import shop"]);
+    page.shows("table", &["RELEASE"]);
+    page.browser.click("Change");
+    page.fill("value", "$gamma");
+    page.confirm("Store", &["RELEASE would be changed"]);
+    page.browser.audit("stack-variables");
+    assert!(!page.shows("table", &["RELEASE"]).contains("gamma"));
+    page.browser.click("Show values");
+    page.shows("table", &["$gamma"]);
+    page.lab.drover("m1", "stack env ls shop").prints(&["$gamma"]);
+    page.browser.click("Unset");
+    page.confirm("Unset", &["read .env again"]);
+    page.shows("main", &["There are no stored variables"]);
+    page.browser.go("stacks/shop/revisions");
 }
 
 #[test]

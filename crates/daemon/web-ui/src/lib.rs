@@ -124,6 +124,7 @@ const FILES: &[(&str, &[u8])] = files![
     "stacks/stack_table.js",
     "stacks/stack_view.js",
     "stacks/stacks.css",
+    "stacks/variables.js",
     "style.css",
     "styles/components.css",
     "styles/controls.css",

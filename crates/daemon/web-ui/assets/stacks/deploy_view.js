@@ -34,6 +34,11 @@ export class DeployView {
     this.values = { stack, compose: "", variables: "" };
   }
 
+  /** An export has the values of variables instead of references to them, so that an env file would change nothing. */
+  get takesVariables() {
+    return this.exportIndex === "";
+  }
+
   render() {
     const head = pageHead("Deploy a compose file", { parent: ["Stacks", href("stacks")], summary: "Nothing changes until you confirm the plan." });
     if (this.app.role === "view") return [head, emptyState("The role view cannot deploy.")];
@@ -42,6 +47,7 @@ export class DeployView {
 
   renderForm() {
     const { app, values, options } = this;
+    const stack = values.stack.trim();
     const ondragover = (/** @type {DragEvent} */ event) => void (event.dataTransfer?.types.includes("Files") && event.preventDefault());
     const ondrop = (/** @type {DragEvent} */ event) => {
       ondragover(event);
@@ -56,13 +62,14 @@ export class DeployView {
         "div",
         { class: "column" },
         field("Name of the stack", { ...bind(values, "stack"), readonly: this.exportIndex !== "" }),
-        field(`Variables (${ENV_FILE})`, { ...bind(values, "variables"), rows: 4, placeholder: "TAG=1.27" }, "textarea"),
+        this.takesVariables && field(`Variables (${ENV_FILE}), unless the stack has stored ones`, { ...bind(values, "variables"), rows: 4, placeholder: "TAG=1.27" }, "textarea"),
+        stack && element("a", { href: href("stacks", stack, "variables"), target: "_blank", key: "stored" }, "Open the stored variables"),
         field("Add files: compose, configs, secrets", { type: "file", multiple: true, onchange }),
         element("div", { class: "notices" }, this.renderFiles()),
         checkbox("Remove what is no longer in the file", options, "prune"),
         checkbox("Pin images to their digests", options, "pin"),
         checkbox("Send registry credentials to the cluster", options, "credentials"),
-        actionButton(app, "Show the plan", () => this.plan(), { class: "primary", disabled: !values.stack.trim() || !values.compose.trim() }),
+        actionButton(app, "Show the plan", () => this.plan(), { class: "primary", disabled: !stack || !values.compose.trim() }),
       ),
     );
   }
@@ -85,6 +92,7 @@ export class DeployView {
     for (const file of files) {
       if (file.size > FILE_BYTES_MAX) this.app.showError(`${file.name} exceeds ${bytes(FILE_BYTES_MAX)}: use the command line.`);
       else if (composeName.test(file.name)) this.values.compose = await file.text();
+      else if (file.name === ENV_FILE && !this.takesVariables) this.app.showError(`The export reads no ${ENV_FILE}: change the values in the compose file.`);
       else if (file.name === ENV_FILE) this.values.variables = await file.text();
       else this.files = [...this.files.filter(({ path }) => path !== file.name), { path: file.name, content: new Uint8Array(await file.arrayBuffer()) }];
     }
@@ -95,7 +103,8 @@ export class DeployView {
     const { values, options } = this;
     const text = (/** @type {string} */ path, /** @type {string} */ content) => ({ path, content: new TextEncoder().encode(content) });
     const compose = restoreDigests(restoreValues(values.compose, this.hidden), this.pinned);
-    const files = [...this.files, text(COMPOSE_FILE, compose), text(ENV_FILE, values.variables)];
+    const files = [...this.files, text(COMPOSE_FILE, compose)];
+    if (values.variables.trim()) files.push(text(ENV_FILE, values.variables));
     const Files = Object.fromEntries(files.map(({ path, content }) => [path.replace(/^\.\//, ""), base64(content)]));
     if (Object.keys(Files).length < files.length) throw new Error("Two files have the same path: change or remove one.");
     openPlanDialog(this.app, {

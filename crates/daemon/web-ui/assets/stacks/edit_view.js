@@ -48,7 +48,7 @@ export class EditView {
         actions: form && this.areValuesHidden && element("button", { onclick: () => this.showValues(form) }, "Show values"),
       }),
       loaded(this.form, (ready) => [
-        notice("This is the export of the running stack. <hidden …> keeps a value, and $$ is a dollar sign."),
+        notice("This is the export of the running stack, with the values of its variables. <hidden …> keeps a value, other text replaces it, and $$ is a dollar sign."),
         ready.renderForm(),
       ]),
     ];

@@ -50,6 +50,16 @@ export async function exportStack(Stack) {
 }
 
 /**
+ * Stores the variables of an env file, which the client reads as `stack deploy` would.
+ *
+ * @param {string} Stack
+ * @param {string} Text
+ */
+export function importVariables(Stack, Text) {
+  return run({ Command: "import", Stack, Text });
+}
+
+/**
  * Shows the plan of a deployment, and executes it unless the stack has changed since.
  *
  * @param {App} app

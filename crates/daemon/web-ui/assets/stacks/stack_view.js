@@ -13,6 +13,7 @@ import { serviceTable } from "../services/service_table.js";
 import { missingPage, tabbedPage } from "../services/tabbed_page.js";
 import { openRemoveDialog } from "./stack_actions.js";
 import { servicesByStack } from "./stack_table.js";
+import { VariablesView } from "./variables.js";
 
 /**
  * @typedef {import("../core/app.js").App} App
@@ -27,10 +28,16 @@ import { servicesByStack } from "./stack_table.js";
 export function openStack(app, route) {
   const { name } = route;
   const services = () => servicesByStack(app).get(name) ?? [];
+  if (services().length === 0 && route.tab === "variables") {
+    // Variables precede the first deployment, and outlast the stack.
+    const view = new VariablesView(app, name);
+    return { render: () => [pageHead(`Variables of ${name}`, { parent: ["Stacks", href("stacks")] }), ...view.render()] };
+  }
   if (services().length === 0) return missingPage("stack", name);
   return tabbedPage(route, () => head(app, name, services()), [
     ["", "Services", () => ({ render: () => members(app, services()) })],
     ["logs", "Log", () => new LogsView(app, { stack: name })],
+    ["variables", "Variables", () => new VariablesView(app, name)],
     ["revisions", "Revisions", () => ({ render: () => [revisions(app, "stack", name, name)] })],
   ]);
 }
