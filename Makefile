@@ -17,7 +17,7 @@ unexport RUSTFLAGS CARGO_ENCODED_RUSTFLAGS
 
 .PHONY: help demo shell clean-lab build install package release docs bench deny advisories
 .PHONY: test test-all test-system test-web test-clients test-release test-vm test-arm64 check fmt clippy tidy
-.PHONY: root programs-backups programs-bench $(PACKAGES) $(REQUIREMENTS)
+.PHONY: root programs-backups programs-secrets programs-bench $(PACKAGES) $(REQUIREMENTS)
 
 help: ## Show this list
 	@sed -n 's/^\([a-z-]*\):.*## \(.*\)/  make \1\t\2/p' $(MAKEFILE_LIST) | expand -t 22
@@ -39,9 +39,9 @@ test: requirements-build ## Test decisions and formats, run the simulation and, 
 
 check: fmt tidy clippy ## Check the format, the rules of the repository and the lints
 
-test-all: requirements-lab packages-test programs-backups fmt test test-web test-system ## Run `make test`, and the tests that need root or outside programs
+test-all: requirements-lab packages-test programs-backups programs-secrets fmt test test-web test-system ## Run `make test`, and the tests that need root or outside programs
 
-test-system: requirements-build requirements-lab packages-test programs-backups
+test-system: requirements-build requirements-lab packages-test programs-backups programs-secrets
 	@$(CARGO) xtask test --suite system
 
 # The web interface is written in JavaScript, with types in its comments.
@@ -52,7 +52,7 @@ test-clients: requirements-build requirements-lab packages-test packages-clients
 	./tests/scripts/with-programs.sh workflows actionlint examples/ci/github/*.yml
 	@./tests/runner.sh ./tests/scripts/with-programs.sh clients ./tests/scripts/with-cadvisor.sh ./tests/scripts/current-dockerd.sh $(CARGO) xtask test --suite clients
 
-test-release: root test-arm64 packages-test programs-backups ## Run the long tests, and those with the previous release and on arm64; needs root
+test-release: root test-arm64 packages-test programs-backups programs-secrets ## Run the long tests, and those with the previous release and on arm64; needs root
 	@FULL_SIZE=1 ./tests/scripts/previous-release.sh ./tests/scripts/current-dockerd.sh $(CARGO) xtask test --suite release
 	CARGO_INCREMENTAL=0 $(CARGO) test --locked --config crates/dev/simulation/profile.toml -p simulation --test long_runs -- --test-threads=1
 	CARGO="$(CARGO)" ./tests/scripts/mutations.sh
@@ -140,6 +140,10 @@ $(PACKAGES):
 # Debian 12 has a restic that is too old, and an rclone without an S3 server.
 programs-backups:
 	@./tests/scripts/with-programs.sh backups true
+
+# Debian has no SOPS, which a recipe of the manual uses.
+programs-secrets:
+	@./tests/scripts/with-programs.sh secrets true
 
 programs-bench: packages-bench programs-backups
 	@./tests/scripts/with-programs.sh clients ./tests/scripts/with-programs.sh nomad ./tests/scripts/current-dockerd.sh true

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh backups|clients|deny|docs|nomad|workflows COMMAND…
+# Runs a command with programs that Debian lacks, or has in old versions: with-programs.sh backups|clients|deny|docs|nomad|secrets|workflows COMMAND…
 # Unless all are on the PATH and recent enough, they are installed from conda-forge into the target directory.
 set -eu
 
-docker=29.5 traefik=3.7 deny=0.19 actionlint=1.7.7 restic=0.18 rclone=1.69 mdbook=0.5
+docker=29.5 traefik=3.7 deny=0.19 actionlint=1.7.7 restic=0.18 rclone=1.69 mdbook=0.5 sops=3.9
 case $1 in
 backups) programs='restic rclone' packages="restic>=$restic rclone>=$rclone" ;;
 clients) programs='docker docker-buildx docker-compose traefik ntfy' packages="docker-cli>=$docker docker-buildx>=0.34 docker-compose>=5.5 traefik=$traefik ntfy>=2.17" ;;
@@ -11,6 +11,7 @@ deny) programs=cargo-deny packages="cargo-deny=$deny" ;;
 docs) programs=mdbook packages="mdbook=$mdbook" ;;
 # Its version is not checked: only `bench start` runs it, without a network, since it checks for updates.
 nomad) programs=nomad packages='nomad=1.11' ;;
+secrets) programs='sops age-keygen' packages="go-sops>=$sops age" ;;
 workflows) programs='actionlint shellcheck' packages="actionlint>=$actionlint shellcheck" ;;
 *) echo "error: $1 is not a set of programs" >&2 && exit 2 ;;
 esac
@@ -37,6 +38,7 @@ has_recent() {
         rclone) is_at_least $rclone rclone version ;;
         cargo-deny) is_at_least $deny cargo-deny --version ;;
         mdbook) is_at_least $mdbook mdbook --version ;;
+        sops) is_at_least $sops sops --version --disable-version-check ;;
         actionlint) is_at_least $actionlint actionlint -version ;;
         esac || return
     done

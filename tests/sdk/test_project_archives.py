@@ -43,6 +43,14 @@ class ProjectArchives(TestCase):
         self.assertEqual(after["Salt"], before["Salt"])
         self.assertNotEqual(after["Salt"], other["Salt"])
 
+    def test_variables_are_stored_before_their_stack_exists(self) -> None:
+        path = "/drover/stacks/stored/env"
+        send(manager, "POST", path, json={"Set": {"A": "$1", "B": "2"}, "IsImport": True})
+
+        changed = send(manager, "POST", path, json={"Unset": ["B"]}).json()
+
+        self.assertEqual([changed, send(manager, "GET", path).json()], [{"Variables": {"A": "$1"}}] * 2)
+
     def test_uploaded_archive_is_listed_and_mounted_on_another_node(self) -> None:
         identifier, tar = archive(b"uploaded\n")
         name, path = f"{REPOSITORY}@{identifier}", f"{ARCHIVES}/{identifier}"

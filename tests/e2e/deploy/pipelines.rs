@@ -3,6 +3,7 @@
 pub mod compose_examples;
 mod release_server;
 mod runner;
+mod variables;
 
 use std::path::Path;
 use std::{fs, thread};
@@ -26,6 +27,7 @@ fn workflows_deploy_the_tutorial_and_its_previews_as_the_role_deploy() {
     let setup = setup.replace("m1.example.com", &lab.address("m1").to_string());
     lab.workstation("m1", home.path(), &format!("set -e\n{setup}")).success();
     compose_examples::deploy_all(&lab, runner);
+    variables::deploy_without_env_file(&lab, runner);
 
     let previews = thread::scope(|scope| {
         let github = scope.spawn(|| runner.run_github("preview", Event::Push(BRANCH)));

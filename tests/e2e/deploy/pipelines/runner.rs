@@ -122,6 +122,6 @@ fn text(value: &Value) -> &str {
     value.as_str().unwrap()
 }
 
-fn search_path() -> String {
+pub(super) fn search_path() -> String {
     std::env::var("PATH").unwrap()
 }
