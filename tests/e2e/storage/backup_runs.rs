@@ -103,7 +103,9 @@ fn staging_is_refreshed_from_production() {
 #[test]
 fn removed_stack_returns_with_its_services_secrets_and_files() {
     let shop = Shop::deploy("backup-removed");
+    shop.sh("echo KEY=saved | drover stack env import shop -").success();
     shop.write_and_back_up("saved");
+    shop.sh("drover stack env unset shop KEY").success();
     shop.sh("drover stack rm --detach=false shop && drover secret ls -q | xargs -r drover secret rm")
         .success();
     eventually("the volumes are unused", || {
@@ -118,6 +120,7 @@ fn removed_stack_returns_with_its_services_secrets_and_files() {
 
     assert_eq!(shop.in_tasks("cat /data/file"), "saved\nsaved");
     assert_eq!(shop.sh("drover exec shop_web.1 cat /site.conf /run/secrets/key").success(), "site\nkey");
+    assert_eq!(shop.sh("drover stack env ls --format '{{.Value}}' shop").success(), "saved");
     shop.sh("drover backup restore other").fails_with(&["stack other has no backup"]);
 }
 
