@@ -187,37 +187,3 @@ volumes: {cache: }";
     sh("echo [ >.git/config").success();
     shop(&lab, dir.path(), "deploy").fails_with(&["git ", "bad config"]);
 }
-
-#[test]
-fn node_without_a_read_only_host_path_mounts_its_fallback() {
-    let dir = tempfile::tempdir().unwrap();
-    let file = "services: {web: {image: nginx, volumes: ['./html:/html:ro'], deploy: {replicas: 0}}}";
-    write(dir.path(), "shop.yaml", file);
-    let lab = Lab::start_hiding("fallback-archives", 1, 1, &[dir.path()]);
-    let [drover, _] = Client::both(&lab, "m1");
-    drover.load("nginx");
-    let [first, second] = ["first upload", "second upload"].map(|text| {
-        write(dir.path(), "html/page", text);
-        shop(&lab, dir.path(), "deploy -d").success();
-        let format = "{{(index .Spec.TaskTemplate.ContainerSpec.Mounts 0).Source}}";
-        let archive = drover.run(&format!("service inspect --format '{format}' shop_web")).success();
-        format!("drover.project.fallbacks=/html={}", archive.trim())
-    });
-    let source = dir.path().join("on-node").display().to_string();
-    lab.sh("m1", &format!("mkdir {source} && echo host path > {source}/page")).success();
-    let page_on = |host: &str| {
-        lab.sh(host, "drover exec $(drover ps -q --filter name=site | head -n 1) cat /html/page").success()
-    };
-
-    let mount = format!("type=bind,source={source},target=/html,readonly");
-    let flags = "--mode global --update-monitor 100ms --stop-grace-period 0s";
-    drover
-        .run(&format!("service create --name site {flags} --label {first} --mount {mount} nginx"))
-        .success();
-
-    assert_eq!(["m1", "w1"].map(page_on).map(|page| page.trim().to_owned()), ["host path", "first upload"]);
-
-    drover.run(&format!("service update --label-add {second} site")).success();
-
-    assert_eq!(["m1", "w1"].map(page_on).map(|page| page.trim().to_owned()), ["host path", "second upload"]);
-}

@@ -95,18 +95,6 @@ catalogue! {
         example: "/var/lib/db=./data",
         summary: "set by `stack deploy`: the [relative sources](compose.md#files-of-the-project) of mounts",
     };
-    PROJECT_FALLBACKS = Label {
-        name: "drover.project.fallbacks",
-        object: Object::Service,
-        value: Type::Text("TARGET=ARCHIVE separated by commas, in which `,`, `=` and `%` are percent-encoded"),
-        since: FormatVersion::V6,
-        change: Change::ReplacesTasks,
-        flag: None,
-        compose_key: None,
-        example: "/conf=project.invalid/shop@sha256:34ca610eceebd1af76dede3a2a34c67552611e6bde988d6bbf67364e952c0180",
-        summary: "set by `stack deploy`: the [project archives](images.md#project-archives) for nodes that lack the sources \
-                  of read-only bind mounts",
-    };
     BACKUP_ENABLED = backup_option!("enabled", V5, Type::Boolean, "false",
         "`false` excludes its volumes from backups. `drover.backups.VOLUME.OPTION` sets any of these options for one volume");
     BACKUP_SCHEDULE = backup_option!("schedule", V5, Type::Text("a cron expression"), "@hourly",

@@ -109,9 +109,9 @@ pub const HOLD_FORMAT: &str = "drover-hold-format";
 /// The settings of format 6 that every cluster has now. Their labels stay while a cluster can go back to that format.
 pub const REMOVED_SETTINGS: [&str; 2] = ["drover.check_requests", "drover.refuse_risks"];
 
-/// Returns `true` if a label is one of the [`REMOVED_SETTINGS`].
-pub fn is_removed_setting(label: &str) -> bool {
-    REMOVED_SETTINGS.contains(&label)
+/// Returns `true` if a label of format 6 has no effect any more. Stored objects may still have it.
+pub fn is_removed(label: &str) -> bool {
+    REMOVED_SETTINGS.contains(&label) || label == "drover.project.fallbacks"
 }
 
 /// Returns `true` if a label of the cluster stores a setting, of this release or another.

@@ -33,7 +33,7 @@ enum Cause {
 /// Returns the first warnings about the labels of an object.
 pub fn warnings(object: Object, labels: &Labels) -> impl Iterator<Item = Warning<'_>> {
     reserved(labels)
-        .filter(|(name, _)| !crate::is_removed_setting(name))
+        .filter(|(name, _)| !crate::is_removed(name))
         .filter(move |(name, _)| {
             find(name).is_none_or(|label| ![object, Object::Imported].contains(&label.object))
         })

@@ -11,7 +11,7 @@ const MARKER: &str = "<!-- The rest is generated from crates/core/label/src/cata
 #[test]
 fn new_labels_and_route_options_have_an_unreleased_format_version() {
     let released = include_str!("released.txt").lines().filter(|line| !line.starts_with('#'));
-    let released = released.filter(|line| !line.split(' ').any(label::is_removed_setting));
+    let released = released.filter(|line| !line.split(' ').any(label::is_removed));
     let released: BTreeSet<String> = released.map(str::to_owned).collect();
 
     let earlier = CATALOGUE.iter().filter(|label| label.since <= FormatVersion::RELEASED);

@@ -47,7 +47,6 @@ mod node;
 pub mod node_attribute;
 mod one_off;
 mod placement;
-mod project_fallback;
 mod public_address;
 mod readiness;
 mod rebalance;
@@ -172,7 +171,6 @@ pub use node::{
 };
 pub use one_off::OneOff;
 pub use placement::{Constraint, Operator, Placement};
-pub use project_fallback::ProjectFallbacks;
 pub use readiness::{ExpectedPorts, LISTEN_TIMEOUT, Listeners, PortMove, PortSet};
 pub use rebalance::{Rebalance, RebalanceState, TaskMove};
 pub use registry_login::{RegistryLogin, choose_credentials};

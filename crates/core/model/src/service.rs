@@ -52,7 +52,7 @@ pub struct Service {
 impl Service {
     /// Returns the images that the service runs, or may run after a pending update or a rollback.
     pub fn images(&self) -> impl Iterator<Item = &str> {
-        self.stored_specs().flat_map(ServiceSpec::images_with_fallbacks)
+        self.stored_specs().flat_map(|spec| spec.task.images())
     }
 
     /// Returns `true` while an update or a rollback replaces tasks.

@@ -70,15 +70,13 @@ impl KeptImages {
 
     pub(crate) fn update_template(&mut self, before: Option<&TaskTemplate>, after: Option<&TaskTemplate>) {
         let Some(id) = before.or(after).map(|template| template.id) else { return };
-        let sides =
-            [before, after].map(|side| side.into_iter().flat_map(TaskTemplate::images_with_fallbacks));
+        let sides = [before, after].map(|side| side.into_iter().flat_map(|it| it.task.images()));
         self.update_referrer(id.service, Referrer::Template(id.version.0), sides);
     }
 
     pub(crate) fn update_revision(&mut self, before: Option<&Arc<Revision>>, after: Option<&Arc<Revision>>) {
         let Some(id) = before.or(after).map(|revision| revision.id) else { return };
-        let sides =
-            [before, after].map(|side| side.into_iter().flat_map(|it| it.spec.images_with_fallbacks()));
+        let sides = [before, after].map(|side| side.into_iter().flat_map(|it| it.spec.task.images()));
         self.update_referrer(id.service, Referrer::Revision(id.number), sides);
     }
 
@@ -105,8 +103,7 @@ impl View {
         let service = self.service(id);
         // Stronger reasons overwrite weaker ones.
         let mut needed = BTreeMap::new();
-        for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.images_with_fallbacks())
-        {
+        for image in self.revisions_of_service(id).flat_map(|revision| revision.spec.task.images()) {
             needed.entry(image).or_insert_with(|| match self.is_only_in_cluster(image) {
                 true => ImageNeed::Revision,
                 false => ImageNeed::History,
@@ -119,14 +116,14 @@ impl View {
             {
                 // The tasks of a removed service get no replacements.
                 let need = if service.is_some() { ImageNeed::Task } else { ImageNeed::History };
-                for image in template.images_with_fallbacks() {
+                for image in template.task.images() {
                     needed.entry(image).and_modify(|other| *other = need.max(*other)).or_insert(need);
                 }
             }
         }
         if let Some(service) = service {
             needed.extend(service.images().map(|image| (image, ImageNeed::Rollback)));
-            let active = service.active_specs().flat_map(|spec| spec.images_with_fallbacks());
+            let active = service.active_specs().flat_map(|spec| spec.task.images());
             needed.extend(active.map(|image| (image, ImageNeed::Spec)));
             for (version, image) in self.expanded_images(id) {
                 let need = match service.stored_versions().position(|stored| stored == version) {

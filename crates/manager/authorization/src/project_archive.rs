@@ -16,7 +16,7 @@ pub(crate) fn check_spec(scope: Scope<'_>, spec: &ServiceSpec) -> Result<(), Den
         ProjectArchive::parse(name)
             .is_some_and(|archive| stack_of(&spec.labels).is_none_or(|stack| !archive.belongs_to(stack)))
     };
-    match spec.images_with_fallbacks().find(is_foreign).filter(|_| scope.is_restricted()) {
+    match spec.task.images().find(is_foreign).filter(|_| scope.is_restricted()) {
         Some(name) => refuse(format!("uses {name}, the project files of another stack")),
         None => Ok(()),
     }

@@ -131,7 +131,6 @@ fn check_reserved_labels(labels: &ServiceLabels) -> Result<(), Denied> {
                 anonymous_volumes: _,
                 accepts_two_writers: _,
                 // Checked together with the mounted project archives.
-                project_fallbacks: _,
             },
         dependencies: _,
         project_paths: _,

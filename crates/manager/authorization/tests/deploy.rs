@@ -592,9 +592,6 @@ fn project_archives_of_other_stacks_are_refused() {
 
             check(&view, service, expected);
         }
-        let mut service = notation::service("shop_web stack=shop");
-        service.spec.labels.insert("drover.project.fallbacks".into(), format!("/conf={name}"));
-        check(&view, service, expected);
         assert_eq!(refusal(&view, Operation::AccessStack(stack)).is_empty(), expected.is_empty());
     }
 }

@@ -2,10 +2,7 @@
 
 use std::path::Path;
 
-use model::{
-    AnonymousVolumes, HostDirectories, Labels, Mount, MountKind, ProjectArchive, ProjectFallbacks, Risk,
-    ServiceSpec,
-};
+use model::{AnonymousVolumes, HostDirectories, Labels, Mount, MountKind, ProjectArchive, Risk, ServiceSpec};
 
 const DELIVERY: &str = "only `drover stack deploy` delivers edits, or changes that";
 
@@ -22,37 +19,27 @@ pub fn keep_settings(labels: &mut Labels, present: &ServiceSpec) {
 
 /// Returns `true` if a spec lacks the paths of the project, which only `docker stack deploy` drops.
 pub fn drops_project_paths(spec: &ServiceSpec, present: &ServiceSpec) -> bool {
-    let names = [label::PROJECT_PATHS.name, label::PROJECT_FALLBACKS.name];
-    let has_paths = |spec: &ServiceSpec| names.iter().any(|name| spec.labels.contains_key(*name));
+    let has_paths = |spec: &ServiceSpec| spec.labels.contains_key(label::PROJECT_PATHS.name);
     has_paths(present) && !has_paths(spec)
 }
 
 /// Like [`keep_settings`], for `docker stack deploy`. That client sends a relative source as a path of its own computer,
-/// which gets the project volume or the binding that has its data, or the uploaded files on nodes that lack it. Returns a
+/// which gets the project volume or the binding that has its data, or the uploaded files. Returns a
 /// warning for each project volume and upload.
 pub fn keep_project_data(spec: &mut ServiceSpec, present: &ServiceSpec) -> Vec<String> {
     let (extensions, mut warnings) = (present.labels.extensions(), Vec::new());
     let mut sources = extensions.project_paths.clone();
-    let mut fallbacks = ProjectFallbacks::default();
     for mount in spec.task.container.mounts.iter_mut().filter(|mount| is_bind(mount)) {
         let Some(earlier) = present.mounts().find(|it| it.target == mount.target) else { continue };
-        let uploaded = Some(&earlier.source).filter(|source| ProjectArchive::parse(source).is_some());
-        let archive = uploaded.or(extensions.task.project_fallbacks.0.get(&mount.target));
-        if let Some(archive) = archive.filter(|_| mount.read_only) {
-            fallbacks.0.insert(mount.target.clone(), archive.clone());
-            warnings.extend(uploaded.map(|_| {
-                format!(
-                    "service {}: nodes that lack {} keep the uploaded files: {DELIVERY}",
-                    spec.name, mount.source
-                )
-            }));
-        }
         let Some(source) = sources.0.get(&mount.target) else { continue };
         let suffix = source.trim_start_matches("../").trim_start_matches("./").trim_start_matches("~/");
-        if earlier.project_source().is_some() && Path::new(&mount.source).ends_with(suffix) {
+        let is_uploaded = mount.read_only && ProjectArchive::parse(&earlier.source).is_some();
+        if (is_uploaded || earlier.project_source().is_some()) && Path::new(&mount.source).ends_with(suffix) {
+            let location =
+                if is_uploaded { "uploaded".to_owned() } else { format!("in volume {}", earlier.source) };
             warnings.push(format!(
-                "service {}: {} is taken for {source}, which stays in volume {}: {DELIVERY}",
-                spec.name, mount.source, earlier.source
+                "service {}: {} is taken for {source}, which stays {location}: {DELIVERY}",
+                spec.name, mount.source
             ));
             *mount = Mount { read_only: mount.read_only, ..earlier.clone() };
         }
@@ -70,9 +57,6 @@ pub fn keep_project_data(spec: &mut ServiceSpec, present: &ServiceSpec) -> Vec<S
         keep_settings(labels, present);
         if !sources.0.is_empty() {
             labels.entry(label::PROJECT_PATHS.name.to_owned()).or_insert_with(|| sources.label_text());
-        }
-        if !fallbacks.0.is_empty() {
-            labels.entry(label::PROJECT_FALLBACKS.name.to_owned()).or_insert_with(|| fallbacks.label_text());
         }
         if !directories.is_empty() {
             labels

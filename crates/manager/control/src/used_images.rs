@@ -12,8 +12,7 @@ pub(crate) fn all(view: &View) -> BTreeMap<String, ImageNeed> {
     services.extend(view.templates().map(|template| template.id.service));
     services.extend(view.revisions().map(|revision| revision.id.service));
     let mut images = BTreeMap::new();
-    let queued =
-        view.queued_specs().flat_map(|spec| spec.images_with_fallbacks()).map(|name| (name, ImageNeed::Spec));
+    let queued = view.queued_specs().flat_map(|spec| spec.task.images()).map(|name| (name, ImageNeed::Spec));
     for (name, need) in services.into_iter().flat_map(|id| view.needed_images(id)).chain(queued) {
         let resolved = view.kept_image(name).into_iter().flat_map(|kept| kept.resolved.values());
         for name in resolved.map(|it| format!("{name}@{}", it.image)).chain([name.to_owned()]) {

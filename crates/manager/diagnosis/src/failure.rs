@@ -81,7 +81,7 @@ impl<'a> Failure<'a> {
                 && !view.has_filled_volumes(&spec.task, name)
                 && kept.is_some_and(|image| !image.holders().any(|holder| view.is_node_up(holder)))
         };
-        if self.cause == EndCause::ImageUnavailable && spec.images_with_fallbacks().any(is_lost_archive) {
+        if self.cause == EndCause::ImageUnavailable && spec.task.images().any(is_lost_archive) {
             return "deploy the stack again, which uploads the missing project files".to_owned();
         }
         if self.cause == EndCause::MissingBindSource

@@ -52,7 +52,7 @@ async fn raise_if_due(proposer: &Proposer, view: &View) -> Result<(), UpdateErro
     let next = view.format_status(proposer.now(), &unreachable).and_then(|status| status.next());
     let Some((format, cluster)) = next.zip(view.cluster()) else { return Ok(()) };
     let mut raised = Cluster { format, ..Cluster::clone(cluster) };
-    raised.spec.labels.edit(|labels| labels.retain(|name, _| !label::is_removed_setting(name)));
+    raised.spec.labels.edit(|labels| labels.retain(|name, _| !label::is_removed(name)));
     proposer.propose(vec![Change::Put(raised.into())]).await?;
     tracing::info!(%format, "raised the active format");
     // Older binaries ignore the field. This is the first entry with the new format, before which they stop.

@@ -159,7 +159,7 @@ fn confirm_copies(draft: &mut Draft, service: ServiceId, env: &Env<'_>) {
 /// Returns the log index at which a service has last asked for an image of its running or requested spec.
 fn requested_at(view: &View, service: &Service, id: KeptImageId) -> Option<Version> {
     let written_at = view.template_with_image(service.id, id)?.meta.version.max(service.spec_based_on);
-    let mut names = service.active_specs().flat_map(|spec| spec.images_with_fallbacks());
+    let mut names = service.active_specs().flat_map(|spec| spec.task.images());
     let is_expanded =
         view.kept_image_by_id(id).is_some_and(|image| image.expanded_from.contains(&service.template_id()));
     (is_expanded || names.any(|name| KeptImageId::of_image(name) == Some(id))).then_some(written_at)

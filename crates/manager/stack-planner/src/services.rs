@@ -39,7 +39,10 @@ impl ServiceChange<'_> {
         let Some(current) = self.current.map(|service| &service.spec) else { return };
         let spec = without_ids(&self.spec);
         let normalized = spec.clone().normalized_for(current).unwrap_or(spec);
-        let [from, to] = [without_ids(current), normalized].map(|spec| serde_json::json!(spec));
+        let mut current = without_ids(current);
+        // A label without effect is no reason for an update, which would run a job again.
+        current.labels.retain(|name, _| !label::is_removed(name) || normalized.labels.contains_key(name));
+        let [from, to] = [current, normalized].map(|spec| serde_json::json!(spec));
         self.differences.clear();
         diff_json(String::new(), &from, &to, &mut self.differences);
     }

@@ -37,7 +37,6 @@ mod overlays;
 mod platform_check;
 mod port_failures;
 mod port_takeover;
-mod project_fallbacks;
 mod project_volumes;
 mod proxied_services;
 mod proxy_subnets;
@@ -115,7 +114,6 @@ impl agent::Runtime for Runtime {
         let container = &assignment.spec.task.container;
         let image = self.image(&container.image, &assignment.spec.credentials_for(&container.image)).await?;
         self.image_gc.record_service(&assignment.spec.source_service().to_string(), image.id).await;
-        project_fallbacks::replace_missing_sources(Arc::make_mut(&mut assignment.spec)).await;
         self.pull_mounted_images(assignment.spec.source_service(), Arc::make_mut(&mut assignment.spec))
             .await?;
         let assignment = &assignment;

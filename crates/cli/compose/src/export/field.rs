@@ -65,6 +65,7 @@ pub(crate) fn labels(labels: &Value) -> Value {
     let mut labels = labels.as_object().cloned().unwrap_or_default();
     labels.retain(|name, _| {
         !is_image_label(name)
+            && !label::is_removed(name)
             && !IMPORT_LABELS.iter().any(|label| label.name == name)
             && ![NAMESPACE_LABEL, label::VERSION_OF.name, label::SCHEDULE_SOURCE.name]
                 .contains(&name.as_str())

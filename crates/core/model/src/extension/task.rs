@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Extensions, ParsedLabels, Reader, fencing};
-use crate::{AnonymousVolumes, LabelError, ProjectFallbacks, Risk, ServiceLabels};
+use crate::{AnonymousVolumes, LabelError, Risk, ServiceLabels};
 
 /// Long enough for most requests, and short enough to wait for.
 const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
@@ -29,7 +29,6 @@ pub struct TaskExtensions {
     pub anonymous_volumes: AnonymousVolumes,
     /// Set for a sidecar that may write beside the server of an exclusive directory.
     pub accepts_two_writers: bool,
-    pub project_fallbacks: ProjectFallbacks,
 }
 
 impl Extensions for TaskExtensions {
@@ -49,9 +48,6 @@ impl Extensions for TaskExtensions {
                 .unwrap_or_default(),
             accepts_two_writers: accepted_risks(reader)
                 .is_some_and(|risks| risks.contains(&Risk::TwoWriters)),
-            project_fallbacks: reader
-                .value(&label::PROJECT_FALLBACKS, ProjectFallbacks::parse)
-                .unwrap_or_default(),
         }
     }
 }

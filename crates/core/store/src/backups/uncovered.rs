@@ -125,10 +125,8 @@ fn unbound_mounts(view: &View, spec: &ServiceSpec) -> BTreeSet<(String, Uncovere
     let mut found = BTreeSet::new();
     let extensions = spec.labels.extensions();
     for mount in spec.mounts().filter(|mount| !mount.source.is_empty()) {
-        // The backup of the state has the uploaded files of a read-only host path.
-        let is_only_on_host = mount.host_path().is_some()
-            && extensions.project_paths.0.contains_key(&mount.target)
-            && !extensions.task.project_fallbacks.0.contains_key(&mount.target);
+        let is_only_on_host =
+            mount.host_path().is_some() && extensions.project_paths.0.contains_key(&mount.target);
         if mount.read_only && !is_only_on_host {
             continue;
         }

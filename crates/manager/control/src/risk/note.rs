@@ -99,9 +99,7 @@ pub(super) fn restore_command(view: &View, name: &str) -> Option<String> {
 fn replaced_archives(view: &View, spec: &ServiceSpec) -> Option<RiskFinding> {
     let uploaded =
         current_spec(view, spec)?.mounts().filter(|it| ProjectArchive::parse(&it.source).is_some());
-    let fallbacks = &spec.labels.extensions().task.project_fallbacks.0;
-    let replaced = uploaded
-        .filter(|it| !fallbacks.contains_key(&it.target) && binds(spec).any(|bind| bind.target == it.target));
+    let replaced = uploaded.filter(|it| binds(spec).any(|bind| bind.target == it.target));
     let targets = short_list(replaced.map(|it| it.target.clone()).collect())?;
     let text = format!("a host path replaces the uploaded files at {targets}");
     let remedy = "unless all its nodes have that path, upload the files with `drover stack deploy`";

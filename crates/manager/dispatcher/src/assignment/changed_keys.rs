@@ -215,7 +215,7 @@ impl<'a> Collector<'a> {
             self.keys.add_image(image);
         }
         for side in [self.before, self.after] {
-            for name in side.view.templates_of_service(service).flat_map(|it| it.images_with_fallbacks()) {
+            for name in side.view.templates_of_service(service).flat_map(|it| it.task.images()) {
                 if let Some(image) = self.after.view.kept_image(name) {
                     self.keys.add_image(image);
                 }

@@ -37,9 +37,7 @@ pub fn cluster_images(view: &View) -> Vec<HeldImage> {
         listing.add_kept(view, kept);
     }
     // A queued release has no keepers yet.
-    for archive in
-        view.queued_specs().flat_map(|spec| spec.images_with_fallbacks()).filter_map(ProjectArchive::parse)
-    {
+    for archive in view.queued_specs().flat_map(|spec| spec.task.images()).filter_map(ProjectArchive::parse) {
         listing.add(Storage::ImageStore, archive.digest(), &archive.to_string());
     }
     listing.images.into_values().collect()

@@ -276,20 +276,6 @@ fn update_places_no_task_in_a_group_without_its_image() {
 }
 
 #[test]
-fn fallback_archive_is_kept_and_delays_no_update() {
-    let archive = format!("project.invalid/shop@sha256:{}", "0".repeat(64));
-    let mut cluster =
-        TestCluster::parse(&format!("node a | node b | web drover.project.fallbacks=/conf={archive}"));
-    let service = web(&cluster);
-
-    cluster.run_stage(reconcile_images);
-
-    assert_eq!(cluster.view.kept_image(&archive).map(|image| image.keepers.len()), Some(2));
-    let mut awaited = cluster.view.kept_images_of(service.template_id(), &service.spec.task);
-    assert!(awaited.all(|(name, _)| name != archive));
-}
-
-#[test]
 fn mount_sources_are_kept_under_their_expanded_names() {
     for (words, placeholder, tag, count) in [
         ("x0", "Service.Name", "web", 1),

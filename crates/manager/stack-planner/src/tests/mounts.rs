@@ -153,3 +153,14 @@ async fn client_learns_the_archive_that_a_service_runs() {
     let archive = first.output.archives.keys().next().cloned();
     assert_eq!(Vec::from_iter(queries.client.running_archives), [("/home/site".into(), archive)]);
 }
+
+#[tokio::test]
+async fn label_of_former_fallback_archives_is_no_difference() {
+    let manager = TestManager::new().await;
+    deploy(&manager, &request(&[("web", json!({"Labels": {"drover.project.fallbacks": "/conf=archive"}}))]))
+        .await;
+
+    let output = deploy(&manager, &request(&[("web", json!({}))])).await;
+
+    assert_eq!(steps(&output), ["keep service shop_web"]);
+}
