@@ -141,14 +141,3 @@ fn allowed_path_admits_nothing_beside_it() {
         assert_eq!(stack.is_ok(), is_allowed, "{path}");
     }
 }
-
-#[test]
-fn host_paths_that_compose_would_create_are_listed_once() {
-    let file = "services:
-  a: {image: x, volumes: ['./data:/a', '/etc/localtime:/b', '/:/c', 'named:/d', '/srv/x:/e:ro,rslave']}
-  b: {image: x, volumes: ['/srv/x:/a', {type: bind, source: /y, target: /y, bind: {create_host_path: false}}]}";
-
-    let warning = fixture::project(&[("compose.yaml", file)]).unwrap().host_path_warning().unwrap();
-
-    assert!(warning.what.contains(": /srv/x. "), "{warning}");
-}

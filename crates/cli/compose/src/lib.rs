@@ -16,7 +16,6 @@ mod convert;
 mod default_files;
 pub mod export;
 mod host;
-mod host_paths;
 mod jobs;
 mod load;
 mod merge;

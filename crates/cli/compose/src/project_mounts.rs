@@ -7,13 +7,16 @@ use engine_json::ProjectMount;
 
 use crate::convert::object_name;
 use crate::host::HostEnvironment;
-use crate::host_paths::is_of_system;
-use crate::location::{Diagnostics, Location, Problem};
+use crate::location::{Diagnostics, Location};
 use crate::project::Project;
 use crate::yaml::Node;
 
 /// The key of `bind` by which a file chooses. Compose ignores keys with this prefix.
 pub(crate) const UPLOAD_KEY: &str = "x-ship";
+
+/// Directories whose content the operating system provides.
+const SYSTEM_DIRECTORIES: [&str; 9] =
+    ["/dev", "/etc", "/lib", "/proc", "/run", "/sys", "/usr", "/var/log", "/var/run"];
 
 /// The bind mounts for which a deployment decides where their files come from. Specs have them as host paths.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -27,8 +30,6 @@ pub struct ProjectMounts {
     pub mounts: Vec<ProjectMount>,
     /// The other bind mounts whose sources the nodes must have.
     pub host_paths: Vec<ProjectMount>,
-    /// The warning about `host_paths` if the nodes cannot be asked.
-    pub host_path_warning: Option<Problem>,
 }
 
 /// What identifies the sources of the project once all paths are absolute.
@@ -39,7 +40,7 @@ pub(crate) struct ProjectSources {
     /// Those of them that are relative to `home`.
     in_home: BTreeSet<Location>,
     home: Option<PathBuf>,
-    /// The directory in which absolute sources count too, such as those that `stack config` writes.
+    /// The directory in which absolute sources count too, since a stack may have them in project volumes already.
     dir: Option<PathBuf>,
 }
 
@@ -61,10 +62,10 @@ impl ProjectSources {
             if source.starts_with("~/") {
                 self.in_home.insert(mount.at.clone());
             }
-            if [".", "~/", "$PWD/", "$PWD:", "${PWD}", "${PWD:"]
-                .iter()
-                .any(|prefix| source.starts_with(prefix))
-            {
+            let prefixes = [".", "~/", "$PWD/", "$PWD:", "${PWD}", "${PWD:"];
+            // In the long syntax, a relative path needs no dot.
+            let is_plain = mount.text_of("type") == "bind" && !source.starts_with(['/', '$', '~']);
+            if is_plain || source == "$PWD" || prefixes.iter().any(|prefix| source.starts_with(prefix)) {
                 self.relative.insert(mount.at.clone());
             }
         }
@@ -74,7 +75,8 @@ impl ProjectSources {
     pub(crate) fn contains(&self, mount: &Node) -> bool {
         let source = mount.text_of("source");
         let path = Path::new(&source);
-        let is_inside = self.dir.as_ref().is_some_and(|dir| path.starts_with(dir)) && !is_of_system(path);
+        let is_of_system = SYSTEM_DIRECTORIES.iter().any(|dir| path.starts_with(dir));
+        let is_inside = self.dir.as_ref().is_some_and(|dir| path.starts_with(dir)) && !is_of_system;
         let has_choice = mount.get("bind").is_some_and(|bind| bind.get(UPLOAD_KEY).is_some());
         mount.text_of("type") == "bind"
             && !source.contains("{{")
@@ -106,6 +108,10 @@ impl Project {
             } else {
                 &mut host_paths
             };
+            let upload = option(UPLOAD_KEY).and_then(|upload| diagnostics.record_error(upload.boolean()));
+            // Only a host path can share mounts with the node.
+            let propagates =
+                option("propagation").and_then(Node::as_text).is_some_and(|it| !it.ends_with("private"));
             list.push(ProjectMount {
                 service: object_name(stack, key),
                 source: mount.text_of("source").into(),
@@ -113,8 +119,7 @@ impl Project {
                 is_read_only: matches!(mount.read("read_only", Node::boolean), Ok(Some(true))),
                 is_relative: self.sources.relative.contains(&mount.at),
                 home: self.sources.home.clone().filter(|_| self.sources.in_home.contains(&mount.at)),
-                has_host_options: option("create_host_path").is_some() || option("propagation").is_some(),
-                upload: option(UPLOAD_KEY).and_then(|upload| diagnostics.record_error(upload.boolean())),
+                upload: upload.or(propagates.then_some(false)),
                 location: mount.at.to_string(),
             });
         }
@@ -131,7 +136,6 @@ impl Project {
             allowed: boundary.allowed,
             mounts,
             host_paths,
-            host_path_warning: self.host_path_warning(),
         }
     }
 
@@ -160,7 +164,9 @@ services:
       - /p/absolute:/4
       - /srv:/5
       - ./{{.Task.Slot}}:/6
-      - {type: bind, source: /chosen, target: /7, bind: {x-ship: true}}";
+      - {type: bind, source: /chosen, target: /7, bind: {x-ship: true}}
+      - {type: bind, source: plain, target: /8}
+      - ./fuse:/9:rshared";
         let base = "services: {base: {image: x, volumes: ['./base:/0']}}";
         let included = "services: {b: {image: x, volumes: ['./b:/0']}}";
 
@@ -178,6 +184,8 @@ services:
             ("/p/default", true, None),
             ("/p/absolute", false, None),
             ("/chosen", false, Some(true)),
+            ("/p/plain", true, None),
+            ("/p/fuse", true, Some(false)),
             ("/p/sub/b", true, None),
         ];
         assert_eq!(found, expected);

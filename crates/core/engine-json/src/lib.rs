@@ -169,7 +169,7 @@ pub use stack_objects::StackObjects;
 pub use stack_plan::{
     ClientQueries, PlanAction, PlanEffects, PlanStep, PlannedMount, StackDeployment, StackPlan,
 };
-pub use stack_project::{DeploymentFacts, DirectoryFacts, MountFacts, StackProject, WrittenPath};
+pub use stack_project::{DeploymentFacts, StackProject, WrittenPath};
 pub use stack_request::{
     LocalPath, ObjectKind, Omission, PackedSource, PinnedImage, ProjectFacts, ProjectMount, ProjectOrigin,
     ResolveImage, SourceContent, SourceQuery, StackImages, StackObject, StackRequest,

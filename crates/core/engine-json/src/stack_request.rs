@@ -160,8 +160,6 @@ pub struct ProjectFacts {
     pub mounts: Vec<ProjectMount>,
     /// The other bind mounts whose sources the nodes must have.
     pub host_paths: Vec<ProjectMount>,
-    /// The warning about `host_paths` if the nodes cannot be asked.
-    pub host_path_warning: Option<String>,
     /// By the sources of `mounts`.
     pub paths: BTreeMap<PathBuf, LocalPath>,
     /// The answers to [`crate::ClientQueries::sources`].
@@ -185,9 +183,7 @@ pub struct ProjectMount {
     pub is_relative: bool,
     /// The home directory, if the source is written with `~`.
     pub home: Option<PathBuf>,
-    /// Set if the mount has `create_host_path` or `propagation`.
-    pub has_host_options: bool,
-    /// The value of `x-ship`.
+    /// The value of `x-ship`; `false` also for a mount with propagation.
     pub upload: Option<bool>,
     /// Its file, line and column.
     pub location: String,

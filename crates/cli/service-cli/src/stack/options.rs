@@ -137,7 +137,6 @@ fn project_facts(project: &ProjectMounts) -> ProjectFacts {
         compose_files: project.compose_files.iter().map(|file| as_text(file)).collect(),
         mounts: project.mounts.clone(),
         host_paths: project.host_paths.clone(),
-        host_path_warning: project.host_path_warning.as_ref().map(ToString::to_string),
         paths: project.mounts.iter().map(|it| (it.source.clone(), sources::inspect(&it.source))).collect(),
         ..ProjectFacts::default()
     }
