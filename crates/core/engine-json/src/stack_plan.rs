@@ -85,6 +85,9 @@ pub struct PlanStep {
     pub name: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<Difference>,
+    /// The image, routes, ports and volumes of a new service, a line for each kind.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub settings: Vec<String>,
     /// The tasks that are replaced. Present if there are `fields`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Vec<String>>,

@@ -108,6 +108,7 @@ components:
         Kind: {type: string, enum: [service, network, secret, config]}
         Name: {type: string}
         Fields: {type: array, items: {type: object}, description: 'Each changed `Field`, with its values `From` and `To`.'}
+        Settings: {type: array, items: {type: string}, description: 'The image, routes, ports and volumes of a new service, a line for each kind.'}
         Restarts: {type: array, items: {type: string}, description: The tasks that are replaced.}
         Rollout: {type: string, description: 'The order, pace and failure action with which they are replaced.'}
         ProjectMounts: {type: array, items: {type: object}, description: 'Each has `Source`, `Target`, `Description` and `Changes`.'}

@@ -96,6 +96,9 @@ impl<'a> Planner<'a> {
             Some(_) => PlanAction::Keep,
         };
         let mut step = PlanStep::new(action, ObjectKind::Service, &change.spec.name);
+        if change.current.is_none() {
+            step.settings = crate::summary::settings(&change.spec);
+        }
         if !change.differences.is_empty() {
             let replaces_tasks = change.differences.iter().any(Difference::replaces_tasks);
             step.restarts = Some(if replaces_tasks { self.task_names(&step.name) } else { Vec::new() });

@@ -56,6 +56,16 @@ fn changes(current: Option<&ServiceSpec>, spec: &ServiceSpec, builder: Option<&s
     lines.iter().map(|line| escape::line(&format!("{}: {line}", spec.name)).into_owned()).collect()
 }
 
+/// Describes a new service, so that its plan shows what the file has missed.
+pub(crate) fn settings(spec: &ServiceSpec) -> Vec<String> {
+    let mut lines = vec![format!("image: {}", abbreviated(spec.image()))];
+    for (kind, read) in [("routes", routes as Settings), ("ports", ports), ("volumes", volumes)] {
+        let items: Vec<String> = read(spec).into_keys().collect();
+        lines.extend((!items.is_empty()).then(|| format!("{kind}: {}", items.join(", "))));
+    }
+    lines.iter().map(|line| escape::line(line).into_owned()).collect()
+}
+
 /// Reads the values of one kind of setting, by their names.
 type Settings = fn(&ServiceSpec) -> BTreeMap<String, String>;
 
@@ -89,6 +99,18 @@ fn public_ports(spec: &ServiceSpec) -> BTreeMap<String, String> {
     public.map(|port| (port.to_string(), String::new())).collect()
 }
 
+fn ports(spec: &ServiceSpec) -> BTreeMap<String, String> {
+    let Ok(spec) = model::ServiceSpec::try_from(spec.clone()) else { return BTreeMap::new() };
+    spec.ports_with_host_ips().map(|port| (port.to_string(), String::new())).collect()
+}
+
+fn volumes(spec: &ServiceSpec) -> BTreeMap<String, String> {
+    let mounts = spec.task_template.container_spec.iter().flat_map(|container| &container.mounts);
+    let stored =
+        mounts.filter(|mount| matches!(mount.kind.as_str(), "volume" | "bind") && !mount.source.is_empty());
+    stored.map(|mount| (format!("{}:{}", mount.source, mount.target), String::new())).collect()
+}
+
 fn abbreviated(image: &str) -> String {
     match image.split_once("@sha256:") {
         Some((name, hex)) => format!("{name}@{}", hex.get(..format::SHORT_ID_LENGTH).unwrap_or(hex)),
@@ -113,6 +135,20 @@ mod tests {
             "EndpointSpec": {"Ports": [{"TargetPort": 80, "PublishedPort": port}]},
         });
         serde_json::from_value(spec).unwrap()
+    }
+
+    #[test]
+    fn new_service_shows_its_image_routes_ports_and_volumes() {
+        let mut spec = spec("app:1", &["KEY=live"], "key", "shop.test", 8080);
+        let mounts = json!([{"Type": "volume", "Source": "data", "Target": "/data"}, {"Type": "tmpfs", "Target": "/t"}]);
+        spec.task_template.container_spec.as_mut().unwrap().mounts = serde_json::from_value(mounts).unwrap();
+
+        let lines = settings(&spec);
+
+        assert_eq!(
+            lines,
+            ["image: app:1", "routes: http://shop.test", "ports: 8080:80/tcp", "volumes: data:/data"]
+        );
     }
 
     #[test]

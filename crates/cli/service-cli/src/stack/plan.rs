@@ -65,7 +65,7 @@ fn step_lines(step: &PlanStep) -> Vec<String> {
     if let Some(restarts) = step.restarts.as_ref().filter(|restarts| !restarts.is_empty()) {
         heading = format!("{heading}, restarts {}", restarts.join(" "));
     }
-    let mut details = Vec::new();
+    let mut details = step.settings.clone();
     if !step.rollout.is_empty() {
         details.push(step.rollout.clone());
     }
