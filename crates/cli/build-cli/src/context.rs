@@ -171,6 +171,16 @@ impl BuildContext {
         Self { files: Files::Url(url), name, text }
     }
 
+    /// Ignores a file, if it is in the directory of the context.
+    pub(crate) fn omit(&mut self, file: &Path) {
+        if let Files::Directory(directory, patterns) = &mut self.files
+            && let Ok(name) = file.strip_prefix(&directory.path)
+        {
+            *patterns = format!("{patterns}\n/{}\n", name.display());
+            directory.ignored = IgnorePatterns::parse(patterns);
+        }
+    }
+
     pub(crate) fn directory(&self) -> Option<&Path> {
         if let Files::Directory(directory, _) = &self.files { Some(&directory.path) } else { None }
     }

@@ -38,6 +38,7 @@ pub fn digest_of_sources(builds: &[Build]) -> Option<String> {
             // `read_context` reads these.
             dockerfile: _,
             dockerfile_inline: _,
+            omitted_file: _,
             // These provide access and resources, which differ between the users of the same sources.
             secrets: _,
             ssh: _,
@@ -112,6 +113,21 @@ mod tests {
     fn digest(dir: &Path) -> Option<String> {
         let (context, text) = (dir.display().to_string(), "FROM scratch".to_owned());
         digest_of_sources(&[Build { context, dockerfile_inline: Some(text), ..Build::default() }])
+    }
+
+    #[test]
+    fn omitted_file_is_not_in_the_context() {
+        let dir = tempfile::tempdir().unwrap();
+        let without_file = digest(dir.path());
+        let path = dir.path().join(".env");
+        fs::write(&path, "A=1").unwrap();
+        let (context, dockerfile_inline) =
+            (dir.path().display().to_string(), Some("FROM scratch".to_owned()));
+
+        let build = Build { context, dockerfile_inline, omitted_file: Some(path), ..Build::default() };
+
+        assert_eq!(digest_of_sources(&[build]), without_file);
+        assert_ne!(digest(dir.path()), without_file);
     }
 
     /// Returns the digest of a project after a write of one file.

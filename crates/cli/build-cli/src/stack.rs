@@ -146,10 +146,13 @@ async fn build_image(
 pub(crate) fn read_context(build: &Build) -> Result<BuildContext> {
     let text = build.dockerfile_inline.clone().map(String::into_bytes);
     let dockerfile = Some(if text.is_some() { "-".to_owned() } else { build.dockerfile.clone() });
-    let files = match source(&build.context) {
+    let mut files = match source(&build.context) {
         NamedContext::Directory(path) => BuildContext::read(path, dockerfile, text)?,
         NamedContext::Url(url) => BuildContext::remote(url, dockerfile, text),
     };
+    if let Some(file) = &build.omitted_file {
+        files.omit(file);
+    }
     Ok(files)
 }
 

@@ -35,6 +35,8 @@ pub struct Build {
     pub names: Vec<String>,
     /// An absolute path, or a URL.
     pub context: String,
+    /// A file that the context does not include, in addition to those of `.dockerignore`.
+    pub omitted_file: Option<PathBuf>,
     /// An absolute path, or a path below the URL.
     pub dockerfile: String,
     pub dockerfile_inline: Option<String>,

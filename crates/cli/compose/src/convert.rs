@@ -107,6 +107,7 @@ fn stack(project: &Project, name: &str, host: &dyn HostEnvironment) -> Result<St
         default_images: default_images(service_nodes, &namespace),
         failure_action,
         project_mounts,
+        replaced_env_file: project.request.stack_variables.as_ref().map(|_| project.scope.dir.join(".env")),
         definitions,
         warnings: diagnostics.warnings,
         interpreted_variables: project.interpreted_variables.clone(),

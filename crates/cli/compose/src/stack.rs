@@ -1,6 +1,7 @@
 //! The objects of a stack, in the format of the Engine API.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 pub use engine_json::ObjectKind;
 pub use engine_json::equivalence::IMAGE_LABEL;
@@ -41,6 +42,8 @@ pub struct Stack {
     /// What follows a failed release: `pause` or `rollback`. Without it, the cluster decides.
     pub failure_action: Option<String>,
     pub project_mounts: ProjectMounts,
+    /// The `.env` of this computer, if stored variables replace it. Uploads and builds leave it out.
+    pub replaced_env_file: Option<PathBuf>,
     /// The location of each object that the files define, used or not, by its name in the cluster.
     pub definitions: BTreeMap<(ObjectKind, String), Location>,
     /// The warnings of the conversion, in addition to those of the project.

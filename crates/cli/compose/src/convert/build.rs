@@ -92,6 +92,7 @@ impl BuildConverter<'_> {
             addresses.words().into_iter().map(move |ip| format!("{name}:{ip}"))
         });
         Ok(Build {
+            omitted_file: None,
             names: [self.built_image(key, node)].into_iter().chain(tags).collect::<Result<_, _>>()?,
             context,
             dockerfile,

@@ -6,13 +6,15 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::Subcommand;
 use client::{Context, Error, Route, percent_encode};
-use engine_json::{StackEnv, StackEnvUpdate};
+use compose::Stack;
+use engine_json::{GitStatus, StackEnv, StackEnvUpdate};
 use format::{Listing, escape};
 use model::StackVariables;
 use serde_json::json;
 use tokio::io::AsyncReadExt as _;
 
 use super::files::STDIN;
+use super::git::FileStatuses;
 use super::planning::check_manager;
 
 /// Commands for the variables that replace the `.env` of a stack.
@@ -111,6 +113,19 @@ pub(super) async fn fetch(context: &Context, stack: &str) -> Result<Option<Stack
         Err(error) => return Err(error.into()),
     };
     Ok((!values.is_empty()).then_some(StackVariables { values }))
+}
+
+/// Keeps a replaced `.env` out of the images and mounts of a stack, unless Git tracks it, so that every checkout has it.
+pub(super) async fn omit_local_file(stack: &mut Stack) -> Result<()> {
+    let Some(file) = stack.replaced_env_file.take().filter(|file| file.is_file()) else { return Ok(()) };
+    if FileStatuses::read(&file).await?.of("") == GitStatus::Tracked {
+        return Ok(());
+    }
+    for build in &mut stack.builds {
+        build.omitted_file = Some(file.clone());
+    }
+    stack.replaced_env_file = Some(file);
+    Ok(())
 }
 
 async fn read(context: &mut Context, file: &Path) -> std::io::Result<Vec<u8>> {

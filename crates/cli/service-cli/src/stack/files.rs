@@ -130,7 +130,8 @@ impl ComposeFileOptions {
         };
         let request = self.for_stack(context, &name, LoadRequest { builds, ..request }, &host).await?;
         let project = self.project(context, &request, &host)?;
-        let stack = convert(context, &project, &name, &host)?;
+        let mut stack = convert(context, &project, &name, &host)?;
+        env::omit_local_file(&mut stack).await?;
         let origin = origin::describe(&request, &stack).await?;
         Ok((stack, origin))
     }

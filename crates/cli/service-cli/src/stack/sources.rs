@@ -44,6 +44,7 @@ pub(super) struct Archives {
     /// The paths whose content may be sent to the cluster.
     allowed: Vec<PathBuf>,
     mounted: Vec<PathBuf>,
+    replaced_env_file: Option<PathBuf>,
     /// By their names.
     packed: BTreeMap<String, Upload>,
     /// The directories with files from outside of a sparse checkout, which the uploads read.
@@ -65,6 +66,7 @@ impl Archives {
             origin: identity(&stack.project_mounts.dir),
             allowed: stack.project_mounts.allowed.clone(),
             mounted: stack.project_mounts.mounts.iter().map(|mount| mount.source.clone()).collect(),
+            replaced_env_file: stack.replaced_env_file.clone(),
             packed: BTreeMap::new(),
             checked_out: Vec::new(),
             lfs_pointers: BTreeSet::new(),
@@ -110,6 +112,9 @@ impl Archives {
         }
         let git = FileStatuses::read(&path).await?;
         let mut tree = self.read(answer, &git, queries)?;
+        if let Some(name) = self.replaced_env_file.as_ref().and_then(|file| file.strip_prefix(&path).ok()) {
+            tree.remove(&*name.to_string_lossy());
+        }
         let running = queries.running_archives.get(&path);
         if let Some(running) = running {
             tree.extend(self.absent_files(context, &git, running.as_deref()).await?);
