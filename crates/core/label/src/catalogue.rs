@@ -554,6 +554,17 @@ catalogue! {
         example: "1700000000",
         summary: "on a project volume: the time at which it has [adopted the data of its node](../start/from-compose.md)",
     };
+    IMAGE_SOURCE = Label {
+        name: "drover.image.source",
+        object: Object::Volume,
+        value: Type::Text("`build`, or the image that was last delivered"),
+        since: FormatVersion::V7,
+        change: Change::SetByDrover,
+        flag: None,
+        compose_key: None,
+        example: "build",
+        summary: "on a volume that [follows a built image](../deploy/storage.md#files-of-built-images)",
+    };
     IMPORT_ID = Label {
         name: "drover.import.id",
         object: Object::Imported,

@@ -143,6 +143,13 @@ impl Mount {
         project_source_in(&self.named_volume()?.labels).filter(|_| self.is_local_volume())
     }
 
+    /// Returns `true` for a volume to which releases deliver the files of the project, or those of a built image.
+    pub fn receives_files(&self) -> bool {
+        let follows_image = |volume: &VolumeOptions| label::IMAGE_SOURCE.text_in(&volume.labels).is_some();
+        self.project_source().is_some()
+            || self.is_local_volume() && self.named_volume().is_some_and(follows_image)
+    }
+
     /// Returns the name of the project archive from which a project volume gets its files.
     pub fn initial_archive(&self) -> Option<&str> {
         self.project_source().filter(|source| *source != EMPTY_PROJECT_SOURCE)

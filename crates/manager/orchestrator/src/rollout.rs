@@ -9,6 +9,7 @@ mod image;
 mod overlap;
 mod pace;
 mod placement;
+mod preparation;
 mod progress;
 mod stuck_drain;
 mod verdict;
@@ -335,7 +336,7 @@ pub(crate) fn update_slot(service_plan: &mut ServicePlan<'_, '_>, key: SlotKey, 
 }
 
 /// Stops the tasks of a slot that do not wait for their replacement, and returns the desired state of that.
-/// A task that [awaits placement](placement::tasks_awaiting_placement) waits whatever the order.
+/// A task that [awaits placement](placement::tasks_awaiting_placement) or [preparation] waits whatever the order.
 fn stop_for_replacement(
     service_plan: &mut ServicePlan<'_, '_>,
     key: SlotKey,
@@ -350,7 +351,9 @@ fn stop_for_replacement(
         order == UpdateOrder::StopFirst || primary.is_some_and(|task| blocks_successor(service_plan, task));
     let desired = if stops_first { TaskState::Ready } else { TaskState::Running };
     // At most one old task continues to run. Others are left from an update that was replaced by this one.
-    let kept_task = primary.map(|task| task.id).filter(|id| !stops_first || awaiting_placement.contains(id));
+    let waits =
+        |task: &Task| awaiting_placement.contains(&task.id) || preparation::is_awaited_by(service_plan, task);
+    let kept_task = primary.filter(|task| !stops_first || waits(task)).map(|task| task.id);
     for task in old.iter().filter(|task| Some(task.id) != kept_task) {
         service_plan.stop(task);
     }

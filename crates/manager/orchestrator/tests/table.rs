@@ -492,6 +492,24 @@ mod updating {
     }
 
     #[test]
+    fn old_task_serves_until_its_successor_has_its_project_files() {
+        let service = "web on-failure=rollback";
+        for (outcome, expected) in [
+            ("web.1→b ready", "web.1→a to-shutdown"),
+            ("web.1→b rejected", "web v1 rollback_completed | web.1→b to-shutdown"),
+        ] {
+            runs(
+                &format!("node a | node b | {service} project=1 : 1→a running"),
+                &[
+                    (&format!("service {service} project=2 v2"), "web updating | +web.1 ready v2"),
+                    ("web.1 @b preparing, pass 60s", ""),
+                    (outcome, expected),
+                ],
+            );
+        }
+    }
+
+    #[test]
     fn replacement_starts_when_the_old_task_has_stopped() {
         runs(
             "node a | node b | web x2 v2 : 1→a running v1, 2→a running v1",

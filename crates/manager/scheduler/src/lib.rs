@@ -46,6 +46,7 @@ pub use crate::provisional_stop::has_returned;
 pub use crate::refusal::{NodeRefusal, destination_refusals, refusals};
 pub use crate::rehearsal::rehearsal_wait;
 pub use crate::replacement::irreplaceable_tasks;
+pub use crate::request::competes_for_room;
 pub use crate::surplus::{is_available, surplus_tasks};
 pub use crate::volume::{
     binding_names, bound_hostname_id, bound_volume_names, reconcile_bindings, users_of_copy, uses_original,

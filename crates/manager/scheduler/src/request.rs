@@ -70,7 +70,7 @@ impl SchedulingRequest {
 }
 
 /// Returns `true` if other tasks can be in the way of this spec's tasks.
-pub(crate) fn competes_for_room(spec: &TaskTemplate) -> bool {
+pub fn competes_for_room(spec: &TaskTemplate) -> bool {
     spec.task.placement.as_ref().is_some_and(|placement| placement.max_replicas > 0)
         || !ResourceRequest::of(spec).is_empty()
 }

@@ -36,22 +36,23 @@ pub(super) fn tasks_awaiting_placement(
     irreplaceable(service_plan, keys)
 }
 
-/// Returns the tasks that continue to run: their successors still lack a place, or their update is paused.
+/// Returns the tasks that continue to run: their successors still lack a place or their files, or their update is paused.
 pub(super) fn tasks_still_awaiting_placement(service_plan: &ServicePlan<'_, '_>) -> BTreeSet<TaskId> {
-    let (mut paused, mut waiting) = (BTreeSet::new(), Vec::new());
+    let (mut kept, mut waiting) = (BTreeSet::new(), Vec::new());
     let is_paused =
         service_plan.service.update_status.as_ref().is_some_and(|status| status.state.is_paused());
     for (key, slot) in service_plan.slots.iter() {
         let Some(new) = slot.desired_tasks().next() else { continue };
         let is_awaited = |old: &&Arc<Task>| super::awaits_stop(service_plan, Replacement { old, new });
         let Some(old) = slot.desired_tasks().find(is_awaited) else { continue };
-        if is_paused && may_stay(service_plan, old) {
-            paused.insert(old.id);
+        let is_preparing = super::preparation::is_unfinished(service_plan, Replacement { old, new });
+        if is_preparing || is_paused && may_stay(service_plan, old) {
+            kept.insert(old.id);
         } else if new.is_pending() {
             waiting.push(key);
         }
     }
-    &paused | &tasks_awaiting_placement(service_plan, &waiting)
+    &kept | &tasks_awaiting_placement(service_plan, &waiting)
 }
 
 /// Returns the services whose running update has a successor that waits beside a replica. Any change in the cluster may
@@ -137,7 +138,7 @@ fn changes_placement(service: &Service) -> bool {
 }
 
 /// Returns `false` if a drain, or a node without the reserved resources, stops a task in any case.
-fn may_stay(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
+pub(super) fn may_stay(service_plan: &ServicePlan<'_, '_>, task: &Task) -> bool {
     service_plan
         .evictions
         .get(&task.id)
