@@ -34,6 +34,8 @@ pub struct SaveOptions {
     pub time: Option<SystemTime>,
     /// An earlier snapshot of the directory. Files whose inode, size and times equal those in it are not read again.
     pub parent: Option<String>,
+    /// A file from elsewhere that the saved directory gets, with its name there.
+    pub extra_file: Option<(String, std::path::PathBuf)>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -26,6 +26,7 @@ struct Source {
     path: PathBuf,
     /// Without a directory, the source is the standard input.
     directory: Option<PathBuf>,
+    extra_file: Option<(String, PathBuf)>,
     /// Unknown for the standard input.
     size_bytes: Option<u64>,
     listed_files: Arc<AtomicU64>,
@@ -46,7 +47,7 @@ impl ReadSource for Source {
             Ok(entry)
         };
         match &self.directory {
-            Some(directory) => Box::new(Walk::new(directory.clone()).map(count)),
+            Some(directory) => Box::new(Walk::new(directory.clone(), self.extra_file.clone()).map(count)),
             None => Box::new(std::iter::once(count(input_entry(&self.path)))),
         }
     }
@@ -88,13 +89,19 @@ pub fn directory(
     directory: PathBuf,
     mut options: SaveOptions,
 ) -> Result<Snapshot, Error> {
-    let mut walk = Walk::new(directory.clone());
+    let extra_file = options.extra_file.take();
+    let mut walk = Walk::new(directory.clone(), extra_file.clone());
     let size_bytes = Some(walk.by_ref().map(|entry| entry.node.meta.size).sum());
     if walk.hole_bytes > 0 {
         options.tags.insert(format!("{HOLES_TAG}{}", walk.hole_bytes));
     }
-    let source =
-        Source { path: ROOT.into(), directory: Some(directory), size_bytes, listed_files: Arc::default() };
+    let source = Source {
+        path: ROOT.into(),
+        directory: Some(directory),
+        extra_file,
+        size_bytes,
+        listed_files: Arc::default(),
+    };
     save(repository, &source, options)
 }
 
@@ -107,6 +114,7 @@ pub fn stream(repository: &OpenRepository, file_name: &str, options: SaveOptions
         &Source {
             path: Path::new("/").join(file_name),
             directory: None,
+            extra_file: None,
             size_bytes: None,
             listed_files: Arc::default(),
         },

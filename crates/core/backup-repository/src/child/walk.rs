@@ -100,14 +100,16 @@ struct OpenDirectory {
 /// The entries of a directory, depth first and sorted. An error ends the process.
 pub struct Walk {
     root: Option<PathBuf>,
+    /// A further name in the root, and the absolute path of its file.
+    extra_file: Option<(String, PathBuf)>,
     stack: Vec<OpenDirectory>,
     /// The size of the holes in the files up to now.
     pub hole_bytes: u64,
 }
 
 impl Walk {
-    pub fn new(root: PathBuf) -> Self {
-        Self { root: Some(root), stack: Vec::new(), hole_bytes: 0 }
+    pub fn new(root: PathBuf, extra_file: Option<(String, PathBuf)>) -> Self {
+        Self { root: Some(root), extra_file, stack: Vec::new(), hole_bytes: 0 }
     }
 
     fn visit(&mut self, handle: File, path: &Path) -> io::Result<Entry> {
@@ -126,7 +128,11 @@ impl Walk {
         } else if status.is_dir() {
             let names = fs::read_dir(&link)?.map(|entry| entry.map(|entry| entry.file_name()));
             let mut names = names.collect::<io::Result<Vec<OsString>>>()?;
+            if self.stack.is_empty() {
+                names.extend(self.extra_file.iter().map(|(name, _)| OsString::from(name)));
+            }
             names.sort();
+            names.dedup();
             self.stack.push(OpenDirectory { handle, path: path.to_owned(), remaining: names.into_iter() });
         }
         Ok(Entry {
@@ -147,15 +153,17 @@ impl Iterator for Walk {
             return Some(entry.unwrap_or_else(|error| fail_to_read(&root, &error)));
         }
         loop {
+            let extra_file = self.extra_file.as_ref().filter(|_| self.stack.len() == 1);
             let directory = self.stack.last_mut()?;
             let Some(name) = directory.remaining.next() else {
                 self.stack.pop();
                 continue;
             };
             let path = directory.path.join(&name);
+            let extra_file = extra_file.filter(|(extra, _)| name == extra.as_str());
             let entry = match openat(
                 &directory.handle,
-                name.as_os_str(),
+                extra_file.map_or(name.as_os_str(), |(_, file)| file.as_os_str()),
                 OFlag::O_PATH | OFlag::O_NOFOLLOW,
                 Mode::empty(),
             ) {

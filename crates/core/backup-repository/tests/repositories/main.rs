@@ -40,6 +40,7 @@ const TESTS: &[harness::Test<Fixture>] = &[
         "file_that_equals_the_blob_of_a_directory_survives_pruning",
         file_that_equals_the_blob_of_a_directory_survives_pruning,
     ),
+    ("extra_file_is_restored_with_the_directory", extra_file_is_restored_with_the_directory),
     ("concurrent_prune_is_not_reported_as_damage", concurrent_prune_is_not_reported_as_damage),
     ("incomplete_source_leaves_no_snapshot", incomplete_source_leaves_no_snapshot),
     ("restic_and_drover_honour_the_locks_of_each_other", restic_and_drover_honour_the_locks_of_each_other),
@@ -356,6 +357,19 @@ fn file_that_equals_the_blob_of_a_directory_survives_pruning(test: &Fixture) {
     test.ok(test.client.forget(&repository, required));
     test.ok(test.client.reclaim(&repository, &[]));
     assert_eq!(test.shell("find target/cluster/data -type f"), "");
+}
+
+fn extra_file_is_restored_with_the_directory(test: &Fixture) {
+    let repository = test.initialize(&test.directory_target());
+    test.shell("echo 1 >source/a; mkdir source/c; echo 3 >source/c/b; echo 2 >elsewhere");
+    let options =
+        SaveOptions { extra_file: Some(("b".to_owned(), test.path("elsewhere"))), ..SaveOptions::default() };
+
+    let saved = test.ok(test.client.save_directory(&repository, &test.path("source"), options, &|_| {}));
+
+    test.ok(test.restore(&repository, &saved, "restored"));
+    assert_eq!(Vec::from_iter(test.shell("cd restored; cat a b c/b").lines()), ["1", "2", "3"]);
+    test.shell("restic check --read-data");
 }
 
 fn fill_and_free(test: &Fixture, target: &Target) {
