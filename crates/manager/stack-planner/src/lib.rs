@@ -10,6 +10,7 @@
 mod builds;
 mod commit;
 mod compose_keys;
+mod image_volumes;
 mod images;
 mod lfs_pointers;
 mod middleware_order;

@@ -95,6 +95,7 @@ impl Planner<'_> {
         for change in &mut changes {
             let written = change.spec.clone();
             self.pin_images(change);
+            self.label_image_volumes(change);
             services::finish(change, &written);
         }
         self.confirm_reuse(&changes);

@@ -96,6 +96,11 @@ async fn deploy(
             .extend(release::scale_down_warning(&view, step, &removed));
     }
     prepare_nodes(&app, &plan).await?;
+    // Nodes also find conflicts that the plan has not seen.
+    let accepts_conflicts =
+        request.accept_risks.iter().any(|name| name == model::Risk::FileConflict.as_str());
+    let control = control
+        .with_accepted_risks(accepts_conflicts.then_some(model::Risk::FileConflict).into_iter().collect());
     let (release, result) = plan.commit(&control, options).await.map_err(|error| match error {
         CommitError::Outdated(_) => conflict(&[error.to_string()]),
         CommitError::Failed(error) => ApiError::without_prefix(error),

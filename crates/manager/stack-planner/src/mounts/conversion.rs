@@ -74,6 +74,7 @@ impl<'p, 'a> Converter<'p, 'a> {
         let mut mounts = BTreeMap::new();
         for change in changes {
             mounts.insert(change.spec.name.clone(), self.convert_service(&mut change.spec));
+            change.spec.task_template.force_update += u64::from(self.awaits_delivery(&change.spec.name));
             self.check_host_paths(&change.spec, &bindings);
             let running = change.current.map(|service| &service.spec);
             host_directories::add_label(&mut change.spec, running, facts, decisions, &directories);

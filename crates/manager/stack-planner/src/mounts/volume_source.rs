@@ -5,8 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use engine_json::{
-    DeliveryPlan, FileAction, FileChange, Omission, PackedSource, PathKind, ProjectMount, Risk, RiskFinding,
-    SourceContent,
+    FileAction, FileChange, Omission, PackedSource, PathKind, ProjectMount, Risk, RiskFinding, SourceContent,
 };
 use model::{DirectoryContent, EMPTY_PROJECT_SOURCE, MountedDirectory, VolumeAccess};
 
@@ -26,6 +25,8 @@ pub(super) struct VolumeSource {
     changes: BTreeMap<PathBuf, FileAction>,
     /// Set if the changes are unknown, so that every mount may be affected.
     affects_all: bool,
+    /// Set if the managers have assigned this archive already, and a copy of the volume still lacks its files.
+    is_outdated: bool,
     /// The databases with which a new volume is filled.
     databases: Vec<PathBuf>,
 }
@@ -43,6 +44,11 @@ impl VolumeSource {
             Some(format!("{verb} {}", format::escape::line(&facts.names.relative(path))))
         };
         self.changes.iter().filter(|(path, _)| path.starts_with(mounted)).filter_map(line).collect()
+    }
+
+    /// Returns `true` if a node has something to decide in a mounted path.
+    fn has_edits_in(&self, mounted: &Path) -> bool {
+        self.changes.iter().any(|(path, action)| *action != FileAction::Skip && path.starts_with(mounted))
     }
 
     fn paths_with(&self, wanted: FileAction) -> impl Iterator<Item = &PathBuf> {
@@ -78,10 +84,18 @@ impl Converter<'_, '_> {
             ..VolumeSource::default()
         };
         let label = match (&packed.archive, self.obstacle(root, volume)) {
-            (Some(local), _) if is_new || kept == Some(local) => Some(local.clone()),
-            (Some(local), None) => {
-                Some(self.plan_delivery(source, packed, volume, &mut chosen)?.unwrap_or(local.clone()))
+            (Some(local), _) if is_new => Some(local.clone()),
+            (Some(local), None) if kept == Some(local) => {
+                self.plan_delivery(packed, volume, &mut chosen)?;
+                chosen.is_outdated = chosen.has_edits_in(root);
+                Some(local.clone())
             }
+            (Some(local), None) => {
+                let last = self.plan_delivery(packed, volume, &mut chosen)?;
+                chosen.affects_all = last.is_none();
+                Some(last.filter(|_| !chosen.has_edits_in(root)).unwrap_or(local.clone()))
+            }
+            (Some(local), Some(_)) if kept == Some(local) => Some(local.clone()),
             (Some(local), Some(obstacle)) => {
                 self.warn(source, &format!("edits in {name} do not arrive {obstacle}"));
                 self.unless_lost(kept).or(Some(local.clone()))
@@ -101,15 +115,20 @@ impl Converter<'_, '_> {
             && mount.source != root
             && self.mounts_of_volume(volume).any(|other| other.source == root)
             && self.facts.running(source) == Some(&Running::Volume(volume.to_owned()))
-            && !chosen
-                .changes
-                .iter()
-                .any(|(path, action)| action.is_delivered() && path.starts_with(&mount.source));
+            && !chosen.has_edits_in(&mount.source);
         let running =
             self.facts.services.get(&mount.service).and_then(|it| it.archives.get(Path::new(&mount.target)));
         let kept =
             running.filter(|label| is_unchanged && !self.facts.project.failed_sources.contains(*label));
         Some(kept.unwrap_or(&chosen.label))
+    }
+
+    /// Returns `true` if a service has to be updated although its mounts stay. Only a new task waits for a delivery.
+    pub(super) fn awaits_delivery(&self, service: &str) -> bool {
+        self.decisions_of(service).into_iter().any(|(source, decision)| {
+            let chosen = decision.volume(self.facts, source).and_then(|it| self.volume_sources.get(&it));
+            chosen.is_some_and(|it| it.is_outdated && it.has_edits_in(&source.mount.source))
+        })
     }
 
     /// Reports each conflict and database for one mount that has it. That is no job's if possible, whose files `cp` cannot reach.
@@ -155,10 +174,11 @@ impl Converter<'_, '_> {
             .then(|| format!("while {} mounts all of it: deploy with --prune", orphan.written.service))
     }
 
-    /// Notes what an archive would change according to the nodes. Returns the present source label if no file would arrive.
+    /// Notes what an archive would change according to the nodes. Returns the archive that all copies have, if that is known.
+    ///
+    /// A node that does not answer decides when it delivers.
     fn plan_delivery(
         &mut self,
-        source: &Source,
         packed: &PackedSource,
         volume: &str,
         chosen: &mut VolumeSource,
@@ -169,17 +189,8 @@ impl Converter<'_, '_> {
             return None;
         };
         let root = &packed.query.path;
-        let name = self.facts.names.relative(root);
-        for DeliveryPlan { last_source: _, changes, is_unwritten: _, error } in plans {
-            if !error.is_empty() {
-                self.warn(
-                    source,
-                    &format!(
-                        "{name} is delivered without a check for conflicts, and written files stay: {error}"
-                    ),
-                );
-            }
-            for FileChange { path, action } in changes {
+        for plan in plans.iter().filter(|plan| Some(&plan.last_source) != packed.archive.as_ref()) {
+            for FileChange { path, action } in &plan.changes {
                 let path = if packed.kind == PathKind::Directory { root.join(path) } else { root.to_owned() };
                 let known = chosen.changes.entry(path).or_insert(*action);
                 // A conflict in any copy counts.
@@ -190,22 +201,8 @@ impl Converter<'_, '_> {
         }
         // Compose does not restart a service for an edit of its own file either.
         chosen.changes.retain(|path, _| !self.planner.request.project.compose_files.contains(path));
-        let skipped: Vec<String> =
-            chosen.paths_with(FileAction::Skip).map(|path| self.facts.names.relative(path)).collect();
-        if !skipped.is_empty() {
-            let names = format::abridged(skipped).join(", ");
-            let remedy =
-                "let Git track these files, or repeat your changes with `drover cp` or `drover exec`";
-            self.warn(
-                source,
-                &format!("these changes may concern data, and do not arrive: {names}; {remedy}"),
-            );
-        }
         let last = plans.first().map(|plan| &plan.last_source).filter(|last| !last.is_empty());
-        let last = last.filter(|last| plans.iter().all(|plan| plan.last_source == **last));
-        chosen.affects_all = last.is_none();
-        let has_edits = chosen.changes.values().any(|action| action.is_delivered());
-        Some(last.filter(|_| !has_edits).cloned())
+        Some(last.filter(|last| plans.iter().all(|plan| plan.last_source == **last)).cloned())
     }
 
     /// Returns a source label unless the cluster is known to lack that archive, which new copies of the volume need.
