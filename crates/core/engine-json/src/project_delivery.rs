@@ -45,15 +45,8 @@ pub enum FileAction {
     Remove,
     /// The volume has the new content already.
     Present,
-    /// The application has changed the file too, and keeps its version.
+    /// The application has changed the file too.
     Conflict,
-    /// The change is not delivered, since it may concern data.
+    /// The file is in a database, or Git ignores it and it would mix with written files.
     Skip,
-}
-
-impl FileAction {
-    /// Returns `true` if the volume agrees with the project afterwards.
-    pub fn is_delivered(self) -> bool {
-        !matches!(self, Self::Conflict | Self::Skip)
-    }
 }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engine_json::{FileAction, FileChange, GitStatus, ProjectFile, ProjectFileKind};
+use engine_json::{ADOPTED_ORIGIN, FileAction, FileChange, GitStatus, ProjectFile, ProjectFileKind};
 
 /// The entries of a volume by their paths. A folder of the project needs at most one file that the project lacks.
 pub type VolumeFiles = BTreeMap<String, VolumeEntry>;
@@ -28,7 +28,7 @@ pub enum VolumeEntry {
 
 impl VolumeEntry {
     /// Returns what a volume has after the delivery of a file.
-    fn of(file: &ProjectFile) -> Self {
+    pub fn of(file: &ProjectFile) -> Self {
         match file.kind {
             ProjectFileKind::Directory => Self::Directory,
             ProjectFileKind::File | ProjectFileKind::Executable => Self::File(file.digest.clone()),
@@ -68,8 +68,8 @@ pub fn is_unwritten(last: &[ProjectFile], volume: &VolumeFiles) -> bool {
         .all(|(path, entry)| delivered.get(path.as_str()).is_some_and(|file| VolumeEntry::of(file) == *entry))
 }
 
-/// Returns the manifest after these changes. A file that has not arrived or was not removed keeps its earlier entry, so that it
-/// neither counts as written nor is forgotten.
+/// Returns the manifest after these changes. A file that was skipped or not removed keeps its earlier entry, so that it neither
+/// counts as written nor is forgotten. A conflict gets the entry of the project, so that only another edit repeats it.
 pub fn next_manifest(
     last: &[ProjectFile],
     project: &[ProjectFile],
@@ -78,15 +78,13 @@ pub fn next_manifest(
 ) -> Vec<ProjectFile> {
     let actions: BTreeMap<&str, FileAction> =
         changes.iter().map(|it| (it.path.as_str(), it.action)).collect();
-    let is_undelivered =
-        |file: &ProjectFile| actions.get(file.path.as_str()).is_some_and(|it| !it.is_delivered());
+    let is_skipped = |file: &ProjectFile| actions.get(file.path.as_str()) == Some(&FileAction::Skip);
     let is_left = |file: &ProjectFile| {
         !actions.contains_key(file.path.as_str()) && volume.get(&file.path) == Some(&VolumeEntry::of(file))
     };
-    let kept = last.iter().filter(|file| is_undelivered(file) || is_left(file));
+    let kept = last.iter().filter(|file| is_skipped(file) || is_left(file));
     let mut manifest: Files<'_> = kept.map(|file| (file.path.as_str(), file)).collect();
-    manifest
-        .extend(project.iter().filter(|file| !is_undelivered(file)).map(|file| (file.path.as_str(), file)));
+    manifest.extend(project.iter().filter(|file| !is_skipped(file)).map(|file| (file.path.as_str(), file)));
     manifest.into_values().cloned().collect()
 }
 
@@ -103,14 +101,14 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     fn action(&self, path: &str) -> Option<FileAction> {
         match (self.last.get(path), self.project.get(path)) {
-            // A change of only the executable bit is no reason for a conflict.
+            // A change of only the mode is no reason for a conflict.
             (Some(old), Some(new))
                 if VolumeEntry::of(old) == VolumeEntry::of(new)
-                    && (old.kind == new.kind || !self.has(&self.last, path)) =>
+                    && (has_same_mode(old, new) || !self.has(&self.last, path)) =>
             {
                 None
             }
-            (_, Some(new)) if new.kind == ProjectFileKind::Directory => self.new_directory(path),
+            (_, Some(new)) if new.kind == ProjectFileKind::Directory => self.new_directory(new),
             (_, Some(new)) => Some(self.new_file(new)),
             (old, None) => self.removal(old?),
         }
@@ -121,25 +119,26 @@ impl Comparison<'_> {
         if old.kind == ProjectFileKind::Directory || !self.has(&self.last, &old.path) {
             return None;
         }
-        match old.git_status {
-            Some(GitStatus::Tracked) => Some(FileAction::Remove),
-            Some(GitStatus::Untracked) | None => Some(FileAction::Skip),
-            // Each build replaces such files, so that naming them would be noise.
-            Some(GitStatus::Ignored) => None,
-        }
+        // Without Git, another copy of the project may merely lack its data.
+        let origin = self.project.values().next().and_then(|file| file.origin.as_ref());
+        // An adopted checkout leaves out what it has not changed.
+        let origin = origin.filter(|origin| *origin != ADOPTED_ORIGIN);
+        let is_deleted =
+            old.git_status == Some(GitStatus::Tracked) || origin.is_some() && old.origin.as_ref() == origin;
+        is_deleted.then_some(FileAction::Remove)
     }
 
     /// An obstacle is reported for the files in the directory.
-    fn new_directory(&self, path: &str) -> Option<FileAction> {
+    fn new_directory(&self, new: &ProjectFile) -> Option<FileAction> {
+        let path = new.path.as_str();
         if self.volume.contains_key(path) {
             return self.has(&self.last, path).then_some(FileAction::Update);
         }
-        (self.obstacle_above(path).is_none() && !self.written_folders.contains(parent(path)))
-            .then_some(FileAction::Add)
+        (self.obstacle_above(path).is_none() && !self.may_be_data(new)).then_some(FileAction::Add)
     }
 
     fn new_file(&self, new: &ProjectFile) -> FileAction {
-        let (path, old) = (new.path.as_str(), self.last.get(new.path.as_str()));
+        let path = new.path.as_str();
         let is_ignored = new.git_status == Some(GitStatus::Ignored);
         let conflict = if is_ignored { FileAction::Skip } else { FileAction::Conflict };
         match self.obstacle_above(path) {
@@ -159,12 +158,15 @@ impl Comparison<'_> {
         if !is_replaceable {
             return conflict;
         }
-        // The uploads and caches of a workstation must not mix with those of production.
-        let may_be_data = is_ignored || old.is_none() && new.git_status != Some(GitStatus::Tracked);
-        if may_be_data && !is_as_delivered && self.written_folders.contains(parent(path)) {
+        if self.may_be_data(new) && !is_as_delivered {
             return FileAction::Skip;
         }
         if self.volume.contains_key(path) { FileAction::Update } else { FileAction::Add }
+    }
+
+    /// The uploads and caches of a workstation must not mix with those of production.
+    fn may_be_data(&self, new: &ProjectFile) -> bool {
+        new.git_status == Some(GitStatus::Ignored) && self.written_folders.contains(parent(&new.path))
     }
 
     /// Returns `true` if the volume has the content that one side has at a path.
@@ -190,6 +192,12 @@ impl Comparison<'_> {
             self.last.get(path.as_str()).and_then(|old| self.removal(old)) == Some(FileAction::Remove)
         })
     }
+}
+
+/// Returns `true` if two versions of a file have the same kind, and are equally private.
+pub fn has_same_mode(one: &ProjectFile, other: &ProjectFile) -> bool {
+    let mode = |file: &ProjectFile| (file.kind, file.private.as_ref().map(|private| private.mode));
+    mode(one) == mode(other)
 }
 
 fn parent(path: &str) -> &str {

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use model::{Mount, Revision, RevisionAction, RevisionState, Service, ServiceSpec};
+use model::{Mount, Revision, RevisionAction, RevisionState, Risk, Service, ServiceSpec};
 
 use crate::View;
 
@@ -21,12 +21,10 @@ impl View {
     ) -> BTreeMap<&'a str, &'a str> {
         let mut users: BTreeMap<&str, Vec<&Service>> = BTreeMap::new();
         for service in services {
-            // A service may be allowed to read the volume of another stack, but must not have files delivered to it.
-            let prefix = || format!("{}_", service.spec.stack().unwrap_or_default());
             let mounts = service
                 .active_specs()
                 .flat_map(project_mounts)
-                .filter(|(mount, _)| mount.source.starts_with(&prefix()));
+                .filter(|(mount, _)| belongs_to_stack(mount, &service.spec));
             for volume in mounts.map(|(mount, _)| mount.source.as_str()).collect::<BTreeSet<_>>() {
                 users.entry(volume).or_default().push(service);
             }
@@ -35,6 +33,46 @@ impl View {
             .into_iter()
             .filter_map(|(volume, users)| Some((volume, self.choose_source(volume, &users)?)))
             .collect()
+    }
+
+    /// Returns the volumes to which an unproven update brings files, and whether the user has accepted conflicts there.
+    ///
+    /// Other deliveries return to files that have worked, as after a rollback or a restore, so that no conflict stops them.
+    pub fn accepted_conflicts(&self) -> BTreeMap<&str, bool> {
+        let (sources, mut volumes) = (self.project_sources(self.services()), BTreeMap::<&str, bool>::new());
+        for service in self.services() {
+            let may_write = |mount: &Mount| !mount.read_only || belongs_to_stack(mount, &service.spec);
+            let mut mounts =
+                service.spec.mounts().filter(|it| it.receives_files() && may_write(it)).peekable();
+            let Some(latest) = mounts.peek().and_then(|_| self.latest_revision(service.id)) else { continue };
+            let is_accepted = self.accepts_conflicts(latest);
+            for mount in mounts {
+                let source = sources.get(mount.source.as_str()).copied();
+                if is_accepted || self.is_unproven(latest, mount.project_source(), source) {
+                    *volumes.entry(mount.source.as_str()).or_default() |= is_accepted;
+                }
+            }
+        }
+        volumes
+    }
+
+    /// Returns `true` if a revision has yet to succeed with the files that it brings: `own`, or else those of its image.
+    fn is_unproven(&self, latest: &Revision, own: Option<&str>, assigned: Option<&str>) -> bool {
+        let good =
+            self.revisions_of_service(latest.id.service).rfind(|it| it.state == RevisionState::Succeeded);
+        let is_new = |source: &str| good.is_none_or(|good| !has_source(&good.spec, source));
+        matches!(latest.action, RevisionAction::Create | RevisionAction::Update)
+            && latest.state != RevisionState::Succeeded
+            && own.is_none_or(|own| Some(own) == assigned && is_new(own))
+    }
+
+    /// A release that only repeats a delivery has no revision of its own.
+    fn accepts_conflicts(&self, latest: &Revision) -> bool {
+        let stack = latest.spec.stack().unwrap_or_default();
+        let unfinished = self.releases_of_stack(stack).filter(|release| !release.state.has_ended());
+        let own = self.release_of(latest).filter(|_| latest.state != RevisionState::Succeeded);
+        Risk::accepted_in(&latest.spec.labels).contains(&Risk::FileConflict)
+            || unfinished.chain(own).any(|release| release.accepted_risks.contains(&Risk::FileConflict))
     }
 
     /// Returns the archives that failed updates have brought since the last successful one, unless the service tries them
@@ -98,6 +136,11 @@ impl View {
             users.iter().flat_map(|user| self.failed_project_sources(user)).collect();
         candidates.iter().find(|source| !failed.contains(**source)).or(candidates.first()).copied()
     }
+}
+
+/// A service may be allowed to read the volume of another stack, but must not decide on its files.
+fn belongs_to_stack(mount: &Mount, spec: &ServiceSpec) -> bool {
+    mount.source.starts_with(&format!("{}_", spec.stack().unwrap_or_default()))
 }
 
 /// Returns the mounts of project volumes with their sources.

@@ -251,6 +251,8 @@ pub struct AssignedNode {
     pub max_pause_ms: BTreeMap<String, u32>,
     /// Only for the node itself: the project archives that its project volumes are to have.
     pub project_sources: model::Labels,
+    /// Only for the node itself: the volumes to which an unproven update brings files, and whether it accepts conflicts.
+    pub accepted_conflicts: BTreeMap<String, bool>,
     /// Only for the node itself.
     pub trusted_proxies: route::TrustedProxies,
     /// Only for the node itself: the subnet in which its tasks see the proxies.
@@ -486,6 +488,23 @@ mod tests {
         }
     }
 
+    fn node_item(id: NodeId) -> AssignmentItem {
+        AssignmentItem::Node(AssignedNode {
+            id,
+            address: None,
+            number: Some(0),
+            manager_address: None,
+            bound_volumes: Default::default(),
+            max_pause_ms: Default::default(),
+            project_sources: Default::default(),
+            accepted_conflicts: Default::default(),
+            trusted_proxies: Default::default(),
+            proxy_subnet: None,
+            health: Default::default(),
+            data_path: Default::default(),
+        })
+    }
+
     #[test]
     fn every_item_kind_round_trips() {
         let (network, task, node) = (NetworkId::from_bits(1), TaskId::from_bits(2), NodeId::from_bits(3));
@@ -525,19 +544,7 @@ mod tests {
                     is_waiting: true,
                     is_fallback: false,
                 }),
-                AssignmentItem::Node(AssignedNode {
-                    id: node,
-                    address: None,
-                    number: Some(0),
-                    manager_address: None,
-                    bound_volumes: Default::default(),
-                    max_pause_ms: Default::default(),
-                    project_sources: Default::default(),
-                    trusted_proxies: Default::default(),
-                    proxy_subnet: None,
-                    health: Default::default(),
-                    data_path: Default::default(),
-                }),
+                node_item(node),
                 items(&[(8080, 80)])[&ItemKey::Port(8080, Protocol::Udp)].clone(),
                 AssignmentItem::Service(AssignedService {
                     network,

@@ -4,7 +4,7 @@
 //! the instant of its group, that snapshot is its backup. Otherwise it gets a staging copy, as a busy volume does at once.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use backup_repository::{SaveOptions, Snapshot};
@@ -35,12 +35,16 @@ impl NodeBackups {
     pub(crate) async fn save_group(&self, group: SaveGroup, tracker: &Tracker) -> Result<SavedGroup, Error> {
         let during_save = |name: &str, error: Error| error.during(format!("save volume {name}"));
         let (mut sources, mut candidates) = (Vec::new(), BTreeMap::new());
+        // These come before the files. If a delivery intervenes, the restored volume gets it again.
+        let mut records = Vec::new();
         for volume in &group.volumes {
             tracker.begin("checking", &volume.name, 0);
             let (id, labels) = self.describe(volume).await?;
+            let extra_file = self.save_manifest(&volume.name).await?;
+            let options = SaveOptions { tags: group.tags.clone(), extra_file, ..SaveOptions::default() };
+            records.push((labels.clone(), options.clone()));
             if volume.method == SaveMethod::StagingCopy || labels.contains_key(FILE_LABEL) {
                 let previous = self.existing_previous(volume).await?;
-                let options = SaveOptions { tags: group.tags.clone(), ..SaveOptions::default() };
                 let uploaded = self.upload_if_settled(volume, id, previous.as_ref(), options, tracker).await;
                 let uploaded = uploaded.map_err(|error| during_save(&volume.name, error))?;
                 let candidate =
@@ -56,9 +60,9 @@ impl NodeBackups {
             None => (SystemTime::now(), Duration::ZERO, Vec::new()),
         };
         let mut volumes = Vec::new();
-        for volume in &group.volumes {
-            let (name, (id, labels)) = (volume.name.clone(), self.describe(volume).await?);
-            let options = SaveOptions { tags: group.tags.clone(), time: Some(instant), parent: None };
+        for (volume, (labels, options)) in group.volumes.iter().zip(records) {
+            let (name, (id, _)) = (volume.name.clone(), self.describe(volume).await?);
+            let options = SaveOptions { time: Some(instant), ..options };
             let saved = match (copies.iter().find(|copy| copy.name == name), candidates.remove(&name)) {
                 (Some(StagedVolume { path: Some(path), fingerprint, .. }), _) => {
                     let snapshot = self.upload(volume, path, options, tracker).await;
@@ -85,6 +89,15 @@ impl NodeBackups {
             return Ok((None, host_paths::labels(volume).await?));
         }
         self.bound_copy(&volume.name, &volume.id).await.map(|Volume { id, labels, .. }| (id, labels))
+    }
+
+    /// Returns the manifest of the deliveries to a volume, as a further file of its snapshot.
+    async fn save_manifest(&self, name: &str) -> Result<Option<(String, PathBuf)>, Error> {
+        if is_host_directory(name) {
+            return Ok(None);
+        }
+        let path = self.in_store(name, |store, name| store.save_manifest(name)).await?;
+        Ok(path.map(|path| (volume::ATTACHED_MANIFEST.to_owned(), path)))
     }
 
     /// Returns the previous snapshot if the target has it. An unreachable target fails here, before a pause.

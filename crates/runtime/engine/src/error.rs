@@ -152,6 +152,7 @@ impl From<volume::Error> for Error {
             | volume::Error::BoundCopyMissing { .. }
             | volume::Error::OptionsInUse { .. }
             | volume::Error::OptionsHideFiles { .. }
+            | volume::Error::FileConflicts { .. }
             | volume::Error::Importing { .. }
             | volume::Error::ImportConflict { .. } => ErrorKind::Conflict,
             volume::Error::File { source, .. } if is_no_space(source) => ErrorKind::NoSpace,

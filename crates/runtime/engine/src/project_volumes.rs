@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use container_config::mounts::{Mount, MountSource};
-use model::{EMPTY_PROJECT_SOURCE, ProjectArchive};
+use model::ProjectArchive;
 use volume::{CreateOptions, VolumeId};
 
 use crate::private_files::PrivateUpload;
@@ -24,15 +24,13 @@ impl Engine {
         if let Ok(volume) = self.volumes().get(name) {
             return Ok(volume.id);
         }
-        let content = (source != EMPTY_PROJECT_SOURCE).then(|| self.archive_content(source)).transpose()?;
-        Ok(self.volumes().create_project_volume(name, request.labels.clone(), content.as_deref())?.id)
-    }
-
-    pub(crate) fn archive_content(&self, source: &str) -> Result<PathBuf, Error> {
-        let invalid = || Error::invalid(format!("{source} is not a project archive"));
-        let archive = ProjectArchive::parse(source).ok_or_else(invalid)?;
-        let image = self.images().project_archive(&archive).map_err(|error| Error::internal(&error))?;
-        Ok(image.layers.first().ok_or_else(invalid)?.join(ProjectArchive::CONTENT))
+        let labels = request.labels.clone();
+        let Some(archive) = ProjectArchive::parse(source) else {
+            return Ok(self.volumes().create_project_volume(name, labels, &[], &|_| PathBuf::new())?.id);
+        };
+        let files = tokio::runtime::Handle::current().block_on(self.project_files(&archive))?;
+        let content = self.unpacked_archive(source)?;
+        Ok(self.volumes().create_project_volume(name, labels, &files, &|path| content.path(path))?.id)
     }
 
     /// Adapts the files of the project to the user of a defined container, which is about to get `spec`. Creates the paths

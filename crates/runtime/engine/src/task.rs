@@ -151,6 +151,8 @@ impl Engine {
             Err(error) => {
                 self.containers().remove_in_memory_files(&entry.id).await;
                 self.delete_resources(&entry, true).await;
+                let record = entry.record().clone();
+                self.take_back_image_files(&record).await;
                 Err(error)
             }
         }
@@ -217,6 +219,7 @@ impl Engine {
             self.containers().define(&build_spec(&[], NetworkNamespace::Absent)?).await?;
             let uid = self.user_id(&record).await?;
             self.populate_volumes(&record, uid).await?;
+            self.deliver_image_files(&record).await?;
             self.prepare_slot_directories(&record).await?;
             self.give_empty_volumes(&record, uid).await?;
             let mut spec = build_spec(&record.mounts, network_namespace)?;

@@ -20,6 +20,7 @@ impl Engine {
         if let (Ok(entry), Ok(Phase::Created | Phase::Exited(_))) = (self.entry(id), phase) {
             let record = entry.record().clone();
             self.volume_service().release(&record, record.id.to_string()).await;
+            self.take_back_image_files(&record).await;
         }
     }
 

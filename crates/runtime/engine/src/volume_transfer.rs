@@ -78,6 +78,7 @@ impl Engine {
                 engine.expire_transfer(id);
                 return Ok(());
             }
+            let _manifest = reading.attach_manifest()?;
             // The generation would also change with the removal of a stopped container.
             let before = reading.fingerprint()?;
             reading.send(id, pass, writer)?;

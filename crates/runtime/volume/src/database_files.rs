@@ -1,8 +1,9 @@
 //! Finds databases of SQLite, and tells whether the files of a database were written.
 
 use std::collections::VecDeque;
-use std::fs::Metadata;
+use std::fs::{File, Metadata};
 use std::io::{self, Read};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -42,6 +43,13 @@ pub fn sqlite_files(path: &Path) -> Vec<PathBuf> {
         }
     }
     found
+}
+
+/// Returns `true` for a database of SQLite, and for a file that is named like one of its journals.
+pub(crate) fn belongs_to_sqlite(name: &str, file: &File) -> bool {
+    let mut header = [0; SQLITE_HEADER.len()];
+    ["-wal", "-shm", "-journal"].iter().any(|suffix| name.ends_with(suffix))
+        || file.read_exact_at(&mut header, 0).is_ok() && header == *SQLITE_HEADER
 }
 
 fn is_sqlite(path: &Path, metadata: &Metadata) -> bool {
@@ -109,7 +117,7 @@ fn has_local_clock(path: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::{self, File};
+    use std::fs;
 
     use super::*;
 

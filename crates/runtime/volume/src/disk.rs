@@ -11,12 +11,12 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use engine_json::ProjectFile;
 use file_system::atomic::SyncMode;
 use model::{VolumeContent, VolumeId};
 use nix::fcntl::{AT_FDCWD, RenameFlags, renameat2};
 use serde::{Deserialize, Serialize};
 
+use crate::delivery::manifest;
 use crate::identity::Identity;
 use crate::{Error, Volume, identity, name, options};
 
@@ -24,10 +24,8 @@ const DATA: &str = "_data";
 const METADATA: &str = "volume.json";
 /// A marker file that exists while a new volume is being populated.
 const POPULATING: &str = "filling";
-/// A file with the name of a project archive, which exists while the volume has only some of its files.
+/// A file with the source of a delivery, which exists while the volume has only some of its files.
 const DELIVERING: &str = "delivering";
-/// The files that deliveries have put in a project volume.
-const MANIFEST: &str = "delivered.json";
 /// A record that only format 6 has written.
 const SOLE_USER: &str = "sole-user.json";
 /// A marker file of the volumes that are reported to the cluster.
@@ -224,7 +222,17 @@ impl Disk {
     pub(crate) fn remove_without_content(&self, name: &str) {
         let dir = self.root.join(name);
         if fs::symlink_metadata(dir.join(DATA)).is_err() {
-            for file in [identity::FILE, METADATA, POPULATING, DELIVERING, MANIFEST, SOLE_USER, REPORTED] {
+            for file in [
+                identity::FILE,
+                METADATA,
+                POPULATING,
+                DELIVERING,
+                manifest::FILE,
+                manifest::STAGED,
+                manifest::SAVED,
+                SOLE_USER,
+                REPORTED,
+            ] {
                 let _ = fs::remove_file(dir.join(file));
             }
             let _ = fs::remove_dir(dir);
@@ -279,15 +287,6 @@ impl Disk {
         let path = self.root.join(name).join(DELIVERING);
         file_system::atomic::replace(&path, source.as_bytes(), 0o666, SyncMode::FileAndDirectory)
             .map_err(|error| Error::file("write", &path)(error.source))
-    }
-
-    /// A manifest that cannot be read counts as missing.
-    pub(crate) fn read_manifest(&self, name: &str) -> Option<Vec<ProjectFile>> {
-        serde_json::from_slice(&fs::read(self.root.join(name).join(MANIFEST)).ok()?).ok()
-    }
-
-    pub(crate) fn write_manifest(&self, name: &str, files: &[ProjectFile]) -> Result<(), Error> {
-        write_json(&self.root.join(name).join(MANIFEST), &files)
     }
 
     pub(crate) fn end_delivery(&self, name: &str) -> Result<(), Error> {
@@ -401,7 +400,7 @@ pub(crate) fn remove_content(trash: &Path) -> Result<(), Error> {
     remove_directory(&trash.join(DATA))
 }
 
-fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {
+pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), Error> {
     let text = serde_json::to_vec(value).map_err(|error| Error::file("write", path)(error.into()))?;
     file_system::atomic::replace(path, &text, 0o600, SyncMode::FileAndDirectory)
         .map_err(|error| Error::file("write", path)(error.source))

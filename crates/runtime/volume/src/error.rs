@@ -71,6 +71,12 @@ pub enum Error {
          give the volume another name, or export the files and run `drover volume rm {name}` on this node"
     )]
     OptionsHideFiles { name: String, requested: String },
+    /// A delivery has changed nothing.
+    #[error(
+        "no files were delivered to volume {name}, since the application has written its own version of {}: replace that \
+         with `drover cp`, or keep it with --accept-risk file-conflict", .paths.join(", ")
+    )]
+    FileConflicts { name: String, paths: Vec<String> },
     /// An import is in progress.
     #[error("volume {name} is being imported: try again when the import has ended")]
     Importing { name: String },

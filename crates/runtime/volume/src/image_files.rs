@@ -1,6 +1,7 @@
-//! Compares the files that two images have at the target of a volume.
+//! Lists and compares the files that images have at the target of a volume.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -12,7 +13,10 @@ pub fn has_same_files(one: &[PathBuf], other: &[PathBuf], target: &str) -> io::R
     if one == other {
         return Ok(true);
     }
-    let (one, other) = (files_below(one, target)?, files_below(other, target)?);
+    let (mut one, mut other) = (entries_below(one, target)?, entries_below(other, target)?);
+    for entries in [&mut one, &mut other] {
+        entries.retain(|_, place| !place.symlink_metadata().is_ok_and(|it| it.is_dir()));
+    }
     if !one.keys().eq(other.keys()) {
         return Ok(false);
     }
@@ -24,29 +28,50 @@ pub fn has_same_files(one: &[PathBuf], other: &[PathBuf], target: &str) -> io::R
     Ok(true)
 }
 
-/// Returns the file of the topmost layer for each path below a target. A whiteout counts as a file.
-fn files_below(layers: &[PathBuf], target: &str) -> io::Result<BTreeMap<PathBuf, PathBuf>> {
-    let mut files = BTreeMap::new();
-    for layer in layers {
-        let root = layer.canonicalize()?.join(target.trim_start_matches('/'));
-        // A link in the target would lead to files of the host.
-        if !root.canonicalize().is_ok_and(|resolved| resolved == root && resolved.is_dir()) {
-            continue;
-        }
-        let mut pending = vec![PathBuf::new()];
-        while let Some(dir) = pending.pop() {
-            for entry in fs::read_dir(root.join(&dir))? {
+/// Returns the place in the topmost layer for each path below a target. A whiteout counts as a file.
+pub(crate) fn entries_below(layers: &[PathBuf], target: &str) -> io::Result<BTreeMap<PathBuf, PathBuf>> {
+    let mut top = layers.to_vec();
+    // A link in the target would lead to files of the host.
+    for name in Path::new(target).iter().filter(|name| !matches!(name.to_str(), Some("/" | "." | ".."))) {
+        top = merged_directories(&top, name);
+    }
+    let (mut entries, mut pending) = (BTreeMap::new(), vec![(PathBuf::new(), top)]);
+    while let Some((folder, directories)) = pending.pop() {
+        let mut seen = BTreeSet::new();
+        for directory in &directories {
+            for entry in fs::read_dir(directory)? {
                 let entry = entry?;
-                let path = dir.join(entry.file_name());
-                if entry.file_type()?.is_dir() {
-                    pending.push(path);
-                } else {
-                    files.entry(path).or_insert_with(|| entry.path());
+                let name = entry.file_name();
+                if !seen.insert(name.clone()) {
+                    continue;
                 }
+                if entry.file_type()?.is_dir() {
+                    pending.push((folder.join(&name), merged_directories(&directories, &name)));
+                }
+                entries.insert(folder.join(&name), entry.path());
             }
         }
     }
-    Ok(files)
+    Ok(entries)
+}
+
+/// Returns the directories that overlayfs merges for a name. Anything else, and an opaque directory, hides the lower ones.
+fn merged_directories(parents: &[PathBuf], name: &OsStr) -> Vec<PathBuf> {
+    let mut merged = Vec::new();
+    for path in parents.iter().map(|parent| parent.join(name)) {
+        let Ok(metadata) = path.symlink_metadata() else { continue };
+        if !metadata.is_dir() {
+            break;
+        }
+        let mut value = [0_u8; 1];
+        let is_opaque =
+            rustix::fs::lgetxattr(&path, "trusted.overlay.opaque", &mut value[..]).is_ok() && value == *b"y";
+        merged.push(path);
+        if is_opaque {
+            break;
+        }
+    }
+    merged
 }
 
 fn has_same_content(one: &Path, other: &Path) -> io::Result<bool> {

@@ -49,7 +49,8 @@ mod volumes;
 
 pub use anonymous::{Owner, Retention, TaskRecord};
 pub use database_files::{is_directory_unchanged, is_sqlite_unchanged, sqlite_files};
-pub use delivery::Delivery;
+pub use delivery::manifest::{ATTACHED_MANIFEST, AttachedManifest};
+pub use delivery::{Delivery, ImageDelivery, OnConflict};
 pub use disk::find_mount;
 pub use error::Error;
 pub use host_path::PendingHostPath;

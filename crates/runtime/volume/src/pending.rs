@@ -43,6 +43,7 @@ impl Volumes {
         labels: BTreeMap<String, String>,
     ) -> Result<Volume, Error> {
         let name = pending.name.as_str();
+        pending.staging.detach_manifest()?;
         let mut state = self.lock();
         state.check_receivable(name)?;
         let volume = NewVolume { name, id: Some(id), labels, options: BTreeMap::new() };

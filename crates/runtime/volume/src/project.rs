@@ -8,10 +8,11 @@ use std::ffi::OsStr;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{PermissionsExt, fchown, symlink};
+use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use archive::{Entry, EntryKind, Owner, Root};
+use engine_json::ProjectFile;
 
 use crate::disk::NewVolume;
 use crate::volumes::lock;
@@ -21,22 +22,21 @@ const DIRECTORY_MODE: u32 = 0o777;
 const READABLE_BY_OTHERS: u32 = 0o004;
 
 impl Volumes {
-    /// Creates a project volume with a copy of the directory `content`, or returns the existing volume of this name
-    /// unchanged. The volume appears with all of its files or not at all, even after a crash.
+    /// Creates a project volume with the files of an archive, which `locate` finds on this host, or returns the existing
+    /// volume of this name unchanged. The volume appears with all of its files or not at all, even after a crash.
     pub fn create_project_volume(
         &self,
         name: &str,
         labels: BTreeMap<String, String>,
-        content: Option<&Path>,
+        files: &[ProjectFile],
+        locate: &dyn Fn(&str) -> PathBuf,
     ) -> Result<Volume, Error> {
         name::check(name)?;
         let staging = self.disk.staging_dir()?;
         let data = staging.data();
         make_writable(&data).map_err(Error::file("create", &data))?;
-        if let Some(content) = content {
-            copy_tree(content, &data).map_err(Error::file("copy", content))?;
-        }
-        Root::open_volume(&data).and_then(|root| root.sync()).map_err(Error::content("fill", name))?;
+        crate::delivery::fill(&data, files, locate).map_err(Error::content("fill", name))?;
+        staging.write_manifest(files)?;
         let mut state = self.lock();
         if state.find(name)?.is_none() {
             let volume = NewVolume { name, id: Some(identity::random()), labels, options: BTreeMap::new() };
@@ -61,30 +61,6 @@ impl Volumes {
 
 fn make_writable(directory: &Path) -> io::Result<()> {
     fs::set_permissions(directory, Permissions::from_mode(DIRECTORY_MODE))
-}
-
-/// Copies between directories that no container can change. Follows no symbolic link, and keeps no times.
-fn copy_tree(source: &Path, target: &Path) -> io::Result<()> {
-    if !fs::symlink_metadata(source)?.is_dir() {
-        return Err(io::ErrorKind::NotADirectory.into());
-    }
-    let mut directories = vec![(source.to_owned(), target.to_owned())];
-    while let Some((source, target)) = directories.pop() {
-        for entry in fs::read_dir(source)? {
-            let entry = entry?;
-            let (kind, from, to) = (entry.file_type()?, entry.path(), target.join(entry.file_name()));
-            if kind.is_dir() {
-                fs::create_dir(&to)?;
-                make_writable(&to)?;
-                directories.push((from, to));
-            } else if kind.is_symlink() {
-                symlink(fs::read_link(from)?, to)?;
-            } else if kind.is_file() {
-                fs::copy(from, to)?;
-            }
-        }
-    }
-    Ok(())
 }
 
 pub(crate) fn create_missing(root: &Root, path: &Path) -> Result<(), archive::Error> {

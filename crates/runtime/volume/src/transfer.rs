@@ -74,6 +74,7 @@ impl Volumes {
             lock(&self.transfers).incoming.insert(id, (Instant::now(), receiver, staging));
             return Ok(());
         }
+        staging.detach_manifest()?;
         let mut state = self.lock();
         state.check_receivable(name)?;
         state.insert(

@@ -110,6 +110,11 @@ impl Volumes {
         Ok(())
     }
 
+    /// Returns `true` if this user has acquired a volume.
+    pub fn is_used_by(&self, name: &str, user: &str) -> bool {
+        self.lock().volumes.get(name).is_some_and(|entry| entry.users.contains_key(user))
+    }
+
     /// Records that a volume may have been written to without being acquired.
     pub fn record_write(&self, name: &str) {
         let mut state = self.lock();

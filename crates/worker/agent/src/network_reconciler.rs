@@ -176,6 +176,7 @@ mod tests {
             bound_volumes: Default::default(),
             max_pause_ms: Default::default(),
             project_sources: Default::default(),
+            accepted_conflicts: Default::default(),
             trusted_proxies: Default::default(),
             proxy_subnet: None,
             health: Default::default(),

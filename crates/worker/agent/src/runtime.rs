@@ -23,7 +23,7 @@ pub trait Runtime: Send + Sync + 'static {
     /// clean up.
     async fn prepare(&self, assignment: &TaskAssignment) -> Result<(), Error>;
 
-    /// Pulls the image of a task whose `prepare` has to wait. A runtime without images has nothing to do.
+    /// Gets the image and the project files of a task whose `prepare` has to wait. A runtime without images has nothing to do.
     async fn pull_image(&self, _assignment: &TaskAssignment) -> Result<(), Error> {
         Ok(())
     }
@@ -155,8 +155,14 @@ pub trait Runtime: Send + Sync + 'static {
     /// Sets the longest pause for an export of each volume that has such a limit.
     fn set_max_pauses(&self, _milliseconds: std::collections::BTreeMap<String, u32>) {}
 
-    /// Sets the project archives that the project volumes are to have. A task that is prepared later gets their files.
-    fn set_project_sources(&self, _sources: model::Labels) {}
+    /// Sets the project archives that the project volumes are to have, and whether updates accept conflicts. A task that is
+    /// prepared later gets their files.
+    fn set_project_sources(
+        &self,
+        _sources: model::Labels,
+        _accepted_conflicts: std::collections::BTreeMap<String, bool>,
+    ) {
+    }
 
     /// Returns the digest of this node's report, which is 0 while there is nothing to report.
     fn report_digest(&self) -> u64 {

@@ -147,7 +147,8 @@ impl agent::Runtime for Runtime {
 
     async fn pull_image(&self, assignment: &TaskAssignment) -> Result<(), RuntimeError> {
         let name = &assignment.spec.task.container.image;
-        self.image(name, &assignment.spec.credentials_for(name)).await.map(drop)
+        self.image(name, &assignment.spec.credentials_for(name)).await?;
+        self.prepare_project_volumes(&assignment.spec.task.container.mounts).await
     }
 
     async fn start(&self, task: TaskId) -> Result<StartedContainer, RuntimeError> {
@@ -361,8 +362,12 @@ impl agent::Runtime for Runtime {
         self.engine.volume_service().set_max_pauses(milliseconds);
     }
 
-    fn set_project_sources(&self, sources: model::Labels) {
-        self.engine.set_project_sources(sources);
+    fn set_project_sources(
+        &self,
+        sources: model::Labels,
+        accepted_conflicts: std::collections::BTreeMap<String, bool>,
+    ) {
+        self.engine.set_project_sources(sources, accepted_conflicts);
     }
 
     fn report_digest(&self) -> u64 {

@@ -82,11 +82,11 @@ fn written_files_stay() {
 }
 
 #[test]
-fn possible_data_is_neither_added_to_written_folders_nor_removed() {
+fn ignored_files_do_not_enter_written_folders_and_untracked_ones_are_not_removed() {
     check(&[
-        ["", "!up/a=1 ?up/b=1 up/c=1", "up/photo=9", "Skip up/a, Skip up/b, Add up/c"],
-        ["", "?up/a=1 ?up/icons/a=1", "up/photo=9 up/icons/", "Skip up/a, Add up/icons/a"],
-        ["?a=1 !b=1", "", "a=1 b=1", "Skip a"],
+        ["", "!up/a=1 ?up/b=1 up/c=1", "up/photo=9", "Skip up/a, Add up/b, Add up/c"],
+        ["", "!up/a=1 !up/icons/a=1", "up/photo=9 up/icons/", "Skip up/a, Add up/icons/a"],
+        ["?a=1 !b=1", "", "a=1 b=1", ""],
         ["db/a=1 db/b=1", "db/a=2 db/c/d=1", "db=database", "Skip db/a, Skip db/c/d"],
     ]);
 }
@@ -126,8 +126,40 @@ fn deliver(manifest: &mut Vec<ProjectFile>, words: &str, volume: &mut VolumeFile
 fn skipped_file_arrives_once_git_tracks_it() {
     let (mut manifest, mut volume) = (files("!env=1"), volume("env=1 log=9"));
 
-    assert_eq!(deliver(&mut manifest, "!env=2 ?new=1", &mut volume), ["new"]);
+    assert_eq!(deliver(&mut manifest, "!env=2 !new=1", &mut volume), ["new"]);
     assert_eq!(deliver(&mut manifest, "!env=2 new=1", &mut volume), [""; 0]);
+}
+
+#[test]
+fn without_git_only_the_directory_that_has_delivered_a_file_deletes_it() {
+    let from = |origin: Option<&str>, words: &str| -> Vec<ProjectFile> {
+        let with_origin = |file| ProjectFile { origin: origin.map(str::to_owned), ..file };
+        files(words).into_iter().map(with_origin).collect()
+    };
+
+    for (last, next, present, is_removed) in [
+        (Some("laptop"), Some("laptop"), "a=1 b=1", true),
+        (Some("laptop"), Some("laptop"), "a=1 b=9", false),
+        (Some("laptop"), Some("server"), "a=1 b=1", false),
+        (Some("laptop"), None, "a=1 b=1", false),
+        (None, None, "a=1 b=1", false),
+        (Some(ADOPTED_ORIGIN), Some(ADOPTED_ORIGIN), "a=1 b=1", false),
+    ] {
+        let changes = compare(&from(last, "?a=1 ?b=1"), &from(next, "?a=1"), &volume(present));
+
+        let removal = FileChange { path: "b".to_owned(), action: FileAction::Remove };
+        assert_eq!(changes, Vec::from_iter(is_removed.then_some(removal)), "{last:?} {next:?} {present}");
+    }
+}
+
+#[test]
+fn accepted_conflict_recurs_only_with_another_edit() {
+    let (mut manifest, mut volume) = (files("a=1"), volume("a=9"));
+
+    assert_eq!(deliver(&mut manifest, "a=2", &mut volume), ["a"]);
+
+    assert!(compare(&manifest, &files("a=2"), &volume).is_empty());
+    assert_eq!(compare(&manifest, &files("a=3"), &volume)[0].action, FileAction::Conflict);
 }
 
 #[test]
@@ -189,7 +221,7 @@ proptest! {
 
         for file in project.iter().filter(|file| file.kind == ProjectFileKind::File) {
             let is_changed = last.iter().all(|old| (&old.path, &old.digest) != (&file.path, &file.digest));
-            let is_reported = changes.iter().any(|change| change.path == file.path && !change.action.is_delivered());
+            let is_reported = changes.iter().any(|change| change.path == file.path && matches!(change.action, FileAction::Conflict | FileAction::Skip));
             let has_arrived = volume.get(&file.path) == Some(&VolumeEntry::of(file));
             prop_assert!(!is_changed || is_reported != has_arrived, "{}", file.path);
         }

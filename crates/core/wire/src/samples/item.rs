@@ -75,6 +75,7 @@ fn assigned_node() -> impl Strategy<Value = assignment::AssignedNode> {
                 manager_address,
                 max_pause_ms: bound_volumes.keys().cloned().zip(number).collect(),
                 project_sources: bound_volumes.clone(),
+                accepted_conflicts: bound_volumes.keys().map(|name| (name.clone(), true)).collect(),
                 bound_volumes,
                 trusted_proxies: trusted.unwrap_or_default(),
                 proxy_subnet,

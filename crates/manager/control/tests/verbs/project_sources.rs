@@ -2,9 +2,10 @@
 
 use control::RollbackTarget;
 use model::ReleaseState::{Failed, Succeeded};
+use model::Risk;
 
 use crate::planned_cluster::PlannedCluster;
-use crate::releases::{deployed, guarded_release, release, states};
+use crate::releases::{deployed, guarded_release, release, request, states};
 
 /// Returns the version of the files in the volume.
 fn files(cluster: &PlannedCluster) -> String {
@@ -99,6 +100,27 @@ async fn rollback_of_the_stack_returns_to_the_earlier_files() {
     cluster.run(60).await;
 
     assert_eq!(files(&cluster), "1");
+}
+
+#[tokio::test]
+async fn only_an_unproven_update_fails_for_conflicts_that_nobody_has_accepted() {
+    let accepts =
+        |cluster: &PlannedCluster| cluster.manager.view().accepted_conflicts().get("shop_files").copied();
+    for (risks, expected) in [(None, Some(false)), (Some(Risk::FileConflict), Some(true))] {
+        let mut cluster = deployed("web image=v1 project=1").await;
+        let control = cluster.manager.control.clone().with_accepted_risks(risks.into_iter().collect());
+
+        control.create_release(request("web image=v1 project=2")).await.unwrap();
+
+        cluster.run(1).await;
+        assert_eq!(accepts(&cluster), expected);
+        cluster.run(60).await;
+        assert_eq!(accepts(&cluster), None);
+        let target = RollbackTarget::Stack { name: "shop".into(), number: None };
+        cluster.manager.control.roll_back(&target, None).await.unwrap();
+        cluster.run(1).await;
+        assert_eq!((accepts(&cluster), files(&cluster).as_str()), (None, "1"));
+    }
 }
 
 #[tokio::test]

@@ -162,7 +162,14 @@ impl<'a> Collector<'a> {
         }
     }
 
-    fn add_release(&mut self, release: &Release) {
+    fn add_release(&mut self, release: &'a Release) {
+        if release.accepted_risks.contains(&model::Risk::FileConflict) {
+            let after = self.after;
+            after
+                .view
+                .services_of_stack(&release.stack)
+                .for_each(|service| self.add_project_volumes(&service.spec));
+        }
         if !release.final_removals().is_empty() {
             self.services.extend(release.services.iter().map(|result| result.revision.service));
         }
@@ -173,7 +180,7 @@ impl<'a> Collector<'a> {
     }
 
     fn add_project_volumes(&mut self, spec: &'a ServiceSpec) {
-        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.project_source().is_some());
+        let mounts = spec.task.container.mounts.iter().filter(|mount| mount.receives_files());
         self.changed_volumes.extend(mounts.map(|mount| mount.source.as_str()));
     }
 

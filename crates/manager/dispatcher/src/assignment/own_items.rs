@@ -64,6 +64,7 @@ impl<'a> OwnItems<'a> {
                     bound_volumes: volumes::bound_on(view, node),
                     max_pause_ms: volumes::max_pause_ms(view, node),
                     project_sources: self.snapshot.project_sources_on(node),
+                    accepted_conflicts: self.snapshot.accepted_conflicts_on(node),
                     data_path: data_path::of_receiver(view),
                     trusted_proxies: routes::trusted_proxies(view),
                     proxy_subnet: view.cluster().and_then(|it| it.spec.labels.extensions().proxy_subnet),

@@ -32,6 +32,7 @@ pub(super) struct Snapshot {
     named_services: OnceCell<BTreeMap<NetworkId, Vec<ServiceId>>>,
     is_probing: OnceCell<bool>,
     project_sources: OnceCell<Labels>,
+    accepted_conflicts: OnceCell<BTreeMap<String, bool>>,
     withdrawn: RefCell<BTreeMap<ServiceId, Endpoints>>,
 }
 
@@ -103,6 +104,7 @@ impl Snapshot {
             bound_volumes: Default::default(),
             max_pause_ms: Default::default(),
             project_sources: Default::default(),
+            accepted_conflicts: Default::default(),
             data_path: data_path::of_peer(&self.view, node, is_probing),
             trusted_proxies: Default::default(),
             proxy_subnet: None,
@@ -120,6 +122,15 @@ impl Snapshot {
         let sources =
             volumes.filter_map(|volume| self.project_sources.get_or_init(all).get_key_value(&volume.name));
         sources.map(|(volume, source)| (volume.clone(), source.clone())).collect()
+    }
+
+    /// Returns the volumes of a node to which an unproven update brings files, and whether it accepts conflicts.
+    pub fn accepted_conflicts_on(&self, node: &Node) -> BTreeMap<String, bool> {
+        let all =
+            || self.view.accepted_conflicts().into_iter().map(|(name, it)| (name.to_owned(), it)).collect();
+        let volumes = node.description.iter().flat_map(|description| &description.volumes.volumes);
+        let found = volumes.filter_map(|it| self.accepted_conflicts.get_or_init(all).get_key_value(&it.name));
+        found.map(|(volume, is_accepted)| (volume.clone(), *is_accepted)).collect()
     }
 
     /// Returns the networks of a node's standalone containers.

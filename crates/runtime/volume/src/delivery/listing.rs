@@ -1,13 +1,15 @@
-//! Reads the folders of a volume that a project has too. The cost does not grow with the data in other folders.
+//! Reads the folders of a volume that a project has too. The cost does not grow with the data in other folders, and only
+//! the files that the project has changed are opened.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
+use std::fs::File;
 use std::io::Read;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use archive::{Error, Root};
-use engine_json::ProjectFile;
+use engine_json::{ADOPTED_ORIGIN, GitStatus, ProjectFile, ProjectFileKind};
 use image_reference::{Digest, Digester};
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, readlinkat};
@@ -15,21 +17,67 @@ use nix::sys::stat::{FileStat, SFlag, fstatat};
 use project_archive::{VolumeEntry, VolumeFiles};
 
 use super::failed;
+use crate::database_files::belongs_to_sqlite;
+
+/// What the last delivery and the project have at one path.
+#[derive(Default)]
+struct Versions<'a> {
+    last: Vec<&'a ProjectFile>,
+    project: Option<&'a ProjectFile>,
+}
+
+impl Versions<'_> {
+    /// Returns what a regular file of the volume is. `open` is called only if its content decides something.
+    fn identify(
+        &self,
+        size: u64,
+        open: impl FnOnce() -> std::io::Result<File>,
+    ) -> std::io::Result<VolumeEntry> {
+        let is_regular =
+            |file: &ProjectFile| matches!(file.kind, ProjectFileKind::File | ProjectFileKind::Executable);
+        if !self.last.iter().chain(&self.project).any(|file| is_regular(file) && file.size == size) {
+            return Ok(VolumeEntry::Other);
+        }
+        if let ([old], Some(new)) = (self.last.as_slice(), self.project)
+            && old.digest == new.digest
+            && project_archive::has_same_mode(old, new)
+        {
+            return Ok(VolumeEntry::of(old));
+        }
+        let file = open()?;
+        // The client leaves such a database out, which is no deletion.
+        let is_database = |old: &&ProjectFile| {
+            old.git_status != Some(GitStatus::Tracked) && belongs_to_sqlite(&old.path, &file)
+        };
+        if self.project.is_none() && self.last.iter().any(is_database) {
+            return Ok(VolumeEntry::Other);
+        }
+        Ok(VolumeEntry::File(digest(file.take(size + 1))?))
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Listing {
     pub entries: VolumeFiles,
     /// The metadata of the entries when they were read.
     pub stats: BTreeMap<String, FileStat>,
+    /// The files that were private in the last delivery.
+    pub private: BTreeSet<String>,
 }
 
 impl Listing {
     pub(super) fn read(data: &Path, last: &[ProjectFile], project: &[ProjectFile]) -> Result<Self, Error> {
-        let mut sizes: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-        for file in last.iter().chain(project) {
-            sizes.entry(&file.path).or_default().push(file.size);
+        let mut versions: BTreeMap<&str, Versions<'_>> = BTreeMap::new();
+        for file in last {
+            versions.entry(&file.path).or_default().last.push(file);
+        }
+        for file in project {
+            versions.entry(&file.path).or_default().project = Some(file);
         }
         let (root, mut listing) = (Root::open_volume(data)?, Self::default());
+        listing
+            .private
+            .extend(last.iter().filter(|file| file.private.is_some()).map(|file| file.path.clone()));
         listing.stats.extend(stat(&root, OsStr::new("."))?.map(|stat| (String::new(), stat)));
         let mut pending = vec![String::new()];
         while let Some(folder) = pending.pop() {
@@ -37,24 +85,54 @@ impl Listing {
             if model::DATABASE_FILES.iter().any(|name| directory.stat(Path::new(name)).is_ok()) {
                 listing.entries.insert(folder, VolumeEntry::Database);
             } else {
-                pending.extend(listing.add_folder(&directory, &folder, &sizes)?);
+                pending.extend(listing.add_folder(&directory, &folder, &versions)?);
             }
         }
         Ok(listing)
     }
 
-    /// Returns the subfolders that the project has too. `sizes` has all paths of the project.
+    /// Returns the files that count as delivered, since they are unchanged since the adoption of their volume at this Unix time.
+    /// Git tracks them, or they come from the adopted checkout.
+    pub(super) fn mark_adopted(
+        &mut self,
+        data: &Path,
+        last: &[ProjectFile],
+        project: &[ProjectFile],
+        adopted_at: i64,
+    ) -> Result<Vec<ProjectFile>, Error> {
+        let (root, mut adopted) = (Root::open_volume(data)?, Vec::new());
+        let delivered: BTreeSet<&str> = last.iter().map(|file| file.path.as_str()).collect();
+        for file in project.iter().filter(|file| !delivered.contains(file.path.as_str())) {
+            let is_own =
+                file.git_status == Some(GitStatus::Tracked) || file.origin.as_deref() == Some(ADOPTED_ORIGIN);
+            let is_unchanged = self.stats.get(&file.path).is_some_and(|stat| is_older(stat, adopted_at));
+            let differs = self.entries.get(&file.path) != Some(&VolumeEntry::of(file));
+            if is_own
+                && is_unchanged
+                && differs
+                && !belongs_to_sqlite(&file.path, &root.open_file(Path::new(&file.path))?)
+            {
+                let entry =
+                    ProjectFile { kind: ProjectFileKind::File, digest: String::new(), ..file.clone() };
+                self.entries.insert(file.path.clone(), VolumeEntry::of(&entry));
+                adopted.push(entry);
+            }
+        }
+        Ok(adopted)
+    }
+
+    /// Returns the subfolders that the project has too. `versions` has all paths of the project.
     fn add_folder(
         &mut self,
         directory: &Root,
         folder: &str,
-        sizes: &BTreeMap<&str, Vec<u64>>,
+        versions: &BTreeMap<&str, Versions<'_>>,
     ) -> Result<Vec<String>, Error> {
         let (mut subfolders, mut has_other_file) = (Vec::new(), false);
         let names = directory.names(Path::new(""))?;
         for name in &names {
             let path = Path::new(folder).join(name).to_string_lossy().into_owned();
-            let known = sizes.get(path.as_str()).filter(|_| name.to_str().is_some());
+            let known = versions.get(path.as_str()).filter(|_| name.to_str().is_some());
             // A folder of uploads may have millions of files.
             if known.is_none() && has_other_file {
                 continue;
@@ -64,9 +142,10 @@ impl Listing {
             let entry = match file_type(&stat) {
                 SFlag::S_IFDIR => VolumeEntry::Directory,
                 SFlag::S_IFREG if has_journal(name, &names) => VolumeEntry::Other,
-                SFlag::S_IFREG if known.is_some_and(|sizes| sizes.contains(&size)) => {
-                    let file = directory.open_file(Path::new(name))?;
-                    VolumeEntry::File(digest(file.take(size + 1)).map_err(failed("read", &path))?)
+                SFlag::S_IFREG => {
+                    let open = || directory.open_file(Path::new(name)).map_err(std::io::Error::other);
+                    let entry = known.map_or(Ok(VolumeEntry::Other), |known| known.identify(size, open));
+                    entry.map_err(failed("read", &path))?
                 }
                 SFlag::S_IFLNK => {
                     let target = readlinkat(directory, name.as_os_str()).map_err(failed("read", &path))?;
@@ -84,6 +163,13 @@ impl Listing {
         }
         Ok(subfolders)
     }
+}
+
+/// Returns `true` for a regular file that was last written before a copy at this Unix time. Within that second, only a write
+/// gives a file equal times.
+fn is_older(stat: &FileStat, copied_at: i64) -> bool {
+    let is_copy = (stat.st_mtime, stat.st_mtime_nsec) != (stat.st_ctime, stat.st_ctime_nsec);
+    file_type(stat) == SFlag::S_IFREG && (stat.st_mtime < copied_at || stat.st_mtime == copied_at && is_copy)
 }
 
 /// Returns `true` for a database of SQLite whose writes may be only in its journal. `names` is sorted.
@@ -104,7 +190,7 @@ pub(super) fn file_type(stat: &FileStat) -> SFlag {
     SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT
 }
 
-fn digest(mut content: impl Read) -> std::io::Result<String> {
+pub(super) fn digest(mut content: impl Read) -> std::io::Result<String> {
     let (mut digester, mut buffer) = (Digester::default(), [0; 1 << 14]);
     while let count @ 1.. = content.read(&mut buffer)? {
         digester.update(&buffer[..count]);

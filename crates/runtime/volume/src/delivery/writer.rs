@@ -3,40 +3,56 @@
 use std::ffi::OsStr;
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use archive::{Error, Root};
+use archive::{Entry, Error, Owner, Root};
 use engine_json::{ProjectFile, ProjectFileKind};
 use nix::errno::Errno;
 use nix::fcntl::{AtFlags, OFlag, openat, renameat};
 use nix::sys::stat::{FileStat, Mode, SFlag, mkdirat};
 use nix::unistd::{UnlinkatFlags, fchownat, symlinkat, syncfs, unlinkat};
 
-use super::failed;
 use super::listing::{Listing, file_type, stat};
+use super::{SourceKind, failed};
 use crate::project::create_missing;
 
 /// It is in the volume, whose directory may be the mount point of another file system.
 const STAGING: &str = ".drover-delivery";
+const READABLE_BY_OTHERS: u32 = 0o004;
+
+/// The files to deliver, on this host.
+#[derive(Clone, Copy)]
+pub(super) struct Content<'a> {
+    pub kind: SourceKind,
+    pub locate: &'a dyn Fn(&str) -> PathBuf,
+}
+
+/// The owner and the permissions of a file.
+struct Access {
+    uid: u32,
+    gid: u32,
+    mode: u32,
+}
 
 pub(super) struct Writer<'a> {
     data: PathBuf,
     root: Root,
     listing: &'a Listing,
+    content: Content<'a>,
     /// Each has its index as its name in the staging directory.
     files: &'a [&'a ProjectFile],
 }
 
 impl<'a> Writer<'a> {
-    /// Copies files from the directory `content` to the staging directory.
+    /// Copies files to the staging directory.
     pub(super) fn stage(
         data: &Path,
         listing: &'a Listing,
-        content: &Path,
+        content: Content<'a>,
         files: &'a [&'a ProjectFile],
     ) -> Result<Self, Error> {
-        let writer = Self { data: data.to_owned(), root: Root::open_volume(data)?, listing, files };
+        let writer = Self { data: data.to_owned(), root: Root::open_volume(data)?, listing, content, files };
         writer.remove_staging();
         if files.is_empty() {
             return Ok(writer);
@@ -46,8 +62,7 @@ impl<'a> Writer<'a> {
         for (index, file) in
             files.iter().enumerate().filter(|(_, file)| file.kind != ProjectFileKind::Directory)
         {
-            let copied = writer.copy(file, &content.join(&file.path), &staging, &index.to_string());
-            copied.map_err(failed("write", &file.path))?;
+            writer.copy(file, &staging, &index.to_string()).map_err(failed("write", &file.path))?;
         }
         writer.sync()?;
         Ok(writer)
@@ -67,31 +82,57 @@ impl<'a> Writer<'a> {
         self.sync()
     }
 
-    /// A file keeps the owner and the permissions of the one that it replaces. A new one belongs to the owner of its folder.
-    fn copy(&self, file: &ProjectFile, source: &Path, staging: &Root, name: &str) -> io::Result<()> {
-        let replaced = self.listing.stats.get(&file.path).filter(|stat| file_type(stat) == SFlag::S_IFREG);
+    fn copy(&self, file: &ProjectFile, staging: &Root, name: &str) -> io::Result<()> {
+        let (source, Access { uid, gid, mode }) = ((self.content.locate)(&file.path), self.access(file)?);
+        let set_owner =
+            || fchownat(staging, name, Some(uid.into()), Some(gid.into()), AtFlags::AT_SYMLINK_NOFOLLOW);
         if file.kind == ProjectFileKind::Symlink {
             symlinkat(&fs::read_link(source)?, staging, name)?;
-        } else {
-            let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
-            let mut target = File::from(openat(staging, name, flags, Mode::S_IRUSR)?);
-            io::copy(&mut File::open(source)?, &mut target)?;
-            let is_executable = file.kind == ProjectFileKind::Executable;
-            let kept = replaced.map_or(0o644, |stat| stat.st_mode & 0o777);
-            // Whoever may read an executable file may also run it.
-            target.set_permissions(Permissions::from_mode(if is_executable {
-                kept | (kept & 0o444) >> 2
-            } else {
-                kept
-            }))?;
+            return Ok(set_owner()?);
         }
+        let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_CLOEXEC;
+        let mut target = File::from(openat(staging, name, flags, Mode::S_IRUSR)?);
+        io::copy(&mut File::open(source)?, &mut target)?;
+        // A new owner clears the set-user-ID bit, and so comes first.
+        set_owner()?;
+        target.set_permissions(Permissions::from_mode(mode))
+    }
+
+    /// A file of an image keeps its owner and mode. One of a project gets those of the file that it replaces, or else belongs to
+    /// the owner of its folder, unless it is private.
+    fn access(&self, file: &ProjectFile) -> io::Result<Access> {
+        if self.content.kind == SourceKind::Image {
+            let original = (self.content.locate)(&file.path).symlink_metadata()?;
+            return Ok(Access { uid: original.uid(), gid: original.gid(), mode: original.mode() & 0o7777 });
+        }
+        let replaced = self.listing.stats.get(&file.path).filter(|stat| file_type(stat) == SFlag::S_IFREG);
         let mut folders = Path::new(&file.path).ancestors().skip(1).filter_map(Path::to_str);
-        let Some(owner) = replaced.or_else(|| folders.find_map(|folder| self.listing.stats.get(folder)))
-        else {
+        let owner = replaced.or_else(|| folders.find_map(|folder| self.listing.stats.get(folder)));
+        let (uid, gid) = owner.map_or((0, 0), |owner| (owner.st_uid, owner.st_gid));
+        let is_published = file.private.is_none() && self.listing.private.contains(&file.path);
+        let mode = replaced.filter(|_| !is_published).map_or(0o644, |stat| stat.st_mode & 0o777);
+        Ok(match &file.private {
+            Some(private) => {
+                let was_private = mode & READABLE_BY_OTHERS == 0;
+                Access { uid: if was_private { uid } else { private.uid }, gid, mode: private.mode }
+            }
+            // Whoever may read an executable file may also run it.
+            None if file.kind == ProjectFileKind::Executable => {
+                Access { uid, gid, mode: mode | (mode & 0o444) >> 2 }
+            }
+            None => Access { uid, gid, mode },
+        })
+    }
+
+    fn create_directory(&self, directory: &ProjectFile) -> Result<(), Error> {
+        let path = Path::new(&directory.path);
+        create_missing(&self.root, path)?;
+        if self.content.kind == SourceKind::Project {
             return Ok(());
-        };
-        let (uid, gid) = (owner.st_uid.into(), owner.st_gid.into());
-        Ok(fchownat(staging, name, Some(uid), Some(gid), AtFlags::AT_SYMLINK_NOFOLLOW)?)
+        }
+        let Access { uid, gid, mode } = self.access(directory).map_err(failed("read", &directory.path))?;
+        let entry = Entry { uid, gid, mode, ..self.root.directory_entry(path)? };
+        self.root.set_directory_metadata(path, &entry, Owner::FromArchive)
     }
 
     fn install(&self, file: &ProjectFile, staged_name: &str) -> Result<(), Error> {
@@ -104,7 +145,7 @@ impl<'a> Writer<'a> {
                 unlinkat(&directory, name, UnlinkatFlags::NoRemoveDir)
                     .map_err(failed("replace", &file.path))?;
             }
-            return create_missing(&self.root, path);
+            return self.create_directory(file);
         }
         if present == Some(SFlag::S_IFDIR) {
             match unlinkat(&directory, name, UnlinkatFlags::RemoveDir) {

@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use archive::mirror::{Pass, Writers};
 use engine_json::{FileAction, GitStatus, ProjectFile};
-use volume::{Delivery, Error, Volumes};
+use volume::{CreateOptions, Delivery, Error, ImageDelivery, OnConflict, TransferPass, VolumeId, Volumes};
 
 use crate::support::Host;
 
@@ -35,13 +37,27 @@ fn write(path: &Path, text: &str) {
 }
 
 fn create(volumes: &Volumes, first: &Version) -> PathBuf {
-    volumes.create_project_volume("data", BTreeMap::new(), Some(&first.content)).unwrap().mount_point
+    volumes
+        .create_project_volume("data", BTreeMap::new(), &first.files, &|path| first.content.join(path))
+        .unwrap()
+        .mount_point
 }
 
 /// Returns the conflicts.
 fn deliver(volumes: &Volumes, last: &Version, next: &Version) -> Result<Vec<String>, Error> {
+    deliver_with(OnConflict::Keep, volumes, last, next)
+}
+
+fn deliver_with(
+    on_conflict: OnConflict,
+    volumes: &Volumes,
+    last: &Version,
+    next: &Version,
+) -> Result<Vec<String>, Error> {
     let last = volumes.delivery_manifest("data").unwrap_or_else(|| last.files.clone());
-    let delivery = Delivery { source: next.name, content: &next.content, files: &next.files, last: &last };
+    let locate = |path: &str| next.content.join(path);
+    let delivery =
+        Delivery { source: next.name, locate: &locate, files: &next.files, last: &last, on_conflict };
     let changes = volumes.deliver("data", delivery)?.into_iter();
     Ok(changes.filter(|change| change.action == FileAction::Conflict).map(|change| change.path).collect())
 }
@@ -141,4 +157,88 @@ fn full_disk_changes_no_file() {
     fs::write(filler, "").unwrap();
     deliver(&volumes, &first, &second).unwrap();
     assert_eq!(contents(&data), ["a=2"]);
+}
+
+#[test]
+fn conflict_that_is_not_accepted_changes_no_file() {
+    let host = Host::new();
+    let (first, second) = (version(&host, "first", "a=1 b=1"), version(&host, "second", "a=2 b=2 c=2"));
+    let volumes = host.open();
+    let data = create(&volumes, &first);
+    write(&data.join("b"), "9");
+
+    let error = deliver_with(OnConflict::Fail, &volumes, &first, &second).unwrap_err();
+
+    assert!(matches!(&error, Error::FileConflicts { paths, .. } if *paths == ["b"]), "{error}");
+    assert_eq!(contents(&data), ["a=1", "b=9"]);
+}
+
+#[test]
+fn manifest_moves_with_its_volume_and_stays_out_of_its_content() {
+    let host = Host::new();
+    let (first, second) = (version(&host, "first", "a=1"), version(&host, "second", "a=2"));
+    let (volumes, id, writers) = (host.open(), VolumeId::from_bits(7), Writers::Suspended);
+    let data = create(&volumes, &first);
+    deliver(&volumes, &first, &second).unwrap();
+    let (reading, mut stream) = (volumes.read("data", None).unwrap(), Vec::new());
+
+    let attached = reading.attach_manifest().unwrap();
+    reading
+        .send(id, Pass { writers, settle_time: Duration::ZERO, progress: &|_| Ok(()) }, &mut stream)
+        .unwrap();
+    drop(attached);
+    let pass = TransferPass { name: "moved".to_owned(), id, writers };
+    volumes.receive(&pass, BTreeMap::new(), &mut stream.as_slice()).unwrap();
+
+    assert_eq!(volumes.delivery_manifest("moved"), Some(second.files));
+    assert_eq!([contents(&data), contents(&volumes.get("moved").unwrap().mount_point)], [["a=2"], ["a=2"]]);
+}
+
+#[test]
+fn files_of_an_image_follow_it_into_a_volume_without_a_manifest() {
+    let host = Host::new();
+    let layers = |name, files| vec![version(&host, name, files).content];
+    let first = layers("first", "s/css=1 s/gone=1 s/own=1");
+    let second = layers("second", "s/css=2 s/db=2 s/js/new=2 s/own=2");
+    let third = layers("third", "s/css=3 s/own=3");
+    write(&second[0].join("s/db"), "SQLite format 3\0");
+    chown(second[0].join("s/js/new"), Some(7), None).unwrap();
+    fs::set_permissions(second[0].join("s/js"), fs::Permissions::from_mode(0o750)).unwrap();
+    let volumes = host.open();
+    let options = CreateOptions { name: Some("data".to_owned()), ..CreateOptions::default() };
+    let data = volumes.create(options).unwrap().mount_point;
+    [("css", "1"), ("gone", "1"), ("own", "9")].iter().for_each(|(name, text)| write(&data.join(name), text));
+    let deliver = |layers: &[PathBuf]| {
+        let (former_images, on_conflict) = (std::slice::from_ref(&first), OnConflict::Fail);
+        volumes.deliver_image(
+            "data",
+            ImageDelivery { source: "app", layers, former_images, target: "/s", on_conflict },
+        )
+    };
+
+    deliver(&second).unwrap();
+
+    assert_eq!(contents(&data), ["css=2", "gone=1", "js/new=2", "own=9"]);
+    let [folder, file] = ["js", "js/new"].map(|path| data.join(path).metadata().unwrap());
+    assert_eq!((folder.mode() & 0o777, file.uid()), (0o750, 7));
+    deliver(&third).unwrap();
+    deliver(&first).unwrap();
+    assert_eq!(contents(&data), ["css=1", "gone=1", "js/new=2", "own=9"]);
+    write(&data.join("css"), "9");
+    assert!(matches!(deliver(&second), Err(Error::FileConflicts { .. })));
+}
+
+#[test]
+fn adopted_file_is_replaced_unless_the_application_has_written_it_since() {
+    let host = Host::new();
+    let (checkout, next) = (version(&host, "checkout", "a=1 b=1"), version(&host, "next", "a=2 b=2"));
+    let (volumes, path) = (host.open(), checkout.content.display().to_string());
+    fs::File::open(checkout.content.join("a")).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    volumes.adopt("data", VolumeId::from_bits(7), "shop", &path, &|_| Ok(())).unwrap();
+    let data = volumes.get("data").unwrap().mount_point;
+    write(&data.join("b"), "9");
+
+    let conflicts = deliver(&volumes, &Version { files: Vec::new(), ..checkout }, &next).unwrap();
+
+    assert_eq!((conflicts, contents(&data).join(" ").as_str()), (vec!["b".to_owned()], "a=2 b=9"));
 }

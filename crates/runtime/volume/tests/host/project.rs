@@ -2,10 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use volume::{Error, Volume, Volumes};
+
 use crate::support::Host;
+
+fn create_from(volumes: &Volumes, name: &str, content: &Path) -> Result<Volume, Error> {
+    let tree = project_archive::tree::read(content, &["/".into()]).unwrap();
+    let files = project_archive::pack("shop", "", &tree).unwrap().files;
+    volumes.create_project_volume(name, BTreeMap::new(), &files, &|path| content.join(path))
+}
 
 fn project(host: &Host) -> PathBuf {
     let content = host.path("content");
@@ -19,7 +27,7 @@ fn project(host: &Host) -> PathBuf {
 fn project_volume_is_created_once() {
     let host = Host::new();
     let (volumes, content) = (host.open(), project(&host));
-    let create = || volumes.create_project_volume("data", BTreeMap::new(), Some(&content)).unwrap();
+    let create = || create_from(&volumes, "data", &content).unwrap();
 
     let [first, second] =
         std::thread::scope(|scope| [scope.spawn(create), scope.spawn(create)].map(|it| it.join().unwrap()));
@@ -34,20 +42,18 @@ fn project_volume_is_created_once() {
 fn failed_copy_leaves_no_project_volume() {
     let host = Host::new();
     let (volumes, content) = (host.open(), project(&host));
-    symlink(&content, host.path("link")).unwrap();
     fs::write(content.join("large"), vec![1; 5 << 20]).unwrap();
 
-    for source in [host.path("missing"), host.path("link"), content] {
-        assert!(volumes.create_project_volume("data", BTreeMap::new(), Some(&source)).is_err());
-        assert!(volumes.get("data").is_err());
-    }
+    assert!(create_from(&volumes, "data", &content).is_err());
+
+    assert!(volumes.get("data").is_err());
 }
 
 #[test]
 fn first_writer_owns_its_path_and_others_can_write() {
     let host = Host::new();
     let volumes = host.open();
-    let volume = volumes.create_project_volume("data", BTreeMap::new(), Some(&project(&host))).unwrap();
+    let volume = create_from(&volumes, "data", &project(&host)).unwrap();
 
     for (path, uid) in [("", 0), ("", 472), ("", 33), ("db/16", 999), ("conf/a", 33)] {
         volumes.prepare_project_path("data", Path::new(path), Some(uid)).unwrap();
@@ -69,7 +75,8 @@ fn first_writer_owns_its_path_and_others_can_write() {
 fn private_file_passes_to_the_first_user_that_could_not_read_it() {
     let host = Host::new();
     let volumes = host.open();
-    let data = volumes.create_project_volume("data", BTreeMap::new(), None).unwrap().mount_point;
+    let data =
+        volumes.create_project_volume("data", BTreeMap::new(), &[], &|_| PathBuf::new()).unwrap().mount_point;
     for (name, uid, mode) in [("delivered", 1000, 0o600), ("published", 1000, 0o644), ("written", 7, 0o600)] {
         fs::write(data.join(name), "").unwrap();
         fs::set_permissions(data.join(name), fs::Permissions::from_mode(mode)).unwrap();
@@ -92,7 +99,7 @@ fn new_volume_is_removed_only_if_all_its_users_were_tasks_that_failed() {
     let is_reported = |name: &str| volumes.inventory().borrow().get(name).is_some();
     for (name, user, is_kept) in [("unused", "a", false), ("used", "other", true), ("started", "a", true)] {
         assert!(volumes.begin_provisional(name, "a"));
-        volumes.create_project_volume(name, BTreeMap::new(), None).unwrap();
+        volumes.create_project_volume(name, BTreeMap::new(), &[], &|_| PathBuf::new()).unwrap();
         assert!(volumes.begin_provisional(name, "b") && !is_reported(name));
         volumes.acquire(name, user).unwrap();
         volumes.release(name, user).unwrap();

@@ -15,7 +15,7 @@ impl Agent {
         if let Some(AssignmentItem::Node(node)) = self.state.items.get(&ItemKey::Node(self.config.node)) {
             self.runtime.set_bound_volumes(node.bound_volumes.clone());
             self.runtime.set_max_pauses(node.max_pause_ms.clone());
-            self.runtime.set_project_sources(node.project_sources.clone());
+            self.runtime.set_project_sources(node.project_sources.clone(), node.accepted_conflicts.clone());
             // One change stores the address and the description.
             self.is_registered.send_replace(node.address.is_some());
         }

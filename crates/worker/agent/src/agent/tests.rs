@@ -49,6 +49,7 @@ fn node(id: NodeId) -> AssignmentItem {
         bound_volumes,
         max_pause_ms: Default::default(),
         project_sources: Default::default(),
+        accepted_conflicts: Default::default(),
         trusted_proxies: Default::default(),
         proxy_subnet: None,
         health: Default::default(),

@@ -30,6 +30,7 @@ fn cluster() -> AssignmentItems {
             bound_volumes: Default::default(),
             max_pause_ms: Default::default(),
             project_sources: Default::default(),
+            accepted_conflicts: Default::default(),
             trusted_proxies: Default::default(),
             proxy_subnet: None,
             health: route::NodeHealth { port: Some(HEALTH_PORT), ..Default::default() },
